@@ -1,4 +1,5 @@
-// The check that no acknowledged write is missing: it finds what a faulty target drops, and blames no target that is right.
+// Tests the check that no acknowledged write is missing. It must find the writes that a faulty target drops,
+// and never blame a correct target.
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
@@ -19,7 +20,7 @@ const never = Number.POSITIVE_INFINITY
 const write = (key) => ({ type: 'put', key, value: Buffer.alloc(20) })
 
 describe('marks', () => {
-  it('name each write, and leave the value of the workload as it is', () => {
+  it('identify each write, and leave the buffer of the workload unchanged', () => {
     const value = Buffer.from('a value of the workload')
     const [one, other] = [new Marker(1, true), new Marker(700, true)]
     const marks = [one, one, other].map((marker) => {
@@ -32,7 +33,7 @@ describe('marks', () => {
     expect(value.toString()).toBe('a value of the workload')
   })
 
-  it('of short values, and of a workload that merges, are checksums', () => {
+  it('are checksums for values that are too short to hold a mark', () => {
     const short = new Marker(1, true)
     expect(short.mark(Buffer.from('ab'))).toEqual(Buffer.from('ab'))
     expect(markOf(Buffer.from('ab'), true)).toBe(short.last)
@@ -41,8 +42,9 @@ describe('marks', () => {
 })
 
 /**
- * Clients write, delete and let values expire at overlapping times; some writes have no answer and happen late or never. Of two
- * writes the one that took effect later stays. Returns the ledger, and the value that the key has at the end.
+ * Generates a history in which clients write, delete and let values expire at overlapping times. Some writes
+ * get no response, and take effect late or never. The write that takes effect last wins. Returns the key's
+ * record in the ledger, and the writes that took effect, in order.
  */
 function history(seed, most = 12) {
   const random = seededRandom(seed)
@@ -85,14 +87,14 @@ describe('the record of a key', () => {
     }
   })
 
-  it('never blames it for a key that is crowded either', () => {
+  it('never blames a correct target, even for a heavily contended key', () => {
     for (const seed of seeds(1, 1_000)) {
       const { record, stored } = history(seed, 600)
       expect(faultOf(record, marksAt(stored.at(-1), 1000), 1000), `seed ${seed}`).toBeUndefined()
     }
   })
 
-  it('knows again which write is the last after many at once', () => {
+  it('becomes checkable again after a burst of concurrent writes', () => {
     const ledger = new Ledger(false)
     for (let mark = 1; mark <= 100; mark++) ledger.note('key', mark, undefined, 50, 100 + mark, write('key'))
     const record = ledger.report().keys.get('key')
@@ -106,7 +108,7 @@ describe('the record of a key', () => {
     expect(faultOf(record, [], 9000)).toMatch(/missing/)
   })
 
-  it('finds an acknowledged write that was dropped, where no other may have replaced it', () => {
+  it('detects a dropped write that no other write could have replaced', () => {
     const ledger = new Ledger(false)
     ledger.note('key', 1, undefined, 0, 10, write('key'))
     ledger.note('key', 2, undefined, 100, 110, write('key'))
@@ -114,7 +116,7 @@ describe('the record of a key', () => {
     expect(faultOf(record, [2], 200)).toBeUndefined()
     expect(faultOf(record, [1], 200)).toMatch(/value older/)
     expect(faultOf(record, [], 200)).toMatch(/missing/)
-    // Now it may have been deleted.
+    // After this indeterminate delete, the key may be absent.
     ledger.note('key', deleteMark, undefined, 150, never, write('key'))
     expect(faultOf(record, [], 200)).toBeUndefined()
   })
@@ -129,7 +131,7 @@ describe('the record of a key', () => {
 })
 
 describe('the ledger', () => {
-  it('keeps a random part of too many keys, the same in every client', () => {
+  it('samples the same subset of keys in every client when there are too many', () => {
     const ledgers = [new Ledger(false), new Ledger(false)]
     for (let at = 0; at < 250_000; at++) {
       for (const ledger of at < 90_000 ? ledgers : ledgers.slice(0, 1)) {
@@ -146,7 +148,10 @@ describe('the ledger', () => {
   })
 })
 
-/** A store of one process. `drops` says which writes it acknowledges and forgets. */
+/**
+ * Creates a fake connection to an in-process store. `drops` selects the writes that it acknowledges but
+ * discards.
+ */
 function connectionTo(store, drops = () => false) {
   return {
     keepsSiblings: false,
@@ -198,7 +203,7 @@ async function lostBy(drops, connect = connectionTo) {
             const key = `key${randomBelow(random, keys)}`
             const type = random()
             if (type < 0.4) return { type: 'get', key }
-            // A delete may be the last write of a key, and then nothing is missing.
+            // Never delete key42: if a delete were its last write, nothing would be missing.
             if (type < 0.5 && key !== 'key42') return { type: 'delete', key }
             return type < 0.9 ? { type: 'put', key, value } : { type: 'update', key, change: () => value }
           },
@@ -214,7 +219,7 @@ async function lostBy(drops, connect = connectionTo) {
 }
 
 describe('a run', () => {
-  it('finds nothing wrong with a target that keeps all', async () => {
+  it('finds nothing wrong with a target that keeps every write', async () => {
     expect(await lostBy(() => false)).toMatchObject({ keys: 100, lost: 0, uncertain: 0, examples: [] })
   })
 
@@ -235,7 +240,7 @@ describe('a run', () => {
     expect(found.examples[0]).toMatch(/^key42 has a value older/)
   })
 
-  it('asks all replicas before it blames a target whose reads ask one', async () => {
+  it('reads all replicas before it blames a target that normally reads only one', async () => {
     const stale = (store) => ({
       ...connectionTo(store),
       settleMs: 500,
@@ -245,7 +250,7 @@ describe('a run', () => {
     expect(await lostBy(() => false, stale)).toMatchObject({ keys: 100, lost: 0, uncertain: 0 })
   })
 
-  it('tells where a concurrent writer has overwritten what another had added', async () => {
+  it('counts an update that a concurrent writer has overwritten', async () => {
     const settings = {
       seed: 3,
       clients: 1,

@@ -1,4 +1,5 @@
-// The load generator on real targets: a cluster with threads, and a server on loopback that has keys of others.
+// Tests the load generator against real targets: a cluster with threads, and a loopback server that also
+// holds unrelated keys.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -39,11 +40,11 @@ describe('a cluster', () => {
     expect(report.latencies.get.count + report.latencies.put.count).toBe(report.latencies.all.count)
     expect(rows.filter(({ second }) => second >= 0)).toEqual(report.rows)
     expect(await keysLeft(cluster)).toBe(0)
-    // Plain data.
+    // The report is plain data.
     expect(structuredClone(report)).toEqual(report)
   })
 
-  test('gets as many requests as are due, and siblings of concurrent writers', async () => {
+  test('receives every request that is due, and the versions of concurrent writers are counted', async () => {
     const cluster = await openCluster({ nodes: 4 })
     const drawn = []
     const workload = {
@@ -57,7 +58,7 @@ describe('a cluster', () => {
       ...short,
       target: cluster,
       workload,
-      // On a busy machine all may come at once: a key has up to 100 siblings.
+      // On a busy machine, all requests may arrive at once, and a key can have at most 100 siblings.
       arrivals: 'fixed:80',
       warmUpSeconds: 0,
     })
@@ -68,7 +69,7 @@ describe('a cluster', () => {
     expect(none + one + two + more).toBe(79)
   })
 
-  test('refuses more threads for a workload that cannot be sent to them, and unknown nodes', async () => {
+  test('is not loaded if the workload cannot be sent to threads, or a node or workload is unknown', async () => {
     const cluster = await openCluster({ nodes: 4 })
     const workload = { draw: () => ({ type: 'get', key: 'x' }) }
     const refused = (message) =>
@@ -108,7 +109,7 @@ test('the same seed draws the same operations in the same order', async () => {
 })
 
 describe('a server on loopback', () => {
-  test('beside an empty target: the keys of others stay, its own go', async () => {
+  test('keeps unrelated keys and loses those of the run, when run in turns with an empty target', async () => {
     const serving = await serve(
       '--dir',
       temporary(),
@@ -135,7 +136,7 @@ describe('a server on loopback', () => {
     await serving.end('SIGTERM')
   })
 
-  test('that ends during the run and stays away costs the check, not the report', async () => {
+  test('that exits during the run fails the check, but still yields a report', async () => {
     const sockets = new Set()
     const server = createServer((socket) => {
       sockets.add(socket)
@@ -159,7 +160,7 @@ describe('a server on loopback', () => {
     expect(report.problems[0]).toMatch(/keys could not be read back/)
   })
 
-  test('that does not run is named', async () => {
+  test('that is not running is named in the error', async () => {
     await expect(runLoad({ ...short, target: 'redis://127.0.0.1:1' })).rejects.toMatchObject({
       code: 'server-unreachable',
       message: expect.stringContaining('redis://127.0.0.1:1'),
@@ -171,7 +172,7 @@ describe('the command', () => {
   const run = (...args) =>
     ringspun('load', '--target', 'empty:', '--seconds', '0.5', '--warm-up', '0', ...args)
 
-  test('prints a table that fits, or JSON, and writes a line a second', () => {
+  test('prints a table within 100 columns or JSON, and writes one CSV line per second', () => {
     const dir = mkdtempSync(join(tmpdir(), 'ringspun-load-'))
     onTestFinished(() => rmSync(dir, { recursive: true }))
     const file = join(dir, 'rows.csv')
@@ -186,7 +187,7 @@ describe('the command', () => {
     expect(JSON.parse(json.stdout)).toMatchObject({ holds: true, reports: [{ target: 'empty:' }] })
   })
 
-  test('takes a workload of the user, and fails when its check does', () => {
+  test('runs a user-defined workload, and fails if its check does', () => {
     const dir = mkdtempSync(join(tmpdir(), 'ringspun-load-'))
     onTestFinished(() => rmSync(dir, { recursive: true }))
     const file = join(dir, 'own.mjs')
@@ -228,7 +229,7 @@ describe('the command', () => {
     )
   })
 
-  test('ends early by Ctrl+C, with its report, and deletes its keys', async () => {
+  test('stops early on Ctrl+C, prints its report, and deletes its keys', async () => {
     const serving = await serve('--dir', temporary(), '--nodes', '3', '--partitions', '16', '--memory', '32')
     const program = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
     const target = `redis://127.0.0.1:${serving.port}`
@@ -260,7 +261,7 @@ describe('the command', () => {
     await serving.end('SIGTERM')
   })
 
-  test('ends with status 1 when a service level does not hold, and 64 for wrong options', () => {
+  test('exits with status 1 if a service level is missed, and with 64 for invalid options', () => {
     const missed = run('--sla', 'p50=1ms@2000000000')
     expect(missed.status).toBe(64)
     expect(run('--sla', 'p99=1s@100').status).toBe(0)

@@ -1,4 +1,5 @@
-// Latencies: percentiles against sorted numbers, and sums of several clients against one.
+// Tests latency histograms. Their percentiles must match the sorted values, also after the histograms of
+// several clients are merged.
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
@@ -12,7 +13,7 @@ import {
   resetMeasured,
 } from '../../../src/lab/load/measured.js'
 
-/** From a microsecond to ten seconds, with a long tail. */
+/** Draws latencies from a microsecond to ten seconds, with a long tail. */
 function drawn(count, seed) {
   const random = seededRandom(seed)
   return Array.from({ length: count }, () => 10 ** (random() * 7 - 3))
@@ -40,7 +41,7 @@ describe('latencies', () => {
     }
   })
 
-  it('of several clients merge without a loss', () => {
+  it('of several clients merge without loss', () => {
     const sum = newMeasured()
     const all = []
     for (const [at, kind] of ['get', 'put', 'get'].entries()) {
@@ -59,7 +60,7 @@ describe('latencies', () => {
     expect(sum).toMatchObject({ errors: { overloaded: 6 }, versions: { two: 9 } })
   })
 
-  it('beyond an hour, and of no time at all, are counted', () => {
+  it('of zero and of more than an hour are counted', () => {
     const histogram = newHistogram()
     for (const ms of [0, 1e9]) recordMillis(histogram, ms)
     expect(latenciesOf(histogram).count).toBe(2)

@@ -1,4 +1,5 @@
-// Workloads that users write: JSON values pass through unchanged, and one that is wrong is refused, with its keys deleted.
+// Tests user-defined workloads. JSON values pass through unchanged. An invalid workload is refused, and its
+// keys are deleted.
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,7 +11,7 @@ import { keysLeft, openCluster } from '../../runtime/threads/cluster-helpers.js'
 const short = { seconds: 0.3, warmUpSeconds: 0, keys: 100, inFlight: 8 }
 const json = (data) => Buffer.from(JSON.stringify(data))
 
-test('values of JSON are stored as they are', async () => {
+test('JSON values are stored unchanged', async () => {
   const target = await openCluster()
   const visits = { text: 'a value of more than 16 bytes', count: 0 }
   const next = ([value]) => json({ ...visits, count: JSON.parse(value).count + 1 })
@@ -33,7 +34,7 @@ test('the example of the documentation runs', async () => {
   expect(report).toMatchObject({ problems: [], check: { lost: 0 } })
 })
 
-describe('a wrong workload ends the run', () => {
+describe('an invalid workload fails the run', () => {
   const key = 'page1'
   const initial = (index) => ({ key: `page${index}`, value: Buffer.from('0') })
   const drawing = (operation) => ({ initial, draw: () => operation })
@@ -52,16 +53,16 @@ describe('a wrong workload ends the run', () => {
     [undefined, /got undefined/],
     [{ type: 'update', key }, /an update needs a change function/],
     [{ type: 'update', key, change: () => ({}) }, /must be a Uint8Array/],
-  ])('that draws %j', (operation, reason) => expectRefused('empty:', drawing(operation), reason))
+  ])('if it draws %j', (operation, reason) => expectRefused('empty:', drawing(operation), reason))
 
-  test('that has no draw', () =>
+  test('if it has no draw function', () =>
     expectRefused(
       'empty:',
       { about: 'none', make: () => ({}) },
       /make must return an object with a draw function/,
     ))
 
-  test('and leaves no key, also where its functions fail after an answer', async () => {
+  test('and leaves no key behind, even if its functions throw after a response', async () => {
     const target = await openCluster()
     const update = { type: 'update', key, change: () => Buffer.from(undefined) }
     await expectRefused(target, drawing(update), /first argument.*own-workload/)
@@ -73,7 +74,7 @@ describe('a wrong workload ends the run', () => {
     expect(await keysLeft(target)).toBe(0)
   })
 
-  test('and leaves no key where it ends its thread', async () => {
+  test('and leaves no key behind if it exits its thread', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'ringspun-load-'))
     onTestFinished(() => rmSync(dir, { recursive: true }))
     const file = join(dir, 'ends.mjs')

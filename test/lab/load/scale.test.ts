@@ -1,4 +1,4 @@
-// What more cores would give: bounds that follow from the processor time of an operation.
+// Tests the throughput predicted for more cores. The bounds follow from the CPU time of an operation.
 
 import { describe, expect, it } from 'vitest'
 import { divide, predict } from '../../../src/lab/load/scale.js'
@@ -6,15 +6,15 @@ import { divide, predict } from '../../../src/lab/load/scale.js'
 const costs = { client: 10, nodes: 30, imbalance: 1 }
 
 describe('more cores', () => {
-  it('are divided as the work is', () => {
+  it('are divided between clients and nodes in proportion to their work', () => {
     expect(divide(16, costs)).toEqual({ clients: 4, nodes: 12 })
-    // A cluster keeps three copies, on as many nodes.
+    // A cluster keeps three replicas, so it needs at least three nodes.
     expect(divide(2, costs)).toEqual({ clients: 1, nodes: 3 })
     // At most 128 threads are attached to a cluster, which has at most 64 nodes.
     expect(divide(256, { ...costs, client: 90 })).toEqual({ clients: 128, nodes: 64 })
   })
 
-  it('give as many times the rate, until something else is the limit', () => {
+  it('raise throughput linearly until something else becomes the bottleneck', () => {
     expect(predict(2, costs)).toMatchObject({ perSecond: 50_000, limit: 'cores' })
     expect(predict(16, costs)).toMatchObject({ perSecond: 400_000, limit: 'cores' })
     expect(predict(16, { ...costs, imbalance: 2 })).toMatchObject({

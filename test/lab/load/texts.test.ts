@@ -1,4 +1,5 @@
-// What users write: rates, events, service levels, addresses, options. A wrong one is refused with the right form.
+// Tests the parsing of user input: rates, events, service levels, addresses and options. An error message
+// shows the correct form.
 
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
@@ -29,7 +30,7 @@ describe('rates', () => {
       'fixed:sine:10..80/60s',
       { rate: { type: 'sine', low: 10, high: 80, periodMs: 60_000 }, spacing: 'even' },
     ],
-  ])('%s', (text, arrivals) => expect(checkArrivals(text)).toEqual(arrivals))
+  ])('parses %s', (text, arrivals) => expect(checkArrivals(text)).toEqual(arrivals))
 
   it.each(['', 'fast', '-5', '0', '1..', '1,,2', '5..10/60s', 'sine:5', 'sine:1..2/0s', '1e9', '99999999'])(
     'refuses %j',
@@ -47,7 +48,7 @@ describe('events', () => {
     ['2s join', 2_000, { type: 'join', nodes: 1 }],
     ['2s join 3 nodes', 2_000, { type: 'join', nodes: 3 }],
     ['2s leave node 1', 2_000, { type: 'leave', node: 1 }],
-  ])('%s', (text, atMs, action) => expect(parseEvent(text)).toEqual({ atMs, action, text }))
+  ])('parses %s', (text, atMs, action) => expect(parseEvent(text)).toEqual({ atMs, action, text }))
 
   it.each([
     ['kill node 2', /must start with a time/],
@@ -59,7 +60,7 @@ describe('events', () => {
     ['10s kill 2 for 5s', /cannot be followed/],
   ])('refuses %j', (text, reason) => expect(() => parseEvent(text)).toThrow(refused(reason)))
 
-  it('that isolate a node go on in the next turn of their target, and end when they are due', async () => {
+  it('that isolate a node resume in the next turn of their target, and end when they are due', async () => {
     const done = []
     const timers = new EventTimers([parseEvent('10ms isolate node 2 for 50ms')], async (action) => {
       done.push(action.type)
@@ -78,7 +79,7 @@ describe('events', () => {
     ])
   })
 
-  it('cost no report when the server is gone before the node is connected again', async () => {
+  it('record an error instead of throwing if the server is gone before the node is reconnected', async () => {
     const timers = new EventTimers([parseEvent('0s isolate node 2')], async ({ type }) => {
       if (type === 'heal') throw new Error('the connection is broken')
     })
@@ -88,7 +89,7 @@ describe('events', () => {
     expect((await timers.finish()).map(({ error }) => error)).toEqual([undefined, 'the connection is broken'])
   })
 
-  it('are only for nodes that the cluster has by then', () => {
+  it('may only name nodes that the cluster has at that time', () => {
     const events = ['5s kill node 4', '1s join'].map(parseEvent)
     expect(() => checkEvents(events, [1, 2, 3])).not.toThrow()
     expect(() => checkEvents([events[0]], [1, 2, 3])).toThrow(refused(/the cluster has the nodes 1 2 3/))
@@ -109,7 +110,7 @@ describe('service levels', () => {
     expect(judge('max=1.01s').holds).toBe(true)
   })
 
-  it('count a failed request as one that takes for ever', () => {
+  it('count a failed request as one with infinite latency', () => {
     expect(judge('p99=2s', 9).holds).toBe(true)
     expect(judge('p99=2s', 20)).toMatchObject({ holds: false, ms: Number.POSITIVE_INFINITY })
     expect(judgeServiceLevel(parseServiceLevel('get:p99=2s'), undefined, 0, 0, 10).holds).toBe(false)
@@ -173,7 +174,7 @@ describe('targets', () => {
     'redis://h:99999',
   ])('refuses %j', (text) => expect(() => parseRedisUrl(text)).toThrow(refused(/a target is redis:\/\//)))
 
-  it('refuses other texts behind cluster:', () => {
+  it('refuses anything but options after cluster:', () => {
     expect(() => parseClusterUrl('cluster:3')).toThrow(refused(/must be cluster:/))
   })
 })
@@ -208,14 +209,14 @@ describe('options', () => {
     expect(() => checkLoadOptions()).toThrow(/options must be an object, got undefined/)
   })
 
-  it('stand in the documentation', () => {
+  it('are all documented', () => {
     const page = readFileSync(new URL('../../../docs/guides/load.md', import.meta.url), 'utf8')
     const [, table] = /\| Option of `runLoad` \|.*\n((?:\|.*\n)+)/.exec(page)
     const documented = [...table.matchAll(/^\| (`.*?`) \|/gm)].flatMap(([, cell]) => cell.match(/\w+/g))
     expect(documented).toEqual(Object.keys(loadShape))
   })
 
-  it('of a workload stand behind its name', () => {
+  it('of a workload follow its name', () => {
     expect(parseWorkload('cart:robots=0.1,users=5')).toEqual({
       workload: 'cart',
       parameters: { robots: '0.1', users: '5' },

@@ -1,4 +1,4 @@
-// Trace files as people have them: what is read, and what is refused with which words.
+// Tests the reading of trace files in real-world formats, and the error messages for those that are refused.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -35,7 +35,7 @@ async function refusalOf(content: string | Uint8Array, options?: Partial<TraceOp
   return refusal.replace(join(folder, 'trace'), 'FILE')
 }
 
-describe('one key a line', () => {
+describe('a trace with one key per line', () => {
   const keys = ['/shop?id=1,2', 'à la carte', '00123', 'a;b', '/shop?id=1,2']
   const text = keys.join('\n')
 
@@ -46,7 +46,7 @@ describe('one key a line', () => {
     expect(await keysOf('"a,""b"""\n c \n')).toEqual(['a,"b"', 'c'])
   })
 
-  it('reads what Windows, old Macs and spreadsheets make of it', async () => {
+  it('may have the line endings and encodings of Windows, old Macs and spreadsheets', async () => {
     expect(await keysOf(text.replaceAll('\n', '\r\n'))).toEqual(keys)
     expect(await keysOf(text.replaceAll('\n', '\r'))).toEqual(keys)
     expect(await keysOf(`\ufeff${text}`)).toEqual(keys)
@@ -56,7 +56,7 @@ describe('one key a line', () => {
     expect(await keysOf(Buffer.from(text, 'latin1'), { encoding: 'windows-1252' })).toEqual(keys)
   })
 
-  it('reads gzip, and zstd where Node.js has it', async () => {
+  it('may be compressed with gzip, or with zstd if Node.js supports it', async () => {
     expect(await keysOf(zlib.gzipSync(text))).toEqual(keys)
     expect(await keysOf(Buffer.concat([zlib.gzipSync('a\n'), zlib.gzipSync('b\n')]))).toEqual(['a', 'b'])
     const { zstdCompressSync } = zlib as { zstdCompressSync?: (text: string) => Buffer }
@@ -74,7 +74,7 @@ describe('a table', () => {
   const rows = ['1.5,ann,120,GET', '1.6,"x,y",,set', '1.9,0017,4.096E+03,delete']
   const table = ['Time,Cache Key,Value_Size,Op', ...rows].join('\n')
 
-  it('has its columns by their names, below titles and between empty rows', async () => {
+  it('has its columns found by name, despite title rows and empty rows', async () => {
     expect((await read(table)).requests).toEqual(requests)
     expect((await read(`Requests of May,,,\n\n${table.replaceAll('\n', '\n,,,\n')}`)).requests).toEqual(
       requests,
@@ -94,13 +94,13 @@ describe('a table', () => {
     expect(await keysOf('time   key size\n1 a     10\n2 b     20\n')).toEqual(['a', 'b'])
   })
 
-  it('has its columns by their look, and says so', async () => {
+  it('has its columns inferred from their contents if there is no header, with a note', async () => {
     const { requests: found, notes } = await read(rows.join('\n'))
     expect(found).toEqual(requests)
     expect(notes).toEqual([
       'FILE: there is no header, so the columns were inferred: keys in column 2, sizes in 3, operations in 4',
     ])
-    // As Twitter publishes its traces.
+    // This is the format of the traces that Twitter publishes.
     const twitter = '0,q:1:8W,17,213,4,get,0\n0,yDqF:3q,27,27,5,set,60\n'
     expect((await read(twitter)).requests).toEqual([
       { key: 'q:1:8W', size: 213, operation: 'get' },
@@ -109,7 +109,7 @@ describe('a table', () => {
     expect((await read('5 77 100\n6 12 200\n9 77 100\n')).requests[1]).toMatchObject({ key: '12', size: 200 })
   })
 
-  it('has its columns as the user names them', async () => {
+  it('may have its columns named by the user', async () => {
     expect((await read('7,9\n5,8', { columns: 'size.key' })).requests[0]).toMatchObject({ key: '9', size: 7 })
     expect(await keysOf('7,9\n5,8', { columns: 'key' })).toEqual(['7,9', '5,8'])
     expect(await refusalOf('7,9', { columns: 'key.sise' })).toMatch(
@@ -118,7 +118,7 @@ describe('a table', () => {
   })
 })
 
-describe('what cannot be read is refused by its line', () => {
+describe('an invalid trace is refused with its line number', () => {
   const table = (row: string) => `time,key,size,op\n1,a,10,get\n2,"b\nb",20,get\n${row}\n3,c,30,get\n`
 
   it.each([
@@ -135,7 +135,7 @@ describe('what cannot be read is refused by its line', () => {
       table('3,"c,30,get'),
       'FILE, line 5: a quoted cell starts here and is never closed (the row extends to line 6)',
     ],
-    // Without a header, a title is left out, and a broken row is not.
+    // In a file without a header, a title row is skipped, but a broken row is an error.
     [
       'May\n1,2,c,d,30,get\n1,a,10,get\n2,b,5,get\n3,c,7,get',
       'FILE, line 2: the row has 6 cells, but the table has 4 columns: quote a key that contains a separator',
@@ -145,11 +145,11 @@ describe('what cannot be read is refused by its line', () => {
     ['PK\x03\x04', 'FILE: is a spreadsheet or a zip archive: save it as CSV, or unpack it'],
     [`a\n${'x'.repeat(70_000)}\n`, 'FILE, line 2: the key has 70000 bytes, but the limit is 65536'],
     [`a\n${'x'.repeat(200_000)}`, 'FILE, line 2: the row is longer than the limit of 131072 bytes'],
-  ])('%#', async (content, reason) => {
+  ])('case %#', async (content, reason) => {
     expect(await refusalOf(content)).toBe(`trace-invalid: ${reason}`)
   })
 
-  it('also where bytes are in another encoding, or missing', async () => {
+  it('or reason if it has the wrong encoding, is truncated, is ambiguous or is missing', async () => {
     expect(await refusalOf(Buffer.from('a\ncafé\n', 'latin1'))).toMatch(
       /line 2: the key .* is not UTF-8: save/,
     )
@@ -164,13 +164,13 @@ describe('what cannot be read is refused by its line', () => {
 describe('a large file', () => {
   const keys = Array.from({ length: 100_000 }, (_, i) => `key${i % 777}`)
 
-  it('is dealt out to the clients, in its order', async () => {
+  it('is distributed to the clients round-robin, in order', async () => {
     const [first, second] = [0, 1].map((client) => keysOf(keys.join('\n'), { client, clients: 2 }))
     expect(await first).toEqual(keys.filter((_, i) => i % 2 === 0))
     expect(await second).toEqual(keys.filter((_, i) => i % 2 === 1))
   })
 
-  it('is read up to a limit, with a word', async () => {
+  it('is read only up to the limit, with a note', async () => {
     const { requests, notes } = await read(keys.join('\n'), { requestsMax: 50_000 })
     expect(requests.length).toBe(50_000)
     expect(notes).toEqual(['FILE has more than 50000 requests: the run uses the first of them'])

@@ -1,5 +1,5 @@
-// The built-in workloads on a cluster with threads: no write is lost, and concurrent writers make more versions than failures do
-// (Dynamo 6.3).
+// Runs the built-in workloads on a cluster with threads. No write is lost, and concurrent writers create more
+// divergent versions than failures do (Dynamo 6.3).
 
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Cluster } from '../../../dist/index.js'
@@ -14,7 +14,7 @@ afterAll(() => cluster.close())
 
 const short = { seconds: 0.25, warmUpSeconds: 0, keys: 300, inFlight: 16 }
 
-test.each(Object.keys(workloads))('%s runs, and every write is found again', async (workload) => {
+test.each(Object.keys(workloads))('%s runs without losing a write', async (workload) => {
   const report = await runLoad({ ...short, target: cluster, workload })
   expect(report).toMatchObject({ problems: [], wrong: 0, failed: 0 })
   expect(report.operations).toBeGreaterThan(0)
@@ -35,7 +35,7 @@ async function divergence(options) {
   return (two + more) / (one + two + more)
 }
 
-test('robots make more versions than the death of nodes, and more robots make more', async () => {
+test('robots cause more divergence than node failures, and more robots cause more', async () => {
   const none = await divergence({ parameters: { robots: 0 } })
   const deaths = ['500ms kill node 2', '1s kill node 3']
   const failures = await divergence({ parameters: { robots: 0 }, events: deaths })

@@ -1,4 +1,4 @@
-// The built-in workloads: what they draw, by seed and settings.
+// Tests the operations that the built-in workloads draw for a given seed and settings.
 
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -33,7 +33,7 @@ function shareOf(operations: readonly Operation[], is: (operation: Operation) =>
 }
 
 describe.each(Object.keys(workloads))('%s', (name) => {
-  it('draws the same operations from the same seed, with keys and values that fit', async () => {
+  it('draws the same operations from the same seed, with keys and values within the limits', async () => {
     const [once, again] = [drawn(await make(name), 2000), drawn(await make(name), 2000)]
     expect(once.map(({ type }) => type)).toEqual(again.map(({ type }) => type))
     expect(once.map(keyOf)).toEqual(again.map(keyOf))
@@ -44,14 +44,14 @@ describe.each(Object.keys(workloads))('%s', (name) => {
     }
   })
 
-  it('has another name for each key that exists before the run', async () => {
+  it('gives each initial key a distinct name', async () => {
     const { initial } = await make(name)
     if (initial === undefined) return
     expect(new Set(Array.from({ length: keys }, (_, index) => initial(index).key)).size).toBe(keys)
   })
 })
 
-it('a seed gives the same operations however late answers are, except where users wait for them', async () => {
+it('a seed gives the same operations however late the responses are, except in cart and ycsb-d', async () => {
   const drawnWith = async (name: string, open: number) => {
     const workload = await make(name)
     workload.initial?.(0)
@@ -70,18 +70,18 @@ it('a seed gives the same operations however late answers are, except where user
   for (const name of Object.keys(workloads)) {
     if ((await drawnWith(name, 0)) !== (await drawnWith(name, 60))) differing.push(name)
   }
-  // docs/guides/load.md names them.
+  // docs/guides/load.md names these exceptions.
   expect(differing.sort()).toEqual(['cart', 'ycsb-d'])
 })
 
-describe('wrong parameters', () => {
+describe('invalid parameters', () => {
   it.each([
     ['cart', { robot: 1 }, 'workload cart has no parameter "robot": did you mean robots?'],
     ['cart', { robots: 'many' }, 'robots of workload cart must be a number from 0 to 1, got "many"'],
     ['cart', { robots: '' }, 'robots of workload cart must be a number from 0 to 1, got ""'],
     ['cart', { writers: '2.5' }, 'writers of workload cart must be an integer from 2 to 1000, got "2.5"'],
     ['session', { keys: 'zip' }, /^keys of workload session must be one of scrambled-zipf, zipf, /],
-  ])('%s %j', async (name, parameters, message) => {
+  ])('are refused: %s %j', async (name, parameters, message) => {
     await expect(make(name, parameters as Record<string, string>)).rejects.toThrow(message)
   })
 })
@@ -100,7 +100,7 @@ describe('YCSB', () => {
       }
       open.push(operation)
       if (open.length < 10) continue
-      // Answers come in any order.
+      // Responses arrive in any order.
       const [ended] = open.splice((i * 7) % 10, 1) as [Operation]
       if (ended.type === 'put') written.add(ended.key)
       workload.ended?.(ended)
@@ -145,8 +145,8 @@ describe('the catalogue', () => {
   })
 })
 
-describe('the storm on a hot key', () => {
-  it('comes in the middle of the run', async () => {
+describe('the hot-key storm', () => {
+  it('occurs in the middle third of the run', async () => {
     const operations = drawn(await make('hot-key', { share: 0.9 }), 30_000)
     const [before, during, after] = [0, 1, 2].map((third) =>
       shareOf(
@@ -160,7 +160,7 @@ describe('the storm on a hot key', () => {
   })
 })
 
-describe('a day', () => {
+describe('the diurnal workload', () => {
   const moment = (elapsedMs: number): Moment => ({ elapsedMs, durationMs: 1000 })
 
   it('has an eighth of its peak load at night, and fewer popular keys', async () => {
@@ -181,8 +181,8 @@ describe('a day', () => {
   })
 })
 
-describe('a cache', () => {
-  it('asks for the keys of a trace file, and begins again at its end', async () => {
+describe('the cache workload', () => {
+  it('requests the keys of a trace file, and wraps around at its end', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'ringspun-workload-'))
     const trace = join(folder, 'requests.csv')
     writeFileSync(trace, 'key,size,op\na,10,get\nb,2000000,set\nc,,get\nd,,del\n')

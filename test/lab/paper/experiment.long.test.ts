@@ -1,4 +1,4 @@
-// What the measured lessons change in the nodes: slow disks, and background work that does not yield.
+// Tests the changes that experiments make to the nodes: slow disks, and background work that does not yield.
 
 import { expect, onTestFinished, test } from 'vitest'
 import { openCluster } from '../../../dist/client/open-cluster.js'
@@ -11,7 +11,7 @@ async function opened(experiment?: Experiment) {
   return cluster
 }
 
-test('a put waits for the slow disk if it asks for it', async () => {
+test('a durable put waits for the slow disk', async () => {
   const cluster = await opened({ disk: [{ type: 'delay', call: 'commit', when: { chance: 1 }, delay: 200 }] })
   const bucket = cluster.bucket('default')
   const begun = performance.now()
@@ -19,7 +19,7 @@ test('a put waits for the slow disk if it asks for it', async () => {
   expect(performance.now() - begun).toBeGreaterThan(195)
 })
 
-test('background work has a limit while there are requests, unless it does not yield', async () => {
+test('background work is throttled during requests, unless the experiment disables yielding', async () => {
   const slicesWith = async (experiment?: Experiment) => {
     const cluster = await opened(experiment)
     const bucket = cluster.bucket('default')

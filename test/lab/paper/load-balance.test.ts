@@ -1,4 +1,4 @@
-// The figures of load balance on rings small enough to count by hand.
+// Tests the load balance metrics on rings that are small enough to check by hand.
 
 import { describe, expect, test } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
@@ -14,7 +14,7 @@ import { succession, takeover } from './takeover.js'
 const small = byOwners([1, 2, 3], Uint16Array.of(1, 2, 1, 3))
 
 describe('ownership', () => {
-  test('one copy: what each node owns', () => {
+  test('with one replica, each node holds the partitions that it owns', () => {
     expect([...ownership(small, 1)]).toEqual([
       [1, 0.5],
       [2, 0.25],
@@ -22,7 +22,7 @@ describe('ownership', () => {
     ])
   })
 
-  test('two copies: the next node holds a partition too', () => {
+  test('with two replicas, the next node holds a partition too', () => {
     // 1 2 | 2 1 | 1 3 | 3 1
     expect([...ownership(small, 2)]).toEqual([
       [1, 1],
@@ -31,13 +31,13 @@ describe('ownership', () => {
     ])
   })
 
-  test('more copies than nodes: every node holds everything', () => {
+  test('with more replicas than nodes, every node holds everything', () => {
     expect(efficiency(ownership(small, 5))).toBe(1)
   })
 })
 
-describe('efficiency', () => {
-  test('is the mean over the most', () => {
+describe('load balance', () => {
+  test('efficiency is the mean load divided by the maximum', () => {
     expect(efficiency(ownership(small, 1))).toBeCloseTo(1 / 3 / 0.5)
   })
 
@@ -71,8 +71,8 @@ describe('requests', () => {
 })
 
 describe('when a node dies', () => {
-  test('the node after the first n takes over its copies, and the second node those that it was the first for', () => {
-    // 1 2 3 | 2 1 3 | 1 3 2 | 3 1 2, a quarter each
+  test('the first fallback takes over its replicas, and the second node takes over coordination', () => {
+    // The preference lists are 1 2 3 | 2 1 3 | 1 3 2 | 3 1 2, with a quarter of the keys each.
     expect([...takeover(small, 2, 1)]).toEqual([
       [2, 0.5],
       [3, 0.5],

@@ -1,4 +1,4 @@
-// `ringspun paper`: the page that it writes, as a browser shows it, and a run that is ended early.
+// Tests `ringspun paper`: the page that it writes, as a browser renders it, and runs that are interrupted.
 
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -18,7 +18,7 @@ interface Curve {
   readonly colour: string
 }
 
-/** The lines of plots that are visible, as the browser has drawn them. */
+/** Returns the visible plot lines, as the browser has drawn them. */
 function curvesOf(page: string, dir: string, ...options: readonly string[]): Curve[] {
   const probe = `<script>
     const lines = [...document.querySelectorAll('svg path[fill="none"]')]
@@ -39,7 +39,7 @@ function curvesOf(page: string, dir: string, ...options: readonly string[]): Cur
 }
 
 describe('ringspun paper', () => {
-  test('refuses a lesson that does not exist', () => {
+  test('refuses an unknown experiment', () => {
     expectRefused(
       ringspun('paper', '--only', 'fig-55'),
       64,
@@ -47,11 +47,11 @@ describe('ringspun paper', () => {
     )
   })
 
-  test('refuses a page that it cannot write, before it measures', () => {
+  test('refuses an unwritable output path before it measures anything', () => {
     expectRefused(ringspun('paper', '--out', '/dev/null/page.html'), 64, 'cannot write the output: ')
   })
 
-  test('ended by a second signal, leaves nothing', async () => {
+  test('leaves no files behind when a second signal stops it', async () => {
     const dir = temporary()
     const given = ['--quick', '--only', 'section-6.3', '--out', join(dir, 'page.html'), '--dir', dir]
     const child = spawn(process.execPath, [command, 'paper', ...given], {
@@ -65,7 +65,7 @@ describe('ringspun paper', () => {
     expect(readdirSync(dir)).toEqual([])
   })
 
-  test('ended early, leaves the page and the pictures of what is done', async () => {
+  test('writes the page and the figures of the finished experiments when it is interrupted', async () => {
     const dir = temporary()
     const out = join(dir, 'page.html')
     const given = ['--quick', '--only', 'fig-8,table-2', '--out', out, '--figures', dir, '--dir', dir]

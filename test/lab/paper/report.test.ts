@@ -1,4 +1,4 @@
-// A run of lessons: what it reports of those that fail, and of a machine that had other work.
+// Tests how a run of experiments reports failures, particularly on a machine that was busy with other work.
 
 import { expect, test } from 'vitest'
 import type { CpuTime, Finding, Lesson } from '../../../src/lab/paper/lesson.js'
@@ -22,7 +22,10 @@ const lessons = [
   lesson('computed', async () => late, 'computed'),
 ]
 
-/** What each lesson says when this process and others take so much of a second of two processors. */
+/**
+ * Returns the verdicts when this process and others use `own` and `others` ms of CPU time per second, on two
+ * CPUs.
+ */
 async function saidWith(own: number, others: number): Promise<string[]> {
   let second = 0
   const timeNow = (): CpuTime => {
@@ -34,7 +37,7 @@ async function saidWith(own: number, others: number): Promise<string[]> {
   return reports.map(({ finding, error }) => finding?.verdict ?? (error as string))
 }
 
-test('a lesson that fails on a busy machine says that it was busy', async () => {
+test('a measured experiment that fails on a busy machine reports that the machine was busy', async () => {
   const busy =
     ' The machine was busy: other programs used 40 % of its CPU time. Run the experiment again when it is idle.'
   expect(await saidWith(900, 800)).toEqual([
@@ -45,6 +48,6 @@ test('a lesson that fails on a busy machine says that it was busy', async () => 
   ])
 })
 
-test('its own work is no excuse', async () => {
+test('the CPU time of the experiment itself does not count as a busy machine', async () => {
   expect(await saidWith(1_900, 100)).toEqual(['It holds.', late.verdict, 'no answer.', late.verdict])
 })

@@ -1,4 +1,4 @@
-// What lessons conclude from runs in which requests failed.
+// Tests what experiments conclude from runs in which requests failed.
 
 import { describe, expect, test } from 'vitest'
 import { latenciesOf, newHistogram, recordMillis } from '../../../src/lab/load/measured.js'
@@ -27,14 +27,14 @@ function rowOf(latencies: readonly number[], failed = 0) {
 
 const thousand = Array.from({ length: 1_000 }, (_, index) => (index < 998 ? 1 : index - 900))
 
-describe('the slowest thousandth of a second', () => {
-  test('moves up with each failure, to no end', () => {
+describe('the 99.9th percentile of a second', () => {
+  test('rises with each failure, up to infinity', () => {
     expect(p999Of(rowOf(thousand))).toBeCloseTo(98, 0)
     expect(p999Of(rowOf(thousand, 1))).toBeCloseTo(99, 0)
     expect(p999Of(rowOf(thousand, 2))).toBe(Number.POSITIVE_INFINITY)
   })
 
-  test('has no end in a second without an answer', () => {
+  test('is infinite for a second without any response', () => {
     const rows = [rowOf([], 900), rowOf([]), rowOf(thousand)]
     expect(typicalP999({ rows })).toBe(Number.POSITIVE_INFINITY)
     expect(typicalMean({ rows })).toBe(Number.POSITIVE_INFINITY)
@@ -48,7 +48,7 @@ describe('windows', () => {
     expect(windowsOf(seconds).map(({ second }) => second)).toEqual([1.5, 7])
   })
 
-  test('count failures as latencies without an end', () => {
+  test('count failures as infinite latencies', () => {
     const many = Array.from({ length: windowRequests }, () => 1)
     const p999 = (failed: number) => windowsOf([secondOf(0, many, failed)])[0]?.p999
     expect(p999(4)).toBeCloseTo(1, 2)
@@ -63,17 +63,17 @@ describe('a verdict', () => {
   }
   const fine = { operations: 5_000, failed: 0, unsent: 0, check: undefined }
 
-  test('stays as it is when all is well', () => {
+  test('is unchanged if no request failed', () => {
     expect(judged(finding, [fine])).toEqual(finding)
   })
 
-  test('tells of single failures', () => {
+  test('mentions isolated failures', () => {
     const { holds, verdict } = judged(finding, [fine, { ...fine, failed: 2 }])
     expect(holds).toBe(true)
     expect(verdict).toBe('Writes are slower. Failed requests: 2 of 10,000.')
   })
 
-  test('concludes nothing when many requests had no answer', () => {
+  test('is inconclusive if many requests failed', () => {
     const { holds, verdict } = judged(finding, [{ ...fine, failed: 4_093, unsent: 100 }])
     expect(holds).toBe(false)
     expect(verdict).toBe(

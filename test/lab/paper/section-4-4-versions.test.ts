@@ -1,5 +1,5 @@
-// Dynamo 4.4, data versioning: figure 3 with its names, and the truncation of clocks. The paper's clocks are vectors of
-// (node, counter); ours also name the write event (the dot) that made each value.
+// Dynamo 4.4, data versioning: figure 3 with its names, and the truncation of clocks. The paper's clocks are
+// vectors of (node, counter); ours also name the write event (the dot) that made each value.
 
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../../src/base/limits.js'
@@ -30,7 +30,7 @@ function put(
   return write(local, context, { ...sibling, value: Buffer.from(value) }, conflicts, seconds)
 }
 
-/** A clock as the figure writes it. */
+/** Formats a clock in the notation of figure 3. */
 function clockOf(object: StoredObject): string {
   const entries = object.clock.map(({ actor, counter }) => `[${names.get(actor)},${counter}]`)
   return `(${entries.join(',')})`
@@ -96,7 +96,10 @@ describe('figure 3: version evolution of an object over time', () => {
 })
 
 describe('clock truncation: "the oldest pair is removed from the clock"', () => {
-  /** Coordinators 1 to `count` write the key in turn, so far apart, each with the context of the last. */
+  /**
+   * Coordinators 1 to `count` write the key in turn, `seconds` apart, each with the context of the previous
+   * write.
+   */
   function written(count: number, seconds = 120): StoredObject[] {
     const objects: StoredObject[] = []
     for (let node = 1; node <= count; node++) {
@@ -121,7 +124,7 @@ describe('clock truncation: "the oldest pair is removed from the clock"', () => 
     expect(valuesOf(last)).toEqual(['v11'])
   })
 
-  it('not while a copy of a value that it replaced may still be on its way', () => {
+  it('a pair is kept while a copy of a value that it replaced may still be in flight', () => {
     const objects = written(20, 5)
     const last = objects.at(-1) as StoredObject
     expect(last.clock.map(({ actor }) => actor)).toEqual([9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20])
@@ -145,7 +148,7 @@ describe('clock truncation: "the oldest pair is removed from the clock"', () => 
     expect(valuesOf(woken)).toEqual(['v1', 'v11'])
     const resolved = put(11, 2, 'v12', woken, contextOf(woken), 3000)
     expect(valuesOf(resolved)).toEqual(['v12'])
-    // The values of a moment ago do not come back, from any replica.
+    // Recently replaced values are not resurrected by any replica.
     for (const older of [asleep, woken, ...objects.slice(2)])
       expect(valuesOf(merge(older, resolved, 'siblings'))).toEqual(['v12'])
   })
@@ -156,7 +159,7 @@ describe('clock truncation: "the oldest pair is removed from the clock"', () => 
     let object = alone
     for (let node = 1; node <= 30; node++) {
       object = put(node, 1, `v${node}`, object, context, 1000 + 120 * node)
-      // The client knows its own line of writes only, so 'kept' stays beside each of them.
+      // The client knows only its own writes, so 'kept' remains a sibling of each of them.
       context = { clock: object.clock.filter(({ actor }) => actor !== 99), stamp: 0 }
     }
     expect(valuesOf(object)).toEqual(['kept', 'v30'])

@@ -1,5 +1,5 @@
-// Dynamo 4.8.1 and 4.8.2, ring membership and external discovery: explicit changes form a history, random pairs
-// reconcile it about every second until all views agree; seeds prevent logical partitions.
+// Dynamo 4.8.1 and 4.8.2, ring membership and external discovery: explicit changes form a history, random
+// pairs reconcile it about every second until all views agree; seeds prevent logical partitions.
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
@@ -23,7 +23,9 @@ describe('4.8.1: a change that is issued at one node reaches all', () => {
   const size = 30
   const boundRounds = 2 * Math.log2(size) + 4
 
-  /** The rounds until all 30 nodes and the new one know the change, over all seeds, sorted. */
+  /**
+   * Returns the sorted numbers of rounds, one per seed, until all 30 nodes and the new one know the change.
+   */
   function roundsToAll(fanout: number, loss: number, count: number): readonly number[] {
     const start = founded(range(1, size))
     const rounds: number[] = []
@@ -58,7 +60,7 @@ describe('4.8.1: a change that is issued at one node reaches all', () => {
     expect(rounds.at(-1)).toBeLessThan(7)
   })
 
-  it('also when three of ten messages are lost', () => {
+  it('even if 30% of the messages are lost', () => {
     const rounds = roundsToAll(0, 0.3, seeds / 5)
     expect(at(rounds, 0.5)).toBeLessThan(boundRounds)
   })
@@ -75,7 +77,7 @@ describe('4.8.1: a change that is issued at one node reaches all', () => {
       const history = (node: number) => (node > 10 ? emptyHistory : start)
       const cluster = new GossipCluster({ seed, nodes, history, gossip: { fanout: 0 } })
       const requests = [cluster.change(1, joining(11)), cluster.change(7, joining(12))]
-      // The same when both also join through a third.
+      // The result is the same if both also join through a third node.
       requests.push(cluster.change(4, joining(11), joining(12)))
       expect(
         cluster.run(() => cluster.isOne(), 30 * everyMs),
@@ -90,7 +92,7 @@ describe('4.8.1: a change that is issued at one node reaches all', () => {
   })
 })
 
-describe('4.8.1: all views agree in the end, whatever happens meanwhile', () => {
+describe('4.8.1: all views eventually agree, despite partitions and concurrent changes', () => {
   const nodes = range(1, 8)
 
   function anyChange(random: () => number): Change {
@@ -106,7 +108,7 @@ describe('4.8.1: all views agree in the end, whatever happens meanwhile', () => 
     return { kind: 'replace', node, successor, weight, host: '', zone: '' }
   }
 
-  /** Any changes at any node during network partitions; then the links are repaired. */
+  /** Issues random changes at random nodes during network partitions, and then heals the links. */
   function story(seed: number): { issued: number; wasApart: boolean; cluster: GossipCluster } {
     const random = seededRandom(seed, 2)
     const start = founded(range(1, 6))
@@ -139,7 +141,7 @@ describe('4.8.1: all views agree in the end, whatever happens meanwhile', () => 
     return { issued: issued.length, wasApart, cluster }
   }
 
-  it('and make one ring, with every acknowledged change', () => {
+  it('and yield one ring that includes every acknowledged change', () => {
     let issuedInAll = 0
     let apart = 0
     for (let seed = 1; seed <= seeds; seed++) {
@@ -159,7 +161,7 @@ describe('4.8.1: nodes can be removed and added back', () => {
   const nodes = range(1, 8)
   const isIn = (history: History) => membersOf(history).some(({ node }) => node === 8)
 
-  it('and a node that came back is not removed again by late news of its removal', () => {
+  it('and a node that rejoined is not removed again by late gossip about its removal', () => {
     for (let seed = 1; seed <= runs(200); seed++) {
       const start = founded(nodes)
       const cluster = new GossipCluster({ seed, nodes, history: () => start, gossip: { fanout: 1 } })
@@ -186,7 +188,7 @@ describe('4.8.1: nodes can be removed and added back', () => {
     }
   })
 
-  it('and a node that was cut off learns of both afterwards, also of its own leave', () => {
+  it('and a node that was cut off learns of its own removal afterwards', () => {
     const start = founded(nodes)
     const cluster = new GossipCluster({ seed: 4, nodes, history: () => start })
     cluster.reaches = (from, to) => from !== 8 && to !== 8
@@ -213,7 +215,7 @@ describe('4.8.1: nodes can be removed and added back', () => {
   })
 })
 
-describe('4.8.1: an outage is no departure', () => {
+describe('4.8.1: an outage is not a departure', () => {
   it('a node that no other can reach is not removed, however long that lasts', () => {
     const nodes = range(1, 6)
     const start = founded(nodes)

@@ -1,5 +1,6 @@
-// Dynamo 6.1, figure 5, in the simulated world, where no other program disturbs: on disks of 2007, puts that are acknowledged from the
-// object buffer are five times as fast at the 99.9th percentile as those that are written through.
+// Reproduces figure 5 of Dynamo 6.1 in the simulator, where no other program interferes. With the disks of
+// 2007, puts that are acknowledged from the object buffer are five times as fast at the 99.9th percentile as
+// write-through puts.
 
 import { expect, test } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
@@ -10,7 +11,7 @@ import { createFaultyStore } from '../../../src/storage/faulty-store.js'
 const puts = 4_000
 const gapMs = 1
 
-test('the buffer makes the slowest thousandth of puts at least five times as fast', () => {
+test('the object buffer makes puts at least five times as fast at the 99.9th percentile', () => {
   const p999 = (dw: number): number => {
     const random = seededRandom(7)
     const world: World = new World({

@@ -41,11 +41,11 @@ const random = (
 
 const meanOf = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0) / values.length
 
-/** The most of any node, in terms of the mean. */
+/** The load of the busiest node, relative to the mean. */
 const peakOf = (loads: Loads): number => 1 / efficiency(loads)
 
-describe('figure 8: mean load over that of the hottest node', () => {
-  // Seeds enough for a standard error below 0.006.
+describe('figure 8: the ratio of the mean load to the load of the hottest node', () => {
+  // Each row has enough seeds for a standard error below 0.006.
   const reference = [
     [1, 0.44, 400],
     [8, 0.68, 100],
@@ -63,7 +63,8 @@ describe('figure 8: mean load over that of the hottest node', () => {
     expect(Math.abs(meanOf(found) - figure)).toBeLessThanOrEqual(0.02)
   })
 
-  // Q must be far above S T (6.2), or the partitions are too coarse for the tokens: T = 512 with Q = 4096 has 0.94.
+  // Q must be far above S T (6.2), or the partitions are too coarse for the tokens: T = 512 with Q = 4096 has
+  // 0.94.
   test.each(reference)('strategy 2, T = %i: %f, as strategy 1', (tokens, figure, seeds) => {
     const partitions = Math.min(65_536, Math.max(4096, tokens * 30 * 8))
     const found = Array.from({ length: Math.ceil(seeds / 2) }, (_, seed) =>
@@ -85,7 +86,8 @@ describe('figure 8: mean load over that of the hottest node', () => {
   ])('strategy 3, Q = %i: %f', (partitions, figure) => {
     const found = efficiency(ownership(equal(30, partitions), copies))
     expect(Math.abs(found - figure)).toBeLessThanOrEqual(0.005)
-    // No row names a node twice, so a node holds n times what it owns: the figure is Q/S over its ceiling.
+    // No preference list names a node twice, so a node holds n times as many partitions as it owns. The
+    // efficiency is therefore Q/S divided by its ceiling.
     const share = partitions / 30
     expect(found).toBeCloseTo(share / Math.ceil(share), 9)
   })
@@ -120,7 +122,7 @@ describe('figure 6: the fewer keys are popular, the more nodes are out of balanc
 })
 
 describe('4.2: one node dies', () => {
-  /** Load of the survivors, with what they took over. */
+  /** Returns the load of the survivors, including the load that they took over. */
   function loadAfter(partitions: Partitioning, dead: number): Loads {
     const before = ownership(partitions, copies)
     const extra = takeover(partitions, copies, dead)
@@ -132,7 +134,7 @@ describe('4.2: one node dies', () => {
     [16, 256, 1.04],
     [30, 1024, 1.05],
   ])(
-    'strategy 3, S = %i, Q = %i: what each survivor takes over is at most 1.75 times the mean',
+    'strategy 3, S = %i, Q = %i: no survivor takes over more than 1.75 times the mean',
     (nodeCount, partitions, after) => {
       const found = equal(nodeCount, partitions)
       for (const dead of found.nodes) {
@@ -151,8 +153,9 @@ describe('4.2: one node dies', () => {
     }
   })
 
-  // Random tokens do not give 1.5 for what is taken over (S = 8, 16, 30: 1.8, 2.1, 3.8 at T = 32; 1.1, 1.3, 1.5
-  // at T = 512): a node's T tokens have T S successors drawn by lot. They do give it for the load that results.
+  // With random tokens, the load that is taken over does not stay within 1.5 times the mean (S = 8, 16, 30:
+  // 1.8, 2.1, 3.8 at T = 32; 1.1, 1.3, 1.5 at T = 512), because a node's T tokens have T S random successors.
+  // The resulting total load does stay within that bound.
   test.each([
     [1, 8],
     [1, 16],
@@ -184,7 +187,7 @@ describe('the membership metadata that every node holds', () => {
     expect(random(2, 30, 512, 4096, 1).metadataBytes).toBe(92_160)
   })
 
-  test('is three orders of magnitude smaller with strategy 3, which is more even all the same', () => {
+  test('is three orders of magnitude smaller with strategy 3, which is nevertheless better balanced', () => {
     const few = equal(30, 480)
     const many = random(1, 30, 8192, 0, 1)
     expect(many.metadataBytes / few.metadataBytes).toBeGreaterThan(1000)

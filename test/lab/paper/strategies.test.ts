@@ -1,4 +1,5 @@
-// Dynamo 6.2: common tests of the three strategies, then those of each.
+// Tests the three partitioning strategies of Dynamo 6.2: first their common properties, and then each one
+// separately.
 
 import { describe, expect, test } from 'vitest'
 import { type Random, seededRandom } from '../../../src/base/random.js'
@@ -36,7 +37,7 @@ const make = (strategy: Strategy, size: Size, seed = 1): Partitioning =>
 
 const rangesOf = ({ ranges }: Partitioning): number[] => Array.from({ length: ranges }, (_, range) => range)
 
-/** A source of given numbers. */
+/** Returns a fake random source that yields the given hashes. */
 function told(values: readonly number[]): Random {
   const left = [...values]
   return () => (left.shift() as number) / hashes
@@ -59,7 +60,7 @@ describe.each(strategies)('strategy %i', (strategy) => {
       for (const range of rangesOf(found)) expect(found.share(range)).toBeGreaterThan(0)
     })
 
-    test('hashes fall into ranges as their shares say', () => {
+    test('hashes fall into ranges in proportion to their shares', () => {
       const draws = 200_000
       const counts = new Float64Array(found.ranges)
       const random = seededRandom(7)
@@ -99,7 +100,8 @@ describe.each(strategies)('strategy %i', (strategy) => {
         partitions: 256,
         random: seededRandom(3),
       })
-    // Strategy 3 is placed for its copies; with the owners given, the number asked for makes no difference.
+    // Strategy 3 places owners for a specific n. Once the owners are fixed, the requested n makes no
+    // difference.
     const lists = strategy === 3 ? byOwners(nodesOf(8), placeOwners(256, nodesOf(8), 3)) : of(3)
     for (let range = 0; range < lists.ranges; range++) {
       const list = lists.preferenceList(range)
@@ -125,24 +127,24 @@ describe('strategy 1', () => {
     [4000, 3, 2],
     [4001, 0, 1],
     [hashes - 1, 0, 1],
-  ])('hash %i is in the range of token %i, which is of node %i', (hash, range, node) => {
+  ])('hash %i is in the range of token %i, which belongs to node %i', (hash, range, node) => {
     expect(found.rangeOf(hash)).toBe(range)
     expect(found.preferenceList(range)[0]).toBe(node)
   })
 
-  test('the range over the wrap has the hashes on both sides', () => {
+  test('the range that wraps around covers the hashes on both sides', () => {
     expect(found.share(0)).toBe((hashes - 4000 + 100) / hashes)
     expect(found.share(3)).toBe(3700 / hashes)
   })
 
-  test('two tokens are never at one place', () => {
+  test('two tokens never share a position', () => {
     const twice = partitioning(1, { nodes: [1, 2], copies: 1, tokens: 1, random: told([5, 5, 5, 6]) })
     expect([twice.rangeOf(5), twice.rangeOf(6)]).toEqual([0, 1])
   })
 })
 
 describe('strategy 2', () => {
-  test('a partition goes to the first nodes from its end, over the wrap for the last', () => {
+  test('a partition goes to the first nodes after its end, wrapping around for the last partition', () => {
     const quarter = hashes / 4
     const at = [quarter, quarter * 2 + 1, quarter * 4 - 1]
     const found = partitioning(2, { nodes: [1, 2, 3], copies: 2, tokens: 1, partitions: 4, random: told(at) })

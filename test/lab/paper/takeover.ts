@@ -1,11 +1,11 @@
-// What the other nodes of a partitioning take over from one that dies.
+// Computes the load that the other nodes of a partitioning take over from a dead node.
 
 import type { NodeId } from '../../../src/base/units.js'
 import { add, type Loads, noLoad, type Partitioning } from '../../../src/lab/paper/strategies.js'
 
 /**
- * The load that each survivor takes over from `dead`: for each range that it held, the first node behind the replicas holds a
- * copy now (4.6).
+ * Returns the load that each survivor takes over from `dead`. Each range that the dead node held goes to the
+ * first node after the primaries (Dynamo 4.6).
  */
 export function takeover(partitioning: Partitioning, copies: number, dead: NodeId): Loads {
   const extra = noLoad(partitioning.nodes.filter((node) => node !== dead))
@@ -17,7 +17,10 @@ export function takeover(partitioning: Partitioning, copies: number, dead: NodeI
   return extra
 }
 
-/** The same for coordinating: the ranges of which `dead` was the first node. */
+/**
+ * Returns the coordination load that each survivor takes over: the ranges for which `dead` was the first
+ * node.
+ */
 export function succession(partitioning: Partitioning, dead: NodeId): Loads {
   const extra = noLoad(partitioning.nodes.filter((node) => node !== dead))
   for (let range = 0; range < partitioning.ranges; range++) {

@@ -1,5 +1,5 @@
-// Helpers of scenarios in the simulated world: send requests and wait, read each replica directly (without a quorum),
-// and read the disks. The tests decide what is right.
+// Helpers for scenarios in the simulator. They send requests and wait for the response, read each replica
+// directly (without a quorum), and read the disks. The tests decide which results are correct.
 
 import { inspect } from 'node:util'
 import { expect } from 'vitest'
@@ -36,12 +36,12 @@ import { objectRow } from '../../../src/storage/row-keys.js'
 
 export { takeDown } from '../../../src/lab/paper/lessons/quorums.js'
 
-/** Starts a world with small memories, because scenarios make hundreds. */
+/** Starts a world with small object buffers, because scenarios create hundreds of worlds. */
 export function startWorld(options: WorldOptions): World {
   return new World({ memoryBytes: 1024 * 1024, ...options }).start()
 }
 
-/** Starts a world in which every put has a coordinator, also those that would go to all replicas directly. */
+/** Starts a world in which every put has a coordinator, even one that would normally be a direct put. */
 export function startLedWorld(options: WorldOptions): World {
   return startWorld({
     ...options,
@@ -49,7 +49,7 @@ export function startLedWorld(options: WorldOptions): World {
   })
 }
 
-/** Waits for the answer; a request that never gets one fails the test. */
+/** Waits for the response. A request that never gets one fails the test. */
 export function answerOf(world: World, request: SimRequest): ClientMessage {
   const answered = world.runUntil(() => request.answer !== undefined, 120_000)
   if (!answered) expect.fail(`request ${request.id} of seed ${world.seed} was never answered`)
@@ -92,8 +92,8 @@ export function values(world: World, key: string, options: SimRead = {}): string
 }
 
 /**
- * A read of shared memory at r replicas; undefined when the read needs messages. `isLoaded`: the read is one of a
- * group.
+ * Reads r replicas from shared memory. Returns undefined if the read needs messages. `isLoaded` marks the
+ * read as part of a group.
  */
 export function glance(
   world: World,
@@ -107,7 +107,7 @@ export function glance(
   const found = world.shared.read(sought, n, r, isLoaded)
   if (found === undefined) return undefined
   if (found === absent) return []
-  // A copy: the next glance overwrites the shared buffer, and an answer must not change.
+  // Copy the bytes, because the next read overwrites the shared buffer.
   return textsOf(merge(undefined, decodeObject(Buffer.from(world.shared.copy.value), hash), conflicts))
 }
 
@@ -122,7 +122,7 @@ export function partitionOfKey(world: World, key: string): number {
 
 let probes = 1_000_000
 
-/** Sends a message to a vnode as a client would, and waits for the answer. */
+/** Sends a message to a vnode as a client would, and waits for the response. */
 export function askVnode(world: World, node: NodeId, key: string, message: Message): Message {
   return ask(world, vnodeAddress(node, partitionOfKey(world, key)), message)
 }
@@ -149,7 +149,7 @@ export function ask(world: World, to: Address, message: Message): Message {
   return answer as unknown as Message
 }
 
-/** The answer of a single replica for a key. */
+/** Returns the response of a single replica for a key. */
 export function fetchFrom(world: World, node: NodeId, key: string): Fetched | FetchFailed {
   const internal = internalKey(key)
   const question = { type: 'fetch', key: internal, hash: hashOf(world.ring, internal) } as const
@@ -214,7 +214,9 @@ export function expectNoTrace(world: World, key: string): void {
   }
 }
 
-/** Ends the threads of these nodes. They stay down until `world.start()`; their memory and disks remain. */
+/**
+ * Stops the threads of these nodes. They stay down until `world.start()`, and keep their memory and disks.
+ */
 export function sendAway(world: World, nodes: readonly NodeId[]): void {
   for (const number of nodes) {
     const node = nodeOf(world, number)
@@ -225,7 +227,7 @@ export function sendAway(world: World, nodes: readonly NodeId[]): void {
   world.pass(5)
 }
 
-/** How many hints each living node keeps for the others, as `keeper->owner`. */
+/** Returns how many hints each running node stores for each other node, keyed by `keeper->owner`. */
 export function hintsOf(world: World): Record<string, number> {
   const kept: Record<string, number> = {}
   for (const { node, dispatcher: host } of world.nodes.values()) {
@@ -234,7 +236,10 @@ export function hintsOf(world: World): Record<string, number> {
   return kept
 }
 
-/** True when the node is up, keeps no hints, and searches for no hints of an earlier life. It lists paused owners in any case. */
+/**
+ * Returns whether the node is up, stores no hints, and is not scanning for hints of an earlier incarnation.
+ * Paused owners are always listed, even with no hints.
+ */
 export function hasNoHints({ dispatcher: host }: SimNode): boolean {
   return host?.hints.every(({ count, paused }) => count === 0 && paused) === true
 }
@@ -256,7 +261,7 @@ export function separate(world: World, a: NodeId, b: NodeId): void {
   world.network.cutLink(b, a)
 }
 
-/** A key of which this node is the first replica. */
+/** Returns a key for which this node is the first primary. */
 export function keyLedBy(world: World, node: NodeId, prefix = 'key'): string {
   for (let i = 0; i < 10_000; i++) {
     const key = `${prefix}-${i}`

@@ -1,4 +1,5 @@
-// Several whole clusters with one home, in virtual time. The home does bad things, nodes and hosts die, clocks are wrong.
+// Simulates several whole clusters that share one home. The home misbehaves, nodes and hosts die, and clocks
+// are wrong.
 
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { type HostsPlanOptions, hostsPlanOf } from '../../../src/lab/sim/hosts/plan.js'
@@ -13,7 +14,7 @@ function run(seed: number, options: Partial<HostsPlanOptions> = {}): Promise<Hos
 }
 
 describe('hosts with one home', { timeout: 300_000 }, () => {
-  it('lose nothing, become equal, and forget what is dead', async () => {
+  it('lose no write, converge, and purge dead objects', async () => {
     let carried = 0
     for (const seed of seeds(1, 120)) {
       const { violations, outcomes } = await run(seed)
@@ -23,18 +24,18 @@ describe('hosts with one home', { timeout: 300_000 }, () => {
     expect(carried).toBeGreaterThan(5)
   })
 
-  it('bring back what a home has lost that was set back, and has grown again since', async () => {
+  it('restore the data of a home that was rolled back and has grown again since', async () => {
     expect((await run(1428, { hosts: 2 })).violations).toEqual([])
   })
 
-  it('do the same for the same seed', async () => {
+  it('behave identically for the same seed', async () => {
     const [one, other] = [await run(7), await run(7)]
     expect(other.digest).toBe(one.digest)
     expect(other.events).toBe(one.events)
     expect((await run(8)).digest).not.toBe(one.digest)
   })
 
-  it('lose deletes when nodes forget what the home has not heard', async () => {
+  it('lose deletes if nodes reap tombstones that the home has not received', async () => {
     const { keeps } = Homes.prototype
     onTestFinished(() => {
       Homes.prototype.keeps = keeps

@@ -1,5 +1,6 @@
-// Switches on one bug after the other in a copy of the build, and runs seeds until a check finds it. It runs in a worker thread, so the
-// planted modules end with it. A message names a bug, and is answered with what the hunt has found.
+// Enables one planted bug at a time in a copy of the build, and runs seeds until a check detects it. This is
+// a worker thread, so that the patched modules are discarded with it. Each message names a bug, and the reply
+// is the result of the search.
 
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -8,7 +9,7 @@ import { copyBuild, plant } from '../../../scripts/copy-build.mjs'
 import { bugs, switchOff, switchOn } from './planted/bugs.mjs'
 
 const { folder, seeds } = workerData
-/** Most bugs are found by any seed. This one and the next have short stories. */
+/** Almost any seed finds most bugs. This seed and the next have short scenarios. */
 const firstSeed = 9
 
 const dist = copyBuild(folder)
@@ -30,7 +31,10 @@ function hunt(bug) {
   return { seen }
 }
 
-/** With no bug, and after all of them: what one has left behind would have helped to find the next. */
+/**
+ * Runs with no bug enabled, after all the others. State left behind by one bug could have helped to detect
+ * the next.
+ */
 function runWithoutBug() {
   switchOff()
   return { seen: runPlan(planOf(firstSeed)).violations }

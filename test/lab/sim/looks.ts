@@ -1,5 +1,5 @@
-// Looks into the nodes of a simulated world that no client has, each with a name. Scenarios use them, and reach into no part
-// themselves: when the inside of a node changes, only this file follows.
+// Named accessors for node internals that no client can see. Scenarios use these instead of reaching into a
+// node themselves, so that only this file has to change when the internals do.
 
 import type { PendingAttempt } from '../../../src/actors/gateway/state.js'
 import type { NodeId } from '../../../src/base/units.js'
@@ -13,7 +13,7 @@ import type { Dispatcher } from '../../../src/runtime/dispatcher.js'
 import type { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
 import { nodeOf, partitionOfKey } from './helpers.js'
 
-/** The host of a node that is up. */
+/** Returns the dispatcher of a running node. */
 function hostOf(world: World, node: NodeId): Dispatcher {
   const { dispatcher: host } = nodeOf(world, node)
   if (host === undefined) throw new Error(`node ${node} is down`)
@@ -35,20 +35,20 @@ export function holdsHint(world: World, keeper: NodeId, owner: NodeId, key: stri
   return memoryAt(world, keeper).has(hintKey(owner, internal), hashOf(world.ring, internal))
 }
 
-/** How many keys a node lists because only its memory has them. */
+/** Returns how many volatile keys a node tracks for its listings. */
 export function keysListedAt(world: World, node: NodeId): number {
   const lists = hostOf(world, node)['walks']?.volatileKeys['partitions'].values() ?? []
   return [...lists].reduce((sum, { count }) => sum + count, 0)
 }
 
-/** From now on the node has no room for copies, as when half of its memory is not flushed. */
+/** Makes the node refuse further copies, as if half of its memory were unflushed. */
 export function refuseCopies(world: World, node: NodeId): void {
   Object.defineProperty(hostOf(world, node)['turn'], 'overloaded', { get: () => true })
 }
 
 // -- hints ------------------------------------------------------------------------------------------------
 
-/** Every node that keeps hints for this one has no room for more. */
+/** Makes every node that stores hints for `owner` reach its limit for them. */
 export function fillHintsFor(world: World, owner: NodeId): void {
   for (const { dispatcher: host } of world.nodes.values()) {
     const owed = host?.['actors'].hintedHandoff?.owners.get(owner)
@@ -66,7 +66,7 @@ export function timersOf(world: World, node: NodeId, type: Message['type']): num
 
 // -- requests, ring and members ---------------------------------------------------------------------------
 
-/** What the client's gateway has asked of coordinators, without an answer yet. */
+/** Returns the attempts of the client's gateway that are still waiting for a coordinator. */
 export function attemptsOf(
   world: World,
 ): readonly Pick<PendingAttempt, 'coordinator' | 'hasSecondCoordinator'>[] {
@@ -84,7 +84,7 @@ export function hasGivenAway(world: World, node: NodeId, key: string): boolean {
   return vnode?.transfers.some(({ stage }) => stage === 'taken-over') === true
 }
 
-/** Whether some node is about to forget a deleted key, because all others agree. */
+/** Returns whether some node is about to reap a deleted key, because all others have agreed. */
 export function isForgetting(world: World): boolean {
   const candidates = [...world.nodes.values()].flatMap(({ dispatcher: host }) => [
     ...(host?.['actors'].reaper?.candidates.values() ?? []),
@@ -92,7 +92,7 @@ export function isForgetting(world: World): boolean {
   return candidates.some(({ stage }) => stage === 'no-hints')
 }
 
-/** Gives a node another history of members than it has heard of. Answers the one that it had. */
+/** Replaces the membership history of a node, and returns the previous one. */
 export function replaceHistory(world: World, node: NodeId, change: (known: History) => History): History {
   const state = hostOf(world, node)['actors'].membership?.['state'] as { history: History }
   const { history } = state

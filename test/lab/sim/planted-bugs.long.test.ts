@@ -1,6 +1,6 @@
-// Tests the checks of the simulated world: each planted bug must be found within 200 seeds, by one of the checks that
-// should find it. Without a bug the same seeds pass: simulate.test.ts and .ci/run run them. The output says how many seeds
-// each bug took.
+// Mutation tests for the simulator's checks. Each planted bug must be detected within 200 seeds, by one of
+// the checks that are meant to detect it. Without a bug, the same seeds pass: simulate.test.ts and .ci/run
+// run them. The output says how many seeds each bug took.
 
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -13,7 +13,7 @@ import { bugs } from './planted/bugs.mjs'
 const seeds = 200
 
 interface Hunted {
-  /** The number of seeds, and the last of them. */
+  /** The number of seeds that were tried. `seed` is the last of them. */
   readonly seeds?: number
   readonly seed?: number
   readonly check?: string
@@ -36,7 +36,7 @@ async function hunt(name?: string): Promise<Hunted> {
 
 const took: number[] = []
 
-// The same seeds give the same result: a second try would change nothing.
+// The same seeds give the same result, so a retry would change nothing.
 describe('planted bugs', { retry: 0 }, () => {
   for (const { name } of bugs) {
     it(name, { timeout: 900_000 }, async () => {
@@ -44,7 +44,7 @@ describe('planted bugs', { retry: 0 }, () => {
       const rule = `found within ${seeds} seeds; what else was seen: ${JSON.stringify(found.seen)}`
       expect(found.seed, rule).toBeDefined()
       took.push(found.seeds as number)
-      // `near` in the table of bugs saves these seeds.
+      // Setting `near` in the table of bugs avoids running these seeds.
       if ((found.seeds as number) > 3)
         process.stdout.write(`found by seed ${found.seed}, after ${found.seeds} seeds: ${name}\n`)
     })
@@ -55,8 +55,8 @@ describe('planted bugs', { retry: 0 }, () => {
   })
 })
 
-describe('the table', () => {
-  it('has at least 40 bugs, each with a name of its own', () => {
+describe('the table of bugs', () => {
+  it('has at least 40 bugs with distinct names', () => {
     expect(bugs.length).toBeGreaterThanOrEqual(40)
     expect(new Set(bugs.map(({ name }) => name)).size).toBe(bugs.length)
     took.sort((a, b) => a - b)

@@ -1,10 +1,10 @@
-// What the simulation sees of a replica, from outside.
+// Tests how the simulator observes a replica from outside.
 
 import { expect, it } from 'vitest'
 import { copiesOf, corrupt } from '../../../src/lab/sim/replicas.js'
 import { mustPut, startWorld, untilFlushed } from './helpers.js'
 
-it('a key that was forgotten has no value, although its old row goes a moment later', () => {
+it('a reaped key shows no value, even though its old row is deleted a moment later', () => {
   const world = startWorld({ seed: 1, nodes: 3, reapAfterMs: 2_000 })
   const { context } = mustPut(world, 'key', 'old')
   untilFlushed(world)

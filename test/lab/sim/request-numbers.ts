@@ -1,4 +1,4 @@
-// Moves the actors of a simulated world near the end of their request numbers.
+// Helpers that move the request numbers of simulated actors close to their wraparound.
 
 import type { World } from '../../../src/lab/sim/world.js'
 
@@ -18,7 +18,7 @@ function numbered(world: World): Numbered[] {
   return all
 }
 
-/** Leaves so many numbers to each actor. */
+/** Leaves each actor `left` request numbers before the wraparound. */
 export function wrapSoon(world: World, left: number): void {
   for (const actor of numbered(world)) actor.lastRequest = 0xffff_ffff - left
 }

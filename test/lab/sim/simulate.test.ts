@@ -1,5 +1,6 @@
-// The module `ringspun/sim`, as an application uses it: a cart whose merge function keeps all items passes under every
-// fault, and one that keeps the longer cart does not. Also the reports and repeatability of runs.
+// Tests `ringspun/sim` as an application would use it. A cart whose merge function keeps all items passes
+// under every fault, and one that keeps only the longer cart does not. Also tests the reports and the
+// determinism of runs.
 
 import { describe, expect, it } from 'vitest'
 import type { Application } from '../../../src/lab/sim/application.js'
@@ -41,7 +42,7 @@ describe('an application in the simulated world', () => {
     expect(Object.keys(report.faults).length).toBeGreaterThan(Math.min(15, 3 * count))
   })
 
-  it('learns what a careless merge function loses', { timeout: 60_000 }, () => {
+  it('is shown the items that a careless merge function loses', { timeout: 60_000 }, () => {
     const { failures } = simulate({ seeds: runs(10), application: careless, bucket: { r: 2, w: 2, dw: 1 } })
     const checks = failures.flatMap(({ violations }) => violations.map(({ check }) => check))
     expect(checks).toContain('the application says so')
@@ -49,7 +50,7 @@ describe('an application in the simulated world', () => {
     expect(new Set(checks).size).toBe(1)
   })
 
-  it('learns that last-write-wins loses concurrent changes', { timeout: 60_000 }, () => {
+  it('is shown that last-write-wins loses concurrent changes', { timeout: 60_000 }, () => {
     const { failures } = simulate({
       seeds: 2,
       application: cart,
@@ -60,14 +61,14 @@ describe('an application in the simulated world', () => {
 })
 
 describe('a run', () => {
-  it.each(seeds(1, 8))('is the same whenever it is run (seed %i)', (seed) => {
+  it.each(seeds(1, 8))('is deterministic (seed %i)', (seed) => {
     const [first, second] = [runPlan(planOf(seed)), runPlan(planOf(seed))]
     expect(second.digest).toBe(first.digest)
     expect(second.outcomes).toEqual(first.outcomes)
     expect(first.events).toBeGreaterThan(1_000)
   })
 
-  it('is the same with the story, which lists the events', () => {
+  it('is unchanged by tracing, which lists its events', () => {
     const plain = runPlan(planOf(7))
     const told = runPlan(planOf(7), { trace: true })
     expect(told.outcomes).toEqual(plain.outcomes)
@@ -82,17 +83,17 @@ describe('a run', () => {
     expect(part.operations).toEqual(whole.operations.filter(({ index }) => [5, 9, 11].includes(index)))
   })
 
-  it('breaks nothing when rows cannot be read while cleared keys are dropped', () => {
+  it('finds no violation when rows are unreadable while cleared keys are dropped', () => {
     expect(runPlan(planOf(2809)).violations).toEqual([])
   })
 
-  it('breaks nothing, for the first seeds', { timeout: 900_000 }, () => {
+  it('finds no violation for the first seeds', { timeout: 900_000 }, () => {
     const { failures } = simulate({ seeds: firstSeeds })
     expect(failures.map(({ command, violations }) => `${command}: ${violations[0]?.text}`)).toEqual([])
   })
 })
 
-describe('what fails', () => {
+describe('a failing run', () => {
   it('is shrunk to the few operations and faults that cause the failure', { timeout: 120_000 }, () => {
     const given = { style: 'application', bucket: { r: 2, w: 2, dw: 1 } } as const
     const application = careless as unknown as Application

@@ -6,10 +6,10 @@ import type { Store } from '../../../src/storage/store.js'
 import { startWorld } from './helpers.js'
 
 export interface StoreMeter {
-  /** Pages of objects, and the rows in them. */
+  /** The number of pages of objects. `walkedRows` counts the rows in them. */
   pages: number
   walkedRows: number
-  /** Rows that were read by name. */
+  /** The number of rows that were read by key. */
   namedRows: number
   /** All calls that read, including those for derived rows. */
   calls: number

@@ -1,5 +1,5 @@
-// The simulated world is a function of its seed: the same seed gives the same run, line for line, so a failing seed can
-// be replayed.
+// The simulated world is a function of its seed: the same seed gives the same run, line for line, so a
+// failing seed can be replayed.
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
@@ -34,7 +34,7 @@ describe('a run of the simulated world', () => {
     expect(first.client.unanswered).toBe(0)
   })
 
-  it('another seed gives another transcript', () => {
+  it('different seeds give different transcripts', () => {
     const digests = [11, 12, 13, 14, 15].map((seed) => busyRun(seed).transcript.digest)
     expect(new Set(digests).size).toBe(digests.length)
   })

@@ -1,5 +1,5 @@
-// Compares the hash trees of a simulated cluster with trees made anew from every key on the disk and in the memory of a
-// node.
+// Compares the hash trees of a simulated cluster with trees rebuilt from every key in a node's store and
+// memory.
 
 import { expect } from 'vitest'
 import type { Key } from '../../../src/base/units.js'
@@ -57,7 +57,7 @@ function expectTrueTreesOf(world: World, node: SimNode): void {
     expect(trees.tree(partition, 1).toWords(), `live tree of ${name}`).toEqual(
       live.tree(partition, 1).toWords(),
     )
-    // The next start reads doubtful leaves again.
+    // The next start rescans leaves that are in doubt.
     if (trees.sum(partition, 1).length === 0) continue
     const kept = trees.storedTrees()
     const expected = stored.storedTrees()

@@ -1,6 +1,6 @@
-// Concurrent clients, and an oracle for their reads. Each put writes a unique value and records the values that its
-// context covers. From these alone the oracle derives the allowed results of a read, independently of the cluster's
-// clocks and dots.
+// Concurrent clients, and an oracle for their reads. Each put writes a unique value and records the values
+// that its context covers. From these alone the oracle derives the allowed results of a read, independently
+// of the cluster's clocks and dots.
 
 import { expect } from 'vitest'
 import { errorTable } from '../../../src/base/errors.js'
@@ -26,7 +26,7 @@ interface Reading {
   readonly key: string
   readonly client: number
   readonly request: SimRequest
-  /** Acknowledged by w replicas when the read began. */
+  /** The values that w replicas had acknowledged when the read started. */
   readonly due: readonly string[]
 }
 
@@ -35,11 +35,14 @@ export interface WorkloadOptions {
   readonly keys: number
   readonly write: SimWrite
   readonly r: number
-  /** Makes faults between the requests, at each step. */
+  /** Injects faults between the requests. It is called at each step. */
   readonly nemesis?: (world: World, random: Random, step: number) => void
   /** Also reads shared memory at every step, and checks that no such read misses an acknowledged write. */
   readonly glances?: boolean
-  /** Whether reads must see every write that was acknowledged before they began: r + w > n, with strict quorums. */
+  /**
+   * Whether reads must see every write that was acknowledged before they began: r + w > n, with strict
+   * quorums.
+   */
   readonly regular?: boolean
 }
 
@@ -48,7 +51,7 @@ export interface WorkloadReport {
   readonly indeterminate: number
   readonly refused: number
   readonly siblingsSeen: number
-  /** The number of answered reads of shared memory. */
+  /** The number of successful shared-memory reads. */
   readonly glances: number
   /** Acknowledged values that are in the history of no value read at the end. */
   readonly lost: readonly string[]
@@ -75,7 +78,7 @@ export class Workload {
     this.random = seededRandom(world.seed, 4242)
   }
 
-  /** Runs all steps, then waits until every request is answered. */
+  /** Runs all steps, and then waits for the response to every request. */
   run(): void {
     const { world, options, random } = this
     for (let step = 0; step < options.steps; step++) {

@@ -1,4 +1,4 @@
-// Which setting is chosen for which wishes, from a matrix with round numbers (round-matrix.ts).
+// Tests which setting is chosen for which targets, using a matrix with round numbers (round-matrix.ts).
 
 import { describe, expect, it } from 'vitest'
 import { choose, type Targets } from '../../../src/lab/tune/check.js'
@@ -9,8 +9,8 @@ const chosen = (wishes: Targets) => {
   return row && [row.n, row.r, row.w, row.dw]
 }
 
-describe('a setting', () => {
-  it('is that of the paper when little is wished', () => {
+describe('the chosen setting', () => {
+  it('is the one from the Dynamo paper when the targets are modest', () => {
     expect(chosen({ survive: 1 })).toEqual([3, 2, 2, 1])
     expect(chosen({ survive: 0 })).toEqual([3, 2, 2, 1])
     expect(chosen({ survive: 1, p999Ms: 10, stale: { share: 0, afterMs: 0 } })).toEqual([3, 2, 2, 1])
@@ -20,14 +20,14 @@ describe('a setting', () => {
     expect(chosen({ survive: 1, p999Ms: 5 })).toEqual([3, 2, 2, 0])
   })
 
-  it('has stale reads only when nothing else is quick enough, and not more than allowed', () => {
+  it('allows stale reads only if nothing else is fast enough, and only within the target', () => {
     expect(chosen({ survive: 2, p999Ms: 1, stale: { share: 0.003, afterMs: 10 } })).toEqual([3, 1, 1, 0])
     expect(chosen({ survive: 2, p999Ms: 1, stale: { share: 0.001, afterMs: 10 } })).toBeUndefined()
   })
 })
 
-describe('without a setting', () => {
-  it('each wish that can be given up has its nearest', () => {
+describe('when no setting meets all targets', () => {
+  it('the nearest setting is offered for each target that can be relaxed', () => {
     const { nearest, keepsOthers } = choose(matrix, {
       survive: 1,
       p999Ms: 0.5,
@@ -37,7 +37,7 @@ describe('without a setting', () => {
     expect(nearest.map(({ wish, row }) => [wish, row.writes.p999])).toEqual([['p999Ms', 2]])
   })
 
-  it('or each wish alone, when two cannot be met', () => {
+  it('the nearest setting is offered for each target alone, if two cannot be met', () => {
     const { nearest, keepsOthers } = choose(matrix, { survive: 4, p999Ms: 0.5 })
     expect(keepsOthers).toBe(false)
     expect(nearest.map(({ wish }) => wish)).toEqual(['p999Ms', 'survive'])

@@ -1,11 +1,14 @@
-// The model of four delays of Bailis et al. (VLDB 2012), built on `missedFor` of the product, so that their figures check it.
+// The four-delay (WARS) model of Bailis et al. (VLDB 2012). It is built on the product's `missedFor`, so that
+// their published figures test that function.
 //
-//     put --write--> replica --acknowledge--> w answers: acknowledged .. some time .. get --request--> replica --answer--> r answers
+//     put --write--> replica --acknowledge--> w responses: acknowledged
+//     ... some time later ...
+//     get --request--> replica --answer--> r responses
 
 import type { Millis } from '../../../src/base/units.js'
 import { missedFor } from '../../../src/lab/tune/predict.js'
 
-/** One put and one get, by replica. */
+/** The delays of one put and one get, by replica. */
 export interface Delays {
   readonly write: readonly Millis[]
   readonly acknowledge: readonly Millis[]
@@ -13,12 +16,12 @@ export interface Delays {
   readonly answer: readonly Millis[]
 }
 
-/** When the put has w answers. */
+/** Returns the time at which the put has w responses. */
 function acknowledgedAfter({ write, acknowledge }: Delays, w: number): Millis {
   return write.map((ms, replica) => ms + (acknowledge[replica] as Millis)).sort(ascending)[w - 1] as Millis
 }
 
-/** The replicas whose answers the get takes: the r that are first. */
+/** Returns the r replicas that respond first to the get. */
 function replicasRead({ request, answer }: Delays, r: number): readonly number[] {
   const arrivals = request.map((ms, replica) => ({ replica, at: ms + (answer[replica] as Millis) }))
   return arrivals
@@ -27,7 +30,10 @@ function replicasRead({ request, answer }: Delays, r: number): readonly number[]
     .map(({ replica }) => replica)
 }
 
-/** The share of gets that miss a write, so long after its acknowledgement. `draw` gives the delays of one put and one get. */
+/**
+ * Returns the share of gets that miss a write, for each delay in `afterMs` after its acknowledgement. `draw`
+ * returns the delays of one put and one get.
+ */
 export function staleShares(
   draw: () => Delays,
   { r, w }: { readonly r: number; readonly w: number },
@@ -48,8 +54,8 @@ export function staleShares(
 }
 
 /**
- * The same at the instant of the acknowledgement, when the w replicas that have the write and the r that are read are independent
- * and all others lack it: the worst case.
+ * Returns the worst-case share of stale gets, at the instant of the acknowledgement. It assumes that exactly
+ * w replicas have the write, and that the r replicas that are read are chosen independently.
  */
 export function staleShareMax({
   n,

@@ -1,4 +1,5 @@
-// What tuning predicts from measured puts: larger quorums by order statistics, staleness by the order in which reads take replicas.
+// Tests what the tuner predicts from measured puts: the latency of larger quorums from order statistics, and
+// staleness from the order in which reads choose replicas.
 
 import { describe, expect, it } from 'vitest'
 import {
@@ -23,12 +24,12 @@ describe('the settings', () => {
     expect(settingsOf(64)).toEqual(settingsOf(5))
   })
 
-  it('to measure: each way that a put can take, and each dw', () => {
+  it('to measure cover each route of a put and each dw', () => {
     expect(settingsToMeasure([1, 2, 3], lastWins).map(name)).toEqual([
       ...['1 1 0', '2 1 0', '2 2 0', '3 1 0', '3 2 0'],
       ...['3 2 1', '3 2 2', '3 3 3', '3 1 1'],
     ])
-    // A coordinator makes every version of a bucket of siblings.
+    // In a bucket with siblings, a coordinator creates every version.
     expect(settingsToMeasure([3], 'siblings').map(name)).toEqual([
       '3 1 0',
       '3 2 0',
@@ -39,7 +40,7 @@ describe('the settings', () => {
     ])
   })
 
-  it('survive as many nodes down as the quorums leave', () => {
+  it('tolerate as many failed nodes as their quorums allow', () => {
     expect(survivedBy({ n: 3, r: 2, w: 2, dw: 1 }, 5)).toEqual({ reads: 1, writes: 3, writesToPrimaries: 1 })
   })
 })
@@ -54,7 +55,7 @@ describe('predicted puts', () => {
     { n: 3, w: 2, dw: 1, puts: [{ stored: [1, 1, 1], acknowledged: 5 }] },
   ]
 
-  it('are the measured ones where there are some', () => {
+  it('are the measured puts if the setting was measured', () => {
     expect(putsWith({ n: 3, w: 2, dw: 0 }, measured, lastWins)).toEqual({ puts, isMeasured: true })
   })
 
@@ -86,7 +87,7 @@ describe('predicted puts', () => {
   })
 })
 
-it('the share above a value counts what is greater', () => {
+it('shareAbove counts only strictly greater values', () => {
   const sorted = Float64Array.of(-1, 0, 0, 2)
   expect([-2, -1, 0, 1, 2].map((value) => shareAbove(sorted, value))).toEqual([1, 0.75, 0.25, 0.25, 0])
   expect(shareAbove(new Float64Array(0), 0)).toBe(0)

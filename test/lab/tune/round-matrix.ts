@@ -1,4 +1,5 @@
-// A matrix with round numbers for four nodes: a replica more costs a write 1 ms, the disk 5 ms.
+// A matrix with round numbers for four nodes. Each additional replica adds 1 ms to a write, and the disk adds
+// 5 ms.
 
 import type { MatrixRow, QuorumMatrix } from '../../../src/lab/tune/matrix.js'
 import { isStrict, settingsOf, survivedBy } from '../../../src/lab/tune/settings.js'

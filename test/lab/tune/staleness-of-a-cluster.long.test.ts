@@ -1,4 +1,5 @@
-// The prediction of staleness against real threads: one writes, another reads right after each acknowledgement and some time later.
+// Checks the predicted staleness against real threads. One thread writes, and another reads right after each
+// acknowledgement and again some time later.
 
 import { expect, test } from 'vitest'
 import { checkOf } from '../../../dist/lab/tune/check.js'
@@ -22,11 +23,11 @@ function staleIn(runs: readonly Runs[]): number {
   return shares.reduce((sum, { stale }) => sum + stale, 0)
 }
 
-test('is within 5 percentage points of what the reads meet', async () => {
+test('the predicted share of stale reads is within 5 percentage points of the observed share', async () => {
   const cluster = await MeasuredCluster.open(temporary(), 5, 'last-write-wins', () => {})
   for (const n of [3, 5]) await cluster.prepare(n)
   const runs = settings.map((): Runs => [])
-  // How many reads are stale depends on the machine: more rounds where they are few.
+  // The number of stale reads depends on the machine, so run more rounds if there are few.
   for (let round = 0; round < 4 || (staleIn(runs) < 50 && round < 12); round++)
     for (const [at, setting] of settings.entries()) runs[at]?.push(await cluster.measure(setting, 1_000))
   await cluster.close()
@@ -35,7 +36,7 @@ test('is within 5 percentage points of what the reads meet', async () => {
     for (const { afterMs, predicted, interval, reads, stale } of shares) {
       const [low, high] = interval
       const name = `${JSON.stringify(setting)} after ${afterMs} ms: ${stale} of ${reads}, predicted ${predicted}`
-      // The interval is wide where a busy machine has let few reads begin in time.
+      // The interval is wide if a busy machine let only a few reads start on time.
       expect(predicted, name).toBeGreaterThan(low - 0.05)
       expect(predicted, name).toBeLessThan(high + 0.05)
       if (setting.r + setting.w > setting.n) expect(stale, name).toBe(0)

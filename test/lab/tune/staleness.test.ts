@@ -1,5 +1,5 @@
-// The model of staleness against closed forms and the figures of the PBS paper (Bailis et al., VLDB 2012, section 5), with its
-// fits of latencies at LinkedIn and Yammer.
+// The model of staleness against closed forms and the figures of the PBS paper (Bailis et al., VLDB 2012,
+// section 5), with its fits of latencies at LinkedIn and Yammer.
 
 import { describe, expect, it } from 'vitest'
 import { type Random, seededRandom } from '../../../src/base/random.js'
@@ -79,7 +79,7 @@ describe('the worst case', () => {
 
   it('is what the model gives when replicas store the write only long after the acknowledgement', () => {
     const random = seededRandom(3)
-    // The acknowledgement of the w fastest takes no time, the other replicas take for ever.
+    // The w fastest replicas acknowledge instantly, and the others take forever.
     const draw = () => {
       const order = [random(), random(), random(), random(), random()]
       const late = [...order].sort((a, b) => a - b)[2] as number

@@ -1,4 +1,4 @@
-// `ringspun tune` as a command: a short run from wishes to a setting, and wrong wishes.
+// Tests the `ringspun tune` command: a short run that turns targets into a setting, and invalid targets.
 
 import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -46,7 +46,7 @@ describe('tune', () => {
     ['--conflicts none', '--conflicts must be one of siblings, last-write-wins, got none'],
     ['--seconds 0', '--seconds must be an integer from 1 to 600, got 0'],
     ['--dir /nonexistent/x', '--dir must be a directory that exists, got /nonexistent/x'],
-  ])('%s: 64 and a sentence', (line, sentence) => {
+  ])('refuses %s with status 64 and a message', (line, sentence) => {
     expectRefused(ringspun('tune', ...line.split(' ')), 64, sentence)
   })
 })

@@ -1,9 +1,11 @@
-// Planted bugs. Each replaces one function (`file`, `of`) in a copy of the build: `plant` makes the wrong function from
-// the right one (scripts/copy-build.mjs). One of the checks in `found` must find it. Many were real bugs of ringspun,
-// Riak, Cassandra and others. When a function does not exist any more, the test fails with its name.
+// The planted bugs. Each replaces one function (`file`, `of`) in a copy of the build, and `plant` derives the
+// faulty function from the correct one (see scripts/copy-build.mjs). One of the checks in `found` must detect
+// it. Many were real bugs in ringspun, Riak, Cassandra and others. If a function no longer exists, the test
+// fails with its name.
 //
-// `focus`: runs use these kinds of faults, or this number of copies, because the usual mix meets the bug too rarely.
-// `near`: the hunt begins at this seed, and tries the earlier ones last.
+// - `focus` restricts the runs to certain kinds of faults or a certain number of replicas, for bugs that the
+//   usual mix triggers too rarely.
+// - `near` is the seed at which the search starts. Earlier seeds are tried last.
 
 import { clearBugs } from './clears.mjs'
 import { countBugs } from './counts.mjs'
@@ -31,10 +33,13 @@ export const bugs = [
   ...mergingBugs,
 ]
 
-/** The function or class that stands at each place now, by file and name. */
+/** The original and the current implementation at each patched location, by file and name. */
 const places = new Map()
 
-/** For scripts/copy-build.mjs: a switch in the place of each bug. So one copy serves all bugs, and V8 compiles it once. */
+/**
+ * Returns the patches for scripts/copy-build.mjs: a switch at the location of each bug. One copy thus serves
+ * all bugs, and V8 compiles it only once.
+ */
 export function plants() {
   const all = {}
   for (const { file, of } of bugs)
@@ -50,14 +55,14 @@ function switchOf(name, right) {
   }
 }
 
-/** From now on the copy has this bug, and no other. */
+/** Enables this bug, and disables all others. */
 export function switchOn({ file, of, plant }) {
   switchOff()
   const place = places.get(`${file} ${of}`)
   place.now = plant(place.right)
 }
 
-/** From now on the copy has no bug. */
+/** Disables all bugs. */
 export function switchOff() {
   for (const place of places.values()) place.now = place.right
 }

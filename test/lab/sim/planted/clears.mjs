@@ -1,4 +1,4 @@
-// Planted bugs in clears: what counts as cleared, and who drops it (see bugs.mjs).
+// Planted bugs in clears: which keys count as cleared, and how they are dropped (see bugs.mjs).
 
 import { lost } from './checks.mjs'
 

@@ -1,4 +1,4 @@
-// Planted bugs: the accounts by which a bucket is counted (see bugs.mjs).
+// Planted bugs in the key statistics that are used to count a bucket (see bugs.mjs).
 
 const found = ['an account is wrong']
 
@@ -23,7 +23,7 @@ export const countBugs = [
     of: 'Account.change',
     plant: (change) =>
       function (by, ends, ...rest) {
-        // A tombstone ends before everything.
+        // The end time of a tombstone is negative infinity.
         change.call(
           this,
           by,

@@ -1,4 +1,4 @@
-// Planted bugs: rules by which one node decides about a partition, left out (see bugs.mjs).
+// Planted bugs that each omit one rule of the decider protocol (see bugs.mjs).
 
 const found = ['an exact bucket is not linearizable']
 const focus = {

@@ -1,4 +1,4 @@
-// Planted bugs where objects of another host come in (see bugs.mjs).
+// Planted bugs in the merging of objects from another host (see bugs.mjs).
 
 import { latestOf } from '../../../../dist/core/versions/merge.js'
 import { differ, lost } from './checks.mjs'

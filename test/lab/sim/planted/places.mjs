@@ -1,4 +1,4 @@
-// Planted bugs: hinted handoff, handoff of partitions, and the rings of a change (see bugs.mjs).
+// Planted bugs in hinted handoff, partition handoff and ring changes (see bugs.mjs).
 
 import { hintKey } from '../../../../dist/core/protocol/hint.js'
 import { differ, lost } from './checks.mjs'

@@ -1,4 +1,4 @@
-// Planted bugs in reads, by messages and from shared memory (see bugs.mjs).
+// Planted bugs in reads, both via messages and from shared memory (see bugs.mjs).
 
 import { noteRead } from '../../../../dist/core/quorum/tally.js'
 import { differ, lost } from './checks.mjs'

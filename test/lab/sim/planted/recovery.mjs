@@ -1,5 +1,6 @@
-// Planted bugs in recovery: memory, store and log at the start of a life, and repair (see bugs.mjs). Bugs of the redo
-// log that these runs miss are found by test/runtime/restart/redo-story.test.ts (docs/internals/correctness.md).
+// Planted bugs in repair, and in the recovery of memory, store and log after a restart (see bugs.mjs). Redo
+// log bugs that these runs miss are detected by test/runtime/restart/redo-story.test.ts (see
+// docs/internals/correctness.md).
 
 import { entryState } from '../../../../dist/storage/buffer/layout.js'
 import { differ, lost } from './checks.mjs'
@@ -159,7 +160,7 @@ export const recoveryBugs = [
         const taken = this.memory.handOut(key, hash)
         if (taken !== undefined) this.memory.markFlushed(key, hash, taken.token)
       },
-    // The object is missing on one node, and in its accounts.
+    // The object is missing from one node, and from that node's key statistics.
     found: [...differ, 'an account is wrong'],
   },
 ]

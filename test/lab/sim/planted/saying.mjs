@@ -1,4 +1,7 @@
-/** Runs a function while `say(send, to, message, ...rest)` replaces the turn's `send`, which it gets as `send`. */
+/**
+ * Runs a function with `turn.send` intercepted by `say(send, to, message, ...rest)`, where `send` is the
+ * original.
+ */
 export function saying(turn, say, run) {
   turn.send = (...all) => say((...wanted) => Object.getPrototypeOf(turn).send.apply(turn, wanted), ...all)
   try {

@@ -1,4 +1,4 @@
-// Planted bugs in the order and the names of versions (see bugs.mjs).
+// Planted bugs in the ordering and identity of versions (see bugs.mjs).
 
 import { byDot } from '../../../../dist/core/versions/merge.js'
 import { back, differ, dots, lost } from './checks.mjs'
@@ -19,13 +19,13 @@ function withMore(object, siblings) {
   return { clock: object.clock, siblings: [...object.siblings, ...more].sort(byDot) }
 }
 
-/** Plants over a merge of siblings: `change(merged, local, incoming)` makes its result. */
+/** Patches the merge of siblings, so that `change(merged, local, incoming)` computes its result. */
 const merged = (change) => (merge) => (local, incoming, conflicts) => {
   const object = merge(local, incoming, conflicts)
   return local === undefined || conflicts === 'last-write-wins' ? object : change(object, local, incoming)
 }
 
-/** The same for a write: `change(object, local)`. */
+/** Patches a write, so that `change(object, local, sibling)` computes its result. */
 const written = (change) => (write) => (local, context, sibling, conflicts, timeSeconds) => {
   const object = write(local, context, sibling, conflicts, timeSeconds)
   return local === undefined || conflicts === 'last-write-wins' ? object : change(object, local, sibling)

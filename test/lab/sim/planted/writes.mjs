@@ -47,7 +47,7 @@ export const writeBugs = [
     file: 'actors/vnode/replicate.js',
     of: 'storeCopy',
     plant: (storeCopy) => (partition, key, envelope, copy, turn) => {
-      // As for an absent key.
+      // Pretend that the key is absent.
       turn.get = () => undefined
       turn.locate = () => undefined
       const outcome = storeCopy(partition, key, envelope, copy, turn)
