@@ -4,22 +4,26 @@ import { defineConfig } from 'vitest/config'
 
 const system = 'test/**/*.system.test.ts'
 const long = 'test/**/*.long.test.ts'
-/** CI runs a test on real threads again only after it timed out. test/support/setup.ts adds that condition. */
+/** CI retries a test on real threads only after a timeout. test/support/setup.ts adds that condition. */
 const retry = process.env.CI === undefined ? 0 : 2
 /**
- * Tests name files of src/ and get those of dist/, which Node loads itself. Vitest would transform each module again in each process, and
- * its modules call each other through getters. Coverage is measured on src/.
+ * Tests import from src/, but get the files in dist/, which Node loads natively. Otherwise Vitest would
+ * transform every module again in each process, and the modules would call each other through getters.
+ * Coverage is measured on src/.
  */
 const dist = fileURLToPath(new URL('dist/', import.meta.url))
 const alias = process.argv.includes('--coverage') ? [] : [{ find: /^(\.\.\/)+src\//, replacement: dist }]
-/** Tests that move the clock of ringspun/testing, which holds for a whole process: each file has one of its own. */
+/**
+ * Finds the tests that move the clock of ringspun/testing. That clock is process-wide, so each of these files
+ * gets its own process.
+ */
 const movesClock = (kind: string): string[] =>
   readdirSync('test', { recursive: true, encoding: 'utf8' })
     .map((file) => `test/${file.replaceAll('\\', '/')}`)
     .filter((file) => file.endsWith(`.${kind}.test.ts`) && readFileSync(file, 'utf8').includes('/testing.js'))
 const simulated = ['test/scenarios/**/*.test.ts', 'test/lab/sim/**/*.test.ts']
 
-// The folder and the name of a file say when it runs (CONTRIBUTING.md).
+// The folder and name of a test file determine when it runs (see CONTRIBUTING.md).
 export default defineConfig({
   test: {
     alias,
@@ -28,7 +32,7 @@ export default defineConfig({
     reporters: ['default', './test/support/retried.ts'],
     globalSetup: ['./test/support/build.ts'],
     setupFiles: ['./test/support/setup.ts'],
-    // Tests on real threads wait for much of their time, so there are more files at once than cores.
+    // Tests on real threads spend much of their time waiting, so more files run at once than there are cores.
     maxWorkers: 4,
     projects: [
       {
@@ -57,9 +61,9 @@ export default defineConfig({
     ],
     testTimeout: 60_000,
     hookTimeout: 60_000,
-    // A busy machine is no fault.
+    // The timeout is generous, so that a busy machine does not fail a test.
     expect: { poll: { timeout: 30_000 } },
-    // Of the simulated world (npm run coverage): the actors, and what they are made of.
+    // `npm run coverage` measures how much of the actors and their dependencies the simulator covers.
     coverage: {
       provider: 'v8',
       include: ['actors', 'base', 'core'].map((folder) => `src/${folder}/**/*.ts`),

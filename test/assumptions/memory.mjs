@@ -1,5 +1,6 @@
-// Assumptions about memory that processes share (src/base/system/shared-pages.ts): V8 lets other pages take the place of those of a
-// SharedArrayBuffer, and all that holds between threads holds between processes.
+// Assumptions about memory that processes share (src/base/system/shared-pages.ts). V8 must tolerate other
+// pages being mapped over those of a SharedArrayBuffer, and everything that holds between threads must also
+// hold between processes.
 
 import { execFile } from 'node:child_process'
 import { closeSync, fstatSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
@@ -12,7 +13,7 @@ import { hold, message, skipped, thread } from './tools.mjs'
 
 const isElsewhere = process.platform !== 'linux' && skipped('only Linux shares memory between processes')
 
-/** Calls `use` with the module that makes memory, while it offers all memory to other processes. */
+/** Calls `use` with the shared-memory module, while that module offers all its memory to other processes. */
 async function offered(load, use) {
   const memory = await load('base/system/shared-memory.js')
   const directory = mkdtempSync(join(tmpdir(), 'ringspun-memory-'))
@@ -26,13 +27,15 @@ async function offered(load, use) {
   }
 }
 
-/** How many of these files the process uses as memory, by their inodes. */
+/** Returns how many of these files, given by inode, the process has mapped. */
 function mapped(files) {
   const lines = readFileSync('/proc/self/maps', 'latin1').split('\n')
   return lines.filter((line) => files.has(Number(line.split(/\s+/)[4]))).length
 }
 
-/** Uses 100 pieces of memory, and answers their files. No reference to the memory is left. */
+/**
+ * Allocates and fills 100 pieces of memory, and returns their inodes. It keeps no reference to the memory.
+ */
 function useMemory(createSharedMemory, describeMemory) {
   const all = Array.from({ length: 100 }, (_, i) => createSharedMemory('object buffer', 1 + i * 10_000))
   const files = new Set(all.map((memory) => describeMemory(memory).file))
@@ -46,7 +49,10 @@ function useMemory(createSharedMemory, describeMemory) {
   return files
 }
 
-/** Another process: it adds to two words, and ends the wait of this one by a plain store. */
+/**
+ * The program of the second process. It signals that it is ready with a plain store, and then increments two
+ * words.
+ */
 const adding = `
   const { openMemory } = await import(process.argv[1])
   const name = JSON.parse(process.argv[2])
@@ -121,7 +127,7 @@ export const memoryChecks = [
         const descriptor = await message(worker)
         const files = []
         const ended = worker.terminate()
-        // These take the number as soon as it is free, and would be closed by a second close.
+        // One of these files reuses the descriptor as soon as it is free, and a double close would close it.
         for (let i = 0; i < 20; i++) {
           files.push(openSync('/dev/null', 'r'))
           await new Promise((resolve) => setImmediate(resolve))

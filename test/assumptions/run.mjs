@@ -1,7 +1,8 @@
-// Runs the checks of assumptions with the Node that runs this, each in a process of its own, against a built product:
-//   node run.mjs <dist>            all of them, one line each; exits with 1 when one does not hold
-//   node run.mjs <dist> <name>     one of them, in this process; its result as JSON
-// scripts/package/check-package.mjs runs them on every supported line of Node.
+// Checks ringspun's assumptions about its platform against a build, using the current version of Node.js.
+// Each check runs in its own process. scripts/package/check-package.mjs runs them on every supported version.
+//
+//     node run.mjs <dist>          runs all checks, and exits with 1 if one fails
+//     node run.mjs <dist> <name>   runs one check in this process, and prints its result as JSON
 
 import { spawnSync } from 'node:child_process'
 import { join, resolve } from 'node:path'

@@ -1,5 +1,6 @@
-// A process that writes to a store until it is killed ('commit') or until a write fails ('fill', 'raw': its parent has
-// limited the size of files). Arguments: what to do, URL of the built module, directory.
+// A process that writes to a store until it is killed ('commit'), or until a write exceeds the file size
+// limit that its parent has set ('fill' and 'raw'). Arguments: the mode, the URL of the built module, and the
+// directory.
 
 import { spawnSync } from 'node:child_process'
 import { writeSync } from 'node:fs'
@@ -64,7 +65,7 @@ async function raw() {
       say(`FAILED ${reason(error)}`)
     })
   }
-  // There is room again.
+  // Lift the limit, as if disk space had been freed.
   const lifted = spawnSync('prlimit', ['--pid', String(process.pid), '--fsize=unlimited:'])
   say(lifted.status === 0 ? 'LIFTED' : 'NOT LIFTED')
   for (let i = 0; i < 20; i++) {

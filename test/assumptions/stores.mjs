@@ -1,7 +1,10 @@
-// Assumptions about RocksDB behind the store port (src/storage/rocksdb/rocksdb-store.ts): a batch is there whole or not
-// at all, the log survives the death of the process and of the thread, and after one failed write the store refuses all
-// others. The disk of the simulated world (src/lab/sim/disk.ts, src/storage/memory-store.ts) behaves the same. Failed
-// fsyncs, torn and damaged logs: test/storage/rocksdb/rocksdb-store.system.test.ts.
+// Assumptions about RocksDB behind the store interface (src/storage/rocksdb/rocksdb-store.ts):
+// - A batch is atomic.
+// - The log survives the death of the process and of the thread.
+// - After one failed write, the store refuses all later writes.
+//
+// The simulated disk (src/lab/sim/disk.ts, src/storage/memory-store.ts) behaves the same way.
+// test/storage/rocksdb/rocksdb-store.system.test.ts covers failed fsyncs, and torn or corrupt logs.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -23,7 +26,7 @@ async function inDirectory(work) {
   }
 }
 
-/** The number of whole batches in a store; throws when one is there in part, or one is missing between others. */
+/** Opens the store and counts its batches. Throws if a batch is partial, or missing between others. */
 async function wholeBatches(load, dir) {
   const { openRocksStore } = await load('storage/rocksdb/rocksdb-store.js')
   const store = await promised((done) => openRocksStore(dir, {}, done))
@@ -38,7 +41,7 @@ async function wholeBatches(load, dir) {
   return { count: counts.size, store }
 }
 
-/** Runs store-child.mjs, through `wrap` when it is given, until `enough` lines have come or it ends. */
+/** Runs store-child.mjs, prefixed with the command `wrap`, until it has printed `enough` lines or exits. */
 async function runChild(args, wrap, enough = Number.POSITIVE_INFINITY) {
   const [command, ...more] = [...wrap, process.execPath, child, ...args]
   const running = spawn(command, more, { stdio: ['ignore', 'pipe', 'inherit'] })
@@ -115,8 +118,8 @@ const survival = [
           Atomics.store(words, 0, 0)
           const worker = thread(source, data)
           awaitWord(words, 0, 50 * life)
-          // Ends the thread as nodes are ended. A thread that ends while it fills a batch would commit half of it
-          // (docs/internals/correctness.md).
+          // Terminate the thread the way nodes are terminated. A thread that is terminated while it fills a
+          // batch would commit half of it (see docs/internals/correctness.md).
           await new NativeGate(gate).shut()
           await worker.terminate()
           const answered = Atomics.load(words, 0)
@@ -137,7 +140,7 @@ const failing = [
     run: ({ load, url }) =>
       inDirectory(async (dir) => {
         if (process.platform === 'win32') return skipped('there are no limits of file sizes here')
-        // The limit of file sizes, which acts as a full disk for one file. Its unit differs between shells.
+        // A file size limit acts like a full disk for one file. Its unit differs between shells.
         const limit = ['sh', '-c', 'ulimit -S -f 256; exec "$0" "$@"']
         const said = await runChild(['fill', url('storage/rocksdb/rocksdb-store.js'), dir], limit)
         const [answered, failure, later, closed] = said

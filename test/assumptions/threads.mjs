@@ -1,5 +1,5 @@
-// Assumptions about threads and ports: the order of messages, and the effects of the death of a thread. More of the
-// same kind, with the real nodes: `npm run chaos`; test/runtime/threads.
+// Assumptions about threads and ports: the order of messages, and the effects of a thread's death. `npm run
+// chaos` and test/runtime/threads test similar properties with real nodes.
 
 import { once } from 'node:events'
 import { MessageChannel } from 'node:worker_threads'
@@ -10,7 +10,7 @@ const counting = `
   for (let i = 0; i < count; i++) port.postMessage(i)
 `
 
-/** Runs in a thread: writes numbers into a mailbox of the product, some of them in pieces. */
+/** The source of a thread that writes numbered messages into a ringspun mailbox, some of them in pieces. */
 const mailing = `
   import(workerData.url).then(({ MailboxWriter }) => {
     const { memory, count, life } = workerData
@@ -254,7 +254,8 @@ const loading = [
     name: 'ended-while-loading',
     title: 'a thread that is terminated while it loads its program ends alone',
     async run({ url }) {
-      // With ES modules to link, the whole process would end on Node 20 and 22, in v8::Module::IsGraphAsync.
+      // If the thread were linking ES modules, the whole process would crash on Node 20 and 22, in
+      // v8::Module::IsGraphAsync.
       const source = `require(require('node:url').fileURLToPath(workerData.url)); parentPort.postMessage('loaded')`
       let loading = 0
       const one = async (ms) => {
@@ -286,7 +287,7 @@ const beginning = [
       hold(execArgv.length > 10, `only ${execArgv} are kept`)
       let reason = 'it takes a flag that does not exist'
       try {
-        // With this flag no thread starts.
+        // The unknown flag prevents the thread from starting, and the error lists every rejected flag.
         thread('', {}, { execArgv: [...execArgv, '--no-such-flag'] })
       } catch (error) {
         reason = error.message

@@ -1,5 +1,6 @@
-// What the checks of assumptions share: a thread from a text, its messages and its end, and a failure with a reason.
-// Plain JavaScript, nothing but Node: scripts/package/check-package.mjs runs the checks on every supported line.
+// Helpers for the checks of assumptions: starting a thread from source code, waiting for its messages and its
+// exit, and failing with a reason. This is plain JavaScript without dependencies, because
+// scripts/package/check-package.mjs runs the checks on every supported version of Node.js.
 
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
@@ -9,7 +10,7 @@ export function hold(isSo, reason) {
   if (!isSo) throw new Error(reason)
 }
 
-/** What a check returns when it cannot be made here. */
+/** The result of a check that cannot run on this machine. */
 export function skipped(reason) {
   return { skipped: reason }
 }
@@ -19,12 +20,15 @@ const preamble = `
   const words = workerData.words && new Int32Array(workerData.words)
 `
 
-/** A thread that runs `source`, which sees `parentPort`, `workerData` and `words`, a view of `workerData.words`. */
+/**
+ * Starts a thread that runs `source`. The source can use `parentPort`, `workerData` and `words`, which is a
+ * view of `workerData.words`.
+ */
 export function thread(source, workerData = {}, options = {}) {
   return new Worker(preamble + source, { eval: true, workerData, ...options })
 }
 
-/** Shared words, all 0. */
+/** Allocates zeroed words in shared memory. */
 export function sharedWords(count = 16) {
   return new Int32Array(new SharedArrayBuffer(count * 4))
 }
@@ -34,7 +38,7 @@ export async function message(from) {
   return value
 }
 
-/** The exit codes that have come so far, and the first of them. */
+/** Collects the exit codes of a worker, and returns them along with a promise for the first. */
 export function watchExit(worker) {
   const codes = []
   const first = new Promise((resolve) => {
@@ -46,12 +50,12 @@ export function watchExit(worker) {
   return { codes, first }
 }
 
-/** Lets everything happen that is due: several rounds of the event loop. */
+/** Waits for several rounds of the event loop, so that everything that is due can run. */
 export async function rounds(count = 5) {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve))
 }
 
-/** Waits for a word to reach a value, without a round of the event loop. */
+/** Blocks until a word reaches a value, without running the event loop. */
 export function awaitWord(words, at, value) {
   const end = Date.now() + 4_000
   for (let seen = Atomics.load(words, at); seen < value; seen = Atomics.load(words, at)) {
@@ -60,7 +64,7 @@ export function awaitWord(words, at, value) {
   }
 }
 
-/** The callback style of the store as a promise. */
+/** Wraps a callback-style call of the store in a promise. */
 export function promised(call) {
   return new Promise((resolve, reject) => {
     call((error, result) => (error === undefined ? resolve(result) : reject(error)))

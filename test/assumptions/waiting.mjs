@@ -1,5 +1,6 @@
-// Assumptions about waiting: Atomics across threads (the doorbell, src/runtime/threads/doorbell.ts), timers and the
-// clocks of threads (src/runtime/threads/clock.ts). The doorbell itself: test/runtime/threads/doorbell.system.test.ts.
+// Assumptions about waiting: Atomics across threads (used by src/runtime/threads/doorbell.ts), timers, and
+// the clocks of threads (src/runtime/threads/clock.ts). test/runtime/threads/doorbell.system.test.ts tests
+// the doorbell itself.
 
 import { once } from 'node:events'
 import { performance } from 'node:perf_hooks'
@@ -118,7 +119,7 @@ const clocks = [
       const seen = []
       const fire = (name) => () => seen.push(name)
       for (let i = 0; i < 50; i++) setTimeout(fire(i), 10)
-      // Armed last: this thread may stand still between two of them.
+      // This timer is armed last, because the thread may be paused between any two of these calls.
       setTimeout(fire('late'), 30)
       await new Promise((resolve) => setTimeout(resolve, 60))
       const expected = [...Array.from({ length: 50 }, (_, i) => i), 'late']
@@ -152,7 +153,8 @@ const clocks = [
       }
       hold(apart <= 1, `Date.now differs by ${apart} ms`)
       await worker.terminate()
-      // Measured and not relied on: the origin of performance.now() was one a thread in older runtimes.
+      // This is reported but not relied on. In older runtimes, each thread had its own origin for
+      // performance.now().
       return {
         said: `performance.timeOrigin ${origin === performance.timeOrigin ? 'is the same' : 'differs'}`,
       }

@@ -1,4 +1,4 @@
-// The programs in examples/ run as they stand, and print what they promise.
+// Runs the programs in examples/ unmodified, and checks their output.
 
 import { execFile } from 'node:child_process'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
@@ -88,21 +88,21 @@ The server is back, and both hosts have everything: [ [ 'jam', 'milk', 'tea' ], 
 `,
 }
 
-/** Numbers behind "Look:" differ from run to run, but for a 0. */
+/** Masks the numbers on lines that start with "Look:", because they vary between runs. A 0 is kept. */
 function comparable(output: string): string {
   return output.replace(/^Look:.*$/gm, (line) =>
     line.replace(/\d+(\.\d+)?/g, (number) => (number === '0' ? number : '#')),
   )
 }
 
-it('each program is tested', () => {
+it('every example has an expected output', () => {
   const programs = readdirSync(`${root}/examples`).filter((name) => name.endsWith('.mjs'))
   expect(programs.sort()).toEqual(Object.keys(outputs).sort())
 })
 
-/** What a program prints. */
+/** Runs an example, and returns its output. */
 async function run(name: string, variables: NodeJS.ProcessEnv = {}): Promise<string> {
-  // Some leave a data directory, whose nodes end a moment after the program.
+  // Some examples leave a data directory behind, whose nodes stop shortly after the program exits.
   const home = mkdtempSync(join(tmpdir(), 'ringspun-examples-'))
   onTestFinished(() => rmSync(home, { recursive: true, force: true, maxRetries: 20, retryDelay: 100 }))
   const env = { ...process.env, TMPDIR: home, ...variables }
@@ -114,13 +114,13 @@ const needingNats = ['hosts.mjs']
 const runnable = Object.keys(outputs).filter((name) => hasNats || !needingNats.includes(name))
 
 it.each(runnable)(
-  '%s',
+  '%s prints the expected output',
   async (name) => {
     expect(comparable(`\n${await run(name)}`)).toBe(outputs[name])
   },
   120_000,
 )
 
-it('hosts.mjs says what it needs where there is no nats-server', async () => {
+it('hosts.mjs explains that it needs nats-server if that is not installed', async () => {
   expect(await run('hosts.mjs', { PATH: '' })).toMatch(/^Install nats-server, .+ENOENT\n$/)
 })

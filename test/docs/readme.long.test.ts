@@ -1,5 +1,5 @@
-// The programs of the documentation run as they stand against the built package. docs/operations/running.md names the commands and
-// options that the command line has.
+// Runs the programs in the documentation unmodified against the built package. Also checks that
+// docs/operations/running.md lists the actual commands and options of the command line.
 
 import { execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -11,12 +11,12 @@ import { blocksOf, manual, promisedOutput, root, textOf } from './pages.js'
 
 const node = promisify(execFile)
 
-/** Programs of the manual, as they are written. */
+/** The programs in the manual, verbatim. */
 const programs = manual.flatMap((page) =>
   blocksOf(page, 'js').map((text, index) => ({ name: `${page} ${index + 1}`, text })),
 )
 
-describe('the programs', () => {
+describe('the programs in the manual', () => {
   let dir: string
 
   beforeAll(() => {
@@ -29,7 +29,7 @@ describe('the programs', () => {
 
   afterAll(() => rmSync(dir, { recursive: true, force: true }))
 
-  it('are these', () => {
+  it('are all found', () => {
     expect(programs.map(({ name }) => name)).toEqual([
       'README.md 1',
       'docs/guides/adapters.md 1',
@@ -64,7 +64,7 @@ describe('the programs', () => {
     ])
   })
 
-  // One after the other in one folder, and that of the README once more: as a newcomer tries them.
+  // Run them in sequence in one directory, as a newcomer would, and the README's program a second time.
   it.each([...programs, ...programs.slice(0, 1)])(
     '$name prints what its comments say',
     async ({ text }) => {
@@ -119,7 +119,7 @@ describe('the command line', () => {
     expect(real.length).toBeGreaterThan(5)
   })
 
-  it('what the server says when it is ready is what docs/operations/running.md says', async () => {
+  it('the ready line of the server matches docs/operations/running.md', async () => {
     const line = 'ringspun ready resp=HOST:PORT nodes=K pid=PID'
     expect(await help('serve')).toContain(line)
     expect(textOf('docs/operations/running.md')).toContain(line)

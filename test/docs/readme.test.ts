@@ -1,4 +1,5 @@
-// The tables of the documentation equal the source. The options, links and paths that it names exist.
+// Checks that the tables in the documentation match the source, and that the options, links and paths it
+// mentions exist.
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -15,7 +16,7 @@ const linksOf = (page: string) =>
     anchor,
   }))
 
-/** Headings as links name them. */
+/** Returns the anchors of a page's headings. */
 const headingsOf = (path: string) =>
   [...readFileSync(path, 'utf8').matchAll(/^#+ (.+)$/gm)].map(([, heading]) =>
     (heading as string)
@@ -79,7 +80,7 @@ describe('the tables', () => {
     expect(unexportedTypes()).toEqual([])
   })
 
-  it('say of every limit what it is of', () => {
+  it('describe every limit', () => {
     expect(textOf('docs/reference/limits.md')).not.toMatch(/\|\s*\|$/m)
   })
 
@@ -92,8 +93,8 @@ describe('the tables', () => {
   })
 })
 
-describe('the words', () => {
-  it.each(pages)('links of %s lead to files and headings that are there', (page) => {
+describe('the documentation', () => {
+  it.each(pages)('%s links only to files and headings that exist', (page) => {
     const broken = linksOf(page).filter(({ path, anchor }) => {
       if (!existsSync(path)) return true
       return anchor !== undefined && !headingsOf(path).includes(anchor)
@@ -101,20 +102,20 @@ describe('the words', () => {
     expect(broken).toEqual([])
   })
 
-  it.each(pages)('paths that %s names are there', (page) => {
+  it.each(pages)('%s mentions only paths that exist', (page) => {
     const paths = [...textOf(page).matchAll(/`((?:src|test|docs|scripts|bench)\/[\w./-]+)`/g)]
     expect(paths.map(([, path]) => path as string).filter((path) => !existsSync(join(root, path)))).toEqual(
       [],
     )
   })
 
-  it('the table of folders has each of them, in the order in which they may import', () => {
+  it('lists every source folder in ARCHITECTURE.md, in import order', () => {
     const text = readFileSync(join(root, 'ARCHITECTURE.md'), 'utf8')
     const named = [...text.matchAll(/^\| `(src\/[\w/-]+)\/` \|/gm)].map(([, folder]) => folder)
     expect(named).toEqual(layers.filter((layer) => !layer.endsWith('.ts')))
   })
 
-  it('the commands of package.json are those that the README says', () => {
+  it('gives commands in the README that match package.json', () => {
     const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
       version: string
       scripts: Record<string, string>

@@ -11,7 +11,7 @@ import { textOf } from './pages.js'
 
 const limitsSource = new URL('../../src/base/limits.ts', import.meta.url)
 
-/** The page names the limits that users meet. Their values and meanings come from the source. */
+/** The page selects the limits that matter to users. Their values and meanings come from the source. */
 export function limitsTable(): string {
   const comments = limitComments()
   const values: Readonly<Record<string, number>> = limits
@@ -24,7 +24,7 @@ export function limitsTable(): string {
   return ['| Limit | Value | Meaning |', '|---|---|---|', ...rows].join('\n')
 }
 
-/** The comment above each limit, its first sentence. */
+/** Returns the first sentence of each limit's doc comment. */
 function limitComments(): Map<string, string> {
   const text = readFileSync(limitsSource, 'utf8')
   const found = new Map<string, string>()

@@ -1,6 +1,6 @@
-// The data directory of a real cluster with one damaged file: it opens, or is refused with an error code of
-// directories, and never with another error. No file can change a prototype. The contents of valid files are tested in
-// test/storage, damaged stores in test/scenarios/corruption.
+// Corrupts one file at a time in the data directory of a real cluster. The directory must open or be refused
+// with a `data-dir-*` code, and never fail with another error. No file may pollute a prototype. test/storage
+// covers the contents of valid files, and test/scenarios/corruption covers corrupt stores.
 
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -55,7 +55,7 @@ function answerOf(act: (directory: DataDirectory) => void): string {
   }
 }
 
-/** Runs with each spoiled version of the file in its place, and puts the file back. */
+/** Runs `check` with each mutated version of the file, and then restores the file. */
 function withSpoiled(file: string, runs: number, check: (bytes: Buffer) => void): void {
   const path = join(dir, file)
   const whole = readFileSync(path)
@@ -74,7 +74,7 @@ function withSpoiled(file: string, runs: number, check: (bytes: Buffer) => void)
 
 const ofTheDirectory = ['opened', 'data-dir-invalid', 'data-dir-format', 'data-dir-layout']
 
-describe('a spoiled file of a real directory', () => {
+describe('a corrupt file in a real data directory', () => {
   it('ringspun.json is read or refused', () => {
     const answers = new Set<string>()
     withSpoiled('ringspun.json', 250, () => answers.add(answerOf(() => {})))
@@ -106,7 +106,7 @@ describe('a spoiled file of a real directory', () => {
     expect(answers.has('data-dir-invalid')).toBe(true)
     const whole = readFileSync(join(dir, 'buckets.json'))
     try {
-      // A valid name of a bucket.
+      // These are valid bucket names.
       replaceFile(join(dir, 'buckets.json'), '{"__proto__": {"n": 2}, "constructor": {"n": 1}}')
       expect(answerOf(read)).toBe('opened')
       replaceFile(join(dir, 'buckets.json'), '{"sessions": {"__proto__": {"n": 2}}}')
@@ -118,7 +118,7 @@ describe('a spoiled file of a real directory', () => {
     expect(answerOf(read)).toBe('opened')
   })
 
-  it('ring.json that is JSON of anything is refused', () => {
+  it('ring.json with arbitrary JSON is refused', () => {
     const whole = readFileSync(join(dir, 'ring.json'))
     try {
       fc.assert(
@@ -147,7 +147,7 @@ describe('a spoiled file of a real directory', () => {
     rmSync(path)
   })
 
-  it.each(['ringspun.json', 'ring.json'])('%s with poisoned names changes no prototype', (file) => {
+  it.each(['ringspun.json', 'ring.json'])('%s with keys such as __proto__ pollutes no prototype', (file) => {
     const path = join(dir, file)
     const whole = readFileSync(path)
     const poison = '{"__proto__": {"polluted": 1}, "constructor": {"prototype": {"polluted": 1}},'
@@ -159,7 +159,7 @@ describe('a spoiled file of a real directory', () => {
   })
 })
 
-describe('a spoiled buckets.json keeps the cluster closed, and says which file it is', () => {
+describe('a corrupt buckets.json is refused by name, and left unchanged', () => {
   const cases: readonly (readonly [string, string])[] = [
     ['cut off', '{"sessions": {"n"'],
     ['a list', '[]'],

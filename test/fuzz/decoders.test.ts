@@ -1,6 +1,6 @@
-// For any bytes, a decoder answers a result or throws its own error: envelopes from a run of the simulated world, rows
-// of trees, keys of hints. No decoded value changes a prototype. The laws of each codec are tested in test/core/protocol,
-// test/core/versions, test/core/membership and test/server/resp.
+// For any input, a decoder must return a result or throw its own error, and must not pollute a prototype. The
+// inputs are mutated envelopes from a simulated run, store rows and hint keys. The properties of each codec
+// are tested in test/core/protocol, test/core/versions, test/core/membership and test/server/resp.
 
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
@@ -44,7 +44,9 @@ function encoded(envelope: Envelope): Buffer {
   return writer.copy()
 }
 
-/** Envelopes of a run with writes, reads, a death and a repair: up to eight of each message. */
+/**
+ * Captures up to eight envelopes of each message type from a run with writes, reads, a crash and a repair.
+ */
 function capture(): Map<string, Buffer[]> {
   const captures = new Map<string, Buffer[]>()
   const send = Network.prototype.send
@@ -70,7 +72,7 @@ function capture(): Map<string, Buffer[]> {
 }
 
 describe('envelopes of a real run', () => {
-  it('spoiled in any way are Malformed, or an envelope with a message that has a type', () => {
+  it('decode to a typed message or are Malformed, however they are mutated', () => {
     const captures = capture()
     // The run must have many kinds of messages.
     const said = ['put', 'put-answered', 'replicate', 'replicated', 'fetch', 'fetched', 'store-hint']
@@ -89,7 +91,7 @@ describe('envelopes of a real run', () => {
   })
 })
 
-describe('a message with poison in its body', () => {
+describe('a message with a hostile body', () => {
   const header = encoded({
     to: { kind: 'gateway', node: 1, partition: 0 },
     from: { kind: 'client', node: 0, partition: 0 },
@@ -112,7 +114,7 @@ describe('a message with poison in its body', () => {
       [name, 'a field', fixed(name)] as const,
       [name, 'a record', record(name)] as const,
     ]),
-  )('%s as %s changes no prototype', (_name, _how, body) => {
+  )('with %s as %s pollutes no prototype', (_name, _how, body) => {
     const bytes = Buffer.from([...header, ...body])
     const envelope = readOrMalformed(() => decodeEnvelope(bytes, 0, bytes.length))
     const reached = [{}, [], () => {}, envelope?.message].map(
@@ -127,7 +129,7 @@ describe('a message with poison in its body', () => {
     expect(readOrMalformed(() => decodeEnvelope(bytes, 0, bytes.length))).toBeUndefined()
   })
 
-  it('of valid MessagePack that is no message is Malformed', () => {
+  it('of valid MessagePack that is not a message is Malformed', () => {
     const packr = new Packr({ useRecords: false })
     fc.assert(
       fc.property(fc.jsonValue({ maxDepth: 4 }), (value) => {
@@ -139,7 +141,7 @@ describe('a message with poison in its body', () => {
   })
 })
 
-describe('rows of trees', () => {
+describe('rows of hash trees', () => {
   const word = fc.integer({ min: 0, max: 0xffff_ffff })
   const change = fc.record({
     slot: word,
@@ -160,7 +162,7 @@ describe('rows of trees', () => {
     return Buffer.concat([body, seal])
   }
 
-  it('give back the changes that were written', () => {
+  it('survive a round trip', () => {
     fc.assert(
       fc.property(fc.array(change, { maxLength: 300 }), (changes) => {
         expect(decodeChanges(rowOf(changes))).toEqual(changes)
@@ -169,7 +171,7 @@ describe('rows of trees', () => {
     )
   })
 
-  it('spoiled are Malformed: the checksum is checked first', () => {
+  it('are Malformed when mutated, because the checksum is verified first', () => {
     const row = rowOf(fc.sample(change, { numRuns: 40, seed: 9 }))
     fc.assert(
       fc.property(mutated([row]), (bytes) => {
@@ -183,7 +185,7 @@ describe('rows of trees', () => {
     )
   })
 
-  it('of noise with a right checksum are Malformed, or as many changes as there are bytes for', () => {
+  it('of random bytes with a valid checksum decode only if their length is right', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (body) => {
         const changes = readOrMalformed(() => decodeChanges(sealed(body)))
@@ -205,7 +207,7 @@ describe('other rows of a store', () => {
   it.each([
     ['a meta row', metas, decodeMeta],
     ['a history of membership', histories.map((bytes) => Buffer.from(bytes)), decodeHistory],
-  ] as const)('%s that is spoiled is Malformed', (_what, captures, decode) => {
+  ] as const)('%s is Malformed when mutated', (_what, captures, decode) => {
     fc.assert(
       fc.property(mutated(captures), (bytes) => {
         fc.pre(!captures.some((each) => each.equals(bytes)))
@@ -215,7 +217,7 @@ describe('other rows of a store', () => {
     )
   })
 
-  it('a meta row that declares more than it holds takes no memory, even with a right checksum', () => {
+  it('a meta row with an inflated length allocates no memory, even with a valid checksum', () => {
     const [whole] = metas as [Buffer]
     const body = Buffer.concat([whole.subarray(0, 42), Buffer.alloc(7, 0xff), Buffer.of(0x0f)])
     const seal = Buffer.alloc(4)
@@ -226,7 +228,7 @@ describe('other rows of a store', () => {
     expect(after.heapTotal + after.external - before.heapTotal - before.external).toBeLessThan(1 << 25)
   })
 
-  it('an object or a hint that is spoiled or under another key is Malformed', () => {
+  it('an object is Malformed when mutated or read under another key', () => {
     const sibling = { dot: { actor: 1, counter: 1 }, stamp: 5, deleted: false, expires: 0, encoding: 0 }
     const clock = [{ actor: 1, counter: 1, time: 5 }]
     const object = { clock, siblings: [{ ...sibling, value: Buffer.from('a value of some length') }] }
@@ -244,13 +246,13 @@ describe('other rows of a store', () => {
   })
 })
 
-describe('keys of hints', () => {
+describe('hint keys', () => {
   const owner = fc.integer({ min: 0, max: 64 })
   const key = fc
     .uint8Array({ minLength: 1, maxLength: 80 })
     .map((bytes) => `bucket\0${keyText(bytes)}`) as fc.Arbitrary<Key>
 
-  it('give back owner and key, whatever bytes the key has, and two are equal only when both are', () => {
+  it('encode the owner and any key without ambiguity', () => {
     fc.assert(
       fc.property(owner, key, owner, key, (first, one, second, other) => {
         const hint = hintKey(first, one)
@@ -260,7 +262,7 @@ describe('keys of hints', () => {
     )
   })
 
-  it('cannot be made by a user: no name of a bucket begins with their prefix', () => {
+  it('cannot be forged by a user, because no bucket name starts with their prefix', () => {
     fc.assert(
       fc.property(fc.string({ minLength: 1, maxLength: 20, unit: 'binary' }), key, (bucket, each) => {
         expect(isHintKey(each)).toBe(false)

@@ -1,6 +1,6 @@
-// Input from clients: cursors of listings and of SCAN, context tokens, requests of the Redis protocol. Any input is
-// accepted or refused with the right error. A cursor never leads out of its bucket, and declared lengths take no memory
-// before their bytes arrive.
+// Input from clients: cursors of listings and of SCAN, context tokens, requests of the Redis protocol. Any
+// input is accepted or refused with the right error. A cursor never leads out of its bucket, and declared
+// lengths take no memory before their bytes arrive.
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -30,7 +30,10 @@ const bucket = {
   properties: { n: 3, r: 2, conflicts: 'siblings' },
 }
 
-/** Lists from a cursor: answers the request to the nodes, the cursor of the next page, or the code of the refusal. */
+/**
+ * Lists a page from a cursor. Returns the requests sent to the nodes, and the error code if the cursor was
+ * refused.
+ */
 async function list(cursor: string | undefined, next?: string) {
   const asked: Asked[] = []
   const send = async (message: Asked) => {
@@ -63,13 +66,13 @@ describe('the cursor of a listing', () => {
     }
   }
 
-  it('spoiled in any way is refused, or goes on somewhere in its own bucket', async () => {
+  it('is refused or stays within its own bucket, however it is mutated', async () => {
     const spoiled = mutated(cursors.map((cursor) => Buffer.from(cursor)))
     const property = fc.asyncProperty(spoiled, (bytes) => expectHarmless(bytes.toString('latin1')))
     await fc.assert(property, { numRuns: runs(400) })
   })
 
-  it('of any text is refused, or goes on somewhere in its own bucket', async () => {
+  it('is refused or stays within its own bucket if it is an arbitrary string', async () => {
     const number = fc.oneof(
       fc.nat().map(String),
       fc.constantFrom('', '00000', '99999', '9'.repeat(15), '1e3'),
@@ -81,7 +84,7 @@ describe('the cursor of a listing', () => {
     await fc.assert(fc.asyncProperty(text, expectHarmless), { numRuns: runs(400) })
   })
 
-  it('that is no string, or far too long, is refused before it is decoded', async () => {
+  it('that is not a string, or is far too long, is refused before it is decoded', async () => {
     for (const cursor of [{}, [], 7, `0.1.${'a'.repeat(limits.keyBytesMax * 2)}`]) {
       expect((await list(cursor as string)).code).toBe('cursor-invalid')
     }
@@ -93,7 +96,7 @@ describe('the cursor of a listing', () => {
   })
 })
 
-describe('the number of a SCAN', () => {
+describe('a numeric SCAN cursor', () => {
   const step = fc.record({
     kind: fc.constantFrom('add', 'find', 'end'),
     number: fc.integer({ min: 0, max: 60 }),
@@ -101,7 +104,7 @@ describe('the number of a SCAN', () => {
     length: fc.nat(40),
   })
 
-  it('leads to its own cursor or to none, and their total memory is bounded', () => {
+  it('maps to its own cursor or to none, and the table of cursors stays bounded', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         const table = new CursorTable(0, { cursorsMax: 8, bytesMax: 200 })
@@ -158,7 +161,7 @@ describe('a context token', () => {
     )
   })
 
-  it('spoiled in any way is refused, or only names another node', () => {
+  it('is refused when mutated, unless only its node has changed', () => {
     const [one, other] = fc.sample(clock, { numRuns: 2, seed: 3 })
     const contexts = [one, other].map((each) => encodeContext({ clock: each ?? [], stamp: 5 }, 7, secret))
     const tokens = contexts.flatMap((context) => [context, writeToken(context, 3)])
@@ -173,7 +176,7 @@ describe('a context token', () => {
     )
   })
 
-  it('of anything else is refused', () => {
+  it('is refused if it is an arbitrary value', () => {
     for (const token of [
       '',
       '.',
@@ -198,7 +201,7 @@ describe('a request of the Redis protocol', () => {
     ['a count of bulk strings', '*1048576\r\n'],
     ['a bulk string', '*2\r\n$3\r\nSET\r\n$67108864\r\n'],
     ['a bulk string, and a little of it', '*1\r\n$67108864\r\nabc'],
-  ])('that declares %s costs nothing before it has come', (_what, text) => {
+  ])('that declares %s allocates nothing before the data arrives', (_what, text) => {
     const before = process.memoryUsage()
     const parsers = Array.from({ length: 64 }, () => {
       const parser = new RequestParser({ bulkBytesMax })
@@ -223,7 +226,7 @@ describe('a request of the Redis protocol', () => {
     expect(() => parser.next()).toThrow(ProtocolError)
   })
 
-  it('spoiled in any way gives requests or a protocol error, of no more bytes than arrived', () => {
+  it('yields a protocol error or requests no larger than the input, however it is mutated', () => {
     const captures = [
       '*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$5\r\nvalue\r\n*2\r\n$3\r\nGET\r\n$1\r\nk\r\n',
       '*4\r\n$4\r\nSCAN\r\n$1\r\n0\r\n$5\r\nCOUNT\r\n$3\r\n512\r\n',

@@ -1,5 +1,6 @@
-// How real bytes are spoiled, for the fuzzing of decoders: cut, changed, doubled, spliced with another
-// capture, and lengths blown up. All drawn by fast-check, so that a failure prints its seed and shrinks.
+// Mutations of captured bytes, for fuzzing decoders: truncation, flipped bits, duplication, splicing with
+// another capture, and inflated lengths. All are drawn by fast-check, so that a failure prints its seed and
+// shrinks.
 
 import fc from 'fast-check'
 
@@ -53,7 +54,9 @@ const spoil: fc.Arbitrary<Spoil> = fc.oneof(
   }),
 )
 
-/** One of the captures, spoiled one to four times, or the head of it with the tail of another. */
+/**
+ * Generates a capture with one to four mutations, or the head of one capture joined to the tail of another.
+ */
 export function mutated(captures: readonly Buffer[]): fc.Arbitrary<Buffer> {
   const capture = fc.constantFrom(...captures)
   const spoiled = fc

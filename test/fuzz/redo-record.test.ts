@@ -1,4 +1,5 @@
-// Any bytes as a record of the redo log: either the changes that were written, or `Malformed` before any is visited.
+// Fuzzes the decoder of the redo log. It must return the changes that were written, or throw `Malformed`
+// before it visits any of them.
 
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
@@ -12,7 +13,7 @@ import { mutated } from './mutations.js'
 
 type Record = readonly [kind: 'object' | 'settled', key: string, hash: number, value: string]
 
-/** Undefined for a Malformed row, of which no change may be visited. */
+/** Returns undefined for a Malformed row, and checks that none of its changes was visited. */
 function read(row: Uint8Array): Record[] | undefined {
   const records: Record[] = []
   try {
@@ -53,14 +54,14 @@ function sealed(body: Uint8Array): Buffer {
 }
 
 describe('a row of the redo log', () => {
-  it('gives back what was written', () => {
+  it('survives a round trip', () => {
     fc.assert(
       fc.property(records, (of) => void expect(read(rowOf(of))).toEqual(of)),
       { numRuns: runs(300) },
     )
   })
 
-  it('that is spoiled is Malformed', () => {
+  it('is Malformed when mutated', () => {
     const rows = fc.sample(records, { numRuns: 20, seed: 3 }).map(rowOf)
     fc.assert(
       fc.property(mutated(rows), (row) => {
@@ -73,7 +74,7 @@ describe('a row of the redo log', () => {
     )
   })
 
-  it('that is spoiled under a right checksum is records or Malformed, never a part of them', () => {
+  it('that is mutated but has a valid checksum decodes completely or not at all', () => {
     const bodies = fc
       .sample(records, { numRuns: 20, seed: 4 })
       .map(rowOf)
@@ -88,7 +89,7 @@ describe('a row of the redo log', () => {
     expect(malformed).toBeGreaterThan(runs(500))
   })
 
-  it('of noise with a right checksum is records or Malformed', () => {
+  it('of random bytes with a valid checksum decodes or is Malformed', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (body) => void read(sealed(body))),
       { numRuns: runs(3_000) },

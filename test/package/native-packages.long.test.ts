@@ -1,4 +1,5 @@
-// ringspun where native packages are missing, as in images with musl. Each test runs a copy of the build beside those packages that it names.
+// Tests ringspun with native packages missing, as in images that use musl. Each test runs a copy of the build
+// with only the packages that it names.
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -25,7 +26,7 @@ function copyWith(packages: readonly string[]): string {
 }
 
 async function run(home: string, ...args: readonly string[]): Promise<string> {
-  // What RocksDB needs besides its binary.
+  // This directory holds the JavaScript dependencies of the RocksDB package.
   const env = { ...process.env, NODE_PATH: join(home, 'needed') }
   return (await promisify(execFile)(process.execPath, args, { cwd: home, env })).stdout.trim()
 }
@@ -33,7 +34,7 @@ async function run(home: string, ...args: readonly string[]): Promise<string> {
 /** Makes Node.js behave like a version without `node:sqlite`. */
 const withoutSqlite = hasSqlite ? ['--no-experimental-sqlite'] : []
 
-/** The errors of opening a cluster and a bucket that keep values on disk, where no store can be used. */
+/** Returns the errors from opening a durable cluster and a durable bucket when no store is available. */
 function refusals(home: string): Promise<string> {
   const program = `
     import { Cluster } from 'ringspun'
@@ -95,7 +96,7 @@ test.runIf(isLinux && hasSqlite)(
   },
 )
 
-test.runIf(isLinux)('the locks of koffi and of fs-native-extensions refuse each other', async () => {
+test.runIf(isLinux)('the file locks of koffi and fs-native-extensions exclude each other', async () => {
   const home = copyWith(['koffi', '@koromix'])
   const file = join(home, 'LOCK')
   const module = pathToFileURL(join(home, 'dist/storage/file-lock.js')).href
@@ -113,22 +114,25 @@ test.runIf(isLinux)('the locks of koffi and of fs-native-extensions refuse each 
   expect(lockFile(file)).toBeUndefined()
 })
 
-test.runIf(isLinux)('a library that is missing is named, with the package that has it', async () => {
-  const home = copyWith(['koffi', '@koromix', 'rocksdb'])
-  const needed = ['require-addon', 'compact-encoding', 'ready-resource', 'refcounter', 'signal-promise']
-  mkdirSync(join(home, 'needed'))
-  for (const name of [...needed, 'resolve-reject-promise', 'streamx'])
-    symlinkSync(join(root, 'node_modules', name), join(home, 'needed', name))
-  // The loader of the system looks for a library that no system has.
-  const binary = join(home, `node_modules/rocksdb/prebuilds/linux-${process.arch}/rocksdb-native.node`)
-  const bytes = readFileSync(binary)
-  const at = bytes.indexOf('libatomic.so.1')
-  expect(at).toBeGreaterThan(0)
-  bytes.write('libatomiX.so.1', at, 'latin1')
-  writeFileSync(binary, bytes)
-  for (const line of (await refusals(home)).split('\n'))
-    expect(line).toMatch(/^storage-unavailable: .*libatomiX\.so\.1 is missing.*apt-get install libatomic1/)
-})
+test.runIf(isLinux)(
+  'a missing system library is reported along with the package that provides it',
+  async () => {
+    const home = copyWith(['koffi', '@koromix', 'rocksdb'])
+    const needed = ['require-addon', 'compact-encoding', 'ready-resource', 'refcounter', 'signal-promise']
+    mkdirSync(join(home, 'needed'))
+    for (const name of [...needed, 'resolve-reject-promise', 'streamx'])
+      symlinkSync(join(root, 'node_modules', name), join(home, 'needed', name))
+    // Patch the binary, so that the dynamic loader looks for a library that does not exist.
+    const binary = join(home, `node_modules/rocksdb/prebuilds/linux-${process.arch}/rocksdb-native.node`)
+    const bytes = readFileSync(binary)
+    const at = bytes.indexOf('libatomic.so.1')
+    expect(at).toBeGreaterThan(0)
+    bytes.write('libatomiX.so.1', at, 'latin1')
+    writeFileSync(binary, bytes)
+    for (const line of (await refusals(home)).split('\n'))
+      expect(line).toMatch(/^storage-unavailable: .*libatomiX\.so\.1 is missing.*apt-get install libatomic1/)
+  },
+)
 
 test.runIf(isLinux)(
   'a process that cannot load the binary of koffi warns once, and names the file',

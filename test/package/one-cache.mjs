@@ -1,5 +1,8 @@
-// Four threads of one process, or four workers of node:cluster, ask one cache for the same keys. Prints how often each key was loaded.
-// node one-cache.mjs threads, node one-cache.mjs workers DIR
+// Four threads, or four node:cluster workers, request the same keys from one cache. Prints how often each key
+// was loaded.
+//
+//     node one-cache.mjs threads
+//     node one-cache.mjs workers DIR
 
 import workers from 'node:cluster'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'

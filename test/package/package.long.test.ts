@@ -1,5 +1,6 @@
-// The package as users get it: its files, its exports, and a correct manifest. What needs a registry (linting what was
-// packed, installing it, other lines of Node) is in scripts/package/check-package.mjs.
+// Tests the package as users receive it: its files, its exports and its manifest. The checks that need a
+// registry (linting the tarball, installing it, and other versions of Node.js) are in
+// scripts/package/check-package.mjs.
 
 import { execFile } from 'node:child_process'
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
@@ -44,7 +45,7 @@ describe('the packed files', () => {
     files = packed.files.map(({ path }) => path)
   })
 
-  it('are the build, its documents and the examples, nothing else', () => {
+  it('are only the build, the documentation and the examples', () => {
     const others = files
       .filter(
         (path) =>
@@ -69,7 +70,7 @@ describe('the packed files', () => {
     expect(files).toEqual(expect.arrayContaining(wanted.map((path) => path.replace(/^\.\//, ''))))
   })
 
-  it('have no import() in the program of nodes, which would fail in code that V8 has kept', () => {
+  it('have no import() in the node bundle, because it would fail in code from the V8 code cache', () => {
     expect(readFileSync(join(root, 'dist/node-rest.cjs'), 'utf8')).not.toMatch(/\bimport\(/)
   })
 })
@@ -83,7 +84,7 @@ describe('the exports', () => {
     expect(Object.keys(built).sort()).toEqual(Object.keys(source).sort())
   })
 
-  it('of the other entries are what their pages name, and nothing of their insides', async () => {
+  it('of the other entry points are the documented names, and no internals', async () => {
     const named = {
       keyv: 'keyvStore',
       bentocache: 'bentocacheDriver',
@@ -111,7 +112,7 @@ describe('the exports', () => {
     expect(Object.fromEntries(found)).toEqual(named)
   })
 
-  it('are one copy for import and require, and another for programs that cannot require ES modules', async () => {
+  it('are shared by import and require, with a separate copy for programs that cannot require ES modules', async () => {
     const load = createRequire(import.meta.url)
     const code =
       "import('ringspun').then((it) => process.exit(it.Cluster === require('ringspun').Cluster ? 0 : 1))"
@@ -120,7 +121,7 @@ describe('the exports', () => {
     expect(Object.keys(other).sort()).toEqual(Object.keys(source).sort())
   })
 
-  it('know the errors of each other, whether they are imported or required', async () => {
+  it('recognize the errors of the other copy with instanceof', async () => {
     const load = createRequire(import.meta.url)
     const required = load(join(root, manifest.exports['.'].require.default)) as typeof source
     const imported = (await import(join(root, entry))) as typeof source
@@ -142,7 +143,7 @@ describe('the exports', () => {
       expect(other instanceof imported.RingspunError).toBe(false)
   })
 
-  it('work without the libraries of the adapters, types included, but for ringspun/jetstream and the types of ringspun/bullmq', () => {
+  it('need no adapter library, not even for types, except ringspun/jetstream and the types of ringspun/bullmq', () => {
     const libraries = Object.keys(manifest.peerDependencies).join('|')
     const naming = new RegExp(
       `^(import|export) (.*from )?'(${libraries})['/]|(require|import)\\(["'](${libraries})["'/]`,
@@ -167,14 +168,14 @@ describe('the exports', () => {
   })
 })
 
-describe('a mistake', () => {
+describe('a user error', () => {
   const program = (text: string, name: string) => {
     const file = join(temporary(), name)
     writeFileSync(file, text)
     return file
   }
 
-  it('beside `shared` is named by the compiler', async () => {
+  it('in an option next to `shared` is reported by the compiler', async () => {
     const entry = JSON.stringify(join(root, 'dist/index.js'))
     const text = `import { Cluster } from ${entry}\nvoid Cluster.open({ dir: 'data', shared: true, nodez: 3 })`
     const compiler = join(root, 'node_modules/typescript/bin/tsc')
@@ -194,7 +195,7 @@ describe('a mistake', () => {
     })
   })
 
-  it('of bundling ringspun is named when a cluster is opened', async () => {
+  it('of bundling ringspun is reported when a cluster is opened', async () => {
     const entry = JSON.stringify(join(root, 'dist/ringspun.js'))
     const input = program(`import { Cluster } from ${entry}\nawait Cluster.open()`, 'app.mjs')
     const bundle = await rolldown({
@@ -236,7 +237,7 @@ describe('the manifest', () => {
     expect(lock.packages['']?.devDependencies).toEqual(manifest.devDependencies)
   })
 
-  it('has a lock file with the packages of every platform, or npm ci fails in a fresh clone', () => {
+  it('has a lock file with the packages of every platform, which npm ci needs in a fresh clone', () => {
     const lock = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')) as {
       packages: Record<string, { optionalDependencies?: Record<string, string> }>
     }
@@ -253,7 +254,7 @@ describe('the manifest', () => {
     expect(hooks).toEqual([])
   })
 
-  it('requires the line of Node to which its types belong', () => {
+  it('requires the version of Node.js that its @types/node describes', () => {
     expect(manifest.engines.node).toBe('>=20.19')
     expect(manifest.devDependencies['@types/node']).toMatch(/^20\./)
   })
@@ -267,12 +268,12 @@ describe('the command', () => {
     if (process.platform !== 'win32') expect(statSync(main).mode & 0o111).not.toBe(0)
   })
 
-  it('says its version', async () => {
+  it('prints its version', async () => {
     const { stdout } = await run(process.execPath, [main, '--version'])
     expect(stdout).toBe(`${source.version}\n`)
   })
 
-  it('ends with 64 and a suggestion when an option is misspelt', async () => {
+  it('exits with status 64 and a suggestion when an option is misspelled', async () => {
     const misspelt = run(process.execPath, [main, 'serve', '--prot', '1'])
     await expect(misspelt).rejects.toMatchObject({
       code: 64,

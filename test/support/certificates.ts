@@ -1,4 +1,5 @@
-// Certificates for tests of TLS, made by openssl in a folder that ends with the test. Tests are skipped where openssl is missing.
+// Creates certificates for TLS tests with openssl, in a directory that is removed after the test. Those tests
+// are skipped if openssl is missing.
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -26,7 +27,7 @@ export class Authority {
     return ['-keyout', `${name}.key`, '-out', `${name}.pem`]
   }
 
-  /** Makes NAME.pem and NAME.key, for these hosts. */
+  /** Creates NAME.pem and NAME.key for these hosts. */
   sign(name: string, hosts = 'DNS:ringspun.test,IP:127.0.0.1'): { cert: string; key: string } {
     this.openssl(
       'req',
@@ -49,7 +50,7 @@ export class Authority {
     return join(this.folder, file)
   }
 
-  /** As `TlsIdentity` takes it. */
+  /** Reads a file in the form that `TlsIdentity` takes. */
   pem(file: string): { name: string; text: string } {
     return { name: file, text: readFileSync(this.path(file), 'utf8') }
   }

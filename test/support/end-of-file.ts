@@ -1,5 +1,6 @@
-// What helpers leave for the end of a file of tests: servers, clusters, folders. Files share a process, where a helper is loaded once: an
-// `afterAll` at its top would run for the first file alone.
+// Cleanup tasks that run at the end of each test file, for the servers, clusters and directories that helpers
+// create. Test files share a process, in which a helper is loaded only once, so an `afterAll` at its top
+// level would run only for the first file.
 
 import type { ChildProcess } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -8,7 +9,7 @@ import { join } from 'node:path'
 
 const tasks: (() => unknown)[] = []
 
-/** Later tasks run first, so a server ends before its folder is removed. */
+/** Registers a task. Tasks run in reverse order, so a server stops before its directory is removed. */
 export function atEndOfFile(task: () => unknown): void {
   tasks.push(task)
 }
@@ -24,7 +25,7 @@ export function folderOfFile(prefix: string): string {
   return folder
 }
 
-/** By SIGKILL. Resolves when the process has ended. */
+/** Kills the process with SIGKILL, and resolves when it has exited. */
 export function endProcess(child: ChildProcess): Promise<void> {
   return new Promise((resolve) => {
     child.once('exit', () => resolve())

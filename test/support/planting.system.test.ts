@@ -1,6 +1,6 @@
-// Tests plant replacements into a copy of the build by the names of functions. Each name exists, and all callers of the
-// function call the replacement. Here they are only planted; the hunt for bugs, the round `stages` and the replay of
-// traces run them.
+// Some tests patch functions by name in a copy of the build. This file checks that each name exists, and that
+// all callers of a patched function reach the replacement. The patches are only applied here. They are run by
+// the planted-bug tests, the chaos round `stages` and the trace replay.
 
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -28,20 +28,20 @@ describe('planted functions', () => {
     await plant(dist, urlOf('../../scripts/chaos/stage-plants.mjs'))
   })
 
-  it('finds the functions that traces are written from', async () => {
+  it('finds the functions that the trace recorder patches', async () => {
     await plant(dist, urlOf('../runtime/threads/trace-recorder.mjs'), folder)
   })
 })
 
 describe('planting', () => {
-  /** Makes a module that plants this; answers its URL. */
+  /** Writes a module with these patches, and returns its URL. */
   function planting(name: string, plants: string): string {
     const path = join(folder, `${name}.mjs`)
     writeFileSync(path, `export const plants = (by) => (${plants})`)
     return pathToFileURL(path).href
   }
 
-  it('changes functions for their own module and for others, methods, and classes', async () => {
+  it('replaces functions, methods and classes, for callers inside and outside their module', async () => {
     const own = copyBuild(mkdtempSync(join(folder, 'own-')))
     const plants = `{
       'core/versions/timestamp.js': { timestampMillis: (timestampMillis) => (stamp) => timestampMillis(stamp) + by },

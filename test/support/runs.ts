@@ -1,7 +1,11 @@
-// How much of a test runs: in `npm test` a twentieth of its seeds and generated cases, and some rows of a table whose rows take long;
-// in `npm run test:long` all. The seeds of the short run are the first of the long one.
+// Scales how much of a test runs. `npm test` runs a twentieth of the seeds and generated cases, and only some
+// rows of slow tables. `npm run test:long` runs everything. The seeds of the short run are the first seeds of
+// the long run.
 
-/** 1 is all runs. More than 1 looks for what is rare: `RINGSPUN_RUNS=50 npx vitest run FILE`. */
+/**
+ * The share of runs, where 1 means all. A larger value searches for rare failures: `RINGSPUN_RUNS=50 npx
+ * vitest run FILE`.
+ */
 const share = Number(process.env['RINGSPUN_RUNS'] ?? 0.05)
 
 /** The number of runs out of `all`, at least 1. */
@@ -14,7 +18,10 @@ export function seeds(first: number, last: number): number[] {
   return Array.from({ length: runs(last - first + 1) }, (_, index) => first + index)
 }
 
-/** `count` rows of a table from its first to its last in the short run, otherwise all. Each row must be a case of one mechanism. */
+/**
+ * Returns `count` evenly spaced rows of a table in the short run, and all rows otherwise. All rows must test
+ * the same mechanism.
+ */
 export function some<T>(table: readonly T[], count: number): readonly T[] {
   if (share >= 1 || count >= table.length) return table
   const step = (table.length - 1) / Math.max(1, count - 1)

@@ -1,4 +1,4 @@
-// Runs before each file of tests.
+// Runs before each test file.
 
 import fc from 'fast-check'
 import { afterAll, beforeEach, expect, inject, vi } from 'vitest'
@@ -6,11 +6,12 @@ import { setCodeFolder } from '../../src/runtime/threads/ready-threads.js'
 import { endFile } from './end-of-file.js'
 import { isTimeout, waitTimedOut } from './retried.js'
 
-// Tests by properties draw the same cases in each run, so a commit is green or red on every machine. `RINGSPUN_RUNS=50` draws further
-// cases (runs.ts).
+// Property tests draw the same cases in every run, so a commit passes or fails on every machine alike.
+// `RINGSPUN_RUNS=50` draws more cases (see runs.ts).
 fc.configureGlobal({ seed: 1 })
 
-// Nodes begin with the code that V8 has made for earlier ones, as those of a holder do. That saves a fifth of the cost of a cluster.
+// Nodes start from V8's code cache for earlier nodes, as they do in a holder process. This saves a fifth of
+// the cost of a cluster.
 setCodeFolder(inject('codeFolder'))
 
 afterAll(endFile)
@@ -34,7 +35,8 @@ if (vi.waitFor.name !== 'waitForMarked') {
 const bytesOf = ({ buffer, byteOffset, byteLength }: ArrayBufferView) =>
   Buffer.from(buffer, byteOffset, byteLength)
 
-// Vitest compares typed arrays by the names of their elements. It still does where they differ, and says where.
+// A fast path for equal typed arrays, which Vitest would compare property by property. If they differ, Vitest
+// still does that, and reports where.
 expect.addEqualityTesters([
   (a, b) => {
     const areAlike = ArrayBuffer.isView(a) && ArrayBuffer.isView(b) && a.constructor === b.constructor
