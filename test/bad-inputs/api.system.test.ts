@@ -64,10 +64,10 @@ describe('put and putMany refuse', () => {
       JSON.parse('{"constructor": {"prototype": {"polluted": 1}}}'),
       'option-unknown',
     ],
-    ['#39 a key of half a surrogate pair', 'a\ud800', 1, {}, 'key-invalid'],
-    ['#39 text of half a surrogate pair', 'kept', '\udfffb', {}, 'value-invalid'],
-    ['#39 the same, inside', 'kept', { a: ['\ud800'] }, {}, 'value-invalid'],
-    ['#39 the same, as a name', 'kept', { '\ud800': 1 }, {}, 'value-invalid'],
+    ['#39 a key with a lone surrogate', 'a\ud800', 1, {}, 'key-invalid'],
+    ['#39 a string with a lone surrogate', 'kept', '\udfffb', {}, 'value-invalid'],
+    ['#39 a nested string with a lone surrogate', 'kept', { a: ['\ud800'] }, {}, 'value-invalid'],
+    ['#39 a property name with a lone surrogate', 'kept', { '\ud800': 1 }, {}, 'value-invalid'],
   ]
 
   test.each(table)('%s', async (_title, key, value, given, code) => {
@@ -100,8 +100,11 @@ describe('keys that only look dangerous', () => {
   const strange: readonly (readonly [string, readonly (string | Uint8Array)[]])[] = [
     ['#3 NUL, CR, LF and ESC', ['\0', '\r\n', 'a\x1b[2J', 'a\0']],
     ['#4 names from the prototype', ['__proto__', 'constructor', 'hasOwnProperty', 'toString']],
-    ['#5 bytes that are no text', [Buffer.from([0xc3, 0x28]), Buffer.from([0xef, 0xbf, 0xbd])]],
-    ['#6 10,000 that look like integers', Array.from({ length: 10_000 }, (_, i) => String(i))],
+    [
+      '#5 invalid UTF-8 and the replacement character',
+      [Buffer.from([0xc3, 0x28]), Buffer.from([0xef, 0xbf, 0xbd])],
+    ],
+    ['#6 10,000 strings that look like integers', Array.from({ length: 10_000 }, (_, i) => String(i))],
   ]
 
   test.each(strange)('%s are all distinct keys', async (title, keys) => {

@@ -16,7 +16,7 @@ describe('options are checked before anything is created', () => {
     ['#19 r > n', '--r 4', 64, 'r must be an integer from 1 to n (3), got 4'],
     ['#19 dw > w', '--w 1 --dw 2', 64, 'dw must be an integer from 0 to w (1), got 2'],
     ['#20 w = 0', '--w 0', 64, 'w must be an integer from 1 to n (3), got 0'],
-    ['#54 an option that is not there', '--replicas 3', 64, 'there is no option --replicas'],
+    ['#54 an unknown option', '--replicas 3', 64, 'there is no option --replicas'],
     ['#54 a misspelt option', '--durabilty os', 64, 'did you mean --durability?'],
     ['#54 a wrong type', '--nodes three', 64, '--nodes must be an integer from 1 to 64, got three'],
     ['#54 port 70000', '--port 70000', 64, '--port must be an integer from 0 to 65535, got 70000'],

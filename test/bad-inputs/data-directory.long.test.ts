@@ -102,7 +102,7 @@ describe('#56 a directory is refused and left unchanged', () => {
       },
     ],
     [
-      '#56 two nodes, the one in place of the other',
+      '#56 two swapped node folders',
       'data-dir-invalid',
       /has a folder node-1 that belongs to node 2 of this cluster/,
       (dir) => {
@@ -112,13 +112,13 @@ describe('#56 a directory is refused and left unchanged', () => {
       },
     ],
     [
-      '#56 an owner that is damaged',
+      '#56 a corrupt owner.json',
       'data-dir-invalid',
       /corrupt node-3\/owner\.json/,
       (dir) => replaceFile(join(dir, 'node-3', 'owner.json'), '[]'),
     ],
     [
-      '#56 no identity, but nodes',
+      '#56 node folders without ringspun.json',
       'data-dir-invalid',
       /has lost ringspun\.json\. Restore this file from a backup, and keep all others/,
       (dir) => {
@@ -138,7 +138,7 @@ describe('#56 a directory is refused and left unchanged', () => {
       (dir) => rewrite(dir, 'ringspun.json', (json) => json.replace('"nodes": 3', '"nodes": 1e400')),
     ],
     [
-      '#54 a bucket with an option that is not there',
+      '#54 a bucket with an unknown option',
       'data-dir-invalid',
       /corrupt buckets\.json/,
       (dir) => replaceFile(join(dir, 'buckets.json'), '{"inputs": {"copies": 3}}'),
@@ -211,7 +211,7 @@ describe('#56 a directory is opened', () => {
   const open: readonly (readonly [string, (dir: string) => void, RegExp])[] = [
     ['#56 mode 0777', (dir) => chmodSync(dir, 0o777), /can be written by others \(mode 777\): chmod 700 it$/],
     [
-      '#56 of another owner',
+      '#56 a different owner',
       (dir) => chownSync(dir, 4321, 4321),
       /belongs to user 4321, this process is user 0$/,
     ],

@@ -57,7 +57,7 @@ describe('a malformed request gets a one-line error, and the connection is close
     ['#9 2^53 arguments', '*9007199254740992\r\n', 'invalid multibulk length'],
     ['#12 an array inside an array', '*1\r\n*1\r\n', "expected '$', got '*'"],
     [
-      '#13 a bulk with more behind it',
+      '#13 a bulk string with trailing bytes',
       '*1\r\n$4\r\nPINGPONG\r\n',
       'expected CRLF after the bytes of a bulk string',
     ],
@@ -69,7 +69,7 @@ describe('a malformed request gets a one-line error, and the connection is close
   test.each(table)('%s', async (_title, bytes, sentence) => {
     const client = await Client.open(server)
     client.send(bytes)
-    expect(await client.hearEnd()).toBe(protocolError(sentence))
+    expect(await client.receiveAll()).toBe(protocolError(sentence))
     expect(log.join()).toContain(`protocol error from`)
     await expectIntact()
   })
@@ -86,7 +86,7 @@ describe('a malformed request gets a one-line error, and the connection is close
     const client = await Client.open(impatient)
     client.send(Buffer.concat([request('PING'), Buffer.from(bytes)]))
     const sentence = 'the request was not complete in time'
-    expect(await client.hearEnd()).toBe(`+PONG\r\n${protocolError(sentence)}`)
+    expect(await client.receiveAll()).toBe(`+PONG\r\n${protocolError(sentence)}`)
     await expectIntact()
   })
 
@@ -115,19 +115,19 @@ describe('the server closes HTTP connections, and runs no part of them as a comm
     ['#45 chunks and a length', `POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1b\r\n${body}\r\n`],
     ['#45 line feeds alone', `POST / HTTP/1.1\nHost: x\n\n${body}`],
     ['#46 two hosts', `PUT / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n${body}`],
-    ['#46 a whole address', `GET http://evil/ HTTP/1.1\r\nHost: localhost\r\n\r\n${body}`],
+    ['#46 an absolute URL', `GET http://evil/ HTTP/1.1\r\nHost: localhost\r\n\r\n${body}`],
     ['#47 another host', `POST / HTTP/1.1\r\nHost: evil.com\r\n\r\n${body}`],
     ['#48 another origin', `POST / HTTP/1.1\r\nOrigin: https://evil\r\n\r\n${body}`],
     ['#48 a WebSocket', `GET / HTTP/1.1\r\nUpgrade: websocket\r\nOrigin: https://evil\r\n\r\n${body}`],
     ['#49 a header of 20 KB', `GET / HTTP/1.1\r\nX: ${'y'.repeat(20_000)}\r\n\r\n${body}`],
-    ['#50 a path out of the tree', `GET /kv/../../etc/passwd HTTP/1.1\r\n\r\n${body}`],
-    ['#50 the same, escaped', `GET /%2e%2e%2fetc/passwd%00%zz HTTP/1.1\r\n\r\n${body}`],
+    ['#50 path traversal', `GET /kv/../../etc/passwd HTTP/1.1\r\n\r\n${body}`],
+    ['#50 escaped path traversal', `GET /%2e%2e%2fetc/passwd%00%zz HTTP/1.1\r\n\r\n${body}`],
   ]
 
   test.each(table)('%s', async (_title, bytes) => {
     const client = await Client.open(server)
     client.send(bytes)
-    expect(await client.hearEnd()).toBe('')
+    expect(await client.receiveAll()).toBe('')
     expect(log.join()).toContain('HTTP sent to the Redis port')
     await expectIntact()
   })
@@ -140,9 +140,13 @@ describe('an invalid command gets an error, and the connection stays open', () =
     ['#1 an empty key of RS.PUT', ['RS.PUT', 'default', '', 'after'], /^-ERR key-empty: /],
     ['#2 a key of 65,537 bytes', ['SET', key, 'after'], /^-ERR key-too-large: .*65536/],
     ['#14 an unknown command', ['SAT', 'kept', 'after'], /^-ERR unknown command/],
-    ['#14 a name of the prototype', ['__proto__', 'kept'], /^-ERR unknown command/],
-    ['#14 a name of the prototype', ['CONSTRUCTOR'], /^-ERR unknown command/],
-    ['#14 a subcommand of the prototype', ['CLIENT', '__PROTO__'], /^-ERR unknown subcommand/i],
+    ['#14 a command named like a prototype property', ['__proto__', 'kept'], /^-ERR unknown command/],
+    ['#14 a command named like a prototype property', ['CONSTRUCTOR'], /^-ERR unknown command/],
+    [
+      '#14 a subcommand named like a prototype property',
+      ['CLIENT', '__PROTO__'],
+      /^-ERR unknown subcommand/i,
+    ],
     ['#15 protocol 0', ['HELLO', '0'], /^-NOPROTO/],
     ['#15 protocol 99', ['HELLO', '99'], /^-NOPROTO/],
     ['#18 n = 0', ['RS.BUCKET', 'default', 'N', '0'], /^-ERR quorum-invalid: /],
@@ -171,10 +175,10 @@ describe('an invalid command gets an error, and the connection stays open', () =
     ['#38 W twice', ['RS.PUT', 'default', 'kept', 'x', 'W', '1', 'W', '3'], /^-ERR syntax error/],
     ['#38 R twice', ['RS.GET', 'default', 'kept', 'R', '1', 'R', '3'], /^-ERR syntax error/],
     ['#38 N twice', ['RS.BUCKET', 'default', 'N', '1', 'N', '3'], /^-ERR syntax error/],
-    ['#41 a password where there is none', ['AUTH', 'secret'], /^-ERR AUTH <password> called without/],
-    ['#41 a user that is not there', ['AUTH', 'admin', 'x'.repeat(1e6)], /^-WRONGPASS/],
-    ['#43 faults on purpose', ['RS.FAULT', 'KILL', '1'], /^-ERR RS\.FAULT is refused/],
-    ['#54 a bucket that has no such name', ['RS.BUCKET', 'a/../b'], /^-ERR bucket-invalid: /],
+    ['#41 a password for a server without one', ['AUTH', 'secret'], /^-ERR AUTH <password> called without/],
+    ['#41 an unknown user', ['AUTH', 'admin', 'x'.repeat(1e6)], /^-WRONGPASS/],
+    ['#43 fault injection', ['RS.FAULT', 'KILL', '1'], /^-ERR RS\.FAULT is refused/],
+    ['#54 an invalid bucket name', ['RS.BUCKET', 'a/../b'], /^-ERR bucket-invalid: /],
   ]
 
   test.each(table)('%s', async (_title, parts, reply) => {
@@ -200,10 +204,16 @@ describe('an invalid command gets an error, and the connection stays open', () =
 describe('unusual input is accepted', () => {
   const table: readonly (readonly [string, readonly Uint8Array[]])[] = [
     ['#3 NUL, CR, LF and ESC', ['\0', '\r\n', 'a\x1b[2J', '\r\n+OK\r\n'].map((key) => Buffer.from(key))],
-    ['#4 names of the prototype', ['__proto__', 'constructor', 'toString'].map((key) => Buffer.from(key))],
-    ['#5 bytes that are no text', [Buffer.from([0xc3, 0x28]), Buffer.from([0xef, 0xbf, 0xbd])]],
-    ['#40 what is packed is not unpacked', [Buffer.from('1f8b08000000000000034b04', 'hex')]],
-    ['#51 what a browser or a table would run', ['<img onerror=x>', '=cmd()'].map((key) => Buffer.from(key))],
+    [
+      '#4 names of prototype properties',
+      ['__proto__', 'constructor', 'toString'].map((key) => Buffer.from(key)),
+    ],
+    [
+      '#5 invalid UTF-8 and the replacement character',
+      [Buffer.from([0xc3, 0x28]), Buffer.from([0xef, 0xbf, 0xbd])],
+    ],
+    ['#40 compressed data', [Buffer.from('1f8b08000000000000034b04', 'hex')]],
+    ['#51 markup and spreadsheet formulas', ['<img onerror=x>', '=cmd()'].map((key) => Buffer.from(key))],
   ]
 
   test.each(table)('%s: stored like any other key and value', async (_title, keys) => {
@@ -242,7 +252,7 @@ describe('overload', () => {
     const second = await Client.open(narrow)
     await Promise.all([first.command('PING'), second.command('PING')])
     const third = await Client.open(narrow)
-    expect(await third.hearEnd()).toBe('-ERR max number of clients reached\r\n')
+    expect(await third.receiveAll()).toBe('-ERR max number of clients reached\r\n')
     expect(await first.command('GET', 'kept')).toBe('$6\r\nbefore\r\n')
     await expectIntact()
   })

@@ -30,11 +30,11 @@ async function expectUntouched(): Promise<void> {
 
 describe('keys', () => {
   const table: readonly (readonly [string, unknown, string])[] = [
-    ['empty text', '', 'key-empty'],
+    ['an empty string', '', 'key-empty'],
     ['no bytes', new Uint8Array(0), 'key-empty'],
     ['65,537 bytes', 'k'.repeat(65_537), 'key-too-large'],
-    ['65,537 bytes of bytes', Buffer.alloc(65_537), 'key-too-large'],
-    ['32,769 characters of 2 bytes', 'ä'.repeat(32_769), 'key-too-large'],
+    ['a Buffer of 65,537 bytes', Buffer.alloc(65_537), 'key-too-large'],
+    ['32,769 two-byte characters', 'ä'.repeat(32_769), 'key-too-large'],
     ['a number', 7, 'key-invalid'],
     ['undefined', undefined, 'key-invalid'],
     ['null', null, 'key-invalid'],
@@ -42,7 +42,7 @@ describe('keys', () => {
     ['an object without a prototype', Object.create(null), 'key-invalid'],
     ['an array', ['k'], 'key-invalid'],
     ['an ArrayBuffer', new ArrayBuffer(4), 'key-invalid'],
-    ['a wider array', new Uint16Array(4), 'key-invalid'],
+    ['a Uint16Array', new Uint16Array(4), 'key-invalid'],
     ['a symbol', Symbol('k'), 'key-invalid'],
     ['a bigint', 7n, 'key-invalid'],
   ]
@@ -84,7 +84,7 @@ describe('values', () => {
     ['100,000 deep', nested(100_000), 'value-invalid'],
     ['a bigint of 8 KB', 1n << 65_536n, 'value-invalid'],
     ['a bigint of 65 bits inside', [1n << 64n], 'value-invalid'],
-    ['text with half of a surrogate pair', 'a\ud800', 'value-invalid'],
+    ['a string with a lone surrogate', 'a\ud800', 'value-invalid'],
     ['a Map', new Map([['a', 1]]), 'value-invalid'],
     ['a Set inside', { a: new Set([1]) }, 'value-invalid'],
     ['a regular expression', /a/g, 'value-invalid'],
@@ -97,9 +97,9 @@ describe('values', () => {
     ['an invalid date', new Date(Number.NaN), 'value-invalid'],
     ['a boxed number', Object(5), 'value-invalid'],
     ['a key named __proto__', JSON.parse('{"__proto__": 1}'), 'value-invalid'],
-    ['1 MiB + 1 of bytes', Buffer.alloc(1024 * 1024 + 1), 'value-too-large'],
-    ['1 MiB + 1 of text', 'v'.repeat(1024 * 1024 + 1), 'value-too-large'],
-    ['1 MiB of characters of 3 bytes', '€'.repeat(1024 * 1024), 'value-too-large'],
+    ['a Buffer of 1 MiB + 1', Buffer.alloc(1024 * 1024 + 1), 'value-too-large'],
+    ['a string of 1 MiB + 1', 'v'.repeat(1024 * 1024 + 1), 'value-too-large'],
+    ['2^20 three-byte characters', '€'.repeat(1024 * 1024), 'value-too-large'],
     ['an object that is too long', { text: 'v'.repeat(1024 * 1024) }, 'value-too-large'],
   ]
 
@@ -131,10 +131,10 @@ describe('values', () => {
 
 describe('request options', () => {
   const reads: readonly (readonly [string, unknown, string])[] = [
-    ['options no object', 'r1', 'option-invalid'],
+    ['options not an object', 'r1', 'option-invalid'],
     ['options null', null, 'option-invalid'],
     ['unknown', { quorum: 2 }, 'option-unknown'],
-    ['w of a read', { w: 1 }, 'option-unknown'],
+    ['w on a read', { w: 1 }, 'option-unknown'],
     ['r 0', { r: 0 }, 'quorum-invalid'],
     ['r -1', { r: -1 }, 'quorum-invalid'],
     ['r 1.5', { r: 1.5 }, 'quorum-invalid'],
@@ -156,15 +156,15 @@ describe('request options', () => {
     ['timeout 1.5', { timeout: 1.5 }, 'option-invalid'],
     ['timeout "5"', { timeout: '5' }, 'option-invalid'],
     ['timeout null', { timeout: null }, 'option-invalid'],
-    ['signal no signal', { signal: { aborted: false } }, 'option-invalid'],
+    ['signal not an AbortSignal', { signal: { aborted: false } }, 'option-invalid'],
     ['signal a controller', { signal: new AbortController() }, 'option-invalid'],
-    ['signal aborted before', { signal: AbortSignal.abort() }, 'aborted'],
+    ['signal already aborted', { signal: AbortSignal.abort() }, 'aborted'],
   ]
   const writes: readonly (readonly [string, unknown, string])[] = [
-    ['options no object', 3, 'option-invalid'],
+    ['options not an object', 3, 'option-invalid'],
     ['options null', null, 'option-invalid'],
     ['unknown', { quorum: 2 }, 'option-unknown'],
-    ['r of a write', { r: 1 }, 'option-unknown'],
+    ['r on a write', { r: 1 }, 'option-unknown'],
     ['w 0', { w: 0 }, 'quorum-invalid'],
     ['w > n', { w: 4 }, 'quorum-invalid'],
     ['w "2"', { w: '2' }, 'quorum-invalid'],
@@ -178,7 +178,7 @@ describe('request options', () => {
     ['context an object', { context: {} }, 'context-invalid'],
     ['context null', { context: null }, 'context-invalid'],
     ['context bytes', { context: Buffer.from('abc') }, 'context-invalid'],
-    ['returnPrevious no boolean', { returnPrevious: 'yes' }, 'option-invalid'],
+    ['returnPrevious not a boolean', { returnPrevious: 'yes' }, 'option-invalid'],
   ]
   const puts: readonly (readonly [string, unknown, string])[] = [
     ['ttl 0', { ttl: 0 }, 'expiry-invalid'],
@@ -194,7 +194,7 @@ describe('request options', () => {
     ['expiresAt a Date', { expiresAt: new Date() }, 'expiry-invalid'],
     ['ttl and expiresAt', { ttl: 5, expiresAt: 9e12 }, 'option-invalid'],
     ['ttl and keepExpiry', { ttl: 5, keepExpiry: true }, 'option-invalid'],
-    ['keepExpiry no boolean', { keepExpiry: 1 }, 'option-invalid'],
+    ['keepExpiry not a boolean', { keepExpiry: 1 }, 'option-invalid'],
     ['condition', { condition: 'nx' }, 'option-invalid'],
     ['condition not met', { condition: 'absent' }, 'condition-failed'],
   ]
@@ -245,8 +245,8 @@ describe('request options', () => {
     ['cursor random', { cursor: 'AAECAwQFBgcICQ' }, 'cursor-invalid'],
     ['cursor a number', { cursor: 5 }, 'cursor-invalid'],
     ['cursor the string null', { cursor: 'null' }, 'cursor-invalid'],
-    ['cursor of a partition that is not there', { cursor: '8.1.' }, 'cursor-invalid'],
-    ['cursor with more behind', { cursor: '1.1.abc.def' }, 'cursor-invalid'],
+    ['cursor with an unknown partition', { cursor: '8.1.' }, 'cursor-invalid'],
+    ['cursor with trailing data', { cursor: '1.1.abc.def' }, 'cursor-invalid'],
     ['cursor of 1 MB', { cursor: '1.1.'.padEnd(1e6, 'a') }, 'cursor-invalid'],
   ]
 
@@ -278,7 +278,7 @@ describe('batches', () => {
     ['100,001 entries', Array.from({ length: 100_001 }, () => ['kept', 1]), 'batch-too-large'],
     ['an entry that is a number', [5], 'option-invalid'],
     ['an entry that is null', [null], 'option-invalid'],
-    ['an entry of one', [['kept']], 'value-invalid'],
+    ['an entry without a value', [['kept']], 'value-invalid'],
     ['an entry without a key', [[undefined, 'x']], 'key-invalid'],
   ]
 

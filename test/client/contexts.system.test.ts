@@ -37,8 +37,8 @@ describe('a context is refused', () => {
     ['random', 'AAECAwQFBgcICQoLDA0ODw', 'context-invalid'],
     ['not base64', '\0\u{1f600} "', 'context-invalid'],
     ['a dot', '.', 'context-invalid'],
-    ['a hint of no node', 'AAAA.zz', 'context-invalid'],
-    ['a hint too long', 'AAAA.0001', 'context-invalid'],
+    ['a hint that names no node', 'AAAA.zz', 'context-invalid'],
+    ['a hint that is too long', 'AAAA.0001', 'context-invalid'],
     ['10,000 entries', Buffer.alloc(10_000 * 14).toString('base64url'), 'context-too-large'],
     ['1 MB', 'A'.repeat(1e6), 'context-too-large'],
   ]

@@ -12,7 +12,7 @@ const MiB = 1024 * 1024
 
 describe('Cluster.open refuses invalid options', () => {
   const table: readonly (readonly [string, unknown, string])[] = [
-    ['no object', 5, 'option-invalid'],
+    ['a non-object', 5, 'option-invalid'],
     ['null', null, 'option-invalid'],
     ['an unknown option', { replicas: 3 }, 'option-unknown'],
     ['a misspelt option', { partition: 8 }, 'option-unknown'],
@@ -35,7 +35,7 @@ describe('Cluster.open refuses invalid options', () => {
     ['valueBytesMax 64 MiB + 1', { valueBytesMax: 64 * MiB + 1 }, 'option-invalid'],
     ['decodedBytesMax -1', { decodedBytesMax: -1 }, 'option-invalid'],
     ['routing', { routing: 'both' }, 'option-invalid'],
-    ['log no function', { log: 'stderr' }, 'option-invalid'],
+    ['log not a function', { log: 'stderr' }, 'option-invalid'],
     ['durability', { durability: 'ram' }, 'option-invalid'],
     ['durability disk without a directory', { durability: 'disk' }, 'option-invalid'],
     ['durability os without a directory', { durability: 'os' }, 'option-invalid'],
@@ -139,14 +139,14 @@ describe('buckets', () => {
   )
 
   const table: readonly (readonly [string, unknown, string])[] = [
-    ['no object', 'siblings', 'option-invalid'],
+    ['a non-object', 'siblings', 'option-invalid'],
     ['null', null, 'option-invalid'],
     ['an unknown option', { replicas: 3 }, 'option-unknown'],
-    ['an option of the cluster', { nodes: 3 }, 'option-unknown'],
+    ['a cluster option', { nodes: 3 }, 'option-unknown'],
     ['conflicts', { conflicts: 'lww' }, 'option-invalid'],
     ['durability', { durability: 'none' }, 'option-invalid'],
     ['durability without a directory', { durability: 'disk' }, 'option-invalid'],
-    ['merge no function', { merge: 'max' }, 'option-invalid'],
+    ['a merge that is not a function', { merge: 'max' }, 'option-invalid'],
     ['codec', { codec: 'json' }, 'option-invalid'],
     ['n 0', { n: 0 }, 'quorum-invalid'],
     ['n "3"', { n: '3' }, 'quorum-invalid'],

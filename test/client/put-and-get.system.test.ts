@@ -159,8 +159,8 @@ describe('an unbounded value is refused promptly', () => {
   for (let i = 0; i < 31; i++) wide = [wide, wide, wide]
 
   test.each([
-    ['one that contains itself', cycle, 'value-invalid'],
-    ['one that is there two billion times', wide, 'value-too-large'],
+    ['a cyclic value', cycle, 'value-invalid'],
+    ['a value with exponentially many shared references', wide, 'value-too-large'],
     ['an array of four billion holes', new Array(2 ** 32 - 1), 'value-too-large'],
   ])('%s', async (_name, value, code) => {
     await expectRefused(() => bucket.put('endless', value), code)

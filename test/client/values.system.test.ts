@@ -94,7 +94,7 @@ describe('keys', () => {
 
 describe('values', () => {
   const table: readonly (readonly [string, unknown])[] = [
-    ['empty text', ''],
+    ['an empty string', ''],
     ['text', 'grüße \u{1f600}'],
     ['no bytes', Buffer.alloc(0)],
     ['bytes', Buffer.from([0, 255, 128])],
@@ -110,8 +110,8 @@ describe('values', () => {
     ['nested', { a: [1, { b: 'c' }], d: null }],
     ['a date', new Date(1e12)],
     ['a bigint', 2n ** 60n + 1n],
-    ['the least bigint', -(2n ** 63n)],
-    ['the greatest bigint', 2n ** 64n - 1n],
+    ['the smallest bigint', -(2n ** 63n)],
+    ['the largest bigint', 2n ** 64n - 1n],
     ['undefined inside', { a: [undefined], b: undefined }],
     ['bytes inside', { raw: Buffer.from([1, 2]) }],
     ['32 deep', Array.from({ length: 32 }).reduce<unknown>((inner) => [inner], 1)],
@@ -216,19 +216,19 @@ describe('invalid stored bytes', () => {
     ['bin32 of 2^31', Buffer.from('c68000000061', 'hex')],
     ['ext32 of 2^32 - 1', Buffer.from('c9ffffffff7861', 'hex')],
     ['the unused byte C1', Buffer.from('c1', 'hex')],
-    ['cut', Buffer.from('92', 'hex')],
+    ['a truncated array', Buffer.from('92', 'hex')],
     ['two values', Buffer.from('0102', 'hex')],
     ['nothing', Buffer.alloc(0)],
     ['a record definition', Buffer.from('d4724093a161a162a163010203', 'hex')],
     ['an unknown extension', Buffer.from('d45001', 'hex')],
     ['an error', Buffer.from('c7076593a15678a179c0', 'hex')],
     ['a regular expression', Buffer.from('c7087892a42861292ba0', 'hex')],
-    ['a bundle of texts', Buffer.from('d6620000000891a161', 'hex')],
+    ['a string bundle', Buffer.from('d6620000000891a161', 'hex')],
     ['a pointer to nothing', Buffer.from('d67000000001', 'hex')],
     ['an invalid date', Buffer.from('d4ffff', 'hex')],
     ['a typed array', Buffer.from('d57401ff', 'hex')],
-    ['a float that is cut', Buffer.from('cb3ff0', 'hex')],
-    ['a map that lacks its last value', Buffer.from('81a161', 'hex')],
+    ['a truncated float', Buffer.from('cb3ff0', 'hex')],
+    ['a map without its last value', Buffer.from('81a161', 'hex')],
     ['a map that ends after the first of two values', Buffer.from('82ce0000000000', 'hex')],
   ]
 

@@ -21,7 +21,7 @@ test('four processes put 4,000 keys each while the holder is killed five times',
   const holders = 5
   let written = 0
   const [one] = members as [Member]
-  one.heard = (message) => {
+  one.onMessage = (message) => {
     written = (message as { written: number }).written
   }
   const begun = performance.now()
@@ -64,7 +64,7 @@ test(`${kills} processes are killed while they write, and nothing is lost and no
     await member.do('open', { options: { ...options, dir, shared: true } })
     const numbers: number[] = []
     written.set(name, numbers)
-    member.heard = (message) => numbers.push((message as { written: number }).written)
+    member.onMessage = (message) => numbers.push((message as { written: number }).written)
     void member.say('writeForEver', { name })
     await until('it writes', () => numbers.length > 0)
     await pause(randomBelow(random, 60))

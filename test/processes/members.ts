@@ -23,12 +23,12 @@ export class Member {
   private readonly calls = new Map<number, (said: Said) => void>()
   private last = 0
   /** Called with every message that is not a response to a command. */
-  heard: (message: object) => void = () => {}
+  onMessage: (message: object) => void = () => {}
 
   private constructor(options: { readonly uid?: number }) {
     this.child = fork(script, [url], { ...options, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
     this.child.on('message', (message: Said & { readonly call?: number }) => {
-      if (message.call === undefined) return this.heard(message)
+      if (message.call === undefined) return this.onMessage(message)
       this.calls.get(message.call)?.(message)
       this.calls.delete(message.call)
     })

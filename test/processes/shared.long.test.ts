@@ -130,7 +130,7 @@ test('a load that outlives the holder does not replace a value that was set in t
   const [one, two] = members as Two
   await two.do('load', { key: 'other', calls: 1 })
   const isLoading = new Promise((resolve) => {
-    one.heard = resolve
+    one.onMessage = resolve
   })
   const loaded = one.do('load', { key: 'k', calls: 1, isHeld: true })
   await isLoading
@@ -175,7 +175,7 @@ test('a process that never yields to its event loop stops reading the memory of 
   await one.do('put', { key: 'k', value: 'old', options: { w: 3, dw: 3 } })
   await two.do('get', { key: 'k', options: { r: 3 } })
   const isSpinning = new Promise((resolve) => {
-    two.heard = resolve
+    two.onMessage = resolve
   })
   const spun = two.do('spin', { key: 'k', msMax: 20_000 })
   expect(await isSpinning).toEqual({ spinning: '["old"]' })

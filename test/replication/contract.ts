@@ -45,13 +45,13 @@ async function put(home: Home, key: string, value: string, expected: number): Pr
 
 /** The checks, keyed by the guarantee that each one tests. */
 const promises: Readonly<Record<string, (given: Given) => Promise<void>>> = {
-  async 'keeps the text of the first host, also when a host joins again'({ home, other }) {
+  async 'keeps the descriptor of the first host, even when a host joins again'({ home, other }) {
     const later = JSON.stringify({ format: 1, parts: 1, set: 'another', secret: [3, 4] })
     expect(await other.join(later)).toBe(text)
     expect(await home.join(later)).toBe(text)
   },
 
-  async 'takes entries up to the size that it names, to the byte'({ home, other }) {
+  async 'accepts an entry of exactly entryBytesMax bytes'({ home, other }) {
     expect(home.entryBytesMax).toBeGreaterThan(100_000)
     const key = newKey()
     const bytes = Buffer.alloc(
@@ -62,7 +62,7 @@ const promises: Readonly<Record<string, (given: Given) => Promise<void>>> = {
     expect(Buffer.compare((await other.get(key))?.bytes ?? Buffer.alloc(0), bytes)).toBe(0)
   },
 
-  async 'stores an entry only in place of the expected one'({ home, other }) {
+  async 'stores an entry only if the expected revision matches'({ home, other }) {
     const key = newKey()
     expect(await home.get(key)).toBeUndefined()
     const first = await put(home, key, 'first', 0)
@@ -76,7 +76,7 @@ const promises: Readonly<Record<string, (given: Given) => Promise<void>>> = {
     expect(Buffer.from(found?.bytes ?? []).toString()).toBe('second')
   },
 
-  async 'numbers entries over all keys and beats'({ home }) {
+  async 'assigns increasing revisions across all keys'({ home }) {
     const [one, two] = [newKey(), newKey()]
     const first = await put(home, one, 'x', 0)
     const second = await put(home, two, 'x', 0)
@@ -84,7 +84,7 @@ const promises: Readonly<Record<string, (given: Given) => Promise<void>>> = {
     expect(await put(home, one, 'y', first)).toBeGreaterThan(second)
   },
 
-  async 'tells the last entry of each key in their order, then new ones'({ home, other }) {
+  async 'delivers the last entry of each key in order, and then new entries'({ home, other }) {
     const keys = Array.from({ length: 20 }, newKey)
     for (const key of keys) await put(home, key, 'old', 0)
     const changed = keys[3] as string
@@ -106,7 +106,7 @@ const promises: Readonly<Record<string, (given: Given) => Promise<void>>> = {
     expect(listener.told[0]?.pending).toBeGreaterThan(0)
   },
 
-  async 'tells only what is later than a revision'({ home }) {
+  async 'delivers only the entries after a given revision'({ home }) {
     const [before, behind] = [newKey(), newKey()]
     const revision = await put(home, before, 'x', 0)
     const next = await put(home, behind, 'x', 0)
@@ -117,7 +117,7 @@ const promises: Readonly<Record<string, (given: Given) => Promise<void>>> = {
     expect(listener.entries()[0]?.entry.revision).toBe(next)
   },
 
-  async 'keeps one beat for each host, in place of the expected one, and tells its time'({ home, homes }) {
+  async 'keeps one heartbeat per host, checks its expected revision, and reports its time'({ home, homes }) {
     const three = await homes.connect('three')
     await three.join(text)
     const begun = Date.now()
@@ -139,7 +139,7 @@ const promises: Readonly<Record<string, (given: Given) => Promise<void>>> = {
     expect(Math.abs((told?.type === 'beat' ? told.at : 0) - begun)).toBeLessThan(60_000)
   },
 
-  async 'forgets an entry, and not a later one'({ home }) {
+  async 'purges an entry, but not a later revision of it'({ home }) {
     const [gone, changed] = [newKey(), newKey()]
     const revision = await put(home, gone, 'x', 0)
     await home.forget(gone, revision)
@@ -157,7 +157,7 @@ const promises: Readonly<Record<string, (given: Given) => Promise<void>>> = {
     expect(listener.named(gone)).toHaveLength(1)
   },
 
-  async 'tells nothing more to a watch that is closed'({ home, other }) {
+  async 'delivers nothing to a closed watch'({ home, other }) {
     const listener = await listen(home)
     const key = newKey()
     await put(home, key, 'x', 0)

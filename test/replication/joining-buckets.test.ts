@@ -8,7 +8,7 @@ import type { Purger } from '../../src/replication/purger.js'
 import { clockOf, made } from '../core/versions/arbitrary.js'
 import type { Copies } from './copies.js'
 import { epoch, type Host } from './host.js'
-import { at, hour, put, Scene } from './scene.js'
+import { at, hour, put, Scenario } from './scripted-scenario.js'
 
 const noHome = new RingspunError('option-invalid', 'the bucket has no home on this host')
 
@@ -27,7 +27,7 @@ function withoutHome(host: Host): { join(): void } {
 }
 
 it('a bucket that gets a home receives its skipped entries while other hosts write', async () => {
-  const scene = new Scene()
+  const scene = new Scenario()
   const [one, two] = (await scene.begin('one', 'two')) as [Host, Host]
   const bucket = withoutHome(two)
   put(one, 'stock\0lamp', '5')
@@ -42,7 +42,7 @@ it('a bucket that gets a home receives its skipped entries while other hosts wri
 })
 
 it('a bucket that gets a home during the initial download receives its skipped entries', async () => {
-  const scene = new Scene()
+  const scene = new Scenario()
   const [one] = (await scene.begin('one')) as [Host]
   put(one, 'stock\0lamp', '5')
   await scene.time.pass(1_000)
@@ -60,7 +60,7 @@ it('a bucket that gets a home during the initial download receives its skipped e
 })
 
 it('a bucket that gets a home during a full resync keeps its existing keys', async () => {
-  const scene = new Scene({ hostAwayMs: hour })
+  const scene = new Scenario({ hostAwayMs: hour })
   const [one, two] = (await scene.begin('one', 'two')) as [Host, Host]
   for (let count = 0; count < 1_000; count++) put(one, `carts\0${count}`, 'milk')
   await scene.time.pass(60_000)
@@ -77,7 +77,7 @@ it('a bucket that gets a home during a full resync keeps its existing keys', asy
 })
 
 it('a bucket that gets a home uploads all its keys promptly', async () => {
-  const scene = new Scene()
+  const scene = new Scenario()
   const [one] = (await scene.begin('one')) as [Host]
   // The writes are not reported, as in a bucket that has no home yet.
   const follower = one.copies?.follow(
@@ -94,7 +94,7 @@ it('a bucket that gets a home uploads all its keys promptly', async () => {
 })
 
 it("a bucket that gets a home resets the purger's overflow flag", async () => {
-  const scene = new Scene()
+  const scene = new Scenario()
   const [one] = (await scene.begin('one')) as [Host]
   const { purger } = (one.replicator as unknown as { parts: { purger: Purger } }).parts
   for (let count = 0; count <= 131_072; count++) purger.track(`${count}`, 1, epoch)

@@ -3,14 +3,14 @@
 import { describe, expect, it } from 'vitest'
 import { SimulatedHome } from '../../src/lab/sim/home/simulated-home.js'
 import type { Host } from './host.js'
-import { at, put, Scene } from './scene.js'
+import { at, put, Scenario } from './scripted-scenario.js'
 
 const key = 'carts\0ann'
 const statusOf = (host: Host | undefined) => host?.replicator?.status()
 
 describe('a home that loses data', () => {
   it('gets all of it back from its hosts', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one, two] = await scene.begin('one', 'two')
     for (let count = 0; count < 50; count++) put((count % 2 ? one : two) as Host, `carts\0${count}`, 'milk')
     await scene.time.pass(60_000)
@@ -22,7 +22,7 @@ describe('a home that loses data', () => {
   })
 
   it('gets its last entry back, even if that revision is reused before the next heartbeat', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one, two] = (await scene.begin('one', 'two')) as [Host, Host]
     put(one, key, 'milk')
     await scene.time.pass(100)
@@ -37,7 +37,7 @@ describe('a home that loses data', () => {
   })
 
   it('gets the writes that a host uploaded to a replacement home in the meantime', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const other = new SimulatedHome({ clock: scene.home.clock, random: () => 0.5 })
     let current = scene.home
     const host = scene.add('one', () => current.connect('one'))
@@ -60,7 +60,7 @@ describe('a home that loses data', () => {
   })
 
   it('gets a corrupt entry repaired when a host compares its data with the home', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one] = await scene.begin('one')
     put(one as Host, key, 'milk')
     await scene.time.pass(1_000)

@@ -41,7 +41,7 @@ it('the watch acknowledges a put if the home does not respond', async () => {
 
 it.each([
   ['the home has given the revision to another host', entryOf(5, 'eggs')],
-  ['another host has brought the same object since', entryOf(6)],
+  ['another host has since uploaded the same object', entryOf(6)],
 ])("an entry is not mistaken for the host's own put if %s", async (_why, entry) => {
   const { own } = begin(async () => 5)
   await own.put('name', put, 0)

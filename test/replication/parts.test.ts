@@ -24,7 +24,7 @@ import { withoutPurged } from '../../src/replication/walks.js'
 import { anyObject, clockOf, made } from '../core/versions/arbitrary.js'
 import type { Copies } from './copies.js'
 import type { Host } from './host.js'
-import { put, Scene } from './scene.js'
+import { put, Scenario } from './scripted-scenario.js'
 
 const codeOf = (run: () => unknown) => {
   try {
@@ -351,12 +351,12 @@ describe('a host that resyncs from scratch', () => {
   const since = 20
 
   it.each([
-    ['what it may owe stays', objectOf(fresh), undefined, 'fresh'],
-    ['what the home has stays', objectOf(there), objectOf(there), 'there'],
-    ['an old value goes that the home does not have', objectOf(old), undefined, ''],
-    ['beside one that it may owe', objectOf(old, fresh), undefined, 'fresh'],
-    ['beside one that the home has', objectOf(old, there), objectOf(there), 'there'],
-    ['what is newer than the home stays', objectOf(old), objectOf(there), 'old'],
+    ['keeps a value that may still be pending', objectOf(fresh), undefined, 'fresh'],
+    ['keeps a value that the home has', objectOf(there), objectOf(there), 'there'],
+    ['drops an old value that the home does not have', objectOf(old), undefined, ''],
+    ['drops an old sibling of a pending value', objectOf(old, fresh), undefined, 'fresh'],
+    ['drops an old sibling of a value that the home has', objectOf(old, there), objectOf(there), 'there'],
+    ['keeps a value that the entry in the home has not seen', objectOf(old), objectOf(there), 'old'],
   ])('%s', (_name, held, came, expected) => {
     const rest = withoutPurged(held, came, since, dot)
     const result = rest === undefined ? held : merge(held, rest, conflictsOf(rest, held))
@@ -378,7 +378,7 @@ describe('a host that resyncs from scratch', () => {
 
 describe('flow control', () => {
   it('does not abandon a watch that has a long backlog before the next heartbeat', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const one = await scene.beginWith('one', (home) => {
       const watch = home.watch.bind(home)
       home.watch = (after, tell) =>
@@ -397,7 +397,7 @@ describe('flow control', () => {
   })
 
   it('applies backpressure to the watch, even right after a heartbeat', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const isHeld: boolean[] = []
     const two = await scene.beginWith('two', (home) => {
       const watch = home.watch.bind(home)
@@ -416,7 +416,7 @@ describe('flow control', () => {
   })
 
   it('limits the bytes in flight to and from the home', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const most = { sent: 0, merged: 0 }
     const counted = async <A>(kind: keyof typeof most, open: Set<object>, work: Promise<A>): Promise<A> => {
       open.add(work)

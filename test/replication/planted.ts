@@ -9,7 +9,7 @@ import { PendingKeys } from '../../src/replication/pending-keys.js'
 import { WallWindow } from '../../src/replication/progress.js'
 import { Session } from '../../src/replication/session.js'
 import { Walks } from '../../src/replication/walks.js'
-import type { Trouble, Violation } from './story.js'
+import type { Trouble, Violation } from './random-scenario.js'
 
 // biome-ignore lint/suspicious/noExplicitAny: replacements reach what is private.
 type Anything = any

@@ -5,10 +5,10 @@ import { expect, it } from 'vitest'
 import { RingspunError } from '../../src/base/errors.js'
 import type { Copies } from './copies.js'
 import type { Host } from './host.js'
-import { at, put, Scene } from './scene.js'
+import { at, put, Scenario } from './scripted-scenario.js'
 
 it('a host skips entries that it cannot store', async () => {
-  const scene = new Scene()
+  const scene = new Scenario()
   const [one, two] = (await scene.begin('one', 'two')) as [Host, Host]
   const copies = two.copies as Copies
   const { merge } = copies

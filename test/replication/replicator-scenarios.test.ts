@@ -3,11 +3,11 @@
 
 import { expect, it } from 'vitest'
 import { seeds } from '../support/runs.js'
-import { Story } from './story.js'
+import { RandomScenario } from './random-scenario.js'
 
 it('hosts and their home converge after any sequence of faults', async () => {
   for (const seed of seeds(1, 1_500)) {
-    const violations = await new Story({ seed }).run()
+    const violations = await new RandomScenario({ seed }).run()
     expect(violations, `seed ${seed}`).toEqual([])
   }
 }, 300_000)

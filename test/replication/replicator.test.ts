@@ -3,14 +3,14 @@
 import { describe, expect, it } from 'vitest'
 import { SimulatedHome } from '../../src/lab/sim/home/simulated-home.js'
 import type { Host } from './host.js'
-import { at, day, hour, put, Scene } from './scene.js'
+import { at, day, hour, put, Scenario } from './scripted-scenario.js'
 
 const key = 'carts\0ann'
 const statusOf = (host: Host | undefined) => host?.replicator?.status()
 
 describe('two hosts', () => {
   it("see each other's writes and deletes", async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one, two] = await scene.begin('one', 'two')
     put(one as Host, key, 'milk')
     await scene.time.pass(500)
@@ -22,7 +22,7 @@ describe('two hosts', () => {
   })
 
   it('keep both of two concurrent writes as siblings, or one with last-write-wins', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one, two] = await scene.begin('one', 'two')
     for (const [host, value] of [
       [one, 'milk'],
@@ -41,7 +41,7 @@ describe('two hosts', () => {
   })
 
   it('coalesce many writes to one key into few uploads', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one, two] = await scene.begin('one', 'two')
     const before = scene.calls.get('put') ?? 0
     for (let count = 1; count <= 1_000; count++) {
@@ -55,7 +55,7 @@ describe('two hosts', () => {
 })
 
 it('the status shows a responsive home as connected from the start', async () => {
-  const scene = new Scene()
+  const scene = new Scenario()
   const host = scene.add('one')
   const looks: (boolean | undefined)[] = []
   const look = () => looks.push(statusOf(host)?.connected)
@@ -74,7 +74,7 @@ it('the status shows a responsive home as connected from the start', async () =>
 
 describe('while the home is unreachable', () => {
   it('a host builds a backlog, rarely retries, and uploads everything once the home is back', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one, two] = await scene.begin('one', 'two')
     scene.home.cutOff('one')
     await scene.time.pass(10_000)
@@ -95,7 +95,7 @@ describe('while the home is unreachable', () => {
   })
 
   it('briefly, the failed uploads are retried promptly', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one] = (await scene.begin('one')) as [Host]
     scene.home.cutOff('one')
     for (let count = 0; count < 40; count++) put(one, `carts\0${count}`, 'milk')
@@ -106,7 +106,7 @@ describe('while the home is unreachable', () => {
   })
 
   it("for a long time, a waiting write completes within about two seconds of the home's return", async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     let isAway = false
     const one = await scene.beginWith('one', (home) => {
       const join = home.join.bind(home)
@@ -122,7 +122,7 @@ describe('while the home is unreachable', () => {
   })
 
   it('a known host can start, but a new one is refused', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one] = await scene.begin('one')
     put(one as Host, key, 'milk')
     await scene.time.pass(40_000)
@@ -135,7 +135,7 @@ describe('while the home is unreachable', () => {
   })
 
   it('a waiting write resolves when the home has it, and rejects when the cluster closes', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one, two] = await scene.begin('one', 'two')
     put(one as Host, key, 'milk')
     await scene.wait(one?.replicator?.carried(key) as Promise<void>)
@@ -157,7 +157,7 @@ describe('while the home is unreachable', () => {
 
 describe('a process', () => {
   it('that crashes keeps its backlog', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one, two] = await scene.begin('one', 'two')
     await scene.time.pass(40_000)
     scene.home.cutOff('one')
@@ -171,7 +171,7 @@ describe('a process', () => {
   })
 
   it('that loses unsynced data receives it again from the home, including its own writes', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one, two] = await scene.begin('one', 'two')
     await scene.time.pass(20_000)
     const host = one as Host
@@ -185,7 +185,7 @@ describe('a process', () => {
   })
 
   it('that closes first uploads its backlog', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one] = await scene.begin('one')
     for (let count = 0; count < 300; count++) put(one as Host, `carts\0${count}`, 'milk')
     await scene.time.pass(150)
@@ -194,7 +194,7 @@ describe('a process', () => {
   })
 
   it('that closes writes exactly one final checkpoint, even if more work arrives', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one] = (await scene.begin('one')) as [Host]
     const { replicator } = one
     const kept: string[] = []
@@ -211,7 +211,7 @@ describe('a process', () => {
 
 describe('an object that is too large', () => {
   it('stays pending, shows in the status, and is uploaded once it has shrunk', async () => {
-    const scene = new Scene({ entryBytesMax: 1_000 })
+    const scene = new Scenario({ entryBytesMax: 1_000 })
     const [one] = await scene.begin('one')
     put(one as Host, key, 'x'.repeat(2_000))
     put(one as Host, 'carts\0bob', 'milk')
@@ -228,7 +228,7 @@ describe('an object that is too large', () => {
 describe('clusters with unrelated histories', () => {
   /** Creates two homes, each with one host that has data. */
   async function strangers() {
-    const scene = new Scene()
+    const scene = new Scenario()
     const clock = scene.home.clock
     const other = new SimulatedHome({ clock, random: () => 0.5 })
     const [one] = await scene.begin('one')
@@ -282,7 +282,7 @@ describe('clusters with unrelated histories', () => {
   })
 
   it('are accepted if either the host or the home is empty', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one] = await scene.begin('one')
     put(one as Host, key, 'milk')
     await scene.time.pass(1_000)
@@ -299,7 +299,7 @@ describe('clusters with unrelated histories', () => {
 
 describe('two hosts with the same name', () => {
   it('report the conflict, and lose nothing', async () => {
-    const scene = new Scene({ forgetAfterMs: 10_000 })
+    const scene = new Scenario({ forgetAfterMs: 10_000 })
     const [one, twin] = [scene.add('web'), scene.add('web')]
     await scene.wait(one.begin())
     await scene.wait(twin.begin())
@@ -315,7 +315,7 @@ describe('two hosts with the same name', () => {
 
 describe('a wrong clock', () => {
   it('shows in the status, and is logged once', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one] = await scene.begin('one')
     const host = one as Host
     expect(statusOf(host)?.clockSkewMs).toBe(0)
@@ -329,7 +329,7 @@ describe('a wrong clock', () => {
   })
 
   it('that moves backward for a long time hides no write from the next incarnation', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one, two] = await scene.begin('one', 'two')
     await scene.time.pass(40_000)
     const host = one as Host
@@ -347,7 +347,7 @@ describe('a wrong clock', () => {
   })
 
   it('that moves backward just before a crash hides no write', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const [one, two] = await scene.begin('one', 'two')
     await scene.time.pass(40_000)
     scene.home.cutOff('one')
@@ -365,7 +365,7 @@ describe('a wrong clock', () => {
 
 describe('a deleted key', () => {
   it('is purged from the home only after all hosts have received the deletion', async () => {
-    const scene = new Scene({ forgetAfterMs: 20_000 })
+    const scene = new Scenario({ forgetAfterMs: 20_000 })
     const [one, two] = await scene.begin('one', 'two')
     put(one as Host, key, 'milk')
     await scene.time.pass(1_000)
@@ -381,7 +381,7 @@ describe('a deleted key', () => {
   })
 
   it('is not purged early when a clock is a year ahead', async () => {
-    const scene = new Scene({ forgetAfterMs: 60_000 })
+    const scene = new Scenario({ forgetAfterMs: 60_000 })
     const [one] = await scene.begin('one')
     put(one as Host, key, undefined)
     ;(one as Host).clockOffset = 365 * day
@@ -390,7 +390,7 @@ describe('a deleted key', () => {
   })
 
   it('is not resurrected by a host that was offline too long', async () => {
-    const scene = new Scene({ forgetAfterMs: 20_000, hostAwayMs: 200_000 })
+    const scene = new Scenario({ forgetAfterMs: 20_000, hostAwayMs: 200_000 })
     const [one, two] = await scene.begin('one', 'two')
     for (const name of ['gone', 'again', 'stays']) put(one as Host, `carts\0${name}`, 'old')
     await scene.time.pass(60_000)
@@ -413,7 +413,7 @@ describe('a deleted key', () => {
   })
 
   it('is not resurrected by restoring a backup of a data directory', async () => {
-    const scene = new Scene({ forgetAfterMs: 20_000 })
+    const scene = new Scenario({ forgetAfterMs: 20_000 })
     const [one, two] = await scene.begin('one', 'two')
     put(one as Host, key, 'milk')
     await scene.time.pass(60_000)
@@ -434,13 +434,13 @@ describe('a deleted key', () => {
 
 describe('a rolled-back home does not resurrect a key that was deleted', () => {
   const forgetAfterMs = 100_000
-  const left = (scene: Scene, hosts: readonly Host[]) => [
+  const left = (scene: Scenario, hosts: readonly Host[]) => [
     ...(scene.inHome(key) ?? []),
     ...hosts.flatMap((host) => at(host, key)),
   ]
 
   it('before a long outage of the home', async () => {
-    const scene = new Scene({ forgetAfterMs })
+    const scene = new Scenario({ forgetAfterMs })
     const [one, two] = (await scene.begin('one', 'two')) as [Host, Host]
     put(one, key, 'milk')
     await scene.time.pass(30_000)
@@ -454,7 +454,7 @@ describe('a rolled-back home does not resurrect a key that was deleted', () => {
   })
 
   it('long before the home received the deletion, even if the host has restarted since', async () => {
-    const scene = new Scene({ forgetAfterMs })
+    const scene = new Scenario({ forgetAfterMs })
     const [one, two] = (await scene.begin('one', 'two')) as [Host, Host]
     put(one, key, 'milk')
     await scene.time.pass(30_000)

@@ -3,12 +3,12 @@
 import { describe, expect, it } from 'vitest'
 import type { Copies } from './copies.js'
 import type { Host } from './host.js'
-import { put, Scene } from './scene.js'
+import { put, Scenario } from './scripted-scenario.js'
 
 const key = 'carts\0ann'
 
 it('the last writes are uploaded on close, although the nodes report them after acknowledging them', async () => {
-  const scene = new Scene()
+  const scene = new Scenario()
   const [one] = (await scene.begin('one')) as [Host]
   const copies = one.copies as Copies
   copies.tellMsMax = 5
@@ -19,7 +19,7 @@ it('the last writes are uploaded on close, although the nodes report them after 
 
 describe('a write that no caller is waiting for', () => {
   /** Starts a host, and records the times at which its replicator starts uploading a key. */
-  const begin = async (scene: Scene) => {
+  const begin = async (scene: Scenario) => {
     const [one] = (await scene.begin('one')) as [Host]
     const copies = one.copies as Copies
     const read = copies.read.bind(copies)
@@ -32,7 +32,7 @@ describe('a write that no caller is waiting for', () => {
   }
 
   it('is uploaded in a batch with other recent writes', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const { one, times } = await begin(scene)
     for (let count = 0; count < 200; count++) {
       put(one, `carts\0${count}`, 'milk')
@@ -44,7 +44,7 @@ describe('a write that no caller is waiting for', () => {
   })
 
   it('is uploaded immediately once a caller starts waiting', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const { one, times } = await begin(scene)
     put(one, key, 'milk')
     const begunAt = scene.time.now
@@ -54,7 +54,7 @@ describe('a write that no caller is waiting for', () => {
   })
 
   it('is briefly deferred while requests are late, unless a caller is waiting', async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const { one } = await begin(scene)
     const copies = one.copies as Copies
     copies.areRequestsLate = () => true
@@ -73,7 +73,7 @@ describe('a write that no caller is waiting for', () => {
   })
 
   it("skips the backlog once a caller waits, even if the host no longer knows the key's revision", async () => {
-    const scene = new Scene()
+    const scene = new Scenario()
     const { one } = await begin(scene)
     put(one, key, 'milk')
     await scene.time.pass(20_000)

@@ -5,10 +5,10 @@ import type { Progress } from '../../src/replication/progress.js'
 import type { Replicator } from '../../src/replication/replicator.js'
 import type { Copies } from './copies.js'
 import type { Host } from './host.js'
-import { put, Scene } from './scene.js'
+import { put, Scenario } from './scripted-scenario.js'
 
 it('a scan finds the writes made before all nodes were reporting, however long that took', async () => {
-  const scene = new Scene()
+  const scene = new Scenario()
   const [one] = (await scene.begin('one')) as [Host]
   const copies = one.copies as Copies
   const { progress } = (one.replicator as Replicator)['parts'] as { progress: Progress }
@@ -31,7 +31,7 @@ it('a scan finds the writes made before all nodes were reporting, however long t
 })
 
 it('old keys are not fetched from the home when another bucket gets a home', async () => {
-  const scene = new Scene()
+  const scene = new Scenario()
   const [one] = (await scene.begin('one')) as [Host]
   for (let count = 0; count < 500; count++) put(one, `carts\0${count}`, 'milk')
   await scene.time.pass(30_000)

@@ -1,6 +1,6 @@
 // Runs the Redis client scenarios on the fake cluster.
 
-import { clientStories } from './client-stories.js'
+import { clientScenarios } from './client-scenarios.js'
 import { startServer } from './harness.js'
 
-clientStories(startServer)
+clientScenarios(startServer)

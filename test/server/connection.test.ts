@@ -44,7 +44,7 @@ describe('ordering', () => {
       Buffer.concat([request('GET', 'slow'), request('PING'), request('SET', 'b', '1'), request('GET', 'b')]),
     )
     await holding(1)
-    const reply = client.hear(1)
+    const reply = client.receive(1)
     release()
     expect(await reply).toBe('$-1\r\n+PONG\r\n+OK\r\n$1\r\n1\r\n')
   })
@@ -67,7 +67,7 @@ describe('ordering', () => {
     while ((await other.command('EXISTS', 'c')) === ':0\r\n');
     expect(cluster.history.filter((line) => line.endsWith(' a'))).toEqual([])
     release()
-    expect(await client.hear(33)).toBe('+OK\r\n$1\r\n1\r\n*2\r\n$-1\r\n$1\r\n1\r\n+OK\r\n')
+    expect(await client.receive(33)).toBe('+OK\r\n$1\r\n1\r\n*2\r\n$-1\r\n$1\r\n1\r\n+OK\r\n')
   })
 
   test('reads of one key run concurrently, and a write waits for all of them', async () => {
@@ -87,7 +87,7 @@ describe('ordering', () => {
     expect(cluster.history).toEqual([])
     cluster.before = undefined
     release()
-    expect(await client.hear(20)).toBe('$-1\r\n$-1\r\n+OK\r\n$1\r\nx\r\n')
+    expect(await client.receive(20)).toBe('$-1\r\n$-1\r\n+OK\r\n$1\r\nx\r\n')
     expect(cluster.history).toEqual(['get a', 'get a', 'put a', 'get a'])
   })
 
@@ -196,7 +196,7 @@ describe('limits', () => {
     const { server, lines } = await startServer({ cluster: fakeCluster({ valueBytesMax: 100_000 }) })
     const client = await Client.open(server)
     client.send('*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$5000000\r\nabc')
-    expect(await client.hearEnd()).toBe('-ERR Protocol error: invalid bulk length\r\n')
+    expect(await client.receiveAll()).toBe('-ERR Protocol error: invalid bulk length\r\n')
     expect(lines.join()).toContain('protocol error')
     const next = await Client.open(server)
     expect(await next.command('SET', 'k', Buffer.alloc(100_000))).toBe('+OK\r\n')
@@ -229,8 +229,8 @@ describe('limits', () => {
     expect(await other.command('SET', 'k', Buffer.alloc(MiB))).toBe('+OK\r\n')
     const last = halves.at(-1) as Client
     last.send(Buffer.concat([tail, Buffer.from('\r\n')]))
-    expect(await last.hear(5)).toBe('+OK\r\n')
-    expect(await (halves[0] as Client).hearEnd()).toMatch(/^-ERR Protocol error: timed out in the middle/)
+    expect(await last.receive(5)).toBe('+OK\r\n')
+    expect(await (halves[0] as Client).receiveAll()).toMatch(/^-ERR Protocol error: timed out in the middle/)
   })
 
   test('incomplete requests with many short arguments are charged for their heap usage', async () => {
@@ -242,9 +242,9 @@ describe('limits', () => {
     silent.send(head)
     while (server.statistics.bytesIn < head.length) await new Promise(setImmediate)
     waiting.send(head)
-    expect(await silent.hearEnd()).toMatch(/^-ERR Protocol error: timed out in the middle/)
+    expect(await silent.receiveAll()).toMatch(/^-ERR Protocol error: timed out in the middle/)
     waiting.send('k\r\n')
-    expect(await waiting.hear(7)).toMatch(/^\*8000\r\n/)
+    expect(await waiting.receive(7)).toMatch(/^\*8000\r\n/)
   })
 
   test('concurrent large requests from many clients all complete in turn', async () => {
@@ -265,7 +265,7 @@ describe('limits', () => {
     const second = await Client.open(server)
     await Promise.all([first.command('PING'), second.command('PING')])
     const third = await Client.open(server)
-    expect(await third.hearEnd()).toBe('-ERR max number of clients reached\r\n')
+    expect(await third.receiveAll()).toBe('-ERR max number of clients reached\r\n')
     expect(await first.command('INFO', 'stats')).toContain('rejected_connections:1')
   })
 })
@@ -324,7 +324,7 @@ describe('errors', () => {
         request('PING'),
       ]),
     )
-    expect(await client.hearEnd()).toBe("+OK\r\n$1\r\n1\r\n-ERR Protocol error: expected '$', got '*'\r\n")
+    expect(await client.receiveAll()).toBe("+OK\r\n$1\r\n1\r\n-ERR Protocol error: expected '$', got '*'\r\n")
   })
 
   test.each([
@@ -337,7 +337,7 @@ describe('errors', () => {
     const { server, lines, cluster } = await startServer()
     const client = await Client.open(server)
     client.send(text)
-    expect(await client.hearEnd()).toBe('')
+    expect(await client.receiveAll()).toBe('')
     expect(lines.join()).toContain('HTTP sent to the Redis port')
     expect(cluster.history).toEqual([])
   })
@@ -374,7 +374,7 @@ describe('closing', () => {
     const { server, cluster } = await startServer()
     const client = await Client.open(server)
     client.send(Buffer.concat([request('SET', 'a', '1'), request('QUIT'), request('SET', 'b', '1')]))
-    expect(await client.hearEnd()).toBe('+OK\r\n+OK\r\n')
+    expect(await client.receiveAll()).toBe('+OK\r\n+OK\r\n')
     expect(cluster.history).toEqual(['put a'])
   })
 
@@ -382,7 +382,7 @@ describe('closing', () => {
     const { server } = await startServer()
     const client = await Client.open(server)
     client.socket.end(Buffer.concat([request('SET', 'a', '1'), request('GET', 'a')]))
-    expect(await client.hearEnd()).toBe('+OK\r\n$1\r\n1\r\n')
+    expect(await client.receiveAll()).toBe('+OK\r\n$1\r\n1\r\n')
   })
 
   test('closing the server completes the requests in flight and accepts no more', async () => {
@@ -394,9 +394,9 @@ describe('closing', () => {
     client.send(request('SET', 'a', '1'))
     await holding(1)
     const closed = server.close()
-    expect(await idle.hearEnd()).toBe('')
+    expect(await idle.receiveAll()).toBe('')
     release()
-    expect(await client.hearEnd()).toBe('+OK\r\n')
+    expect(await client.receiveAll()).toBe('+OK\r\n')
     await closed
     const late = connect(server)
     const failure = await new Promise<NodeJS.ErrnoException>((resolve) => late.on('error', resolve))

@@ -90,13 +90,13 @@ export class Client {
   }
 
   /** Waits for at least `count` bytes, and returns everything received. */
-  async hear(count: number): Promise<string> {
+  async receive(count: number): Promise<string> {
     while (this.heardLength < count && !this.closed) await this.more()
     return this.taken()
   }
 
   /** Waits until the server closes the connection, and returns everything received. */
-  async hearEnd(): Promise<string> {
+  async receiveAll(): Promise<string> {
     while (!this.closed) await this.more()
     return this.taken()
   }

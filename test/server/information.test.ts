@@ -100,13 +100,13 @@ test('CLIENT KILL closes the matching connections, and its own only after the re
   const [client, byId, byAddress, other] = await Promise.all([1, 2, 3, 4].map(() => Client.open(server)))
   const id = (await (byId as Client).command('CLIENT', 'ID')).slice(1, -2)
   expect(await (client as Client).command('CLIENT', 'KILL', 'ID', id)).toBe(':1\r\n')
-  await (byId as Client).hearEnd()
+  await (byId as Client).receiveAll()
   const { port } = (byAddress as Client).socket.address() as AddressInfo
   expect(await (client as Client).command('CLIENT', 'KILL', `127.0.0.1:${port}`)).toBe('+OK\r\n')
-  await (byAddress as Client).hearEnd()
+  await (byAddress as Client).receiveAll()
   expect(await (other as Client).command('PING')).toBe('+PONG\r\n')
   expect(await (client as Client).command('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'no')).toBe(':2\r\n')
-  await Promise.all([(client as Client).hearEnd(), (other as Client).hearEnd()])
+  await Promise.all([(client as Client).receiveAll(), (other as Client).receiveAll()])
 })
 
 test.skipIf(!existsSync('/proc/net/tcp'))(

@@ -40,12 +40,12 @@ const stories: readonly (readonly (readonly [line: string, reply: string])[])[] 
   ],
 ]
 
-async function expectStories(server: { host: string; port: number }): Promise<void> {
+async function expectScenarios(server: { host: string; port: number }): Promise<void> {
   for (const story of stories) {
     const client = await Client.open(server)
     for (const [line, reply] of story) {
       client.send(request(...words(line)))
-      const answer = await client.hear(reply.length)
+      const answer = await client.receive(reply.length)
       expect(`${line}: ${answer.slice(0, reply.length)}`).toBe(`${line}: ${reply}`)
     }
   }
@@ -57,11 +57,11 @@ const start = () => startServer({ passwords: new Passwords(['secret']) })
 describe('before AUTH', () => {
   test('a client may send only AUTH, HELLO with credentials, RESET and QUIT', async () => {
     const { server } = await start()
-    await expectStories(server)
+    await expectScenarios(server)
   })
 
   test.skipIf(redis === undefined)('Redis allows the same commands', () =>
-    expectStories(redis as { host: string; port: number }),
+    expectScenarios(redis as { host: string; port: number }),
   )
 
   test.each([
@@ -71,7 +71,7 @@ describe('before AUTH', () => {
     const { server } = await start()
     const client = await Client.open(server)
     client.send(bytes)
-    expect(await client.hearEnd()).toBe(`-ERR Protocol error: ${reason}\r\n`)
+    expect(await client.receiveAll()).toBe(`-ERR Protocol error: ${reason}\r\n`)
   })
 
   test('a client that does not authenticate in time is disconnected', async () => {
@@ -81,8 +81,8 @@ describe('before AUTH', () => {
     })
     const [stranger, known] = [await Client.open(server), await Client.open(server)]
     known.send(request('AUTH', 'secret'))
-    expect(await known.hear(5)).toBe('+OK\r\n')
-    expect(await stranger.hearEnd()).toBe('')
+    expect(await known.receive(5)).toBe('+OK\r\n')
+    expect(await stranger.receiveAll()).toBe('')
     expect(await known.command('PING')).toBe('+PONG\r\n')
   })
 })
@@ -101,7 +101,7 @@ test('commands pipelined after AUTH run as authenticated, however long they are'
       request('EXISTS', 'k', ...many),
     ]),
   )
-  expect(await client.hear(noAuth.length + wrongPass.length + 14)).toBe(
+  expect(await client.receive(noAuth.length + wrongPass.length + 14)).toBe(
     `${noAuth}${wrongPass}+OK\r\n+OK\r\n:1\r\n`,
   )
 })
@@ -110,7 +110,7 @@ test('a wrong password is logged, without the password', async () => {
   const { server, lines } = await start()
   const client = await Client.open(server)
   client.send(request('AUTH', 'guess'))
-  expect(await client.hear(wrongPass.length)).toBe(wrongPass)
+  expect(await client.receive(wrongPass.length)).toBe(wrongPass)
   expect(lines.join()).toMatch(/warn: redis: wrong password from 127\.0\.0\.1:\d+$/)
   expect(lines.join()).not.toContain('guess')
 })

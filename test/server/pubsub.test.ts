@@ -13,28 +13,28 @@ test('a RESP2 subscriber receives messages, and may send only subscription comma
   const [subscriber, publisher] = [await Client.open(server), await Client.open(server)]
   subscriber.send(request('SUBSCRIBE', 'a', 'b'))
   const begun = push('*', 'subscribe', 'a', 1) + push('*', 'subscribe', 'b', 2)
-  expect(await subscriber.hear(begun.length)).toBe(begun)
+  expect(await subscriber.receive(begun.length)).toBe(begun)
   subscriber.send(request('PSUBSCRIBE', 'a*'))
   const more = push('*', 'psubscribe', 'a*', 3)
-  expect(await subscriber.hear(more.length)).toBe(more)
+  expect(await subscriber.receive(more.length)).toBe(more)
   expect(await publisher.command('PUBLISH', 'a', 'hi')).toBe(':2\r\n')
   const heard = push('*', 'message', 'a', 'hi') + push('*', 'pmessage', 'a*', 'a', 'hi')
-  expect(await subscriber.hear(heard.length)).toBe(heard)
+  expect(await subscriber.receive(heard.length)).toBe(heard)
   expect(await publisher.command('PUBSUB', 'NUMSUB', 'a', 'c')).toBe(
     `*4\r\n${bulk('a')}:1\r\n${bulk('c')}:0\r\n`,
   )
   expect(await publisher.command('PUBSUB', 'CHANNELS', 'b*')).toBe(`*1\r\n${bulk('b')}`)
   expect(await publisher.command('PUBSUB', 'NUMPAT')).toBe(':1\r\n')
   subscriber.send(request('GET', 'k'))
-  expect(await subscriber.hear(10)).toMatch(/^-ERR Can't execute 'get': only \(P\|S\)SUBSCRIBE/)
+  expect(await subscriber.receive(10)).toMatch(/^-ERR Can't execute 'get': only \(P\|S\)SUBSCRIBE/)
   subscriber.send(request('PING'))
-  expect(await subscriber.hear(10)).toBe(`*2\r\n${bulk('pong')}${bulk('')}`)
+  expect(await subscriber.receive(10)).toBe(`*2\r\n${bulk('pong')}${bulk('')}`)
   subscriber.send(request('UNSUBSCRIBE'))
   const ended = push('*', 'unsubscribe', 'a', 2) + push('*', 'unsubscribe', 'b', 1)
-  expect(await subscriber.hear(ended.length)).toBe(ended)
+  expect(await subscriber.receive(ended.length)).toBe(ended)
   subscriber.send(request('PUNSUBSCRIBE', 'a*'))
   const last = push('*', 'punsubscribe', 'a*', 0)
-  expect(await subscriber.hear(last.length)).toBe(last)
+  expect(await subscriber.receive(last.length)).toBe(last)
   expect(await subscriber.command('GET', 'k')).toBe('$-1\r\n')
 })
 
@@ -57,7 +57,7 @@ test('a subscriber that does not read is disconnected, and its subscriptions are
   const { server } = await startServer({ limits: { pushBytesMax: 1024 * 1024 } })
   const [subscriber, publisher] = [await Client.open(server), await Client.open(server)]
   subscriber.send(request('SUBSCRIBE', 'a'))
-  await subscriber.hear(1)
+  await subscriber.receive(1)
   subscriber.socket.pause()
   const message = Buffer.alloc(256 * 1024)
   let receivers = ':1\r\n'
@@ -75,7 +75,7 @@ test('a tracking client is notified when a key that it has read is written', asy
   await writer.command('SET', 'other', '1')
   await writer.command('SET', 'k', '1')
   const invalidated = `>2\r\n${bulk('invalidate')}*1\r\n${bulk('k')}`
-  expect(await reader.hear(invalidated.length)).toBe(invalidated)
+  expect(await reader.receive(invalidated.length)).toBe(invalidated)
   // There is no further notification until the client reads the key again.
   await writer.command('SET', 'k', '2')
   expect(await reader.command('MGET', 'k', 'j')).toBe(`*2\r\n${bulk('2')}_\r\n`)
@@ -109,7 +109,7 @@ test('subscription messages are sent even with CLIENT REPLY OFF', async () => {
     Buffer.concat([request('CLIENT', 'REPLY', 'OFF'), request('SUBSCRIBE', 'a'), request('UNSUBSCRIBE')]),
   )
   const heard = push('*', 'subscribe', 'a', 1) + push('*', 'unsubscribe', 'a', 0)
-  expect(await client.hear(heard.length)).toBe(heard)
+  expect(await client.receive(heard.length)).toBe(heard)
 })
 
 test('with NOLOOP, a client is notified of writes by others and of expiry', async () => {
@@ -119,9 +119,9 @@ test('with NOLOOP, a client is notified of writes by others and of expiry', asyn
   await client.command('CLIENT', 'TRACKING', 'ON', 'BCAST', 'NOLOOP')
   await writer.command('SET', 'b', '1')
   const invalidated = (key: string) => `>2\r\n${bulk('invalidate')}*1\r\n${bulk(key)}`
-  expect(await client.hear(1)).toBe(invalidated('b'))
+  expect(await client.receive(1)).toBe(invalidated('b'))
   cluster.core.events.wrote({ type: 'expire', bucket: 'default', key: 'c', stamp: 1 })
-  expect(await client.hear(1)).toBe(invalidated('c'))
+  expect(await client.receive(1)).toBe(invalidated('c'))
 })
 
 test('the Redis flags select which keyspace notifications are sent', async () => {
@@ -130,19 +130,19 @@ test('the Redis flags select which keyspace notifications are sent', async () =>
   expect(await writer.command('CONFIG', 'SET', 'notify-keyspace-events', 'KEA')).toBe('+OK\r\n')
   expect(await writer.command('CONFIG', 'GET', 'notify-keyspace-events')).toContain('AKE')
   client.send(request('PSUBSCRIBE', '__key*'))
-  await client.hear(1)
+  await client.receive(1)
   await writer.command('SET', 'k', '1')
   const heard =
     push('*', 'pmessage', '__key*', '__keyspace@0__:k', 'set') +
     push('*', 'pmessage', '__key*', '__keyevent@0__:set', 'k')
-  expect(await client.hear(heard.length)).toBe(heard)
+  expect(await client.receive(heard.length)).toBe(heard)
   await writer.command('CONFIG', 'SET', 'notify-keyspace-events', 'Ex')
   await writer.command('DEL', 'k')
   expect(await writer.command('CONFIG', 'SET', 'notify-keyspace-events', 'Q')).toMatch(
     /^-ERR CONFIG SET failed/,
   )
   client.send(request('PING'))
-  expect(await client.hear(1)).toBe(`*2\r\n${bulk('pong')}${bulk('')}`)
+  expect(await client.receive(1)).toBe(`*2\r\n${bulk('pong')}${bulk('')}`)
 })
 
 test('BCAST reports all keys with a prefix, and REDIRECT notifies a RESP2 subscriber', async () => {
@@ -154,12 +154,12 @@ test('BCAST reports all keys with a prefix, and REDIRECT notifies a RESP2 subscr
   ]
   const id = (await told.command('CLIENT', 'ID')).slice(1).trim()
   told.send(request('SUBSCRIBE', '__redis__:invalidate'))
-  await told.hear(1)
+  await told.receive(1)
   const options = ['BCAST', 'PREFIX', 'user:', 'PREFIX', 'cart:', 'REDIRECT', id]
   expect(await owner.command('CLIENT', 'TRACKING', 'ON', ...options)).toBe('+OK\r\n')
   expect(await owner.command('CLIENT', 'GETREDIR')).toBe(`:${id}\r\n`)
   await writer.command('SET', 'page:1', 'x')
   await writer.command('SET', 'cart:1', 'x')
   const heard = `*3\r\n${bulk('message')}${bulk('__redis__:invalidate')}*1\r\n${bulk('cart:1')}`
-  expect(await told.hear(heard.length)).toBe(heard)
+  expect(await told.receive(heard.length)).toBe(heard)
 })

@@ -120,5 +120,5 @@ test('a client that half-closes its connection still gets a reply that it reads 
   // The server checks its connections once a second.
   await new Promise((resolve) => setTimeout(resolve, 1_200))
   client.socket.resume()
-  expect((await client.hearEnd()).length).toBe(5 + 30 * (MiB + 12))
+  expect((await client.receiveAll()).length).toBe(5 + 30 * (MiB + 12))
 })

@@ -13,7 +13,7 @@ import { openSmall } from '../helpers.js'
 test('deletions, replacements and invalidations survive SIGKILL', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'ringspun-cache-'))
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }))
-  const program = fileURLToPath(new URL('./kept-deleter.mjs', import.meta.url))
+  const program = fileURLToPath(new URL('./persistent-deleter.mjs', import.meta.url))
   const child = spawn(process.execPath, [program, dir], { stdio: 'inherit' })
   expect(await once(child, 'exit')).toEqual([null, 'SIGKILL'])
   const cluster = await openSmall({ dir })

@@ -59,7 +59,10 @@ test('a persistent cache with a tier is stale after a restart, since other hosts
 
 test('a persistent cache and its invalidations survive SIGKILL', async () => {
   const dir = newDirectory()
-  const child = spawn(process.execPath, [fileURLToPath(new URL('./kept-child.mjs', import.meta.url)), dir])
+  const child = spawn(process.execPath, [
+    fileURLToPath(new URL('./persistent-filler.mjs', import.meta.url)),
+    dir,
+  ])
   await once(child.stdout, 'data')
   child.kill('SIGKILL')
   await once(child, 'exit')

@@ -8,7 +8,7 @@ export interface Proxy {
   readonly address: string
   cut(): void
   /** Restores the link, and closes all existing connections. */
-  mend(): void
+  reconnect(): void
 }
 
 export async function startProxy(server: string): Promise<Proxy> {
@@ -42,7 +42,7 @@ export async function startProxy(server: string): Promise<Proxy> {
     cut: () => {
       isCut = true
     },
-    mend: () => {
+    reconnect: () => {
       isCut = false
       end()
     },

@@ -7,9 +7,9 @@ import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { Cluster } from '../../../dist/index.js'
 import { startRedisServer } from '../../../dist/server/redis-server.js'
-import { clientStories } from '../../server/client-stories.js'
+import { clientScenarios } from '../../server/client-scenarios.js'
 
-clientStories(async () => {
+clientScenarios(async () => {
   const dir = mkdtempSync(join(tmpdir(), 'ringspun-clients-'))
   const cluster = await Cluster.open({ dir, nodes: 3, memory: 64 * 1024 * 1024, log: () => {} })
   const server = await startRedisServer({ cluster, host: '127.0.0.1', port: 0 })

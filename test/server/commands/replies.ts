@@ -1,4 +1,4 @@
-// The type of a line in a scenario (see stories.ts), and replies that many lines share.
+// The type of a line in a scenario (see scenarios.ts), and replies that many lines share.
 
 import { errorTable } from '../../../src/base/errors.js'
 

@@ -1,4 +1,4 @@
-// Checks the raw reply to every command in RESP2 and RESP3, and the errors for invalid calls (stories.ts). If
+// Checks the raw reply to every command in RESP2 and RESP3, and the errors for invalid calls (scenarios.ts). If
 // redis-server is installed, it must send the same replies for the scenarios in `sameAsRedis`.
 
 import { describe, expect, test } from 'vitest'
@@ -6,7 +6,7 @@ import { commandTable } from '../../../src/server/commands/table.js'
 import { Client, request, startServer, words } from '../harness.js'
 import { startRedis } from '../real-redis.js'
 import { arity, type Line } from './replies.js'
-import { ours, sameAsRedis } from './stories.js'
+import { ours, sameAsRedis } from './scenarios.js'
 
 async function play(client: Client, lines: readonly Line[], protocol: 2 | 3): Promise<void> {
   let isQueueing = false

@@ -17,11 +17,11 @@ const bytes = Buffer.from([0, 255, 13, 10, 36, 42, 0])
 const run = promisify(execFile)
 const installed = (tool: string): boolean => spawnSync(tool, ['--version']).error === undefined
 
-export function clientStories(startServer: StartServer): void {
-  ioredisStories(startServer)
-  transactionStories(startServer)
-  nodeRedisStories(startServer)
-  toolStories(startServer)
+export function clientScenarios(startServer: StartServer): void {
+  ioredisScenarios(startServer)
+  transactionScenarios(startServer)
+  nodeRedisScenarios(startServer)
+  toolScenarios(startServer)
 }
 
 async function openRedis(startServer: StartServer): Promise<Redis> {
@@ -32,7 +32,7 @@ async function openRedis(startServer: StartServer): Promise<Redis> {
   return redis
 }
 
-function ioredisStories(startServer: StartServer): void {
+function ioredisScenarios(startServer: StartServer): void {
   describe('ioredis', () => {
     const open = () => openRedis(startServer)
 
@@ -89,7 +89,7 @@ function ioredisStories(startServer: StartServer): void {
   })
 }
 
-function transactionStories(startServer: StartServer): void {
+function transactionScenarios(startServer: StartServer): void {
   test('ioredis runs transactions and selects a separate database', async () => {
     const redis = await openRedis(startServer)
     await redis.set('balance', '100')
@@ -116,7 +116,7 @@ function transactionStories(startServer: StartServer): void {
   })
 }
 
-function nodeRedisStories(startServer: StartServer): void {
+function nodeRedisScenarios(startServer: StartServer): void {
   describe.each([2, 3] as const)('node-redis with RESP%i', (RESP) => {
     test('handles values, expiry, multi-key commands, scans and pipelines', async () => {
       const { server } = await startServer()
@@ -144,7 +144,7 @@ function nodeRedisStories(startServer: StartServer): void {
   })
 }
 
-function toolStories(startServer: StartServer): void {
+function toolScenarios(startServer: StartServer): void {
   test.skipIf(!installed('redis-cli'))('redis-cli works (skipped if it is not installed)', async () => {
     const { server } = await startServer()
     const cli = async (...args: string[]): Promise<string> =>

@@ -2,13 +2,13 @@
 // is the RESP3 reply, where it differs. Redis 7 sends the same replies for the scenarios in `sameAsRedis`,
 // while `ours` applies only to this server.
 
-import { connectionStories } from './connection-stories.js'
+import { connectionScenarios } from './connection-scenarios.js'
 import { arity, array, badExpiry, bulk, far, type Line, nil, notInteger, syntax, unmet } from './replies.js'
-import { typeStories } from './type-stories.js'
+import { typeScenarios } from './type-scenarios.js'
 
 export const sameAsRedis: Readonly<Record<string, readonly Line[]>> = {
-  ...connectionStories,
-  ...typeStories,
+  ...connectionScenarios,
+  ...typeScenarios,
   connection: [
     ['PING', '+PONG\r\n'],
     ['ping hi', '$2\r\nhi\r\n'],
@@ -246,7 +246,7 @@ export const ours: Readonly<Record<string, readonly Line[]>> = {
     ],
     ['CONFIG SET appendonly no', '+OK\r\n'],
   ],
-  'the store itself': [
+  'the RS commands': [
     ['RS.GET carts k', '*0\r\n'],
     ['RS.PUT carts k v1', '$2\r\nc1\r\n'],
     ['RS.GET carts k', '*2\r\n$2\r\nc1\r\n$2\r\nv1\r\n'],
@@ -291,7 +291,7 @@ export const ours: Readonly<Record<string, readonly Line[]>> = {
     ['RS.BUCKET carts CONFLICTS maybe', syntax],
     ['RS.BUCKET carts FOO 1', syntax],
   ],
-  'writes on a condition': [
+  'conditional writes': [
     ['RS.PUT carts k v CONDITION present', unmet('present')],
     ['RS.PUT carts k v1 CONDITION absent', '$2\r\nc1\r\n'],
     ['RS.PUT carts k v2 condition ABSENT', unmet('absent')],

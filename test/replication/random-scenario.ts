@@ -33,7 +33,7 @@ interface Fate {
   isDurable: boolean
 }
 
-export interface StoryOptions {
+export interface RandomScenarioOptions {
   readonly seed: number
   /** Restricts the scenario to these faults. By default, the seed selects them. */
   readonly only?: readonly Trouble[]
@@ -42,7 +42,7 @@ export interface StoryOptions {
 const troubles = ['faults', 'deaths', 'cuts', 'clocks', 'silence', 'set-backs', 'absence', 'local'] as const
 export type Trouble = (typeof troubles)[number]
 
-export class Story {
+export class RandomScenario {
   readonly time = new VirtualTime()
   readonly hosts: Host[]
   readonly home: SimulatedHome
@@ -57,7 +57,7 @@ export class Story {
   private readonly keys = new Set<HomedKey>()
   private values = 0
 
-  constructor({ seed, only }: StoryOptions) {
+  constructor({ seed, only }: RandomScenarioOptions) {
     const random = seededRandom(seed)
     this.random = random
     const drawn = troubles.filter(() => random() < 0.4)

@@ -1,4 +1,4 @@
-// Scenarios for counters, hashes and sets (see stories.ts). Redis 7 sends the same replies. This server
+// Scenarios for counters, hashes and sets (see scenarios.ts). Redis 7 sends the same replies. This server
 // returns members and fields in byte order, and Redis in any order, so the scenarios request only one at a
 // time wherever the order would differ.
 
@@ -10,7 +10,7 @@ const notFloat = '-ERR value is not a valid float\r\n'
 const map = (...items: readonly string[]) => `%${items.length / 2}\r\n${items.join('')}`
 const set = (...items: readonly string[]) => `~${items.length}\r\n${items.join('')}`
 
-export const typeStories: Readonly<Record<string, readonly Line[]>> = {
+export const typeScenarios: Readonly<Record<string, readonly Line[]>> = {
   counters: [
     ['INCR n', ':1\r\n'],
     ['INCR n', ':2\r\n'],

@@ -11,21 +11,21 @@ import { VirtualTime } from './virtual-time.js'
 export const hour = 3_600_000
 export const day = 24 * hour
 
-export interface SceneOptions {
+export interface ScenarioOptions {
   readonly forgetAfterMs?: number
   readonly hostAwayMs?: number
   readonly entryBytesMax?: number
 }
 
-export class Scene {
+export class Scenario {
   readonly time = new VirtualTime()
   readonly home: SimulatedHome
   /** The number of calls to the home, by method name. */
   readonly calls = new Map<string, number>()
-  private readonly options: SceneOptions
+  private readonly options: ScenarioOptions
   private lastSeed = 0
 
-  constructor(options: SceneOptions = {}) {
+  constructor(options: ScenarioOptions = {}) {
     const { time } = this
     const clock = {
       now: () => time.now,

@@ -4,12 +4,12 @@ import { expect, it } from 'vitest'
 import type { Stored } from '../../src/lab/sim/home/simulated-home.js'
 import { homeKeyOf } from '../../src/replication/entry.js'
 import type { Home, HomeKey, Revision } from '../../src/replication/home.js'
-import { put, Scene } from './scene.js'
+import { put, Scenario } from './scripted-scenario.js'
 
 const key = 'names\0ann'
 
 it('a late response to a put does not hide that a later entry is missing the write', async () => {
-  const scene = new Scene()
+  const scene = new Scenario()
   const { stored } = scene.home
   let isTwice = false
   /**

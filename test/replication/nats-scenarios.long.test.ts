@@ -12,7 +12,7 @@ const soon = { timeout: 60_000, interval: 100 }
 /** The number of responses that each host's clients receive between two steps of a scenario. */
 const some = 150
 
-if (!hasNats) process.stdout.write('skipped: the scenes of several hosts need nats-server\n')
+if (!hasNats) process.stdout.write('skipped: the scenarios with several hosts need nats-server\n')
 
 const allWrite = (hosts: readonly Host[]) => Promise.all(hosts.map((host) => host.writes(some)))
 
@@ -52,7 +52,7 @@ describe.skipIf(!hasNats)('one server', { timeout: 200_000 }, () => {
         expect(connected).toBe(false)
         expect(owedKeys).toBeGreaterThan(10)
       }, soon)
-      proxy.mend()
+      proxy.reconnect()
     })
     await hosts.settle(far, near)
   })

@@ -1,9 +1,9 @@
-// Scenarios (see stories.ts) about the state of a connection: client settings, transactions and the selected
+// Scenarios (see scenarios.ts) about the state of a connection: client settings, transactions and the selected
 // database. Redis 7 sends the same replies.
 
 import { abort, arity, array, bulk, type Line, nil, notInteger, queued, syntax, verbatim } from './replies.js'
 
-export const connectionStories: Readonly<Record<string, readonly Line[]>> = {
+export const connectionScenarios: Readonly<Record<string, readonly Line[]>> = {
   client: [
     ['CLIENT GETNAME', nil, '_\r\n'],
     ['CLIENT SETNAME me', '+OK\r\n'],
@@ -218,7 +218,7 @@ export const connectionStories: Readonly<Record<string, readonly Line[]>> = {
     ['RESET', '+RESET\r\n'],
     ['GET k', nil],
   ],
-  'what clients ask for in passing': [
+  'auxiliary commands that clients send': [
     ['SCRIPT FLUSH', '+OK\r\n'],
     ['SCRIPT FLUSH sync', '+OK\r\n'],
     ['SCRIPT FLUSH foo', '-ERR SCRIPT FLUSH only support SYNC|ASYNC option\r\n'],
