@@ -36,6 +36,7 @@ export interface CopiesOptions {
   readonly stampFloor: Timestamp
   /** The longest time until a write reaches the disk. */
   readonly syncMsMax: number
+  /** Returns the probability that an event is lost or a call fails. */
   readonly troubles: () => number
   readonly seen: (dots: readonly Dot[], isDurable: boolean) => void
 }
