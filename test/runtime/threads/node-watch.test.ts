@@ -100,11 +100,11 @@ test('the cluster becomes idle a minute after a write, and half a second after a
   }
   expect(isIdleAfter(100_000)).toBe(false)
   ask(1)
-  expect([isIdleAfter(59_000), isRestingAfter(2_000)]).toEqual([false, true])
+  expect([isIdleAfter(59_000), isIdleAfter(2_000)]).toEqual([false, true])
   ask(0)
-  expect([isIdleAfter(400), isRestingAfter(300)]).toEqual([false, true])
+  expect([isIdleAfter(400), isIdleAfter(300)]).toEqual([false, true])
   ask(1)
-  expect([isIdleAfter(59_000), isRestingAfter(2_000)]).toEqual([false, true])
+  expect([isIdleAfter(59_000), isIdleAfter(2_000)]).toEqual([false, true])
   watch.stop()
 })
 
