@@ -1,7 +1,9 @@
-// Builds dist/ from src/: modules and types by tsc; then bundles of one file each. Node takes half a millisecond to load a
-// module, so the entry point of applications and the program of a node's thread are one file. So are the plots, with the
-// library that draws them: it is no dependency of the package. This is a script so that the build behaves the same on every
-// platform (no rm -rf) and prints nothing on success. When nothing has changed since the last build, it does nothing.
+// Builds dist/ from src/: first modules and types with tsc, and then single-file bundles. Node takes half a
+// millisecond to load each module, so the application entry point and the program of a node's thread are each
+// bundled. The charts are bundled with the library that draws them, which is not a dependency of the package.
+//
+// The build is a script so that it behaves the same on every platform (no rm -rf) and prints nothing on
+// success. It does nothing if no source has changed since the last build.
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { chmodSync, cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -10,7 +12,7 @@ import { rolldown } from 'rolldown'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
-/** Of all that the build reads. The libraries are those of package-lock.json. */
+/** Hashes every input of the build. package-lock.json stands in for the libraries. */
 function digestOfSources() {
   const hash = createHash('sha256')
   const sources = readdirSync(`${root}/src`, { recursive: true, withFileTypes: true })
@@ -25,7 +27,7 @@ function digestOfSources() {
   return hash.digest('hex')
 }
 
-/** Written last, so a build that was cut short is made again. */
+/** This file is written last, so that an interrupted build is repeated. */
 const stamp = `${root}/dist/.sources`
 const sources = digestOfSources()
 if (existsSync(stamp) && readFileSync(stamp, 'utf8') === sources) process.exit(0)
@@ -43,7 +45,10 @@ const packages = Object.keys({ ...dependencies, ...optionalDependencies, ...peer
 )
 
 const dist = pathToFileURL(`${root}/dist/`).href
-/** Modules that stay beside the bundles in dist/: two that few programs load, and one whose errors the command line knows by class. */
+/**
+ * Modules that stay outside the bundles: two that few programs load, and one whose errors the command line
+ * recognizes by class.
+ */
 const apart = ['client/home/create-replicator.js', 'monitor/http-server.js', 'cli/arguments.js']
 const modulesApart = {
   name: 'modules-apart',
@@ -64,14 +69,14 @@ async function bundle(input, file, format) {
   const path = `${root}/dist/${file}`
   await program.write({ file: path, format })
   await program.close()
-  // One other character would make V8 read the whole file as characters of two bytes.
+  // Escape non-ASCII characters. A single one would make V8 hold the whole file as a two-byte string.
   const escaped = (each) => `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`
   writeFileSync(path, readFileSync(path, 'utf8').replace(/[^\0-\x7f]/g, escaped))
 }
 
 await bundle('index.js', 'ringspun.js', 'esm')
-// The same for programs that cannot `require` ES modules, such as jest. Node can, and takes the one above
-// (`module-sync`).
+// A second bundle for programs that cannot `require` ES modules, such as Jest. Node can, and uses the bundle
+// above (`module-sync`).
 await bundle('index.js', 'ringspun.cjs', 'cjs')
 writeFileSync(`${root}/dist/index.d.cts`, "export * from './index.js'\n")
 const adapters = [
@@ -90,8 +95,8 @@ for (const name of ['client/testing/testing', ...adapters.map((adapter) => `adap
   await bundle(`${name}.js`, `${name}.cjs`, 'cjs')
   writeFileSync(`${root}/dist/${name}.d.cts`, `export * from './${name.split('/').at(-1)}.js'\n`)
 }
-// CommonJS: a thread that is terminated while `require` links ES modules takes the process with it (Node 20 and 22), and
-// the pool loads by `require` where it can.
+// These bundles are CommonJS. On Node 20 and 22, a thread that is terminated while `require` links ES modules
+// crashes the process, and the thread pool loads with `require` where it can.
 await bundle('runtime/threads/node-program.js', 'node.cjs', 'cjs')
 await bundle('runtime/threads/node-thread.js', 'node-rest.cjs', 'cjs')
 await bundle('processes/holder-program.js', 'holder.cjs', 'cjs')
@@ -99,7 +104,7 @@ await bundle('processes/holder.js', 'holder-rest.cjs', 'cjs')
 await bundle('monitor/operator-program.js', 'operator.cjs', 'cjs')
 await bundle('cli/serve.js', 'serve.js', 'esm')
 
-// In the place of its module. Node and browsers load the same file.
+// The bundle of the charts replaces their module. Node and browsers load the same file.
 const charts = await rolldown({
   input: `${root}/dist/monitor/charts/charts.js`,
   platform: 'browser',
@@ -121,7 +126,7 @@ for (const [library, names] of [
       },
     )
 
-// The live page. Its script loads the plots from the file above.
+// The dashboard. Its script loads the charts from the bundle above.
 const page = await rolldown({
   input: `${root}/src/monitor/page/page.ts`,
   platform: 'browser',

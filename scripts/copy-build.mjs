@@ -1,6 +1,6 @@
-// Makes a copy of the build whose functions can be replaced by name. Its nodes and its server run the modules of dist/, not the
-// bundles (dist/node.cjs, dist/serve.js). Tests change the product from inside in this way: with planted bugs, ends of threads at chosen
-// stages, and traces. The product has no code for it.
+// Creates a copy of the build whose functions can be replaced by name. Its nodes and its server run the
+// modules in dist/ instead of the bundles (dist/node.cjs, dist/serve.js). Tests use it to inject planted
+// bugs, thread exits at chosen stages, and tracing, so that the product needs no code for them.
 
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
-/** Makes the copy in an existing folder; answers the path of its dist/. */
+/** Creates the copy in an existing directory, and returns the path of its dist/. */
 export function copyBuild(home) {
   const dist = join(home, 'dist')
   cpSync(join(root, 'dist'), dist, { recursive: true, filter: (from) => !/\.(map|d\.ts)$/.test(from) })
@@ -22,13 +22,17 @@ export function copyBuild(home) {
 }
 
 /**
- * Plants into a copy, once. The module at `url` exports `plants(argument)`, which answers, for each module and each
- * name in it, a function that makes the replacement from the original:
+ * Patches a copy of the build. The module at `url` exports `plants(argument)`, which returns, for each module
+ * and each name in it, a function that derives the replacement from the original:
  *
- *     { 'core/versions/merge.js': { merge: (merge) => (...all) => merge(...all) }, 'runtime/commit/journal.js': { 'Journal.pump': … } }
+ *     {
+ *       'core/versions/merge.js': { merge: (merge) => (...all) => merge(...all) },
+ *       'runtime/commit/journal.js': { 'Journal.pump': … },
+ *     }
  *
- * A name is that of a function or class at the top of the module, exported or not, or of a method. All its callers call
- * the replacement, those in the module itself too. Each thread asks `plants` anew, so `argument` must be JSON.
+ * A name refers to a top-level function or class, exported or not, or to a method. All callers reach the
+ * replacement, including those in the same module. Each thread calls `plants` again, so `argument` must be
+ * JSON. A copy can be patched only once.
  */
 export async function plant(dist, url, argument) {
   const { plants } = await import(url)
@@ -49,8 +53,8 @@ export const planted = (file, name, original) => all[file][name](original)\n`,
       if (kind === undefined) throw new Error(`${file} has no function ${name}: give its new name`)
       const place = name.replace('.', '.prototype.')
       const line = ` ${place} = $planted(${JSON.stringify(file)}, ${JSON.stringify(name)}, ${place});`
-      // A function exists before its module runs, a class only after. The additions share a line with code, so that
-      // line numbers stay.
+      // A function is hoisted, but a class exists only after its module has run. The additions share a line
+      // with existing code, so that line numbers do not change.
       if (kind === 'function') first += line
       else last += line
     }
@@ -58,7 +62,10 @@ export const planted = (file, name, original) => all[file][name](original)\n`,
   }
 }
 
-/** The layout of tsc: top-level declarations are not indented, members of a class are, by four blanks. */
+/**
+ * Relies on the layout of tsc's output: top-level declarations are not indented, and class members are
+ * indented by four spaces.
+ */
 function kindOf(code, name) {
   const [owner, method] = name.split('.')
   if (new RegExp(`^(export )?(async )?function ${name}\\(`, 'm').test(code)) return 'function'

@@ -1,6 +1,6 @@
-// npm runs this (script `prepare`) after an installation in a clone, and before it packs a clone made by `npm install
-// git+…`: it builds dist/. After `npm ci --omit=dev` the build tools are missing and this script does nothing: such an
-// installation must bring its own dist/.
+// The `prepare` script, which builds dist/. npm runs it after an installation in a clone, and before it packs
+// the clone that `npm install git+…` creates. After `npm ci --omit=dev`, the build tools are missing and this
+// script does nothing, so such an installation must bring its own dist/.
 import { createRequire } from 'node:module'
 
 const { resolve } = createRequire(import.meta.url)

@@ -1,6 +1,8 @@
-// One life of a process that will be killed: opens a cluster in a directory, verifies the acknowledged writes of earlier
-// lives, then writes until it dies, and notes each acknowledged write. The notes are outside of the directory and outlive
-// the process. Arguments: directory, notes, settings as JSON.
+// One run of a process that will be killed. It opens a cluster in a directory and verifies the acknowledged
+// writes of earlier runs. It then writes until it dies, and records each acknowledged write in a notes file,
+// which lies outside the directory and outlives the process.
+//
+// Arguments: the directory, the notes file, and the settings as JSON.
 
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { Cluster } from '../../dist/ringspun.js'
@@ -12,8 +14,8 @@ const { bucket, keys, writes = true, errors, ...options } = JSON.parse(given)
 
 let pending = []
 /**
- * Resolves when the note is in the file. The next number is written only then: otherwise a kill could leave two writes
- * without a note.
+ * Resolves when the note is in the file. The writer waits for this before its next write, or a kill could
+ * leave two writes without a note.
  */
 function note(name, number) {
   if (pending.length === 0) setImmediate(flush)
@@ -36,7 +38,8 @@ for (const line of existsSync(notes) ? readFileSync(notes, 'latin1').split('\n')
 }
 const { lost, strange } = await load.look({ r: 2 })
 if (writes) {
-  // A write that was not answered may have taken effect, and the next one has the number after it.
+  // An unacknowledged write may have taken effect. Record the numbers found, because writing continues from
+  // them.
   await Promise.all(load.keys.map(({ name, number }) => note(name, number)))
 } else {
   await whole(cluster)

@@ -1,18 +1,18 @@
-// The load of all rounds, and its oracle of acknowledged writes. Each key has one writer, which writes 1, 2, 3 and waits
-// for each.
+// The load for all chaos rounds, and its oracle for acknowledged writes. Each key has one writer, which
+// writes 1, 2, 3 and so on, and waits for each write.
 //
-// The oracle: with the writers at rest, a read finds the last acknowledged number, or the next one, whose put got no
-// answer. An older number is a loss; any other value comes from nowhere.
+// While the writers are stopped, a read must find the last acknowledged number, or the next one if its put
+// got no response. An older number is a lost write. Any other value is reported as "from nowhere".
 
 import { sleep } from './tools.mjs'
 
 const timeoutMs = 10_000
-/** How much later than its deadline a put may be answered, on a machine that is busy with a fault. */
+/** How long after its deadline a put may still respond, on a machine that is busy with a fault. */
 const graceMs = 10_000
-/** How long a busy cluster may refuse reads, or have a node that is not whole. */
+/** How long a busy cluster may refuse reads, or have a node that is down or incomplete. */
 const mendedMsMax = 180_000
 
-/** How a put may fail while nodes die. Any other error ends the load. */
+/** The error codes with which a put may fail while nodes die. Any other error stops the load. */
 const usual = [
   'coordinator-lost',
   'quorum-lost',
@@ -23,7 +23,7 @@ const usual = [
   'too-many-siblings',
 ]
 
-/** What the writer of a key writes as this number. The values have many lengths. */
+/** Returns the value for a key and a sequence number. The values vary in length. */
 const textOf = (name, number) => `${name} ${number} ${'.'.repeat((number * 7) % 300)}`
 
 export class Load {
@@ -32,8 +32,8 @@ export class Load {
   slowestMs = 0
 
   /**
-   * `errors`: other codes that puts may fail with. `note` keeps an acknowledged number where it outlives this process.
-   * `deletes`: every third write of a key deletes it.
+   * `errors` lists further codes with which puts may fail. `note` records an acknowledged number somewhere
+   * that outlives this process. With `deletes`, every third write of a key is a delete.
    */
   constructor(bucket, count, { errors = [], note = () => {}, deletes = false } = {}) {
     this.bucket = bucket
@@ -46,7 +46,7 @@ export class Load {
   start() {
     this.isOver = false
     this.writers = Promise.all(this.keys.map((key) => this.write(key)))
-    // `stop` throws it.
+    // `stop` rethrows the error.
     this.writers.catch(() => {})
   }
 
@@ -66,8 +66,9 @@ export class Load {
       } catch (error) {
         this.errors[error.code] = (this.errors[error.code] ?? 0) + 1
         if (!this.expected.has(error.code)) throw error
-        // The outcome is unknown. The writer sends the same number again, so that one write never counts as two. Each
-        // attempt may leave a sibling. When there are too many, the bucket takes only a write whose context covers them.
+        // The outcome may be unknown. The writer retries with the same number, so that one write never counts
+        // as two. Each attempt may leave a sibling. When there are too many, the bucket accepts only a write
+        // whose context covers them.
         if (error.code === 'too-many-siblings') {
           key.context = (await this.bucket.get(name, { r: 3, timeout: timeoutMs }).catch(() => key)).context
         }
@@ -77,7 +78,7 @@ export class Load {
     }
   }
 
-  /** Ends the writers. Every put is answered in time, whatever happens to the nodes. */
+  /** Stops the writers, and checks that every put responded in time, whatever happened to the nodes. */
   async stop() {
     this.isOver = true
     const msMax = 2 * timeoutMs + graceMs
@@ -86,7 +87,7 @@ export class Load {
     if (this.slowestMs > msMax) throw new Error(`a put took ${Math.round(this.slowestMs)} ms`)
   }
 
-  /** Waits until so many more puts are acknowledged; false when they are not. */
+  /** Waits until `count` more puts are acknowledged. Returns false on a timeout. */
   async more(count, msMax = 30_000) {
     const wanted = this.written + count
     const until = performance.now() + msMax
@@ -94,7 +95,7 @@ export class Load {
     return this.written >= wanted
   }
 
-  /** Reads all keys, with the writers at rest. They go on from what it finds. */
+  /** Reads and checks all keys while the writers are stopped. They continue from the values found. */
   async look(options) {
     const found = { lost: [], strange: [] }
     for (const [i, { values, context }] of (await this.readAll(options)).entries()) {
@@ -118,7 +119,7 @@ export class Load {
     return Math.max(0, ...numbers)
   }
 
-  /** A refusal is no loss: a node that is catching up refuses reads for a while. */
+  /** Retries refused reads. A refusal is not a loss: a node refuses reads while it is catching up. */
   async readAll(options) {
     const names = this.keys.map(({ name }) => name)
     const until = performance.now() + mendedMsMax
@@ -147,8 +148,9 @@ export async function whole(cluster) {
 }
 
 /**
- * Stops the load and looks for losses. An older value is a loss only if it stays: a quorum is sloppy (Dynamo 4.6), and
- * the only copy of a write with w 1 may lie at a fallback until its hint is delivered.
+ * Stops the load and checks for lost writes. An older value counts as a loss only if it persists: quorums are
+ * sloppy (Dynamo 4.6), so the only copy of a write with w = 1 may be on a fallback until its hint is
+ * delivered.
  */
 export async function check(cluster, load, tally, when) {
   await load.stop()

@@ -1,7 +1,11 @@
-// `npm run chaos -- [ROUND[=N]...] [--cycles N] [--short] [--only TEXT]`: real faults on the real thing, N times. Without a
-// name all rounds. `--short`: few times, for CI. `--only`: of `stages` those whose name has that text. Prints one line for
-// each round, and skips rounds that this machine cannot run. Exits with 1 after a loss that must not happen.
-// `--store sqlite` runs the clusters on the SQLite store, which needs Node.js 22.13 or later.
+// Injects real faults into real clusters: `npm run chaos -- [ROUND[=N]...] [OPTIONS]`. Each round is repeated
+// N times, and all rounds run if none is named. Prints one line per round, and skips the rounds that this
+// machine cannot run. Exits with 1 if a write is lost that must not be.
+//
+//     --cycles N       the number of repetitions of each round
+//     --short          only a few repetitions, for CI
+//     --only TEXT      in the round `stages`, only the stages whose name contains TEXT
+//     --store sqlite   use the SQLite store, which needs Node.js 22.13 or later
 
 import { parseArgs } from 'node:util'
 import { rounds } from './rounds.mjs'
@@ -34,9 +38,9 @@ const wanted = (positionals.length > 0 ? positionals : Object.keys(rounds)).map(
   const [round, usual, few] = rounds[name]
   return { name, round, cycles: cycles === undefined ? (values.short ? few : usual) : Number(cycles) }
 })
-// One for each folder of a round.
+// Each temporary directory adds an 'exit' listener.
 process.setMaxListeners(1_000)
-// Children and folders are removed on 'exit', which a signal without a listener would skip.
+// Child processes and directories are cleaned up on 'exit', which a signal without a listener would skip.
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
 let failed = 0
 for (const { name, round, cycles } of wanted) {

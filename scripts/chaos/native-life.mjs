@@ -1,10 +1,11 @@
-// A process whose threads call the native binding of RocksDB without a pause and are ended at any moment, again and
-// again. A node makes a few hundred such calls a second; these threads make as many as they can.
+// A process whose threads call the native RocksDB binding continuously, and are repeatedly terminated at
+// random moments. A node makes a few hundred such calls per second, and these threads make as many as they
+// can.
 //
 //     node scripts/chaos/native-life.mjs DIRECTORY DEATHS [bare]
 //
-// `bare`: without the product's gate in front of the binding. The process then dies of SIGSEGV within two thousand
-// deaths.
+// With `bare`, the native gate is not used. The process then crashes with SIGSEGV within two thousand
+// terminations.
 
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -34,7 +35,7 @@ async function endThreads(at, deaths, bare) {
   await Promise.all([1, 2, 3, 4].map(slot))
 }
 
-/** Calls the binding until the thread is ended. */
+/** Calls the binding until the thread is terminated. */
 async function callForever({ dir, word, isBare }) {
   const key = (number) => Buffer.from(`key ${number}`)
   if (!isBare) guardNativeCalls(new NativeGate(word))
@@ -62,13 +63,13 @@ async function callForever({ dir, word, isBare }) {
         .on('close', resolve)
     })
   const ask = () => store.currentWalFile()
-  // Mostly the shortest of the calls, so that the thread spends most of its time on entering native code.
+  // Mostly use the shortest call, so that the thread spends most of its time entering native code.
   const sometimes = (what) => () => (random(20) === 0 ? what() : ask())
   await store.ready()
   for (const what of [ask, ask, ask, sometimes(write), sometimes(read), sometimes(walk)]) forever(what)
 }
 
-// Nothing is awaited at the top: V8 ends the process when a thread is ended while it evaluates a module that waits (seen
-// on Node 20).
+// There is no top-level await. V8 crashes the process if a thread is terminated while it evaluates a module
+// that awaits (seen on Node 20).
 if (isMainThread) endThreads(...process.argv.slice(2))
 else callForever(workerData)

@@ -1,6 +1,7 @@
-// The round `redis`: `ringspun serve` under Redis clients is killed with SIGKILL and started again on the same
-// directory, and RS.FAULT ends threads of its nodes meanwhile. The clients and the answers that they got live in this
-// process, which does not die. Every request is answered or its connection is closed, within a bound.
+// The chaos round `redis`. While Redis clients use `ringspun serve`, it is killed with SIGKILL and restarted
+// on the same directory, and RS.FAULT kills the threads of its nodes. The clients and their record of
+// responses are in this process, which survives. Within a bounded time, every request must get a response or
+// have its connection closed.
 
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -38,13 +39,16 @@ async function connect(port) {
     connectTimeout: 10_000,
     commandTimeout: 20_000,
   })
-  // Its requests report the outcome.
+  // Errors are reported through the requests.
   client.on('error', () => {})
   await client.connect()
   return client
 }
 
-/** What the load asks of a bucket, as commands of Redis. A read follows each write without waiting for its answer. */
+/**
+ * Implements the bucket methods that the load uses with Redis commands. Each write is pipelined with a read
+ * of the same key.
+ */
 function bucketOf(clients) {
   const settle = async (client, commands) => {
     try {
@@ -71,7 +75,7 @@ function bucketOf(clients) {
   }
 }
 
-/** Node threads end, one after the other, while the process goes on. */
+/** Kills node threads one after another, while the process keeps running. */
 async function endThreads(client, count) {
   for (let i = 0; i < count; i++) {
     await client.call('RS.FAULT', 'KILL', String(1 + random(4)))
@@ -85,15 +89,16 @@ export async function served(cycles) {
   const load = new Load(undefined, 128, { deletes: true, errors: ['closed'] })
   for (let cycle = 0; cycle <= cycles; cycle++) {
     const { child, exit, port } = await serve(dir)
-    // All are connected before the process may end: a connection that fails is no answer to a request.
+    // Connect all clients before the process can be killed, because a failed connect is not the outcome of a
+    // request.
     const clients = await Promise.all(Array.from({ length: connections }, () => connect(port)))
     load.bucket = bucketOf(clients)
     tally.add(await load.look())
     load.start()
     if (cycle % 2 === 1) await endThreads(clients[0], 5)
     else await sleep(random(1_500))
-    // After every other round of dead threads the server closes in order, and all data must be there without a log to
-    // read.
+    // After every second cycle with killed threads, the server shuts down gracefully. All data must then be
+    // present without a log to replay.
     const isOrderly = cycle % 4 === 3
     if (isOrderly) await load.stop()
     child.kill(isOrderly ? 'SIGTERM' : 'SIGKILL')

@@ -1,4 +1,4 @@
-// The rounds of `npm run chaos`: each makes a real fault on a real cluster, and reports the writes that it lost.
+// The rounds of `npm run chaos`. Each injects a real fault into a real cluster, and reports any lost writes.
 
 import { spawnSync } from 'node:child_process'
 import {
@@ -32,8 +32,8 @@ import {
 } from './tools.mjs'
 
 /**
- * The process dies at any moment, again and again: under load, at its first writes, and while it opens. SIGTERM, for
- * which it does not listen, loses no more than SIGKILL.
+ * Kills the process repeatedly at random moments: under load, during its first writes, and while it opens.
+ * The process does not handle SIGTERM, which must lose no more than SIGKILL.
  */
 async function killed(name, cycles, bucket, mustBeZero = true) {
   const tally = new Tally(name, mustBeZero)
@@ -54,7 +54,10 @@ async function killed(name, cycles, bucket, mustBeZero = true) {
   return tally.done()
 }
 
-/** Something happens to each life, which then goes on until it is killed. `before` prepares a life. */
+/**
+ * Injects the fault `happens` into each run, which must then make progress until it is killed. `before`
+ * prepares a run.
+ */
 async function lived(place, cycles, happens, before = () => {}) {
   const { tally } = place
   while (tally.cycles < cycles) {
@@ -76,10 +79,11 @@ const stopped = (cycles) =>
     child.kill('SIGCONT')
   })
 
-/** Only the wall clock jumps, by libfaketime: between two lives, and in the middle of each. */
+/** Makes the wall clock jump with libfaketime, both between two runs and in the middle of each. */
 async function clock(cycles) {
   if (!has('faketime')) return 'faketime is not installed'
-  // Otherwise the wrapper would be killed instead of the program that it runs.
+  // Preload the library directly. Otherwise the faketime wrapper would be killed instead of the program that
+  // it runs.
   const library = must('faketime', '-m', '-f', '+0', 'printenv', 'LD_PRELOAD').trim()
   const offset = join(folder(), 'offset')
   const names = { LD_PRELOAD: library, FAKETIME_TIMESTAMP_FILE: offset, FAKETIME_CACHE_DURATION: 1 }
@@ -101,8 +105,8 @@ async function clock(cycles) {
 }
 
 /**
- * Copies a file as it is at one moment. A block that changes while others are copied would give a file system that no
- * power cut leaves: the copy is made again until it equals the file.
+ * Copies a file as it is at one moment. A block that changes during the copy would produce a file system that
+ * no power failure can, so the copy is repeated until it equals the file.
  */
 function copyAtOnce(file, copy) {
   for (let tries = 0; tries < 100; tries++) {
@@ -112,7 +116,9 @@ function copyAtOnce(file, copy) {
   throw new Error(`${file} changes all the time`)
 }
 
-/** Copies a file system in a file while the cluster is at work: the copy is what a power cut leaves. */
+/**
+ * Simulates power failures by copying the image of a loop-mounted file system while the cluster is using it.
+ */
 async function power(cycles) {
   if (!isRoot) return 'needs root, to mount'
   const tally = new Tally('power cuts, dw 1, level disk')
@@ -133,7 +139,7 @@ async function power(cycles) {
     for (let cycle = 0; cycle < cycles; cycle++) {
       await place.progress(5_000 + random(40_000))
       const left = new Place(tally, { dir: join(there, 'data') })
-      // The cluster stands still while the copy is made, so that only the kernel still writes.
+      // The cluster is stopped during the copy, so that only the kernel still writes.
       place.life.child.kill('SIGSTOP')
       try {
         cpSync(place.notes, left.notes)
@@ -159,7 +165,10 @@ async function power(cycles) {
   return tally.done()
 }
 
-/** On a small file system: `spoil` makes writing impossible, `mend` possible again. */
+/**
+ * Runs on a small file system. The first callback makes writing impossible, and the second makes it possible
+ * again.
+ */
 async function onSmallDisk(name, spoil, mend) {
   if (!isRoot) return 'needs root, to mount'
   const tally = new Tally(name)
@@ -206,11 +215,11 @@ const fullDisk = () =>
     (disk) => rmSync(join(disk, 'ballast')),
   )
 
-/** The code of the error with which a life ended. */
+/** Extracts the code of the error with which a run exited. */
 const codeOf = (error) => /code: '([a-z-]+)'/.exec(error.message)?.[1]
 
 /**
- * The directory is mounted read-only when the cluster opens: it refuses with an error code, and opens when the
+ * Opens a cluster on a read-only mount. It must be refused with an error code, and must open once the
  * directory is writable again.
  */
 async function unwritable() {
@@ -245,8 +254,9 @@ const storeFiles = {
 }
 
 /**
- * Damages files of one node's store while no process has them open. The other replicas are intact. Each damage is done to
- * a copy of one directory. `each`: the number of ways in which each kind of file is damaged; the next kind gets other ways.
+ * Corrupts files of one node's store while no process has them open. The other replicas stay intact. Each
+ * corruption is applied to a fresh copy of the same directory. `each` is the number of ways in which each
+ * kind of file is corrupted, and the ways rotate between kinds.
  */
 async function corrupt(each) {
   const tally = new Tally('a damaged store of one node')
@@ -307,7 +317,7 @@ async function files() {
   return tally.done()
 }
 
-/** The process is one of its own, because a failure in native code ends all of it. */
+/** Runs in a separate process, because a failure in native code crashes the whole process. */
 async function native(cycles) {
   if (commonOptions.store !== 'rocksdb') return 'it tests the binding of RocksDB'
   const tally = new Tally('threads ended among calls of native code')
@@ -319,7 +329,7 @@ async function native(cycles) {
   return tally.done()
 }
 
-/** Each kind of round, with its usual number of cycles, and that with `--short`. */
+/** Each round, with its default number of cycles and its number with `--short`. */
 export const rounds = {
   'kill-9': [(cycles) => killed('kill -9, dw 1, level disk', cycles), 200, 8],
   'kill-9-os': [(cycles) => killed('kill -9, dw 1, level os', cycles, { durability: 'os' }), 20, 2],

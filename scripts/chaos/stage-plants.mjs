@@ -1,23 +1,23 @@
-// The stages at which the round `stages` ends the thread of a node. Each is the beginning or the end of a function,
-// which it names (scripts/copy-build.mjs plants the exit). Each thread of a node loads this module, and gets its orders
-// here.
+// The stages at which the chaos round `stages` kills a node's thread. Each is the start or the end of a named
+// function, where scripts/copy-build.mjs injects the exit. Every node thread loads this module, and receives
+// its orders here.
 
-/** The order of this thread: `{ node, stage, passes, generation }`. */
+/** The current order for this thread: `{ node, stage, passes, generation }`. */
 let order = {}
 
-/** An exit stops the thread at once, like a termination at this place. */
+/** `process.exit` stops the thread immediately, as if it were terminated at this point. */
 function pass(stage) {
   if (order.stage === stage && --order.passes < 0) process.exit(9)
 }
 
-/** Before the function runs. */
+/** Places the stage before the function runs. */
 const next = (stage) => (original) =>
   function (...all) {
     pass(stage)
     return original.apply(this, all)
   }
 
-/** After the function has run. */
+/** Places the stage after the function has returned. */
 const done = (stage) => (original) =>
   function (...all) {
     const result = original.apply(this, all)
@@ -25,7 +25,7 @@ const done = (stage) => (original) =>
     return result
   }
 
-/** When the function calls back, through its last argument. */
+/** Places the stage just before the function invokes its callback, which is its last argument. */
 const answered = (stage) => (original) =>
   function (...all) {
     const answer = all.pop()
@@ -35,13 +35,13 @@ const answered = (stage) => (original) =>
     })
   }
 
-/** The same for the function `note` of the object that it returns. */
+/** Places the stage at the method `note` of the object that the function returns. */
 const ofNote = (when) => (stage) => (open) => (path) => {
   const file = open(path)
   return { ...file, note: when(stage)(file.note) }
 }
 
-/** `passes`: the thread ends when it has come here up to so many times more. */
+/** The thread passes the stage a random number of times below `passes`, and then exits. */
 const at = (stage, file, of, when, passes = 200) => ({ stage, file, of, when, passes })
 
 const loop = 'runtime/threads/loop.js'
@@ -89,7 +89,7 @@ export const stages = [
   at('after the turn’s messages are visible', loop, 'Loop.scheduleNext', next),
 ]
 
-/** Stages in the start of the next life, which ends there. */
+/** The stages during the start of the next incarnation. */
 export const births = [
   at('the store is open', nodeStore, 'readMeta', next, 1),
   at('before memory is taken over', 'runtime/restart/recover.js', 'adoptMemory', next, 1),

@@ -1,6 +1,6 @@
-// The round `stages`: a node's thread ends at a chosen stage of its turn, of a write to shared memory, or of the start
-// of its next life, under load with w 1 and dw 0. The exits are planted into a copy of the build (stage-plants.mjs);
-// the product has no code for this.
+// The chaos round `stages`. Under a load with w = 1 and dw = 0, a node's thread exits at a chosen stage of
+// its turn, of a write to shared memory, or of its restart. The exits are injected into a copy of the build
+// (see stage-plants.mjs), so the product contains no code for them.
 
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -10,7 +10,7 @@ import { births, stages } from './stage-plants.mjs'
 import { Victims } from './threads.mjs'
 import { commonOptions, folder, random, Tally } from './tools.mjs'
 
-/** Ends one node at the stage; false when it did not get there. */
+/** Makes one node exit at the stage. Returns false if it did not exit there and restart. */
 async function endAt({ stage, passes }, { channel, cluster, victims, load }, isBirth) {
   const node = await victims.wait()
   const generation = victims.generation(node)

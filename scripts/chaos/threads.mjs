@@ -1,15 +1,18 @@
-// Rounds in which threads of a cluster in this process die or hang, while writers use w 1 and dw 0: by `terminate`, by
-// an uncaught error, by a full heap, by a blocked event loop. Shared memory outlives its thread, so no acknowledged
-// write may be lost.
+// Chaos rounds in which the threads of an in-process cluster die or hang while writers use w = 1 and dw = 0.
+// The causes are `terminate`, an uncaught error, a full heap and a blocked event loop. Shared memory outlives
+// its thread, so no acknowledged write may be lost.
 
 import { join } from 'node:path'
 import { check, Load, whole } from './load.mjs'
 import { commonOptions, folder, random, sleep, Tally } from './tools.mjs'
 
-/** The time for a thread on a busy machine to end, and for its next life to begin. */
+/** How long a thread may take to exit and restart on a busy machine. */
 const rebornMsMax = 180_000
 
-/** Half of the cycles in a directory, and the others in memory only. `act` makes them, up to a number. */
+/**
+ * Runs half of the cycles with a data directory, and the rest in memory only. `act` runs cycles until their
+ * total reaches `last`.
+ */
 async function hurt(name, nodes, cycles, act) {
   const { Cluster } = await import('../../dist/index.js')
   const tally = new Tally(`${name}, w 1, dw 0`)
@@ -41,7 +44,10 @@ async function hurt(name, nodes, cycles, act) {
   return tally.done()
 }
 
-/** At any moment, also while the node starts or others are dead; now and then all that may die at once. */
+/**
+ * Kills threads at any moment, even while they start or others are dead. Occasionally kills all eligible
+ * nodes at once.
+ */
 export const terminated = (cycles) =>
   hurt('threads terminated', 8, cycles, async ({ cluster, tally, victims, last }) => {
     while (tally.cycles < last) {
@@ -55,14 +61,17 @@ export const terminated = (cycles) =>
     }
   })
 
-/** Lets nodes die one after the other, each by an order to its thread, and expects a line in the log for each. */
+/**
+ * Makes nodes die one after another, each through a control call to its thread, and expects a log line for
+ * each.
+ */
 async function dying({ cluster, tally, load, victims, lines, last }, order, line) {
   const first = tally.cycles
   for (; tally.cycles < last; tally.cycles++) {
     await load.more(random(400))
     const node = await victims.wait()
     const generation = victims.generation(node)
-    // The thread may end before it can answer.
+    // The thread may exit before it can respond.
     await cluster.machine
       .control(node)
       .call((control) => control[order](), 10_000)
@@ -82,7 +91,10 @@ export const uncaught = (cycles) =>
 export const heap = (cycles) =>
   hurt('a heap that is full', 4, cycles, (hands) => dying(hands, 'exhaust', /ended: .*memory/i))
 
-/** A thread that hangs makes its node slow, not dead: the supervisor starts no new life, and the other nodes go on. */
+/**
+ * A hung thread makes its node slow, not dead. The supervisor does not restart it, and the other nodes keep
+ * working.
+ */
 export const blocked = (cycles) =>
   hurt('event loops blocked for 0.2 to 3 s', 5, cycles, async ({ cluster, tally, load, lines, last }) => {
     let longest = 0
@@ -91,8 +103,8 @@ export const blocked = (cycles) =>
       const ms = 200 + random(2_800)
       longest = Math.max(longest, ms)
       await cluster.faults.stall(node, ms)
-      // One node of five: writes to keys that it does not coordinate go on, and the others as soon as the node counts
-      // as slow.
+      // With one of five nodes blocked, writes that it does not coordinate continue. The others resume as
+      // soon as the node is marked as slow.
       if (!(await load.more(200))) tally.strange.push(`nothing is written while node ${node} is blocked`)
       await sleep(ms / 2)
     }
@@ -104,8 +116,8 @@ export const blocked = (cycles) =>
   })
 
 /**
- * Chooses the nodes to kill. A node that dies more than ten times in a minute is given up, so one that comes close is
- * spared for a while.
+ * Chooses the nodes to kill. The supervisor gives up on a node that dies more than ten times in a minute, so
+ * a node that comes close is spared for a while.
  */
 export class Victims {
   constructor(cluster) {
@@ -139,7 +151,7 @@ export class Victims {
     return this.cluster.status().nodes.find((each) => each.node === node).generation
   }
 
-  /** Until a later life of the node is up; false when there is none. */
+  /** Waits until a later incarnation of the node is up. Returns false on a timeout. */
   async reborn(node, generation) {
     const isUp = (each) => each.node === node && each.generation > generation && each.state === 'up'
     const until = performance.now() + rebornMsMax

@@ -1,4 +1,5 @@
-// Tools of all rounds: directories, the processes that live in them one after the other, and the tally of a round.
+// Helpers for all chaos rounds: temporary directories, the successive processes that use them, and the
+// results of a round.
 
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -26,7 +27,7 @@ export function folder() {
   return path
 }
 
-/** Runs a program of Node as a child that does not outlive this process. */
+/** Starts a child process that does not outlive this process. */
 export function run(args, stdio = ['ignore', 'pipe', 'pipe']) {
   const child = spawn(args[0], args.slice(1), { stdio })
   children.add(child)
@@ -50,9 +51,12 @@ export const commonOptions = { store: 'rocksdb' }
 export const quorum = { n: 3, r: 2, w: 2, dw: 1 }
 const defaults = { nodes: 3, partitions: 16, memory: 32 * 1024 * 1024, keys: 256, bucket: quorum }
 
-/** A directory in which one life follows another (life.mjs), and the notes of their acknowledged writes beside it. */
+/**
+ * A data directory that successive processes use (see life.mjs), and the notes file with their acknowledged
+ * writes.
+ */
 export class Place {
-  /** `wrap`: a program that runs each life. */
+  /** `wrap` is a command that is prefixed to each run. */
   constructor(tally, { dir, settings = {}, wrap = [] } = {}) {
     this.tally = tally
     this.at = folder()
@@ -62,20 +66,23 @@ export class Place {
     this.wrap = wrap
   }
 
-  /** Starts a life and does not wait until the directory is open. */
+  /** Starts a run, without waiting until the directory is open. */
   launch(settings = {}) {
     const given = JSON.stringify({ ...defaults, ...commonOptions, ...this.settings, ...settings })
     this.life = run([...this.wrap, process.execPath, script, this.dir, this.notes, given])
   }
 
-  /** What the life says next. */
+  /** Returns the next report of the running process. */
   async next() {
     const { value } = await this.life.lines.next()
     if (value === undefined) throw new Error(`it ended (${await this.life.exit}): ${this.life.said.errors}`)
     return JSON.parse(value)
   }
 
-  /** Begins a life. It has verified what earlier ones wrote, and now writes. */
+  /**
+   * Starts a run, and waits until it has verified the writes of earlier runs. By default, it then starts
+   * writing.
+   */
   async begin(settings) {
     this.launch(settings)
     const report = await this.next()
@@ -83,7 +90,7 @@ export class Place {
     return report
   }
 
-  /** Ends the life, which must not have ended by itself. */
+  /** Kills the process, which must not have exited on its own. */
   async end(signal = 'SIGKILL') {
     this.life.child.kill(signal)
     const [code, by] = await this.life.exit
@@ -91,20 +98,20 @@ export class Place {
     this.count()
   }
 
-  /** A life that only reads, and closes the cluster. */
+  /** Runs a process that only reads, and then closes the cluster. */
   async read() {
     await this.begin({ writes: false })
     const [code, by] = await this.life.exit
     if (code !== 0) throw new Error(`it did not close (${code ?? by}): ${this.life.said.errors}`)
   }
 
-  /** The last life. */
+  /** Runs the final verification, and adds the acknowledged writes to the results. */
   async last() {
     await this.read()
     this.tally.written += this.count()
   }
 
-  /** Counts the acknowledged writes of all lives, and shortens the notes to the last number of each key. */
+  /** Counts the acknowledged writes of all runs, and compacts the notes to the last number of each key. */
   count() {
     const last = new Map()
     for (const line of existsSync(this.notes) ? readFileSync(this.notes, 'latin1').split('\n') : []) {
@@ -115,7 +122,7 @@ export class Place {
     return [...last.values()].reduce((sum, number) => sum + number, 0)
   }
 
-  /** Waits until the notes have grown by so many bytes; false when they do not. */
+  /** Waits until the notes have grown by `bytes`. Returns false on a timeout. */
   async progress(bytes, msMax = 120_000) {
     const noted = () => (existsSync(this.notes) ? statSync(this.notes).size : 0)
     const wanted = noted() + bytes

@@ -1,6 +1,7 @@
-// Starts the built server on a free port, lets redis-benchmark set and get, plain and pipelined, ends the server with
-// SIGTERM and expects 0 of both. Prints the rates, which hold for this machine only. Exits with 1 when something fails,
-// with 2 when there is no redis-benchmark.
+// Starts the built server on a free port, and runs redis-benchmark with SET and GET, both plain and
+// pipelined. Then stops the server with SIGTERM, and expects status 0 from both programs. Prints the
+// throughput, which applies to this machine only. Exits with 1 on a failure, and with 2 if redis-benchmark is
+// not installed.
 import { spawn, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -66,7 +67,7 @@ function benchmark(at, name, args) {
   )
   const text = `${done.stdout}\n${done.stderr}`
   const rates = text.split(/[\r\n]+/).filter((line) => /requests per second/.test(line))
-  // redis-benchmark exits with 0 even when the server answers errors: they are in its output.
+  // redis-benchmark exits with 0 even if the server returns errors, so its output must be checked.
   const isWell = done.status === 0 && rates.length === 2 && !/error/i.test(text)
   say(
     `  ${isWell ? 'ok  ' : 'FAIL'}  ${name}: ${isWell ? rates.map((rate) => rate.trim()).join('; ') : text}`,

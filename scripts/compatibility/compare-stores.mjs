@@ -1,9 +1,12 @@
-// Prints a table: what frameworks do with their own store and with that of ringspun, option by option. Exits with 1 when they differ and
-// docs/guides/adapters.md does not say so. `node scripts/compatibility/compare-stores.mjs express-session` makes the rows of one framework.
+// Prints a table that compares how frameworks behave with their own store and with ringspun's, option by
+// option. Exits with 1 if they differ in a way that docs/guides/adapters.md does not mention. To compare a
+// single framework, run for example `node scripts/compatibility/compare-stores.mjs express-session`.
 //
-// It installs the newest version of each framework and the built package into an empty folder, and copies scripts/compatibility/frameworks/ there: each file
-// is a program of a user, and imports both by name. It exports `name` and `rows()`, which returns `{ option, own, ours, documented }`:
-// texts that say what was seen, and the words of docs/guides/adapters.md that tell of the difference, if there is one.
+// The script installs the built package and the newest version of each framework into an empty directory, and
+// copies scripts/compatibility/frameworks/ there. Each of those files is a user program that imports both by
+// name. It exports `name` and `rows()`, which returns a list of `{ option, own, ours, documented }`. `own`
+// and `ours` describe the observed behavior, and `documented` quotes the words of the guide that describe the
+// difference, if there is one.
 import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,7 +15,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const react = ['react@19', 'react-dom@19']
-/** The files of scripts/compatibility/frameworks/, and what each needs. */
+/** The files in scripts/compatibility/frameworks/, and the packages that each needs. */
 const frameworks = {
   'express-session': ['express-session'],
   'fastify-session': ['fastify', '@fastify/cookie', '@fastify/session'],
@@ -36,7 +39,8 @@ let undocumented = 0
 try {
   writeFileSync(join(home, 'package.json'), '{ "private": true, "type": "module" }')
   const packages = [...new Set(names.flatMap((name) => frameworks[name])), root]
-  // Next.js builds by its optional packages, which are large. Nothing is built here, nor is this clone, which npm would prepare.
+  // Next.js needs its large optional packages only to build, and nothing is built here. Scripts are ignored,
+  // because npm would otherwise run `prepare` in this clone.
   const installing = [
     'install',
     '--no-audit',

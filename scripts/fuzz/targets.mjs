@@ -125,7 +125,7 @@ const json = {
   ],
   async run(bytes, chunkBytes, choice) {
     await validate(bytes, chunkBytes, { key: choice % 2 === 1 ? 'key' : undefined })
-    // A server gets lines that no command line has looked at.
+    // A server also receives lines that the command line has not validated.
     if (choice % 2 === 0) entryOf(bytes, rules)
   },
 }

@@ -1,6 +1,9 @@
-// Checks the adapters with the lowest and the newest versions of the libraries that package.json names as peers: installs each set and the
-// packed package into an empty folder, and runs there the programs of the guides on adapters and jobs, and scripts/package/consumer-adapters.mjs.
-// scripts/package/check-package.mjs runs it with the packed file: `node scripts/package/check-adapters.mjs ringspun-0.1.0.tgz`.
+// Checks the adapters against the oldest and the newest supported versions of their peer dependencies. It
+// installs each set, along with the tarball, into an empty directory. There it runs the programs from the
+// guides on adapters and jobs, and scripts/package/consumer-adapters.mjs. scripts/package/check-package.mjs
+// calls it like this:
+//
+//     node scripts/package/check-adapters.mjs ringspun-0.1.0.tgz
 import { execFile } from 'node:child_process'
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -17,7 +20,7 @@ const sets = {
   lowest: peers.map(([name, version]) => `${name}@${version}`),
   newest: peers.map(([name]) => `${name}@*`),
 }
-/** What these libraries need besides, and what only the programs use. */
+/** Further packages that these libraries or the programs need. */
 const others = ['fastify@5', '@fastify/cookie@11', 'react@19', 'react-dom@19', '@nats-io/transport-node@3']
 const manual = ['adapters', 'jobs', 'jobs-integration']
   .map((page) => readFileSync(join(root, `docs/guides/${page}.md`), 'utf8'))
@@ -32,7 +35,7 @@ const nodes = { lowest: process.execPath, newest: fetchNode(24, temporary) }
 async function install(name) {
   const folder = mkdtempSync(join(temporary, `${name}-`))
   writeFileSync(join(folder, 'package.json'), '{ "private": true, "type": "module" }')
-  // Next.js builds by its optional packages, which are large. Nothing is built here.
+  // Next.js needs its large optional packages only to build, and nothing is built here.
   const options = ['--no-audit', '--no-fund', '--omit=optional', '--legacy-peer-deps']
   await run('npm', ['install', ...options, ...sets[name], ...others, packed], {
     cwd: folder,

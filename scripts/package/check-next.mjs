@@ -1,6 +1,7 @@
-// Checks `ringspun/next` by a real application: installs Next.js and the packed package into an empty folder, adds the files of
-// docs/guides/adapters.md as they stand and a few routes, builds, and drives the server on loopback. It takes some minutes, most of them to
-// install and build. `node scripts/package/check-next.mjs 15` takes the newest version of that line.
+// Checks `ringspun/next` with a real application. It installs Next.js and the tarball into an empty
+// directory, adds the files from docs/guides/adapters.md verbatim along with a few routes, builds the
+// application, and drives its server on loopback. This takes a few minutes, mostly to install and build.
+// `node scripts/package/check-next.mjs 15` uses the newest release of that major version.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -19,7 +20,7 @@ let origin
 const isNewest = line.startsWith('16')
 const [life, tag] = isNewest ? ['cacheLife', 'cacheTag'] : ['unstable_cacheLife', 'unstable_cacheTag']
 
-/** A page that shows what the origin answers. */
+/** Returns the source of a page that shows the origin's response. */
 const page = (name, lifetime) => `
     import { ${life} as cacheLife, ${tag} as cacheTag } from 'next/cache'
     export default async function Page() {
@@ -30,7 +31,7 @@ const page = (name, lifetime) => `
       return <p>{await answer.text()}</p>
     }`
 
-/** Each answers the time at which it was made. Routes of Next.js are default exports or named by their method. */
+/** The files of the application. Each page and route responds with the time at which it was generated. */
 const files = {
   'package.json': '{ "name": "app", "private": true, "type": "module" }',
   'app/layout.js': 'export default ({ children }) => <html><body>{children}</body></html>',
@@ -80,14 +81,14 @@ function writeFiles() {
   }
 }
 
-/** As docs/guides/adapters.md says for Next.js 15. */
+/** Adapts the configuration as docs/guides/adapters.md describes for Next.js 15. */
 function olderConfiguration(text) {
   return text
     .replace('  cacheComponents: true,\n', '')
     .replace(/cacheHandlers: (.*),\n/, 'experimental: { useCache: true, cacheHandlers: $1 },\n')
 }
 
-/** What pages and routes fetch: the time. It can be made long, and wait. */
+/** The origin responds with the current time. These fields make its response large, or hold it back. */
 const answers = { isLong: false, asked: () => {}, held: undefined }
 
 async function answer(request, response) {
@@ -99,7 +100,7 @@ async function answer(request, response) {
   response.end(request.url === '/long' && answers.isLong ? `${time} ${'long '.repeat(300_000)}` : time)
 }
 
-/** The origin answers meanwhile: pages fetch from it when they are built. */
+/** Runs a command without blocking, because pages fetch from this process's origin while they are built. */
 async function run(command, args, cwd = home) {
   const began = Date.now()
   const env = { ...process.env, ORIGIN: `http://127.0.0.1:${origin.address().port}/` }
@@ -113,7 +114,7 @@ async function run(command, args, cwd = home) {
 
 const next = join(home, 'node_modules/next/dist/bin/next')
 
-/** The process that holds the nodes would stay for a minute. */
+/** Stops the holder process, which would otherwise linger for a minute. */
 async function endHolder() {
   const file = join(home, '.next/cache/ringspun/processes/pid')
   if (!existsSync(file)) return
@@ -139,7 +140,7 @@ async function start() {
   throw new Error(`next start has ended: ${said}`)
 }
 
-/** The file by which several servers share one cache. */
+/** Writes the file from the guide that lets several servers share one cache. */
 function shareCache() {
   const [, text] = /^```mjs\n(import [^`]+ shared: true [\s\S]+?)^```$/m.exec(manual) ?? []
   if (text === undefined) throw new Error('docs/guides/adapters.md does not show how servers share a cache')
@@ -151,7 +152,7 @@ function check(name, isTrue) {
   if (!isTrue) process.exitCode = 1
 }
 
-/** Each request goes to the next server. */
+/** Creates a client that sends its requests to the servers round-robin. */
 function clientOf(urls) {
   let requests = 0
   const next = () => urls[++requests % urls.length]
@@ -160,7 +161,7 @@ function clientOf(urls) {
   const get = async (path) => /\d{10,}/.exec(await (await fetch(next() + path, { headers })).text())?.[0]
   const revalidate = (tag, profile) =>
     fetch(`${next()}/revalidate`, { method: 'POST', body: JSON.stringify({ tag, profile }) })
-  /** True as soon as the path answers something else. */
+  /** Waits until the response for a path changes. Returns false on a timeout. */
   const changes = async (path, old) => {
     for (const until = Date.now() + 30_000; Date.now() < until; await sleep(100))
       if ((await get(path)) !== old) return true
@@ -191,7 +192,7 @@ async function drive({ get, revalidate, changes }) {
   }
 }
 
-/** Pages that change while they are made, or become too long for the bucket. */
+/** Checks pages that are revalidated while they render, or that outgrow the bucket's size limit. */
 async function driveOrigin({ get, revalidate, changes }) {
   await revalidate('slow', { expire: 0 })
   const asked = new Promise((resolve) => Object.assign(answers, { asked: resolve }))
@@ -202,7 +203,7 @@ async function driveOrigin({ get, revalidate, changes }) {
   await revalidate('slow', { expire: 0 })
   answers.held = undefined
   answerNow()
-  // Next.js has a request that comes before the end of this one wait for the same page.
+  // Next.js would make a request that arrives before this one finishes wait for the same page.
   const old = await first
   check('slow: rendered while its tag was revalidated, it is made again', (await get('/slow')) !== old)
   const short = await get('/long')
@@ -213,7 +214,7 @@ async function driveOrigin({ get, revalidate, changes }) {
   answers.isLong = false
 }
 
-/** The next version is built while servers run, and a server of it starts beside them. */
+/** Builds the next version while servers are running, and starts one of its servers alongside them. */
 async function rebuild(urls, { get }) {
   const old = await get('/function')
   writeFileSync(

@@ -1,9 +1,14 @@
-// Checks the package as others get it: packs it, lints it, and installs the packed file into an empty folder, and the
-// commit by its git URL into another. Both are used as a program and as a command; the adapters are tried with the lowest and the
-// newest versions of their libraries (scripts/package/check-adapters.mjs); then scripts/package/consumer.mjs runs on
-// each supported line of Node (scripts/package/fetch-node.mjs), and after it the assumptions about Node and RocksDB (test/assumptions) and the
-// tests of how threads wake each other, the long ones on the first and the last line. Exits with 1 when anything fails.
-// `node scripts/package/check-package.mjs 22 24` tries those lines only.
+// Checks the package as users receive it, and exits with 1 if any step fails:
+// - Packs it, and lints the tarball.
+// - Installs the tarball into one empty directory and the commit's git URL into another, and uses both as a
+//   library and as a command.
+// - Tries the adapters with the oldest and newest versions of their libraries
+//   (scripts/package/check-adapters.mjs).
+// - On each supported major version of Node.js (scripts/package/fetch-node.mjs), runs
+//   scripts/package/consumer.mjs, the checks in test/assumptions, and the tests of how threads wake each
+//   other. The long tests run only on the first and the last version.
+//
+// `node scripts/package/check-package.mjs 22 24` tries only those major versions.
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import {
@@ -48,7 +53,7 @@ function step(name, work) {
   }
 }
 
-/** A folder with nothing but a manifest. */
+/** Creates a directory that contains only a package.json. */
 function emptyFolder(name) {
   const folder = join(temporary, name)
   mkdirSync(folder)
@@ -58,7 +63,10 @@ function emptyFolder(name) {
 
 const installing = ['install', '--no-audit', '--no-fund', '--omit=dev']
 
-/** npm clones the commit, installs the tools and builds, in parallel with the steps that only read. */
+/**
+ * Starts the installation by git URL. npm clones, installs the tools and builds, in parallel with the
+ * read-only steps.
+ */
 function beginInstallByGit() {
   const folder = emptyFolder('by-git')
   const child = spawn('npm', [...installing, `git+file://${root}`], { cwd: folder })
@@ -67,7 +75,7 @@ function beginInstallByGit() {
   return { folder, said, ended: once(child, 'close') }
 }
 
-/** What a user does first: import, require, types, the command. */
+/** Tries the first things that a user does: import, require, types and the command. */
 function tryInstalled(folder) {
   for (const name of ['consumer.mjs', 'consumer.cts', 'consumer-serve.mjs'])
     copyFileSync(join(root, 'scripts', name), join(folder, name))
@@ -128,7 +136,10 @@ else {
   })
 }
 
-/** Fetches the newest runtime of a line, and runs the program and the command line with it. */
+/**
+ * Fetches the newest release of a major version of Node.js, and runs the program and the command line with
+ * it.
+ */
 function tryLine(line, home) {
   const node = fetchNode(line, temporary)
   const said = run(node, ['consumer.mjs'], { cwd: home, timeout: 120_000 })
@@ -137,7 +148,8 @@ function tryLine(line, home) {
   // One assumption shares memory between this Node and the one that runs this script.
   const env = { ...process.env, OTHER_NODE: process.execPath }
   const assumed = run(node, [join(root, 'test', 'assumptions', 'run.mjs'), dist], { env })
-  // How threads find and wake each other differs most between lines. `npm test` has the short files on the line of this script.
+  // How threads find and wake each other differs most between versions. `npm test` already runs the short
+  // files on the version that runs this script.
   const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs')
   const isOwn = line === process.versions.node.split('.')[0]
   const isOuter = line === lines[0] || line === lines.at(-1)

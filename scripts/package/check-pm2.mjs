@@ -1,6 +1,7 @@
-// Checks processes that share a cluster by a real process manager: installs PM2 and the packed package into an empty folder, starts four
-// workers of a small server in cluster mode, and reloads them again and again while clients write and read. Nothing may be refused, and
-// nothing acknowledged may be missing. It takes some minutes, most of them to install. `node scripts/package/check-pm2.mjs 10` reloads ten times.
+// Checks a shared cluster under a real process manager. It installs PM2 and the tarball into an empty
+// directory, starts four workers of a small server in cluster mode, and reloads them repeatedly while clients
+// write and read. No request may be refused, and no acknowledged write may be lost. This takes a few minutes,
+// mostly to install. `node scripts/package/check-pm2.mjs 10` reloads ten times.
 import { execFile } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -17,7 +18,7 @@ const say = (text) => process.stdout.write(`${text}\n`)
 
 const files = {
   'package.json': '{ "name": "app", "private": true, "type": "module" }',
-  // PM2 ends a worker by SIGINT, after the next one has said that it is ready.
+  // PM2 stops a worker with SIGINT, after its replacement has reported that it is ready.
   'server.js': `
     import { createServer } from 'node:http'
     import { Cluster } from 'ringspun'
@@ -81,7 +82,7 @@ async function ask(path) {
   return found
 }
 
-/** Writes one number after the other, and reads each by any worker. */
+/** Writes increasing numbers, and reads each one back through an arbitrary worker. */
 async function visit(key) {
   for (let number = 1; !isOver; number++) {
     try {
@@ -120,7 +121,7 @@ try {
     await run(pm2, ['kill'])
   }
 } finally {
-  // The process that holds the nodes ends soon after the last worker.
+  // The holder process exits shortly after the last worker.
   await sleep(3_000)
   rmSync(home, { recursive: true, force: true })
 }

@@ -1,5 +1,6 @@
-// The first steps of a user of the adapters that docs/guides/adapters.md shows in no program of one file: sessions of fastify, Next.js, and the
-// servers behind caches and buckets, if they are installed. scripts/package/check-adapters.mjs runs it with the oldest and newest libraries.
+// Smoke tests for the adapters that have no single-file program in docs/guides/adapters.md: Fastify sessions,
+// Next.js, and the Redis tier and the JetStream home if their servers are installed.
+// scripts/package/check-adapters.mjs runs it with the oldest and the newest libraries.
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
@@ -16,7 +17,7 @@ import { redisTier } from 'ringspun/redis'
 import { sessionStore } from 'ringspun/session'
 import { nextRows } from './next-rows.mjs'
 
-// ioredis 5.0 has no named exports for modules.
+// ioredis 5.0 has no named exports for ES modules.
 const Redis = ioredis.Redis ?? ioredis.default
 
 /** A port that was free a moment ago. */
@@ -53,7 +54,10 @@ async function nextCaches() {
   )
 }
 
-/** Runs a server of our own on loopback, as long as `use` needs it. No client may reach another one: it ends if its port is taken. */
+/**
+ * Runs a server of our own on loopback, as long as `use` needs it. No client may reach another one: it ends
+ * if its port is taken.
+ */
 async function withServer(command, argsFor, use) {
   if (spawnSync(command, ['--version']).status !== 0) return undefined
   const port = await freePort()
@@ -71,7 +75,7 @@ async function withServer(command, argsFor, use) {
 
 const redisArguments = (port) => `--port ${port} --bind 127.0.0.1 --save  --appendonly no`.split(' ')
 
-/** A value that one host has loaded comes to another from Redis. */
+/** Checks that a value set on one host reaches another through Redis. */
 const tierOf = (open) => () =>
   withServer('redis-server', redisArguments, async (port) => {
     const clients = await Promise.all([open(port), open(port)])

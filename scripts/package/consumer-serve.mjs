@@ -1,5 +1,5 @@
-// Runs `npx ringspun serve` as a user types it, in a folder with the installed package: on a free port of loopback,
-// with one request, and ends it by the process id that it prints.
+// Runs `npx ringspun serve` as a user would, in a directory with the installed package. It uses a free
+// loopback port, sends one request, and stops the server through the process ID that it prints.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { connect } from 'node:net'

@@ -1,5 +1,5 @@
-// Types and `require` as a CommonJS program of a user has them: scripts/package/check-package.mjs compiles this file beside an installed
-// package, and runs what comes out.
+// Checks the types and `require` from a user's CommonJS program. scripts/package/check-package.mjs compiles
+// this file next to an installed package, and runs the result.
 import ringspun = require('ringspun')
 
 const merge = (a: string[], b: string[]): string[] => [...new Set([...a, ...b])].sort()

@@ -1,5 +1,6 @@
-// The first steps of a new user of the package: a cluster on disk, some writes, close, open, read.
-// scripts/package/check-package.mjs runs it, installed from the packed file, on every line of Node that is supported.
+// A smoke test for a new user's first steps: open a cluster on disk, write, close, reopen and read.
+// scripts/package/check-package.mjs runs it against the installed tarball on every supported version of
+// Node.js.
 import { rm } from 'node:fs/promises'
 import { Cluster, RingspunError } from 'ringspun'
 

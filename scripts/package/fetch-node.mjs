@@ -1,5 +1,6 @@
-// Fetches the newest Node of a line into a folder: conda-forge's build where micromamba is installed, otherwise the one in npm's registry.
-// `node scripts/package/fetch-node.mjs 24 FOLDER` prints the path of the program.
+// Fetches the newest release of a major version of Node.js into a directory: from conda-forge if micromamba
+// is installed, and otherwise from the npm registry. `node scripts/package/fetch-node.mjs 24 FOLDER` prints
+// the path of the executable.
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'

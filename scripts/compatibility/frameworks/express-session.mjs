@@ -1,4 +1,4 @@
-// express-session with its MemoryStore and with ringspun/session, by HTTP.
+// Compares express-session's MemoryStore with ringspun/session, over HTTP.
 import { createServer } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import session from 'express-session'
@@ -7,7 +7,7 @@ import { sessionStore } from 'ringspun/session'
 
 export const name = 'express-session'
 
-/** What requests do with their session, by path. The others answer with the user of the session. */
+/** What a request does with its session, by path. Every response contains the session's user. */
 const acts = {
   '/login': ({ session }, end) => {
     session.user = 'ann'
@@ -28,7 +28,10 @@ const acts = {
   },
 }
 
-/** Visits the paths one after the other; a number is a pause. Answers with what each has shown, and the attributes of its cookie. */
+/**
+ * Requests the paths in order, where a number is a pause in milliseconds. Returns each response along with
+ * the attributes of its cookie.
+ */
 async function visits(store, options, paths) {
   const middleware = session({ store, secret: 's', resave: false, saveUninitialized: false, ...options })
   const server = createServer((request, response) =>
@@ -66,7 +69,7 @@ const call = (store, method, ...values) =>
   )
 const ann = { cookie: { originalMaxAge: 60_000, expires: new Date(Date.now() + 60_000) }, user: 'ann' }
 
-/** [option, what is seen with a store, the words of the manual about a difference] */
+/** Each entry is [option, function that observes a store, quotation from the manual about a difference]. */
 const options = [
   [
     'cookie.maxAge, unused',

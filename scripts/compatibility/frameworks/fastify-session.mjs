@@ -1,4 +1,4 @@
-// @fastify/session with its own store and with ringspun/session.
+// Compares the built-in store of @fastify/session with ringspun/session.
 import { setTimeout as sleep } from 'node:timers/promises'
 import fastifyCookie from '@fastify/cookie'
 import fastifySession from '@fastify/session'
@@ -21,7 +21,7 @@ const acts = {
   '/longer': (session) => session.options({ maxAge: 60_000 }),
 }
 
-/** Visits the paths one after the other; a number is a pause. */
+/** Requests the paths in order, where a number is a pause in milliseconds. */
 async function visits(store, options, paths, show = (session) => session?.user ?? 'no user') {
   const app = fastify()
   await app.register(fastifyCookie)
@@ -57,7 +57,7 @@ const often = (path) => [
     .flat(),
 ]
 
-/** [option, what is seen with a store, the words of the manual about a difference] */
+/** Each entry is [option, function that observes a store, quotation from the manual about a difference]. */
 const options = [
   ['cookie.maxAge, unused', (store) => visits(store, brief(), ['/login', seconds(5), '/'])],
   ['cookie.maxAge, used', (store) => visits(store, brief(), often('/'))],

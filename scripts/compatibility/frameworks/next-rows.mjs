@@ -1,4 +1,5 @@
-// The caches of Next.js with its own stores and with ringspun/next, by the classes of Next.js that its server calls.
+// Compares the built-in cache stores of Next.js with ringspun/next, through the classes that the Next.js
+// server calls.
 import { readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
@@ -18,14 +19,17 @@ const entryOf = (text, more = {}) => ({
   ...more,
 })
 
-/** What a visitor gets of an entry of 'use cache', by the rules of its server: see `get` in the handlers of Next.js. */
+/**
+ * Describes what a visitor receives for a 'use cache' entry, following the rules of `get` in the handlers of
+ * Next.js.
+ */
 async function told(entry) {
   const age = entry === undefined ? Number.POSITIVE_INFINITY : (now() - entry.timestamp) / 1000
   if (entry === undefined || age > entry.expire) return 'made anew'
   return `${await new Response(entry.value).text()}${age > entry.revalidate ? ', and made anew behind it' : ''}`
 }
 
-/** 'use cache'. `expire` has the name that this version of Next.js calls. */
+/** The cases for 'use cache'. `expire` calls the method that this version of Next.js uses. */
 const functions = (isNewest) => {
   const expire = (handler, tag) => (isNewest ? handler.updateTags([tag]) : handler.expireTags(tag))
   const keep = (handler, more, text = 'old') => handler.set('key', Promise.resolve(entryOf(text, more)))
@@ -105,7 +109,7 @@ const page = (html, more) => ({
   ...more,
 })
 
-/** Routes and fetched data. `make` gives the cache that Next.js makes for each request. */
+/** The cases for routes and fetched data. `make` returns the cache that Next.js creates for each request. */
 const routes = (isNewest) => {
   const asked = { kind: 'APP_PAGE', route, isFallback: false }
   const put = (cache, value, cacheControl) => cache.set('/page', value, { ...asked, cacheControl })
@@ -181,7 +185,7 @@ export async function nextRows(folder) {
   const { tagsManifest } = load('server/lib/incremental-cache/tags-manifest.external.js')
   const { IncrementalCache } = load('server/lib/incremental-cache/index.js')
   const { nodeFs } = load('server/lib/node-fs-methods.js')
-  // Next.js has moved it, and made a function of it.
+  // The default handler has a different file name, and is a factory, in newer versions of Next.js.
   const handlers = readdirSync(join(dist, 'server/lib/cache-handlers')).filter((file) =>
     /^default.*\.js$/.test(file),
   )
@@ -207,7 +211,8 @@ export async function nextRows(folder) {
     for (const [option, see, documented] of list) {
       const seen = []
       for (const make of [makeOwn, makeOurs]) {
-        // Next.js keeps its tags for all that run in a process. Those of the other store must not count.
+        // Next.js keeps its tags in process-wide state. Clear it, so that the other store's tags have no
+        // effect.
         tagsManifest.clear()
         seen.push(await see(make()))
       }

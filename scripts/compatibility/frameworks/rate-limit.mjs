@@ -1,4 +1,5 @@
-// express-rate-limit and @fastify/rate-limit with their stores in memory and with ringspun/rate-limit, by HTTP.
+// Compares the in-memory stores of express-rate-limit and @fastify/rate-limit with ringspun/rate-limit, over
+// HTTP.
 import { setTimeout as sleep } from 'node:timers/promises'
 import fastifyRateLimit from '@fastify/rate-limit'
 import express from 'express'
@@ -9,7 +10,7 @@ import { expressRateLimitStore, fastifyRateLimitStore } from 'ringspun/rate-limi
 
 export const name = 'rate limits'
 
-/** The status of an answer, and what its headers say of the limit. */
+/** Formats the status of a response and its rate limit headers. */
 function shown(status, headers) {
   const told = Object.entries(headers).filter(([key]) => key.includes('ratelimit') || key === 'retry-after')
   const values = told.map(([key, value]) => `${key.replace(/^(x-)?ratelimit-/, '')} ${value}`)
@@ -18,7 +19,10 @@ function shown(status, headers) {
 
 const get = (count, path = '/') => Array(count).fill(path)
 
-/** Visits the paths one after the other; a number is a pause, and a function gets the limiter. `/fails` answers with 500. */
+/**
+ * Requests the paths in order. A number is a pause in milliseconds, and a function is called with the
+ * limiter. `/fails` responds with 500.
+ */
 async function visitExpress(store, options, paths, more = () => []) {
   const app = express()
   const warnings = new Set()
@@ -34,10 +38,10 @@ async function visitExpress(store, options, paths, more = () => []) {
     if (typeof path === 'function') return void seen.push(await path(limiter))
     const { status, headers } = await fetch(`http://127.0.0.1:${server.address().port}${path}`)
     const all = Object.fromEntries(headers)
-    // Its seconds differ by when a test begins.
+    // This header depends on when the test starts.
     delete all['x-ratelimit-reset']
     seen.push(shown(status, all))
-    // A hit is taken back behind the answer.
+    // A skipped hit is subtracted only after the response was sent.
     await sleep(20)
   }
   for (const path of paths) await (Array.isArray(path) ? Promise.all(path.map(visit)) : visit(path))
@@ -102,7 +106,7 @@ const expressOptions = [
   ],
 ]
 
-/** The same for a fastify with routes that have limits of their own. */
+/** Requests the paths from a Fastify application, some of whose routes have their own limits. */
 async function visitFastify(store, options, paths, route = {}) {
   const app = fastify()
   await app.register(fastifyRateLimit, { max: 2, ...options, ...(store && { store: store() }) })

@@ -1,4 +1,4 @@
-// The cache interceptor of undici with its MemoryCacheStore and with ringspun/undici, by HTTP.
+// Compares undici's MemoryCacheStore with ringspun/undici behind its cache interceptor, over HTTP.
 import { createServer } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Cluster } from 'ringspun'
@@ -10,8 +10,9 @@ export const name = 'undici'
 const cached = { 'cache-control': 'max-age=60' }
 
 /**
- * Sends the requests one after the other; a number is a pause, and requests in a list are sent together. `answer` returns what the server
- * answers. Each request is shown with its answer, and with the number of requests that have reached the server.
+ * Sends the requests in order. A number is a pause in milliseconds, and the requests in a nested list are
+ * sent concurrently. `answer` returns the server's response. The result lists each response, and the number
+ * of requests that reached the server.
  */
 async function exchange(store, answer, requests, options = {}) {
   let asked = 0
@@ -47,14 +48,14 @@ const byLanguage = ({ headers }) => ({
   body: headers['accept-language'] ?? 'none',
 })
 const withHeaders = (headers) => () => ({ headers })
-/** A response that its ETag tells. */
+/** A response that can be revalidated with its ETag. */
 const tagged = (control) => (incoming) => ({
   headers: { 'cache-control': control, etag: '"1"' },
   status: incoming.headers['if-none-match'] === '"1"' ? 304 : 200,
 })
 const long = (length) => () => ({ body: 'x'.repeat(length) })
 
-/** [option, what is seen with a store, the words of the manual about a difference] */
+/** Each entry is [option, function that observes a store, quotation from the manual about a difference]. */
 const options = [
   ['max-age', (store) => exchange(store, withHeaders({ 'cache-control': 'max-age=2' }), [{}, {}, 2_100, {}])],
   ['s-maxage', (store) => exchange(store, withHeaders({ 'cache-control': 's-maxage=60, max-age=0' }), twice)],
@@ -170,7 +171,7 @@ export async function rows() {
     return { option, own, ours, documented }
   })
   const table = await Promise.all(compared)
-  // undici stores responses behind its answers, the last ones too.
+  // undici stores a response only after it has delivered it, so wait for the last ones.
   await sleep(500)
   await cluster.close()
   return table
