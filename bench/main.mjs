@@ -1,6 +1,7 @@
-// npm run bench [-- NAME [--seconds S] [--OPTION VALUE]]: one file a question. Prints a table, and the same as JSON to
-// bench/results/NAME.json. Without a name it lists the benchmarks, each with its question. Compare columns of one run,
-// never runs: machines differ and are shared.
+// Runs a benchmark: `npm run bench [-- NAME [--seconds S] [--OPTION VALUE]]`. Each benchmark is one file that
+// answers one question. It prints a table, and writes the same data to bench/results/NAME.json. Without a
+// name, the benchmarks are listed with their questions. Compare only figures from the same run, because
+// machines differ and are shared.
 
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { cpus, totalmem } from 'node:os'
@@ -61,7 +62,7 @@ console.log(`\nwritten to bench/results/${name}.json`)
 // Some client libraries of the compared stores leave a timer running.
 process.exit(0)
 
-/** The first sentence of the comment that a benchmark opens with. */
+/** Returns the first sentence of a benchmark's header comment. */
 function question(of) {
   const lines = readFileSync(`${here}/${files.get(of)}`, 'utf8').split('\n')
   const comment = lines.slice(

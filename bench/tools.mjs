@@ -1,5 +1,5 @@
-// What benchmarks share: closed loops with a fixed number in flight, latencies, rounds in turn, ratios, tables, and
-// directories. Servers and stores to compare with are in bench/stores/.
+// Helpers for all benchmarks: closed and open loops, latencies, alternating rounds, ratios, tables and
+// directories. The servers and stores for comparison are in bench/stores/.
 
 import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,7 +9,10 @@ import { startMetronome } from '../dist/lab/load/metronome.js'
 import { scheduleOf } from '../dist/lab/load/options.js'
 import { now } from '../dist/runtime/threads/clock.js'
 
-/** Runs `op(i)` with `inFlight` open at any time for `seconds`; answers rate and latencies in microseconds. */
+/**
+ * Runs `op(i)` for `seconds`, with `inFlight` operations at a time. Returns the throughput, and latencies in
+ * microseconds.
+ */
 export async function measure(op, inFlight, seconds) {
   const latencies = new Float64Array(4_000_000)
   let count = 0
@@ -26,22 +29,22 @@ export async function measure(op, inFlight, seconds) {
   }
   await Promise.all(Array.from({ length: inFlight }, worker))
   const elapsed = performance.now() - begun
-  // Only now: a record takes 35 nanoseconds.
+  // Fill the histogram only afterwards, because recording a value takes 35 nanoseconds.
   const histogram = newHistogram()
   for (const latency of latencies.subarray(0, Math.min(count, latencies.length)))
     recordMillis(histogram, latency)
   return { count, perSecond: (count / elapsed) * 1000, ...percentiles(histogram, 0) }
 }
 
-/** In microseconds. Failed operations took for ever. */
+/** Returns percentiles in microseconds. Failed operations count as infinitely slow. */
 function percentiles(histogram, failed) {
   const at = (percentile) => millisAt(histogram, failed, percentile) * 1000
   return { p50: at(50), p99: at(99), p999: at(99.9) }
 }
 
 /**
- * Operations a second with `inFlight` open, without reading a clock for each: for operations of less than a
- * microsecond.
+ * Returns operations per second, with `inFlight` at a time. It does not read the clock for each operation, so
+ * it suits operations of less than a microsecond.
  */
 export async function rate(op, inFlight, seconds) {
   const end = performance.now() + seconds * 1000
@@ -54,7 +57,7 @@ export async function rate(op, inFlight, seconds) {
   return (next / (performance.now() - begun)) * 1000
 }
 
-/** The same for an operation that answers at once. */
+/** Returns operations per second for a synchronous operation. */
 export function rateSync(op, seconds) {
   const begun = performance.now()
   const end = begun + seconds * 1000
@@ -64,9 +67,9 @@ export function rateSync(op, seconds) {
 }
 
 /**
- * Offers `perSecond` operations for `seconds` at random intervals, without waiting for answers, as an open loop of the load
- * generator does. Latencies are in microseconds, from the moment when the metronome's thread sends the arrival: how late that
- * thread itself was on a busy machine does not count.
+ * Offers `perSecond` operations per second for `seconds`, at random intervals and without waiting for
+ * responses, like the load generator's open loop. Latencies are in microseconds, and start when the
+ * metronome's thread sends the arrival. Any delay of that thread on a busy machine does not count.
  */
 export async function offer(ask, perSecond, seconds, seed) {
   const settings = {
@@ -110,10 +113,10 @@ export async function offer(ask, perSecond, seconds, seed) {
 }
 
 /**
- * Runs all contestants in turn, several times, so that other load on the machine affects all. Each has `run`, which
- * answers its rate, or an object with `perSecond`. Answers the median of the rounds, the slowest and fastest, and all
- * of them in order. `warmUp` rounds run first and are not counted: they compile code, touch new pages and open
- * connections.
+ * Runs all contestants in turn, several times, so that other load on the machine affects them alike. Each has
+ * a `run` function, which returns its throughput or an object with `perSecond`. The result has the median of
+ * the rounds, the slowest and the fastest, and all rounds in order. The first `warmUp` rounds are not
+ * counted: they compile code, touch new pages and open connections.
  */
 export async function alternate(contestants, rounds, warmUp = 0) {
   const all = contestants.map(() => [])
@@ -134,8 +137,8 @@ export async function alternate(contestants, rounds, warmUp = 0) {
 }
 
 /**
- * The ratio of `one` to `other`: median, least and greatest of the rounds, each compared with its neighbour in time.
- * `key: 'p999'` compares latencies.
+ * Returns the median, minimum and maximum ratio of `one` to `other`, comparing them round by round. `key:
+ * 'p999'` compares latencies.
  */
 export function ratio(one, other, key = 'perSecond') {
   const each = one.rounds.map((round, at) => round[key] / other.rounds[at][key])
@@ -153,14 +156,18 @@ export function median(values) {
   return sorted[sorted.length >> 1]
 }
 
-/** Flushes the writes that a contestant acknowledged from memory, so that the next contestant does not pay for them. */
+/**
+ * Flushes the writes that a contestant acknowledged from memory, so that the next contestant does not pay for
+ * them.
+ */
 export function flushed(cluster) {
   return cluster.admin.flush()
 }
 
 /**
- * Adds the processor time of an operation to the result of `work`: in microseconds, of this process and of those whose
- * ids are given, until `settle` is over. Other load on the machine changes it much less than a rate.
+ * Adds the CPU time per operation, in microseconds, to the result of `work`. It covers this process and those
+ * in `pids`, until `settle` has finished. CPU time is much less sensitive to other load on the machine than
+ * throughput is.
  */
 export async function priced(work, pids = [], settle = undefined) {
   const before = processorMicros(pids)
@@ -180,7 +187,10 @@ function processorMicros(pids) {
   }, user + system)
 }
 
-/** Processor time of each thread of this process so far, in milliseconds, by its number; undefined where unknown. */
+/**
+ * Returns the CPU time of each thread of this process in milliseconds, by thread ID, or undefined if it is
+ * not available.
+ */
 export function threadTimes() {
   try {
     const times = new Map()
@@ -215,8 +225,9 @@ export function temporaryDirectory(parent = tmpdir()) {
 }
 
 /**
- * A directory on a disk, for benchmarks of fsync: in `parent` (`--dir`), or else among the temporary files, or, when
- * those are in memory, in the working directory. Prints its file system.
+ * Creates a directory on a disk for benchmarks of fsync, and prints its file system. It is in `parent`
+ * (`--dir`) if given. Otherwise it is in the temporary directory, or in the working directory if the former
+ * is in memory.
  */
 export function diskDirectory(parent) {
   const isMemory = (where) => ['tmpfs', 'ramfs'].includes(fileSystemOf(where)?.type)
@@ -228,7 +239,10 @@ export function diskDirectory(parent) {
   return { ...temporaryDirectory(chosen), fileSystem: name }
 }
 
-/** Of the longest mount point that the path is below; undefined where the system does not say. */
+/**
+ * Returns the file system of the longest mount point above the path, or undefined if the system does not
+ * report it.
+ */
 function fileSystemOf(path) {
   try {
     const real = realpathSync(path)

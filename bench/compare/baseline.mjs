@@ -1,5 +1,6 @@
-// What does a put and a get cost, in-process and over the Redis protocol, next to ioredis and one unreplicated
-// redis-server on the same machine in the same run? (n, r, w) = (3, 2, 2), values of 100 bytes, 100,000 keys.
+// What do a put and a get cost, in-process and over the Redis protocol, compared with an unreplicated
+// redis-server? All run on the same machine in the same run, with ioredis as the Redis client. (n, r, w) =
+// (3, 2, 2), with 100,000 keys and values of 100 bytes.
 
 import { Redis } from 'ioredis'
 import { Cluster } from '../../dist/index.js'

@@ -1,4 +1,5 @@
-// One run of bench/compare/cache.mjs: a process that opens a cache, and in it the threads that ask. Prints the result as one line of JSON.
+// One run of bench/compare/cache.mjs: a process that opens a cache and starts the client threads. It prints
+// the result as one line of JSON.
 
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -84,7 +85,7 @@ async function runThread({ name, handle, share, valueBytes, seconds, bytes, entr
       return loads
     },
     async hit() {
-      // So few that each thread's own cache has them all.
+      // Use so few keys that they all fit into each thread's own cache.
       const keys = [...new Set(share)].slice(-Math.max(1, Math.min(hitKeysMax, entries / threads / 4)))
       const ask = (i) => cache.get(keys[i % keys.length])
       for (let i = 0; i < hitsTimed; i++) await ask(i)
@@ -103,13 +104,14 @@ async function runThread({ name, handle, share, valueBytes, seconds, bytes, entr
 }
 
 /**
- * Hits a second of this thread's own time, so that other load on the machine matters little. All contestants are asked by turns for the same
- * keys, drawn from a Zipf distribution. 'own' are copies of a cluster that keeps no decoded values.
+ * Measures hits per second of this thread's CPU time, so that other load on the machine matters little. The
+ * contestants take turns reading the same keys, which are drawn from a Zipf distribution. 'own' reads copies
+ * from a cluster that keeps no decoded values.
  */
 async function runSingle({ valueBytes }) {
   const keys = Array.from({ length: singleKeys }, (_, i) => `user${i}`)
   const draw = { zipf: { keys: singleKeys, exponent: 0.99 }, requests: singleCalls, seed: 1 }
-  // The keys that are drawn most are not neighbours.
+  // Scatter the keys, so that the most popular ones are not adjacent.
   const drawn = requestsOf(draw).map((i) => keys[(i * 7_919) % singleKeys])
   const caches = {
     shared: await openAlone({ decodedBytesMax: 2 ** 30 }, 'shared'),
@@ -143,7 +145,10 @@ async function runSingle({ valueBytes }) {
   return { ...hits, ...besideWrites, ...once }
 }
 
-/** Each key is read once, so nothing is gained. A portion of each by turns. */
+/**
+ * Reads each key only once, so that keeping decoded values gains nothing. The contestants alternate in
+ * portions.
+ */
 async function readOnce(shared, own) {
   const names = (kind) => Array.from({ length: onceKeys }, (_, i) => `${kind}${i}`)
   const [objects, texts] = [names('object'), names('text')]
@@ -171,7 +176,7 @@ async function fill(set, keys, valueBytes) {
     await Promise.all(keys.slice(from, from + 100).map((key, i) => set(key, objectOf(from + i, valueBytes))))
 }
 
-/** A record with about so many bytes of JSON. */
+/** Returns a record whose JSON has roughly the given size. */
 function objectOf(id, bytes) {
   const rows = Array.from({ length: Math.floor(bytes / 60) }, (_, row) => ({
     row,
@@ -181,7 +186,7 @@ function objectOf(id, bytes) {
   return bytes < 500 ? { id, name: 'x'.repeat(bytes - 40), isActive: true } : { id, rows }
 }
 
-/** Medians of the rounds, by name. */
+/** Runs the contestants in turns, and returns the median of each by name. */
 async function inTurn(contestants, run) {
   const found = Object.fromEntries(Object.keys(contestants).map((name) => [name, []]))
   for (let round = 0; round < singleRounds; round++)
@@ -189,7 +194,7 @@ async function inTurn(contestants, run) {
   return Object.fromEntries(Object.entries(found).map(([name, rates]) => [name, median(rates)]))
 }
 
-/** Calls a second of processor time. Slow ones get only some of the keys. */
+/** Returns calls per second of CPU time. Slow contestants read only some of the keys. */
 async function spend(call, keys) {
   const begun = ownMillis()
   let [i, spent] = [0, 0]
@@ -204,7 +209,7 @@ async function spend(call, keys) {
   return (i / spent) * 1000
 }
 
-/** The same while another thread writes one key for nine that are read. Only the reads count. */
+/** Returns reads per second of CPU time while another thread writes one key for every nine that are read. */
 async function spendBesideWrites({ cache, writer }, keys, valueBytes) {
   const portion = 900
   let spent = 0
@@ -248,10 +253,10 @@ async function openAlone(options, values) {
   }
 }
 
-/** Processor time of this thread; the clock's where the system does not say. */
+/** Returns the CPU time of this thread, or the elapsed time if the system does not report it. */
 function ownMillis() {
   try {
-    // Has the system bring the count up to date, which it does every few milliseconds otherwise.
+    // This makes the kernel update the counter, which it otherwise does only every few milliseconds.
     process.cpuUsage()
     return Number(readFileSync('/proc/thread-self/schedstat', 'utf8').split(' ')[0]) / 1e6
   } catch {

@@ -1,9 +1,15 @@
-// How often must the origin load when the threads of a process share one cache? The shared cache next to lru-cache and cacheable in each
-// thread, and next to Redis, plain and with client-side caching, with equal bytes in all; by turns, each run in a process of its own.
+// How often is the origin loaded when the threads of a process share one cache? Compares the shared cache
+// with a per-thread lru-cache and cacheable, and with Redis with and without client-side caching. All get the
+// same total memory. They take turns, each run in its own process.
 //
-// `--traces DIR`: recorded requests, a key a line, in files NAME.txt.gz. Without it keys are drawn from a Zipf distribution only. Requests go
-// to the threads at random, 16 at a time in each. A load takes 5 ms. Values are as long as lets a tenth of the keys fill `--mib` (8).
-// `--threads 1,2,4`, `--requests 100000` of each source at most, `--rounds 1`, `--seed 1`, `--only NAME,NAME` for a part of it.
+// Requests go to the threads at random, with 16 in flight in each. A load takes 5 ms. Values are sized so
+// that a tenth of the keys fill the memory.
+//
+//     --traces DIR        recorded requests in files NAME.txt.gz, one key per line, in addition to Zipf
+//     --mib 8             the total memory
+//     --requests 100000   the maximum number of requests from each source
+//     --only NAME,NAME    run only these caches
+//     --threads 1,2,4   --rounds 1   --seed 1
 
 import { spawn } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
@@ -48,7 +54,7 @@ export async function run({ seconds, options }) {
   console.log(
     '\nhits a second of the processor time of one thread, values of 100 and 6,000 bytes, and the ratio to lru-cache\n',
   )
-  // Keys that are read once are measured with 100 bytes alone.
+  // Keys that are read once are measured only with values of 100 bytes.
   const ratioOf = (valueBytes, call) =>
     call in single[valueBytes] ? (single[valueBytes][call] / single[valueBytes]['lru-cache']).toFixed(2) : ''
   table(
@@ -64,7 +70,7 @@ export async function run({ seconds, options }) {
   return { results, single }
 }
 
-/** The files of traces, and a draw. */
+/** Returns the sources of requests: the trace files, and a Zipf distribution. */
 function sourcesIn(directory) {
   const draw = { source: zipf.name, zipf }
   if (directory === undefined || !existsSync(directory)) {
@@ -76,7 +82,7 @@ function sourcesIn(directory) {
   return [...traces, draw]
 }
 
-/** The requests of a source, as text. The worker calls it. */
+/** Returns the keys that a source requests. It is called in the worker. */
 export function requestsOf({ file, zipf: draw, requests, seed }) {
   if (file !== undefined)
     return gunzipSync(readFileSync(file)).toString().trim().split('\n').slice(0, requests)
@@ -97,7 +103,9 @@ function firstAbove(sums, wanted) {
   return low
 }
 
-/** Medians of the rounds, by name. A contestant that is not installed is left out. */
+/**
+ * Runs the contestants in turns, and returns their medians. A contestant that is not installed is omitted.
+ */
 async function inTurns(chosen, rounds, runOne) {
   const found = new Map(chosen.map((name) => [name, []]))
   for (let round = 0; round < rounds; round++) {
@@ -114,7 +122,7 @@ async function inTurns(chosen, rounds, runOne) {
     }))
 }
 
-/** Answers what the process reports; undefined when a package or program is missing. */
+/** Returns the report of the worker process, or undefined if a package or program is missing. */
 async function runWorker(config) {
   const child = spawn(process.execPath, [worker, JSON.stringify(config)], {
     stdio: ['ignore', 'pipe', 'inherit'],

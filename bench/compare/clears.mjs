@@ -1,6 +1,7 @@
-// How long do caches take to clear themselves over the Redis protocol? Keyv, BentoCache and unstorage list the keys with
-// their prefix and delete them, each in its own way. Clears `--keys` (default 5,000) among 5,000 others, by turns on
-// `ringspun serve` and on a Redis without persistence. `--against DIR` adds the build of another clone.
+// How long do cache libraries take to clear a cache over the Redis protocol? Keyv, BentoCache and unstorage
+// each list the keys with their prefix and delete them, in different ways. The benchmark clears `--keys` keys
+// (default 5,000) among 5,000 others, alternating between `ringspun serve` and a Redis without persistence.
+// `--against DIR` adds the build of another clone.
 
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { redisDriver } from 'bentocache/drivers/redis'
@@ -68,7 +69,7 @@ async function startServers(against, dir) {
   return running
 }
 
-/** What each library's adapter for Redis does. `keyOf`: the keys of its cache. */
+/** The Redis adapter of each library. `keyOf` returns the Redis keys of its cache. */
 const libraries = {
   // @keyv/redis 4 and 5 send these commands.
   keyv: async (port) => {
@@ -87,7 +88,8 @@ const libraries = {
     return { keyOf: (i) => `app::${i}`, clear, close: () => client.close() }
   },
   bentocache: async (port) => {
-    // The factory takes the connection from here alone. Without one it would use the default port, where a server of others may be.
+    // The factory ignores the driver's connection. Without this one, it would use the default port, where an
+    // unrelated server may be running.
     const connection = { host: '127.0.0.1', port }
     const driver = redisDriver({ connection }).factory({ connection, prefix: 'app' })
     return { keyOf: (i) => `app:${i}`, clear: () => driver.clear(), close: () => driver.disconnect() }
@@ -98,7 +100,7 @@ const libraries = {
   },
 }
 
-/** Milliseconds of each round, by server. The first rounds warm up. */
+/** Returns the milliseconds of each round, by server. The first rounds are a warm-up. */
 async function timesOf(open, servers, keys) {
   const times = Object.fromEntries(servers.map(({ name }) => [name, []]))
   const warmUp = 3
@@ -131,7 +133,7 @@ function rowOf(library, times) {
 
 function connect(port) {
   const client = new Redis({ port, host: '127.0.0.1' })
-  // The first attempts fail while a server starts: ioredis tries again.
+  // The first attempts fail while a server starts, and ioredis retries.
   client.on('error', () => {})
   return client
 }

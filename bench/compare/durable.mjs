@@ -1,9 +1,11 @@
-// What does a put cost that is fsynced before it is answered? dw = 1 at level disk of (n, r, w) = (3, 2, 2), next to
-// Redis with appendfsync always, the RocksDB binding alone with sync batches, lmdb and SQLite with durable commits, and etcd, all
-// in one directory on a disk (`--dir`), in turn. `--depths 64`, `--bytes 100` and `--without etcd` for a part of it.
+// What does a put cost if it is fsynced before it is acknowledged? Compares dw = 1 at level disk and (n, r,
+// w) = (3, 2, 2) with Redis (appendfsync always), the bare RocksDB binding (sync batches), lmdb and SQLite
+// (durable commits), and etcd. They take turns in one directory on a disk (`--dir`). `--depths 64`, `--bytes
+// 100` and `--without etcd` select a subset.
 //
-// Ours answers when two nodes have the write and one of them has fsynced it; etcd when two members have fsynced it; the
-// others have one copy. Three logs of RocksDB, and a cluster of one node, show where the cost arises.
+// ringspun acknowledges when two nodes have the write and one of them has fsynced it, and etcd when two
+// members have fsynced it. The others keep one copy. A run with three RocksDB logs and a single-node cluster
+// show where the cost arises.
 
 import { Cluster } from '../../dist/index.js'
 import { openLmdb, openRocks, openSqlite } from '../stores/embedded.mjs'
@@ -32,7 +34,7 @@ export async function run({ seconds, options }) {
   const { cluster, contestants, peers } = await openAll(dir, value, options.without ?? '')
   const results = []
   try {
-    // Ours runs in four threads, each of which compiles its own code: that takes seconds.
+    // ringspun runs in four threads, each of which compiles its own code, so the warm-up takes seconds.
     for (const { op } of contestants) await measure(op, 64, 4)
     for (const inFlight of depths) {
       const all = contestants.map(({ peer, copies, op, pids, settle }) => ({
@@ -96,7 +98,7 @@ async function openAll(dir, value, without) {
   return { cluster, contestants, peers }
 }
 
-/** A cluster of one node: what three of them cost beyond one log and one thread. */
+/** Opens a single-node cluster, to show what three nodes cost beyond one log and one thread. */
 async function openAlone(dir, value) {
   const cluster = await Cluster.open({
     dir: `${dir}/alone`,
@@ -116,7 +118,7 @@ async function openAlone(dir, value) {
   }
 }
 
-/** For ours also how many writes one fsync serves: group commit at work. */
+/** For ringspun, also measures the number of writes per fsync, which shows the effect of group commit. */
 async function counted(cluster, peer, work) {
   if (!peer.startsWith('ringspun')) return { ...(await work()), writesPerFsync: 0 }
   const fsyncs = () => cluster.status().nodes.reduce((sum, node) => sum + node.fsyncs, 0)

@@ -1,9 +1,10 @@
-// What does a home cost? Puts of a bucket that several hosts share by JetStream, beside puts of a bucket without a home; and puts that wait for
-// the home, beside puts of JetStream's own key-value store with as many in flight. In turn, in one run. `--servers 1` for a home on one server
-// in place of three, `--keys 1000` for another number of keys, `--rate 500` for another number of puts at a fixed rate.
+// What does a home cost? Compares puts into a bucket with a JetStream home with puts into a bucket without
+// one. Also compares puts that wait for the home with puts into JetStream's own key-value store, with as many
+// in flight. They take turns in one run. `--servers 1` runs the home on one server instead of three, `--keys
+// 1000` sets the number of keys, and `--rate 500` sets the rate of the fixed-rate puts.
 //
-// All is on one machine, so the carrier and the servers take processor time from puts that do not wait. With the servers stopped, the table
-// shows what a put itself costs more. Between rounds the home gets what it lacks.
+// Everything runs on one machine, so the replicator and the servers take CPU time from puts that do not wait.
+// The rows with the servers stopped show the overhead of the put itself. The home catches up between rounds.
 
 import { readFileSync } from 'node:fs'
 import { jetstream } from '../../dist/adapters/jetstream.js'
@@ -22,11 +23,13 @@ import {
   table,
 } from '../tools.mjs'
 
-/** Short ones, and many, to average out other load on the machine. */
+/** There are many short rounds, to average out other load on the machine. */
 const rounds = 9
 const warmUps = 3
 const inFlight = 256
-/** The carrier lets requests go first, but not for long: so one round takes so many times as long. */
+/**
+ * The replicator yields to requests, but only for a while. One round is therefore this many times as long.
+ */
 const longer = 18
 const patient = { timeout: 60_000 }
 const value = Buffer.alloc(100, 'x')
@@ -102,7 +105,10 @@ function contestants(cluster, pids, seconds, { keys = 10_000, rate = 1_000 }) {
   }
 }
 
-/** Processor time of this thread, which opens the cluster, and so brings its writes to the home. Linux tells it. */
+/**
+ * Returns the CPU time of this thread (Linux only). It is the owning thread, so it replicates the writes to
+ * the home.
+ */
 function ownMicros() {
   try {
     return Number(readFileSync('/proc/self/schedstat', 'utf8').split(' ')[0]) / 1000
@@ -122,7 +128,10 @@ function open(dir, { connect }) {
   })
 }
 
-/** How fast the other is. At a fixed rate the latency tells. */
+/**
+ * Returns the speed of `other` relative to `base`. At a fixed rate, latencies are compared instead of
+ * throughput.
+ */
 const speed = (base, other) => (base.isSteady ? ratio(base, other, 'p50') : ratio(other, base))
 
 function print(pairs) {

@@ -1,13 +1,16 @@
-// What would a user pick instead? Reads and writes with (n, r, w) = (3, 2, 2) from one thread of Node, next to other
-// key-value stores: Redis through ioredis (one server; a primary and two replicas with WAIT 1), lmdb, SQLite, lru-cache and a
-// Map; in one process, on the same keys, in turn. After them, and next to ours again, NATS JetStream KV with three
-// replicas and etcd with three members: their servers exchange messages all the time, also while another store is
-// measured. A store that is not installed is left out, and the output says so. `--bytes 100` or `--depths 64,256` for a
-// part of it.
+// How does ringspun compare with the stores that a user might pick instead? Measures reads and writes with
+// (n, r, w) = (3, 2, 2) from one thread. The peers are Redis through ioredis (one server, and a primary with
+// two replicas and WAIT 1), lmdb, SQLite, lru-cache and a Map. They take turns in one process, on the same
+// keys.
 //
-// What an answer means differs, and the table says it: "copies" that have a write when it is answered, and where. "us
-// of CPU" is the processor time of an operation over all processes and threads that serve it, later flushes included.
-// Other load on a shared machine changes it much less than the rates.
+// A second pass compares ringspun with NATS JetStream KV (three replicas) and etcd (three members). Their
+// servers exchange messages constantly, which would disturb the measurement of other stores. A store that is
+// not installed is skipped with a note. `--bytes 100` or `--depths 64,256` selects a subset.
+//
+// An acknowledgement means different things in different stores. The column "copies" says how many replicas
+// have a write when it is acknowledged, and where. "CPU µs" is the CPU time per operation in all processes
+// and threads that serve it, including later flushes. It is much less sensitive to other load on the machine
+// than throughput is.
 
 import { seededRandom } from '../../dist/base/random.js'
 import { Cluster } from '../../dist/index.js'
@@ -28,11 +31,14 @@ import {
 } from '../tools.mjs'
 
 const keys = 100_000
-/** The slowest stores get a hundredth of the keys; filling them would take longer than all the rest. */
+/**
+ * The slowest stores get a hundredth of the keys, because filling them would take longer than everything
+ * else.
+ */
 const keysOfSlow = 1_000
 const nameOf = (i) => `user${String((i * 7919) % keys).padStart(8, '0')}`
 const names = Array.from({ length: keys }, (_, i) => nameOf(i))
-/** Keys as in real requests: newly made strings, in random order. */
+/** Keys are drawn as in real requests: newly created strings, in random order. */
 const draws = 1 << 17
 const random = seededRandom(1)
 const drawn = new Map(
@@ -104,14 +110,17 @@ async function openTalkative(dir) {
   ])
 }
 
-/** Those that are installed. */
+/** Keeps only the stores that are installed. */
 function here(all) {
   return all
     .filter(({ store }) => store !== undefined)
     .map(({ store, copies, count = keys }) => ({ ...store, copies, count }))
 }
 
-/** All contestants with values of this size, each filled first; reads before writes, which leave work behind. */
+/**
+ * Fills and measures all contestants with values of this size. Reads come first, because writes leave
+ * background work behind.
+ */
 async function compare({ cluster, peers }, bytes, depths, seconds) {
   const value = Buffer.alloc(bytes, 'x')
   const bucket = cluster.bucket('default')
@@ -122,7 +131,7 @@ async function compare({ cluster, peers }, bytes, depths, seconds) {
   await cache.putMany(entries)
   for (const peer of peers) await fill(peer, value)
   await flushed(cluster)
-  // Every copy is in memory, and every vnode has started.
+  // Warm up, so that every replica is in memory and every vnode has started.
   for (let i = 0; i < 3; i++) await bucket.getMany(names)
   const results = await alternate(immediateReads(ours, peers, bytes, seconds / 6), readRounds, warmUps)
   for (const depth of depths) {
@@ -180,7 +189,8 @@ function reads({ bucket }, peers, bytes, inFlight, seconds) {
     ...peers
       .filter(({ getNow, name }) => getNow === undefined && !name.includes('WAIT'))
       .map(({ name, copies, count, get, pids }) => read(name, copies, (i) => get(keyOf(i, count)), pids)),
-    // These return synchronously, so no request is in flight. They are measured in the same rounds as ringspun.
+    // These return synchronously, so no request is in flight. They are measured in the same rounds as
+    // ringspun.
     ...peers
       .filter(({ name }) => name === 'lmdb' || name === 'sqlite')
       .map(({ name, copies, getNow }) => ({
@@ -190,7 +200,7 @@ function reads({ bucket }, peers, bytes, inFlight, seconds) {
   ]
 }
 
-/** Each cluster flushes before the next contestant begins, which would pay for a late flush. */
+/** The cluster flushes before the next contestant starts, which would otherwise pay for a late flush. */
 function writes({ bucket, cache, cluster }, peers, value, inFlight, seconds) {
   const write = (peer, copies, op, pids, settle) => ({
     what: 'put',
@@ -212,7 +222,7 @@ function writes({ bucket, cache, cluster }, peers, value, inFlight, seconds) {
   ]
 }
 
-/** Beside each rate: how many times slower or faster than ours it is, in the same rounds. */
+/** Prints each throughput along with its ratio to ringspun's in the same rounds. */
 function print(results) {
   const like = (one, peer) =>
     results.find(
@@ -253,7 +263,10 @@ function print(results) {
   }
 }
 
-/** The goals compare with the best rate of ioredis and one Redis, at any number in flight. */
+/**
+ * Compares with the best throughput of ioredis and a single Redis at any number in flight, as the performance
+ * goals do.
+ */
 function againstBest(results) {
   for (const bytes of new Set(results.map((one) => one.bytes))) {
     for (const what of ['get', 'put']) {

@@ -1,4 +1,5 @@
-// One client of bench/compare/processes.mjs: a thread or a process with a cluster, or a process with ioredis. It measures on request.
+// One client of bench/compare/processes.mjs: a thread or a process with a cluster, or a process with ioredis.
+// It runs a measurement for each message.
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { Redis } from 'ioredis'
@@ -9,7 +10,7 @@ const { handle, dir, options, socket } = workerData ?? JSON.parse(process.argv[2
 const keys = 20_000
 const names = Array.from({ length: keys }, (_, i) => `user${String((i * 7919) % keys).padStart(8, '0')}`)
 const value = Buffer.alloc(100, 'x')
-/** For machines with other work. */
+/** A long timeout, for busy machines. */
 const patient = { timeout: 120_000 }
 const keyOf = (i) => names[i % keys]
 

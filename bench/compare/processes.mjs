@@ -1,6 +1,7 @@
-// How fast is a cluster from another process (`shared: true`)? Beside a thread of the process that has the nodes, and beside ioredis
-// on the Unix socket of a Redis server. One client each, in turn; values of 100 bytes, kept in memory: (n, r, w) = (3, 2, 2), last
-// write wins, no fsync anywhere.
+// How fast is a cluster from another process (`shared: true`)? Compares such a client with a thread in the
+// process that runs the nodes, and with ioredis on the Unix socket of a Redis server. One client of each kind
+// runs at a time. Values have 100 bytes and are kept in memory, with (n, r, w) = (3, 2, 2), last-write-wins,
+// and no fsync anywhere.
 
 import { fork } from 'node:child_process'
 import { once } from 'node:events'

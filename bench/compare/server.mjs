@@ -1,9 +1,10 @@
-// How fast is the server of the Redis protocol next to Redis? redis-benchmark sets and gets 100,000 keys over 50
-// connections, one request at a time and 16 in a pipeline, from both servers in turn. `ringspun serve` runs with three
-// copies and `--dw 0`, Redis with one copy in memory. "us of CPU" is the processor time of the server for one request.
+// How fast is the Redis protocol server compared with Redis? redis-benchmark sets and gets 100,000 keys over
+// 50 connections, without pipelining and with 16 requests per pipeline. The servers take turns. `ringspun
+// serve` runs with three replicas and `--dw 0`, and Redis with one copy in memory. "CPU µs" is the server's
+// CPU time per request.
 //
-// `--bytes 1024`, `--depths 16`, `--rounds 5`, `--requests 400000` change it. `--other DIR` takes another build of ringspun
-// (its dist/) into the same turns.
+// The options are `--bytes 1024`, `--depths 16`, `--rounds 5` and `--requests 400000`. `--other DIR` adds
+// another build of ringspun (its dist/ directory).
 
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
@@ -84,7 +85,7 @@ async function startRedis(dir) {
   return { name: 'redis', port, ...server }
 }
 
-/** redis-benchmark would wait for ever for a server that does not listen yet. */
+/** Pings the server. redis-benchmark would wait forever for a server that is not listening yet. */
 async function answers(port) {
   const socket = connect({ port, host: '127.0.0.1' })
   try {
@@ -96,7 +97,7 @@ async function answers(port) {
   }
 }
 
-/** Requests a second, and how many. */
+/** Runs redis-benchmark, and returns the throughput and the number of requests. */
 async function benchmark(port, { command, depth, count, bytes }) {
   const load = ['-t', command, '-n', String(count), '-P', String(depth), '-d', bytes]
   const args = ['-p', String(port), '-c', '50', '-r', '100000', '--csv', ...load]

@@ -1,5 +1,6 @@
-// Should a cache keep one copy of an entry, or two? Hit ratio in the same memory, against an LRU list with as many entries; and what a
-// node costs that dies. Requests are a Zipf draw, and the traces of a directory: --traces DIR, one key a line, gzipped.
+// Should a cache keep one replica of an entry, or two? Measures the hit ratio in the same memory, compared
+// with an LRU list with as many entries, and the cost of a node's death. Requests come from a Zipf
+// distribution, and from the traces in `--traces DIR` (gzipped, one key per line).
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -104,7 +105,7 @@ function death(each) {
   })
 }
 
-/** Keys by a Zipf distribution, the same in each run. */
+/** Draws keys from a Zipf distribution with a fixed seed. */
 function zipf(exponent, keys, count) {
   const sums = new Float64Array(keys)
   let sum = 0

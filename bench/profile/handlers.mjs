@@ -1,6 +1,7 @@
-// What does a put cost without its threads? Three nodes and a gateway, real hosts, mailboxes, memory and trees, all in
-// this one thread, which takes their turns in order: no wake-up, no promise, no disk. The store accepts all batches and
-// keeps nothing. The difference from `turn` is the cost of threads, promises and the disk.
+// What does a put cost without threads? Three nodes and a gateway, with real dispatchers, mailboxes, object
+// buffers and trees, take their turns in this one thread. There are no wake-ups, promises or disk: the store
+// accepts all batches and keeps nothing. The difference from the `turn` benchmark is the cost of threads,
+// promises and the disk.
 
 import { crc32 } from 'node:zlib'
 import { Writer } from '../../dist/base/bytes.js'
@@ -76,8 +77,8 @@ function makeWorld(level) {
     while (asked - answered < inFlight) {
       hosts[0].receive(putOf(names[asked % keys], ring, ++asked, level))
     }
-    // One turn for each hop: to the coordinators, to the other replicas, back to the coordinators, and back to the
-    // gateway.
+    // One turn for each hop: to the coordinators, to the other replicas, back to the coordinators, and back
+    // to the gateway.
     for (const thread of [0, ...nodes, ...nodes, 0]) turn(thread)
   }
   const load = async (inFlight, seconds) => {
@@ -86,7 +87,7 @@ function makeWorld(level) {
     const end = performance.now() + seconds * 1000
     while (performance.now() < end) {
       for (let puts = 0; puts < 2048; puts += inFlight) round(inFlight)
-      // The store answers here.
+      // Let the store's callbacks run.
       await new Promise((resolve) => setImmediate(resolve))
     }
     const { user, system } = process.cpuUsage(begun)
@@ -95,7 +96,7 @@ function makeWorld(level) {
   return { load }
 }
 
-/** Microseconds of a turn of a node that has nothing to do (for bench/profile/limits.mjs). */
+/** Returns the microseconds of an idle node's turn, for bench/profile/limits.mjs. */
 export function emptyTurn(rateOf) {
   const ring = createRing({ epoch: 1, partitions, copies: 3, nodes, hash: 'halfsip', seed: [1, 2] })
   const serving = new ServingTable(createServingTable(partitions), partitions)

@@ -1,7 +1,10 @@
-// What can this machine do at all? Measures the parts of every operation: copying and loading memory, checksums, an
-// empty turn of the event loop and of a node's host, promises, waking another thread (Atomics.notify to Atomics.wait
-// and to waitAsync), a round trip through a MessagePort, and fsync on this disk (`--dir`), alone and three at a time.
-// Prints medians and 99th percentiles.
+// What are the limits of this machine? Measures the building blocks of every operation, and prints medians
+// and 99th percentiles:
+// - copying and loading memory, and checksums
+// - promises, and an empty turn of the event loop and of a node's dispatcher
+// - waking another thread (from Atomics.notify to Atomics.wait and to waitAsync), and a round trip through a
+//   MessagePort
+// - fsync on the disk of `--dir`, alone and three at a time
 
 import { close, fdatasync, open, writeSync } from 'node:fs'
 import { promisify } from 'node:util'
@@ -33,7 +36,7 @@ export async function run({ seconds, options }) {
   return results.map((result) => ({ ...result, fileSystem }))
 }
 
-/** Microseconds of `work(i)`, one after the other. */
+/** Times sequential calls of `work(i)`, in microseconds. */
 async function timed(what, seconds, work) {
   const times = []
   const end = performance.now() + seconds * 1000
@@ -46,7 +49,7 @@ async function timed(what, seconds, work) {
   return { what, unit: 'us', median: times[times.length >> 1], p99: times[Math.floor(times.length * 0.99)] }
 }
 
-/** The median, in microseconds, of an operation that takes many of them. */
+/** Returns the median duration of a slow synchronous operation, in microseconds. */
 function timedSync(work, seconds) {
   const times = []
   const end = performance.now() + seconds * 1000
@@ -64,7 +67,7 @@ function memory(seconds) {
   const copied = timedSync(() => from.copy(to), seconds)
   const shared = new Int32Array(new SharedArrayBuffer(64 * MiB))
   const value = Buffer.alloc(100, 'x')
-  // Each place holds the index of the next, so the processor can neither overlap nor predict the loads.
+  // Each location holds the index of the next, so the CPU can neither overlap nor predict the loads.
   const places = shared.length / 16
   for (let i = 0; i < places; i++) shared[i * 16] = ((i * 40_503 + 12_345) % places) * 16
   let at = 0
@@ -102,7 +105,7 @@ async function turns(seconds) {
   ]
 }
 
-/** Round trips with another thread, which answers each at once: two wake-ups each. */
+/** Times round trips to another thread that responds immediately. Each involves two wake-ups. */
 async function threads(seconds) {
   const bells = new Int32Array(new SharedArrayBuffer(8))
   const { port1, port2 } = new MessageChannel()
@@ -147,7 +150,7 @@ async function threads(seconds) {
   return results
 }
 
-/** The other thread: hears at place 0, answers at place 1. */
+/** The source of the other thread. It waits on word 0, and responds in word 1. */
 const echo = `
   const { parentPort, workerData: { bells, port } } = require('node:worker_threads')
   const answer = (told) => { Atomics.store(bells, 1, told); Atomics.notify(bells, 1) }
@@ -171,7 +174,7 @@ const echo = `
     if (what === 'port') port.on('message', () => port.postMessage(0))
   })`
 
-/** Appends of 4 KiB to a file that has its length already, each synced before the next. */
+/** Times 4 KiB writes to preallocated and growing files, each synced before the next. */
 async function disk(dir, seconds) {
   const block = Buffer.alloc(4096, 'x')
   const files = await Promise.all([0, 1, 2].map((i) => opened(`${dir}/${i}`, 'w')))

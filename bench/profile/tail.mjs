@@ -1,10 +1,11 @@
-// How late is the latest put? p50, p99 and p99.9 at the same offered load (Dynamo 6.1, figure 5: buffered writes cut
-// p99.9 five times), buffered (level memory; level disk with dw 0) against written through with fsync (dw 1).
+// What is the tail latency of a put? Measures p50, p99 and p99.9 at the same offered load, for buffered puts
+// (level memory, and level disk with dw 0) and write-through puts with fsync (dw 1). In Dynamo 6.1, figure 5,
+// buffering reduces p99.9 by a factor of five.
 //
-// Open loop of the load generator: requests arrive at random intervals (Poisson) and do not wait for answers. Another
-// thread sends the arrivals, and a latency counts from the time of sending, so it includes the wait behind a slow request.
-// `--loads 1000,4000`. The lower bound is measured too: a message to another thread that answers at once. Its latency is
-// that of the machine.
+// The load is an open loop: requests arrive at random (Poisson) intervals, without waiting for responses.
+// Another thread sends the arrivals, and latency counts from the time of sending, so it includes the wait
+// behind a slow request. `--loads 1000,4000` sets the rates. A message to a thread that responds immediately
+// is measured too, as the lower bound on this machine.
 
 import { Worker } from 'node:worker_threads'
 import { Cluster } from '../../dist/index.js'
@@ -14,7 +15,7 @@ const keys = 20_000
 const names = Array.from({ length: keys }, (_, i) => `user${String((i * 7919) % keys).padStart(8, '0')}`)
 const value = Buffer.alloc(100, 'x')
 const rounds = 5
-/** Puts at this pace take some ten seconds to be compiled in all threads. */
+/** At this rate, V8 takes about ten seconds to compile the put path in all threads. */
 const warmUps = 3
 
 export async function run({ seconds, options }) {
@@ -57,7 +58,7 @@ export async function run({ seconds, options }) {
   return results.map((result) => ({ ...result, fileSystem }))
 }
 
-/** A thread that answers each message, in order. */
+/** Starts a thread that echoes each message, in order. */
 function openEcho() {
   const code =
     "const { parentPort } = require('node:worker_threads'); parentPort.on('message', (at) => parentPort.postMessage(at))"

@@ -1,6 +1,6 @@
-// Where does the time of a put and of a get go? Processor time by thread, turns and messages per operation, and for the
-// thread of the application its own time by source file (the profiler of V8, sampling). With --cpu-prof around it each
-// node's thread writes a profile too: NODE_OPTIONS, or node --cpu-prof bench/main.mjs turn.
+// Where does the time of a put and a get go? Measures CPU time by thread and turns per operation, and samples
+// the application thread's self time by source file with V8's profiler. With --cpu-prof, each node's thread
+// also writes a profile: set it in NODE_OPTIONS, or run `node --cpu-prof bench/main.mjs turn`.
 
 import { Session } from 'node:inspector/promises'
 import { Cluster } from '../../dist/index.js'
@@ -70,7 +70,9 @@ async function observe(cluster, load, seconds) {
   return { perSecond, cpu: after && share(before, after, count), turns, stages }
 }
 
-/** Microseconds an operation: of the thread of the application, and of all others together. */
+/**
+ * Returns the CPU microseconds per operation of the application thread, and of all other threads together.
+ */
 function share(before, after, count) {
   let client = 0
   let others = 0
@@ -82,7 +84,7 @@ function share(before, after, count) {
   return { client, others }
 }
 
-/** Shares of this thread's time by source file, the largest first. */
+/** Returns the share of this thread's time spent in each source file, largest first. */
 async function profile(work) {
   const session = new Session()
   session.connect()

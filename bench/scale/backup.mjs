@@ -1,6 +1,7 @@
-// How much slower are requests during a backup, and what does it take? Fills a bucket with `--objects` keys (default a million) of 90
-// bytes on three nodes with a directory. Then gets and puts come at a steady rate (`--rate`, default 1,000 a second) for `--seconds`, by
-// turns without a backup and while one follows the other.
+// How much does a backup slow requests down, and what does it cost? Fills a bucket with `--objects` keys
+// (default a million) of 90 bytes, on three nodes with a directory. Gets and puts then arrive at a steady
+// rate (`--rate`, default 1,000 per second) for `--seconds`, alternately without a backup and during
+// back-to-back backups.
 
 import { createWriteStream, statSync } from 'node:fs'
 import { Cluster } from '../../dist/index.js'
@@ -84,7 +85,7 @@ async function oneBackup(cluster, file) {
   return once
 }
 
-/** One backup follows the other until the requests have ended. */
+/** Runs backups back to back until the requests have finished. */
 async function during(cluster, file, requests) {
   let isOver = false
   const backups = (async () => {

@@ -1,10 +1,12 @@
-// What does an operation cost when there are many objects? Measures get and put with 10 thousand, 100 thousand and 1
-// million objects in memory (`--objects 10000,10000000` for others), the bytes of memory for each object and replica,
-// and the time from opening the directory to the first answer. Then the same with an object buffer for a tenth of the
-// objects, so that most reads go to RocksDB (`--beyond 0` leaves that out).
+// What does an operation cost when there are many objects? Measures get and put with 10,000, 100,000 and
+// 1,000,000 objects in memory (`--objects 10000,10000000` sets other sizes), the memory per object and
+// replica, and the time from opening the directory to the first response. It then repeats the requests with
+// an object buffer that holds a tenth of the objects, so that most reads go to RocksDB (`--beyond 0` skips
+// that).
 //
-// (n, r, w) = (3, 2, 2), values of 100 bytes, keys drawn evenly, 64 in flight. A round goes through all sizes in turn.
-// Each size has a cluster of its own, which stays open, so that other load on the machine affects all sizes.
+// (n, r, w) = (3, 2, 2), with values of 100 bytes, uniformly drawn keys and 64 requests in flight. Each size
+// has its own cluster, and each round visits all of them, so that other load on the machine affects all sizes
+// alike.
 
 import { seededRandom } from '../../dist/base/random.js'
 import { Cluster } from '../../dist/index.js'
@@ -61,7 +63,7 @@ async function inMemory(sizes, dir, seconds) {
   }
 }
 
-/** Room for all objects: a power of two, at least the default of a cluster. */
+/** Returns enough memory for all objects: a power of two, and at least 64 MiB. */
 function memoryFor(objects) {
   let memory = 64 * MiB
   while (memory < objects * 300) memory *= 2
@@ -75,7 +77,7 @@ function open(dir, memory) {
 async function fill(objects, dir, memory) {
   const cluster = await open(dir, memory)
   const bucket = cluster.bucket('default')
-  // w is 3: otherwise reads would meet replicas that lag.
+  // Use w = 3, or reads would encounter lagging replicas.
   for (let at = 0; at < objects; at += chunk) {
     const count = Math.min(chunk, objects - at)
     const entries = Array.from({ length: count }, (_, i) => [keyOf(at + i), value])
@@ -90,7 +92,7 @@ async function fill(objects, dir, memory) {
 
 function operations({ cluster, bucket, objects, bytes, bare }, seconds) {
   const random = seededRandom(objects)
-  // The keys are drawn before, since drawing one costs as much as a read.
+  // The keys are drawn in advance, because drawing one costs as much as a read.
   const numbers = Array.from({ length: 1 << 20 }, () => Math.floor(random() * objects))
   const keys = numbers.map(keyOf)
   const key = (i) => keys[i & (keys.length - 1)]
@@ -106,7 +108,9 @@ function operations({ cluster, bucket, objects, bytes, bare }, seconds) {
   return Object.entries(work).map(([what, run]) => ({ what, objects, bytes, run }))
 }
 
-/** Opens three times; measures the time until the cluster is open, and until it has answered a get by a quorum. */
+/**
+ * Opens the cluster three times, and measures the time until it is open and until a quorum get has returned.
+ */
 async function opening(objects, dir) {
   const found = []
   for (let round = 0; round < rounds; round++) {
@@ -124,8 +128,8 @@ async function opening(objects, dir) {
 }
 
 async function beyondMemory(objects, dir, seconds) {
-  // An object takes about 170 bytes on each replica. The buffer gets a tenth of the total, but at least the minimum of
-  // a cluster.
+  // An object takes about 170 bytes on each replica. The buffer gets a tenth of the total, but at least the
+  // minimum of a cluster.
   const memory = Math.max(4 * MiB, Math.round((objects * 170) / 10))
   const filled = await fill(objects, `${dir}/beyond`, memory)
   try {

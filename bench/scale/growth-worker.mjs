@@ -1,5 +1,5 @@
-// One step of bench/scale/growth.mjs: `growth-worker.mjs TASK SETTINGS`. It sends its figures to the parent process.
-// Requests have the default timeout, and their failures are counted.
+// One step of bench/scale/growth.mjs: `growth-worker.mjs TASK SETTINGS`. It sends its results to the parent
+// process. Requests use the default timeout, and their failures are counted.
 
 import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
@@ -346,6 +346,6 @@ const tasks = {
   },
 }
 
-// The parent kills this process when it has the figures.
+// The parent kills this process once it has the results.
 process.once('disconnect', () => process.exit(1))
 process.send(await tasks[task]())

@@ -1,11 +1,18 @@
-// Which costs grow with the data? Runs the same steps at each size of `--keys` (default 100000,1000000), beside
-// lmdb, SQLite and the RocksDB binding alone. Every step is a new process (growth-worker.mjs), so that its CPU
-// time, memory and I/O are its own. Bytes come from /proc/self/io, so they are only reported on Linux.
+// Which costs grow with the data? Runs the same steps at each size of `--keys` (default 100000,1000000), and
+// compares them with lmdb, SQLite and the bare RocksDB binding. Every step is a new process
+// (growth-worker.mjs), so that its CPU time, memory and I/O are its own. Byte counts come from /proc/self/io,
+// so they are only reported on Linux.
 //
-// --memory MIB (16, or `default`)   --crashes N (10)   --idle SECONDS (60)   --expiring KEYS_A_SECOND (5000)
-// --only STEP,STEP (see `steps` and `fixedSteps`)      --dir PARENT          --build DIST (another build)
-// --loaders N (1) is the number of `putMany` calls in flight. --index early declares the index before the load.
-// --keep PARENT keeps the filled directories there, and a later run uses them instead of filling new ones.
+//     --memory MIB       the memory of a node (16), or `default`
+//     --crashes N        the number of crashes (10)
+//     --idle SECONDS     the length of the idle measurement (60)
+//     --expiring N       the keys that expire per second (5000)
+//     --loaders N        the number of `putMany` calls in flight (1)
+//     --index early      declare the index before the load
+//     --only STEP,STEP   run only these steps (see `steps` and `fixedSteps`)
+//     --dir PARENT       where to create the data directories
+//     --keep PARENT      keep the filled directories there, and reuse them in later runs
+//     --build DIST       measure another build
 
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -16,7 +23,10 @@ import { diskDirectory, median, table } from '../tools.mjs'
 
 const worker = fileURLToPath(new URL('growth-worker.mjs', import.meta.url))
 
-/** Runs one task of the worker and returns its figures. For a task that leaves requests running, the end is a crash. */
+/**
+ * Runs one task of the worker, and returns its results. The worker is then killed, which is a crash for a
+ * task that leaves requests running.
+ */
 async function inProcess(task, settings) {
   const child = fork(worker, [task, JSON.stringify(settings)])
   const exited = once(child, 'exit')

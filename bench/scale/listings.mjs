@@ -1,7 +1,9 @@
-// What does it cost to list, count and clear a bucket? Measures an empty bucket, then one with `--objects` keys (default a
-// million), values of 20 bytes, on three nodes with a directory: also by prefix, after the cluster was opened again, with
-// keys that expire, and in memory alone. `--against DIR` takes turns with the build of another clone. `--redis 100000` lists
-// as many keys by redis-cli, from `ringspun serve` and from a Redis without persistence.
+// What does it cost to list, count and clear a bucket? Measures an empty bucket, and then one with
+// `--objects` keys (default a million) and values of 20 bytes, on three nodes with a directory. The variants
+// are listing by prefix, after reopening the cluster, with expiring keys, and in memory only.
+//
+// `--against DIR` alternates with the build of another clone. `--redis 100000` also lists that many keys with
+// redis-cli, from `ringspun serve` and from a Redis without persistence.
 
 import { spawn } from 'node:child_process'
 import { fileURLToPath, pathToFileURL } from 'node:url'
@@ -61,7 +63,7 @@ async function inTurn(builds, kind, objects, dir) {
   return all.map(({ ms }) => ms)
 }
 
-/** Room for all objects. */
+/** Returns enough memory for all objects. */
 function memoryFor(objects) {
   return Math.min(4095, Math.max(256, Math.ceil(objects / 4000))) * 2 ** 20
 }
@@ -125,7 +127,7 @@ function print(kind, objects, all) {
   console.log()
 }
 
-/** Times of redis-cli, by turns. */
+/** Times redis-cli against both servers, in turns. */
 async function besideRedis(objects, dir) {
   const [port, ownPort] = await freePorts(2)
   const listen = (number) => ['--port', String(number)]
@@ -169,7 +171,7 @@ async function besideRedis(objects, dir) {
 
 async function fillByProtocol({ port }, objects) {
   const client = new Redis({ port, host: '127.0.0.1' })
-  // The first attempts fail while the server starts: ioredis tries again.
+  // The first attempts fail while the server starts, and ioredis retries.
   client.on('error', () => {})
   await until('the server', () => client.ping())
   for (let at = 0; at < objects; at += 1_000) {

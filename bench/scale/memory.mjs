@@ -1,5 +1,6 @@
-// What does an object cost in memory, beyond its key and its value, on each replica? And what does the process take
-// for so many of them? Buckets kept in memory; keys of 20 bytes with the bucket's name.
+// What is the memory overhead of an object on each replica, beyond its key and value? Also measures the
+// resident memory of the process. The bucket is kept in memory, and keys have 20 bytes including the bucket's
+// name.
 
 import { Cluster } from '../../dist/index.js'
 import { table } from '../tools.mjs'
@@ -24,7 +25,7 @@ export async function run() {
     const after = process.memoryUsage()
     const objects = nodes.reduce((sum, node) => sum + node.objects, 0)
     const held = nodes.reduce((sum, node) => sum + node.bufferBytes, 0)
-    // The index: nine bytes for each slot, and more slots than objects.
+    // The index takes nine bytes per slot, and has more slots than objects.
     results.push({
       bytes,
       objects,

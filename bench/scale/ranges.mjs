@@ -1,8 +1,9 @@
 // What do ranges cost, and what do indexes cost the writers? Fills a bucket with `--objects` keys (default a
 // million) on three nodes with a directory, and builds its key order. It then alternates pages of ranges and
-// scans, and puts into buckets with no list, a key order and an index, including their flush. It also measures
-// the latency of puts, checks that eight writers find their last put (`--looks` ranges, default 100,000), and
-// times the first range after a restart. `--memory` is in MiB. CPU time covers all threads of the process.
+// scans, and puts into buckets with no list, a key order and an index, including their flush. It also
+// measures the latency of puts, checks that eight writers find their last put (`--looks` ranges, default
+// 100,000), and times the first range after a restart. `--memory` is in MiB. CPU time covers all threads of
+// the process.
 
 import { Cluster } from '../../dist/index.js'
 import { diskDirectory, flushed, median, offer, table } from '../tools.mjs'
@@ -14,7 +15,7 @@ const indexes = { byCustomer: ['customer', 'date'] }
 const keyOf = (i) => `order${String(i).padStart(9, '0')}`
 const orderOf = (i) => ({ customer: `c${i % customers}`, date: i, note: 'x'.repeat(60) })
 const ofWriter = (writer) => ({ index: 'byCustomer', equals: [`writer-${writer}`], reverse: true, limit: 1 })
-/** A busy machine is no missing entry. */
+/** A long timeout, so that a busy machine is not mistaken for a missing entry. */
 const patientMs = 60_000
 const ofCustomer = (i) => ({ index: 'byCustomer', equals: [`c${i % customers}`], reverse: true })
 
@@ -64,7 +65,7 @@ async function timeOf(act) {
   return performance.now() - begun
 }
 
-/** By turns: milliseconds, and those of the processor, for each operation. */
+/** Runs the contestants in turns, and prints the elapsed time and CPU time per operation. */
 async function byTurns(contestants, rounds, count) {
   const all = Object.fromEntries(Object.keys(contestants).map((name) => [name, { ms: [], cpu: [] }]))
   for (let round = -1; round < rounds; round++) {
@@ -72,7 +73,7 @@ async function byTurns(contestants, rounds, count) {
       const before = process.cpuUsage()
       const ms = await timeOf(() => act(round + 1, count))
       const { user, system } = process.cpuUsage(before)
-      // The first round compiles.
+      // The first round is a warm-up.
       if (round < 0) continue
       all[name].ms.push(ms / count)
       all[name].cpu.push((user + system) / 1000 / count)
@@ -127,7 +128,10 @@ async function puts(cluster) {
   )
 }
 
-/** Each writer puts an order of its own customer, and must find it first. */
+/**
+ * Checks read-your-writes: each writer puts an order for its own customer, which a range must then return
+ * first.
+ */
 async function look(orders, looks) {
   let missing = 0
   const write = async (writer) => {

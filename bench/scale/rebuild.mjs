@@ -1,6 +1,7 @@
-// How much does the recovery of an empty node slow requests down (Dynamo 6.5)? Puts at a steady rate, second by second:
-// before, while one of four nodes fetches three quarters of all objects from the others, and after. `--rate 2000`,
-// `--objects 200000`. In the first seconds V8 compiles the code of the new thread.
+// How much does rebuilding an empty node slow requests down (Dynamo 6.5)? Measures puts at a steady rate,
+// second by second, before, while and after one of four nodes fetches three quarters of all objects from the
+// others. The options are `--rate 2000` and `--objects 200000`. During the first seconds, V8 is compiling the
+// code of the new thread.
 
 import { seededRandom } from '../../dist/base/random.js'
 import { Cluster } from '../../dist/index.js'
@@ -40,7 +41,7 @@ export async function run({ seconds, options }) {
     await measure('to warm up', seconds)
     await measure('before', seconds)
     await cluster.faults.wipe(lost)
-    // In the first seconds the status may still be that of its previous life.
+    // During the first seconds, the status may still describe the previous incarnation.
     for (let second = 1; second < secondsMax; second++)
       if ((await measure(`second ${second}`, 1)) && second > 2) break
     await measure('after', seconds)

@@ -1,4 +1,5 @@
-// One thread of bench/scale/rows.mjs: opens the store of a node as nodes do, and reads all its objects on request, as pages.
+// One thread of bench/scale/rows.mjs. It opens a node's store as the node would, and reads all its objects
+// page by page for each request.
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { openRocksStore } from '../../dist/storage/rocksdb/rocksdb-store.js'

@@ -1,6 +1,7 @@
-// How fast does a node's store give its rows, and how fast is a listing that reads them? Fills three nodes with `--objects`
-// keys (default 100,000) and values of 20 bytes. Then it reads all rows from the stores alone, by one thread and by three,
-// and lists the keys after the cluster was opened again. Processor time is that of the whole process.
+// How fast can a node's store be scanned, and how fast is a listing that reads it? Fills three nodes with
+// `--objects` keys (default 100,000) and values of 20 bytes. It then reads all rows directly from the stores,
+// with one thread and with three, and lists the keys after reopening the cluster. CPU time covers the whole
+// process.
 
 import { fileURLToPath } from 'node:url'
 import { Worker } from 'node:worker_threads'
@@ -55,7 +56,7 @@ async function listed(bucket) {
   return count
 }
 
-/** Medians: each of so many threads reads the whole store of a node. */
+/** Lets each thread read the whole store of one node, and returns the medians. */
 async function readStores(data, threads) {
   const file = fileURLToPath(new URL('rows-worker.mjs', import.meta.url))
   const workers = Array.from(
@@ -84,7 +85,7 @@ async function readStores(data, threads) {
   }
 }
 
-/** `read` answers how many rows it has read. */
+/** `read` returns the number of rows that it has read. */
 function timed(read) {
   return priced(async () => {
     const begun = performance.now()

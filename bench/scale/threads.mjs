@@ -1,6 +1,7 @@
-// Do more threads read and write more? The opener alone, and 1, 2 and 4 attached threads (Cluster.attach), in turn, on
-// clusters of 1, 2, 4 and 8 nodes, one after the other (`--nodes 3` for others); (n, r, w) = (3, 2, 2) where there are as
-// many nodes, 64 in flight a thread, values of 100 bytes, kept in memory.
+// Does throughput scale with client threads? Compares the owning thread alone with 1, 2 and 4 attached
+// threads (`Cluster.attach`), on clusters of 1, 2, 4 and 8 nodes (`--nodes 3` sets other sizes). (n, r, w) =
+// (3, 2, 2) if there are enough nodes. Each thread has 64 requests in flight, and values have 100 bytes and
+// are kept in memory.
 
 import { availableParallelism } from 'node:os'
 import { Worker } from 'node:worker_threads'
@@ -33,7 +34,7 @@ export async function run({ seconds, options }) {
   return results
 }
 
-/** All contestants on one cluster, in turn. */
+/** Runs all contestants on one cluster, in turns. */
 async function ofCluster(nodes, seconds) {
   const n = Math.min(3, nodes)
   const quorum = Math.min(2, nodes)
@@ -77,7 +78,7 @@ async function together(workers, what, seconds) {
   return rates.reduce((sum, each) => sum + each, 0)
 }
 
-/** What the worker says next. */
+/** Resolves with the worker's next message. */
 function next(worker) {
   return new Promise((resolve, reject) => {
     const settle = (act) => (what) => {

@@ -1,7 +1,9 @@
-// The caches that bench/compare/cache.mjs compares. `share` opens what the threads of a process share, and answers undefined where it is not
-// installed. `open` runs in each thread; its `get` answers a key's value and calls `load` when there is none.
+// The caches that bench/compare/cache.mjs compares. `share` opens the part that the threads of a process
+// share, and returns undefined if the cache is not installed. `open` runs in each thread. Its `get` returns a
+// key's value, and calls `load` on a miss.
 //
-// All may keep the same bytes in all threads together. Those of lru-cache and cacheable are keys and values alone, in their favour.
+// Every cache gets the same total memory across all threads. For lru-cache and cacheable, only keys and
+// values count, which favors them.
 
 import { Cluster } from '../../dist/index.js'
 import { optional, startProgram, until } from './program.mjs'
@@ -31,7 +33,7 @@ export function openLru(maxSize, load) {
   return new lru.LRUCache({
     maxSize,
     sizeCalculation: (value, key) => value.length + key.length,
-    // Otherwise a load fails when its place is evicted meanwhile.
+    // Without `ignoreFetchAbort`, a load fails if its entry is evicted in the meantime.
     ...(load && { fetchMethod: load, ignoreFetchAbort: true }),
   })
 }
@@ -42,13 +44,13 @@ async function openOwnLru({ load, bytes, threads }) {
 }
 
 async function openCacheable({ load, entries, threads }) {
-  // It counts entries. Text needs no clone.
+  // cacheable limits entries, not bytes. Strings need no cloning.
   const primary = cacheable.createKeyv({ lruSize: Math.ceil(entries / threads), useClone: false })
   const cache = new cacheable.Cacheable({ primary })
   return { get: (key) => cache.getOrSet(key, () => load(key)), close: () => cache.disconnect() }
 }
 
-/** Caches of one thread that have so many entries, as they are by default. */
+/** Opens single-threaded caches for `entries` entries, with their default settings. */
 export async function openOthers(entries) {
   const never = () => {
     throw new Error('all keys have a value')
@@ -74,7 +76,7 @@ export async function openOthers(entries) {
   return found
 }
 
-/** `share`: of the bytes, for the server. The clients have the rest. */
+/** `share` is the server's fraction of the memory. The clients get the rest. */
 const shareRedis =
   (share) =>
   async ({ bytes, dir }) => {
@@ -95,7 +97,7 @@ const shareRedis =
     const server = await startProgram('redis-server', args, dir)
     if (server === undefined) return undefined
     const client = redis.createClient({ socket: { path } })
-    // The first attempts fail while the server starts: the client tries again.
+    // The first attempts fail while the server starts, and the client retries.
     client.on('error', () => {})
     await client.connect()
     await until('redis-server', () => client.ping())

@@ -1,12 +1,13 @@
-// Stores within the process, for comparison: lmdb, SQLite, the binding of RocksDB alone, a Map, lru-cache. None of them has a
-// second copy, and the last two have no disk.
+// In-process stores for comparison: lmdb, SQLite, the bare RocksDB binding, a Map and lru-cache. None of them
+// is replicated, and the last two do not use the disk.
 
 import { openRocksStore } from '../../dist/storage/rocksdb/rocksdb-store.js'
 import { optional } from './program.mjs'
 
 /**
- * lmdb-js. Writes of a turn of the event loop are one transaction. `durable`: a put is answered when its transaction
- * is fsynced; otherwise when it is committed, and the fsync follows (its default).
+ * lmdb-js. The writes of one event loop iteration share a transaction. With `durable`, a put resolves when
+ * its transaction is fsynced. Otherwise it resolves on commit and the fsync follows, which is the library's
+ * default.
  */
 export async function openLmdb(dir, { durable }) {
   const lmdb = await optional('lmdb')
@@ -61,8 +62,9 @@ export async function openSqlite(dir, { durable }) {
 }
 
 /**
- * RocksDB as a node uses it, without the rest: writes that arrive during a batch form the next one, and each batch is
- * fsynced. With three logs, as three nodes have them, keys go to them in turn, from one thread.
+ * RocksDB as a node uses it, without the rest of the node. Writes that arrive during a batch form the next
+ * one, and each batch is fsynced. With three logs, as in a three-node cluster, one thread distributes the
+ * keys round-robin.
  */
 export async function openRocks(dir, logs = 1) {
   const stores = []

@@ -1,5 +1,6 @@
-// etcd for comparison: three members, which fsync before they answer and cannot do otherwise, through etcd3 (gRPC, as
-// its users do). Reads are linearizable, its default: a read asks the leader, which asks a majority.
+// etcd for comparison: three members, which always fsync before they respond, accessed through the gRPC
+// client etcd3. Reads are linearizable, which is the default: a read asks the leader, which confirms with a
+// majority.
 
 import { freePorts, optional, startProgram, until } from './program.mjs'
 
@@ -25,7 +26,7 @@ export async function openEtcd(dir) {
     ]
     args.push('--listen-client-urls', client, '--advertise-client-urls', client)
     args.push('--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer)
-    // The space that a run of the benchmark may take: etcd keeps every version until it is compacted.
+    // The quota must cover a whole run, because etcd keeps every version until it is compacted.
     args.push('--initial-cluster', cluster, '--quota-backend-bytes', String(4 * 2 ** 30))
     const member = await startProgram('etcd', args, home)
     if (member === undefined) return undefined

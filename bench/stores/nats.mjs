@@ -1,5 +1,6 @@
-// NATS JetStream KV for comparison: three servers that are one cluster, a bucket of three replicas in files (which
-// JetStream fsyncs every two minutes), through the client of its makers. bench/compare/home.mjs has a home on such servers.
+// NATS JetStream KV for comparison: a cluster of three servers and a file-backed bucket with three replicas,
+// which JetStream fsyncs every two minutes. It is accessed through the official client.
+// bench/compare/home.mjs runs its home on the same kind of servers.
 
 import { writeFileSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
@@ -20,7 +21,7 @@ export async function openNats(dir) {
   }
 }
 
-/** Of JetStream's own key-value store. */
+/** Creates a bucket in JetStream's own key-value store. */
 export async function openKv(kv, client, replicas) {
   let bucket
   await until('JetStream', async () => {
@@ -30,8 +31,8 @@ export async function openKv(kv, client, replicas) {
 }
 
 /**
- * One server, or a cluster, with a connection; `connect` opens further ones. `options`: of all connections. Undefined where something is not
- * installed.
+ * Starts one server or a cluster, and connects to it. The returned `connect` opens further connections, and
+ * `options` applies to all of them. Returns undefined if the server or the client is not installed.
  */
 export async function startNats(dir, count, options = {}) {
   const [transport, jetstream] = [

@@ -1,6 +1,5 @@
-// Starts other servers for comparison, on loopback and in a directory of their own, waits until they answer, and ends
-// them by their process id, also when the benchmark fails. Answers undefined where the program is not installed, and
-// prints that once.
+// Runs other servers for comparison, on loopback and each in its own directory. They are stopped by process
+// ID, even if the benchmark fails. A program that is not installed is reported once and skipped.
 
 import { spawn } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
@@ -10,13 +9,15 @@ import { setTimeout as pause } from 'node:timers/promises'
 const running = new Set()
 const missing = new Set()
 
-// No server may outlive this process, whatever ends it.
+// No server may outlive this process, however it exits.
 process.once('exit', () => {
   for (const child of running) child.kill('SIGKILL')
 })
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(130))
 
-/** Starts `program` in `dir`; undefined when there is none. `stop` waits until it is gone. */
+/**
+ * Starts `program` in `dir`, or returns undefined if it is not installed. `stop` waits until it has exited.
+ */
 export async function startProgram(program, args, dir, env = {}) {
   mkdirSync(dir, { recursive: true })
   const child = spawn(program, args, { stdio: 'ignore', cwd: dir, env: { ...process.env, ...env } })
@@ -42,7 +43,7 @@ export async function startProgram(program, args, dir, env = {}) {
   }
 }
 
-/** Asks until `ask` neither throws nor answers false: for at most 30 seconds. */
+/** Polls for up to 30 seconds, until `ask` neither throws nor returns false. */
 export async function until(what, ask) {
   const end = performance.now() + 30_000
   let last
@@ -57,7 +58,7 @@ export async function until(what, ask) {
   throw new Error(`${what} did not get ready in 30 seconds`, { cause: last })
 }
 
-/** A package that may be missing. */
+/** Imports a package, or returns undefined if it is missing. */
 export async function optional(name) {
   try {
     return await import(name)

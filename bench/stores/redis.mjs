@@ -1,10 +1,11 @@
-// Redis for comparison, through ioredis: one server; one with appendfsync always; a primary with two replicas where
-// every write is followed by WAIT 1 (its own copy and one more, as w = 2).
+// Redis for comparison, through ioredis. There are three setups: a single server, a server with appendfsync
+// always, and a primary with two replicas where every write is followed by WAIT 1 (two copies, like w = 2).
 //
-// WAIT blocks its connection, and covers all earlier writes on it. So there are two ways to use it, and both are
-// measured: a connection for each request in flight, with SET and WAIT in one pipeline; or one pipeline for all writes
-// of a turn of the event loop, with one WAIT at its end, over four connections. The second is faster with many in
-// flight and needs more code; ratios are to the better of the two.
+// WAIT blocks its connection, and covers all earlier writes on it. There are thus two ways to use it, and
+// both are measured. The first has one connection per request in flight, with SET and WAIT in one pipeline.
+// The second pipelines all writes of an event loop iteration with a single WAIT at the end, over four
+// connections. It is faster with many requests in flight, but needs more code. Ratios refer to the better of
+// the two.
 
 import { Redis } from 'ioredis'
 import { freePorts, startProgram, until } from './program.mjs'
@@ -17,7 +18,7 @@ async function startServer(dir, port, extra) {
   const server = await startProgram('redis-server', args, dir)
   if (server === undefined) return undefined
   const client = new Redis({ port, host, maxRetriesPerRequest: null })
-  // The first attempts fail while the server starts: ioredis tries again.
+  // The first attempts fail while the server starts, and ioredis retries.
   client.on('error', () => {})
   await until('redis-server', () => client.ping())
   return { server, client, port }
@@ -42,10 +43,10 @@ async function openSingle(name, dir, extra) {
   }
 }
 
-/** One server, nothing on disk. */
+/** A single server without persistence. */
 export const openRedis = (dir) => openSingle('redis', `${dir}/redis`, ['--appendonly', 'no'])
 
-/** One server that fsyncs its log before it answers. */
+/** A single server that fsyncs its log before it responds. */
 export const openRedisDurable = (dir) =>
   openSingle('redis appendfsync always', `${dir}/redis-always`, [
     '--appendonly',
@@ -54,7 +55,7 @@ export const openRedisDurable = (dir) =>
     'always',
   ])
 
-/** A primary and two replicas; two contestants, which are the two ways to use WAIT. */
+/** Starts a primary and two replicas. Returns two contestants, one for each way to use WAIT. */
 export async function openRedisReplicated(dir, connectionsMax) {
   const ports = await freePorts(3)
   const [primary] = ports
@@ -138,7 +139,7 @@ function grouped(clients) {
     })
 }
 
-/** The answer to WAIT, which is the last, says how many replicas have it. */
+/** The last reply belongs to WAIT, and says how many replicas have the writes. */
 function check(answers) {
   for (const [error] of answers) if (error) throw error
   if (answers.at(-1)[1] < 1) throw new Error('no replica has it')
