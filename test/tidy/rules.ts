@@ -1,7 +1,10 @@
 // The tables behind test/tidy/tidy.test.ts: which folder may import which, and what the pure folders must not
-// touch. To change a rule, change it here and say why in docs/internals/.
+// use. To change a rule, change it here and explain why in docs/internals/.
 
-/** A folder may import itself and what stands before it. The longest match names a file's folder. */
+/**
+ * A folder may import from itself and from the folders listed before it. A file belongs to the longest
+ * matching entry.
+ */
 export const layers = [
   'src/version.ts',
   'src/base/system',
@@ -73,13 +76,15 @@ const pureLayers: readonly Layer[] = [
   'src/lab/sim/hosts',
 ]
 
-/** No clock, randomness, timer, thread, file or socket except through what is handed in. */
+/**
+ * A pure file uses clocks, randomness, timers, threads, files and sockets only through injected dependencies.
+ */
 export function isPure(path: string): boolean {
   const layer = layerOf(path)
   return layer !== undefined && pureLayers.includes(layer)
 }
 
-/** Pure folders that speak with a home by promises. A test settles these in virtual time. */
+/** Pure folders that may use promises, to talk to a home. Tests settle those promises in virtual time. */
 const waitingLayers: readonly Layer[] = ['src/replication', 'src/lab/sim/home', 'src/lab/sim/hosts']
 
 export function mayWait(path: string): boolean {
@@ -87,7 +92,7 @@ export function mayWait(path: string): boolean {
   return layer !== undefined && waitingLayers.includes(layer)
 }
 
-/** Names of node: modules that are functions of their arguments, and nothing more. */
+/** The imports from other packages that pure files may use, because they have no side effects. */
 export const pureImports: Readonly<Record<string, readonly string[]>> = {
   'node:zlib': ['crc32'],
   'node:crypto': ['createHash', 'createHmac', 'hash'],
@@ -118,23 +123,29 @@ export const impureMembers: readonly (readonly [string, string, string])[] = [
   ['Math', 'random', 'take it from the turn (random)'],
 ]
 
-/** What one file alone may do, for all of src/. So other processes can later share the same memory and the same wake-ups. */
+/**
+ * Only these two files in src/ may allocate shared memory, or wait on it and notify. This is what lets other
+ * processes share the same memory and wake-ups.
+ */
 export const sharedMemoryFile = 'src/base/system/shared-memory.ts'
 export const wakingFile = 'src/base/system/waking.ts'
 export const wakingMembers: readonly string[] = ['wait', 'waitAsync', 'notify']
 
-/** Modules and files that only some folders may import. Modules not named here are free outside the pure folders. */
+/**
+ * Modules and files that only certain folders may import. Other modules are unrestricted outside the pure
+ * folders.
+ */
 export const guardedModules: Readonly<Record<string, readonly Layer[]>> = {
   // The metronome of the load generator sleeps until a request is due.
   [wakingFile]: ['src/base/system', 'src/runtime/threads', 'src/lab/load'],
   'node:worker_threads': ['src/runtime/threads', 'src/lab/load'],
-  // The load generator keeps client threads; tuning reads on a second thread; the command line runs seeds of the simulated world
-  // side by side.
+  // The load generator runs client threads, the tuner reads on a second thread, and the command line runs
+  // simulation seeds in parallel.
   piscina: ['src/runtime/threads', 'src/lab/load', 'src/lab/tune', 'src/cli'],
   comlink: ['src/runtime/threads', 'src/lab/load'],
   rocksdb: ['src/storage'],
   'fs-native-extensions': ['src/storage'],
-  // Large pages: what the kernel allows is read there.
+  // src/storage/buffer reads the kernel's settings for huge pages.
   'node:fs': [
     'src/program.ts',
     'src/base/system',
@@ -156,10 +167,10 @@ export const guardedModules: Readonly<Record<string, readonly Layer[]>> = {
   'node:child_process': ['src/processes', 'src/cli'],
 }
 
-/** What the package exports: `ringspun` and `ringspun/load`. */
+/** The entry points `ringspun` and `ringspun/load`, which may re-export from other files. */
 export const publicFaces: readonly string[] = ['src/index.ts', 'src/lab/load/index.ts']
 
-/** A file is cut where a concept ends, long before this. */
+/** A hard limit. A file should be split along its concepts long before it gets this long. */
 export const fileLinesMax = 500
 export const functionLinesMax = 70
 export const openingLinesMax = 24

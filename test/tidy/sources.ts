@@ -1,5 +1,5 @@
-// Reads all sources once and answers what the rules of test/tidy/tidy.test.ts ask about them. It uses vitest's parser, so
-// that a word in a comment or a text is never taken for code.
+// Reads and parses each source file once, and provides the queries that test/tidy/tidy.test.ts needs. It uses
+// Vitest's parser, so that a word in a comment or a string is never mistaken for code.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { basename, dirname, join, normalize, relative } from 'node:path'
@@ -14,7 +14,7 @@ export interface Node {
 }
 
 export interface Source {
-  /** From the root, with slashes: src/base/heap.ts */
+  /** The path from the repository root, with forward slashes, such as src/base/heap.ts. */
   readonly path: string
   readonly text: string
   readonly lines: readonly string[]
@@ -23,7 +23,10 @@ export interface Source {
 
 export const root = fileURLToPath(new URL('../..', import.meta.url))
 
-/** Every file of these folders with one of these endings, sorted; folders that are not there have none. */
+/**
+ * Returns the sorted paths of all files in these folders with one of these suffixes. Missing folders are
+ * skipped.
+ */
 export function filesOf(folders: readonly string[], endings: readonly string[]): string[] {
   const found: string[] = []
   for (const folder of folders) {
@@ -58,7 +61,7 @@ export function sourceOf(path: string): Source {
   return source
 }
 
-/** `file:line` of a place, for messages that an editor can open. */
+/** Formats a position as `file:line`, which an editor can open. */
 export function place(source: Pick<Source, 'path' | 'text'>, at: Node | number): string {
   const offset = typeof at === 'number' ? at : at.start
   return `${source.path}:${lineOf(source, offset)}`
@@ -95,12 +98,12 @@ export function isNode(value: unknown): value is Node {
 export interface Import {
   readonly at: Node
   readonly from: string
-  /** The names that are taken; empty for `import 'x'`, `import * as` and `import()`. */
+  /** The imported names. Empty for `import 'x'`, `import * as` and `import()`. */
   readonly names: readonly string[]
   readonly isExport: boolean
 }
 
-/** Everything that the file takes from another: import, export from, import(). */
+/** Returns all dependencies of a file: `import`, `export from` and `import()`. */
 export function importsOf(source: Source): Import[] {
   const found: Import[] = []
   visit(source.program, (node) => {
@@ -122,7 +125,7 @@ export function nameOf(node: unknown): string | undefined {
   return typeof node['value'] === 'string' ? node['value'] : undefined
 }
 
-/** The file that a relative import means: `./heap.js` in src/base/crc.ts is src/base/heap.ts. */
+/** Resolves a relative import to its source file: `./heap.js` in src/base/crc.ts is src/base/heap.ts. */
 export function resolveImport(source: Source, from: string): string {
   const path = slashed(normalize(join(dirname(source.path), from)))
   return path.replace(/\.js$/, '.ts')
@@ -145,7 +148,9 @@ export function codeLines(lines: readonly string[]): number {
 
 const functionTypes = new Set(['FunctionDeclaration', 'FunctionExpression', 'ArrowFunctionExpression'])
 
-/** Every function with the lines that it takes; callbacks of `describe` are chapters, not functions. */
+/**
+ * Returns every function with its number of code lines. Callbacks of `describe` do not count as functions.
+ */
 export function functionsOf(source: Source): FunctionFound[] {
   const found: FunctionFound[] = []
   visit(source.program, (node, parent) => {
@@ -164,7 +169,7 @@ function isChapter(parent: Node | undefined): boolean {
   return name === 'describe'
 }
 
-/** Names of the functions that a file declares at its top. */
+/** Returns the names of a file's top-level function declarations. */
 export function declaredFunctions(source: Source): string[] {
   const body = source.program['body'] as readonly Node[]
   return body.flatMap((statement) => {

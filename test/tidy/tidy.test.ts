@@ -1,5 +1,5 @@
-// The rules of the source as a test: imports, purity, sizes, names and language. Every failure names the file, the line
-// and the remedy. The tables are in test/tidy/rules.ts.
+// Enforces the conventions of the source: imports, purity, sizes, names and wording. Every failure names the
+// file, the line and the remedy. The tables are in test/tidy/rules.ts.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -50,13 +50,13 @@ const others = filesOf(['test', 'bench', 'scripts', 'examples'], ['.ts', '.mjs']
 const everything = [...src, ...others]
 const pure = src.filter(({ path }) => isPure(path))
 
-/** One line per fault, none expected. */
+/** Expects no violations, and otherwise shows one per line. */
 function expectNone(faults: readonly string[]): void {
   expect(faults.join('\n')).toBe('')
 }
 
-describe('what imports what', () => {
-  it('every source file is in a folder of the plan', () => {
+describe('imports', () => {
+  it('every source file belongs to a known layer', () => {
     expect(src.length).toBeGreaterThan(50)
     const lost = src.filter(({ path }) => layerOf(path) === undefined)
     expectNone(
@@ -64,7 +64,7 @@ describe('what imports what', () => {
     )
   })
 
-  it('imports point upward only', () => {
+  it('a file imports only from its own layer and earlier ones', () => {
     const faults: string[] = []
     for (const source of src) {
       const own = layers.indexOf(layerOf(source.path) as Layer)
@@ -81,7 +81,7 @@ describe('what imports what', () => {
     expectNone(faults)
   })
 
-  it('no file imports itself in a circle', () => {
+  it('there are no import cycles', () => {
     expectNone(
       circles().map(
         (circle) =>
@@ -90,7 +90,7 @@ describe('what imports what', () => {
     )
   })
 
-  it('relative imports end in .js and name a file that is there', () => {
+  it('relative imports end in .js and refer to an existing file', () => {
     const paths = new Set(everything.map(({ path }) => path))
     const faults: string[] = []
     for (const source of src) {
@@ -104,7 +104,7 @@ describe('what imports what', () => {
     expectNone(faults)
   })
 
-  it('threads, files, sockets and native code are touched where the plan says, nowhere else', () => {
+  it('only the designated layers import threads, files, sockets and native code', () => {
     const faults: string[] = []
     for (const source of src) {
       for (const { from, at } of importsOf(source)) {
@@ -118,7 +118,7 @@ describe('what imports what', () => {
     expectNone(faults)
   })
 
-  it('only the public face gathers the exports of others', () => {
+  it('only the public entry points re-export from other files', () => {
     const faults: string[] = []
     for (const source of src) {
       if (publicFaces.includes(source.path)) continue
@@ -130,7 +130,7 @@ describe('what imports what', () => {
   })
 })
 
-/** Circles of imports, types included, each once. */
+/** Returns each import cycle once. Type imports count too. */
 function circles(): string[][] {
   const found: string[][] = []
   const done = new Set<string>()
@@ -149,7 +149,9 @@ function circles(): string[][] {
   return found
 }
 
-/** Of these only the words are held to rules here; test/docs/readme.test.ts compares them with the product. */
+/**
+ * Only the wording of these pages is checked here. test/docs/readme.test.ts compares them with the product.
+ */
 const documents = [
   ...filesOf(['docs', 'examples'], ['.md']),
   'README.md',
@@ -158,8 +160,8 @@ const documents = [
   'CONTRIBUTING.md',
 ].map((path) => ({ path, text: readFileSync(join(root, path), 'utf8') }))
 
-describe('comments, texts and documents', () => {
-  it('name the part that acts', () => {
+describe('comments, strings and documents', () => {
+  it('contain no vague phrase that hides the subject', () => {
     const prose = [
       ...everything.map((source) => ({ source, prose: proseOf(source, true) })),
       ...documents.map((source) => ({ source, prose: source.text })),
@@ -187,8 +189,8 @@ describe('comments, texts and documents', () => {
   })
 })
 
-describe('what is pure', () => {
-  it('the pure folders import nothing that has effects', () => {
+describe('purity', () => {
+  it('the pure folders import nothing that has side effects', () => {
     const faults: string[] = []
     for (const source of pure) {
       for (const { from, names, at } of importsOf(source)) {
@@ -204,7 +206,7 @@ describe('what is pure', () => {
     expectNone(faults)
   })
 
-  it('the pure folders name no clock, timer, promise or randomness', () => {
+  it('the pure folders use no clock, timer, promise or randomness', () => {
     expect(pure.length).toBeGreaterThan(30)
     expectNone(pure.flatMap(impurities))
   })
@@ -235,7 +237,7 @@ function impurities(source: Source): string[] {
   return faults
 }
 
-describe('how long things are', () => {
+describe('size limits', () => {
   it(`no file has more than ${fileLinesMax} lines`, () => {
     const long = everything.filter(({ lines }) => codeLines(lines) > fileLinesMax)
     expectNone(
@@ -259,8 +261,8 @@ describe('how long things are', () => {
   })
 })
 
-describe('how things look', () => {
-  it('every file opens with a comment that says what it is for', () => {
+describe('style', () => {
+  it('every file starts with a header comment', () => {
     const faults: string[] = []
     for (const { path, lines } of everything) {
       const begin = lines[0]?.startsWith('#!') ? 1 : 0
@@ -300,7 +302,7 @@ describe('how things look', () => {
     expectNone(faults)
   })
 
-  it('nothing writes to the console, and no breakpoint or lonely test is left behind', () => {
+  it('there is no console output, debugger statement or .only test', () => {
     const faults: string[] = []
     for (const source of everything) {
       const isScript = !source.path.startsWith('src/') && !source.path.startsWith('test/')
@@ -320,18 +322,18 @@ describe('how things look', () => {
   })
 })
 
-it('a test on real threads that repeats is a long one', () => {
+it('no system test scales its runs, because only long tests run in full', () => {
   const repeating = everything.filter(
     ({ path, text }) => path.includes('.system.') && /\/runs\.js/.test(text),
   )
   expectNone(repeating.map(({ path }) => `${path} never runs whole: make it a file *.long.test.ts`))
 })
 
-describe('one word finds sender, type and handler', () => {
+describe('message types, interfaces and handlers share their names', () => {
   const messages = messagesOf(filesOf(['src/core/protocol'], ['.ts']).map(sourceOf))
   const understood = unionsOf(sourceOf('src/core/protocol/envelope.ts'))
 
-  it('a message type is called as its interface', () => {
+  it('the type string of a message matches the name of its interface', () => {
     expect(messages.size).toBeGreaterThan(20)
     const wrong = [...messages].filter(([name, { type }]) => pascal(type) !== name)
     expectNone(
@@ -339,7 +341,7 @@ describe('one word finds sender, type and handler', () => {
     )
   })
 
-  it('every message has an actor that understands it', () => {
+  it('every message is accepted by some actor', () => {
     const heard = new Set([...understood.values()].flat())
     const lost = [...messages].filter(([name]) => !heard.has(name))
     expectNone(
@@ -350,7 +352,7 @@ describe('one word finds sender, type and handler', () => {
     )
   })
 
-  it('a message is handled by the function of its name, in the folder of its actor', () => {
+  it('a message is handled by the function with its name, in the folder of its actor', () => {
     const faults: string[] = []
     const folders = filesOf(['src/actors'], ['.ts']).map((path) => path.split('/')[2] as string)
     const actors = new Set(folders.filter((name) => !name.endsWith('.ts')))
@@ -359,7 +361,8 @@ describe('one word finds sender, type and handler', () => {
       expect(names.length, actor).toBeGreaterThan(0)
       const files = filesOf([`src/actors/${actor}`], ['.ts']).map(sourceOf)
       const handlers = new Set(files.flatMap(declaredFunctions))
-      // An answer may have an entry of its name in the record of each request that takes it.
+      // Instead of a handler, a response may have an entry under its type in the table of each request that
+      // expects it.
       const answers = files.find(({ path }) => path.endsWith('/responses.ts'))?.text ?? ''
       for (const name of names) {
         const type = messages.get(name)?.type ?? ''
@@ -379,7 +382,7 @@ interface MessageFound {
   readonly at: string
 }
 
-/** Interfaces with a `type` of one text, by name. */
+/** Finds the interfaces whose `type` is a string literal, by name. */
 function messagesOf(files: readonly Source[]): Map<string, MessageFound> {
   const found = new Map<string, MessageFound>()
   for (const source of files) {
@@ -399,7 +402,7 @@ function messagesOf(files: readonly Source[]): Map<string, MessageFound> {
   return found
 }
 
-/** Unions by name, as the names of their members; a union within a union is laid open. */
+/** Returns the member names of each union type. Nested unions are flattened. */
 function unionsOf(source: Source): Map<string, string[]> {
   const found = new Map<string, string[]>()
   visit(source.program, (node) => {
@@ -425,10 +428,10 @@ function camel(kebab: string): string {
   return kebab.replace(/-([a-z0-9])/g, (_all, letter: string) => letter.toUpperCase())
 }
 
-describe('one thing in one place', () => {
+describe('single sources of truth', () => {
   const texts = src.filter(({ path }) => path !== 'src/base/errors.ts' && path !== 'src/base/limits.ts')
 
-  it('one file makes shared memory, and one lets threads wait and wakes them', () => {
+  it('one file allocates shared memory, and one file waits and notifies', () => {
     const faults: string[] = []
     for (const source of src) {
       visit(source.program, (node) => {
@@ -452,7 +455,7 @@ describe('one thing in one place', () => {
     expectNone(direct.map(({ path }) => `${path}:1 writes to the terminal: call a function of output.ts`))
   })
 
-  it('the version is that of package.json, and the changelog knows it', () => {
+  it('the version matches package.json and appears in the changelog', () => {
     const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string }
     expect(version).toBe(manifest.version)
     expect(readFileSync(join(root, 'CHANGELOG.md'), 'utf8')).toContain(`## [${version}]`)

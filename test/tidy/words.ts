@@ -1,13 +1,14 @@
-// The language of comments, texts and documents: phrases that hide which part acts, and mentions of files.
+// Checks on the wording of comments, strings and documents: phrases that hide the subject, and mentions of
+// files.
 
 import { type Source, visit } from './sources.js'
 
-/** The pronoun of persons is right behind one of these. */
+/** The relative pronoun is allowed directly after these nouns, which denote people. */
 const person = /(?<!(?:user|operator|engineer|reader|person|people|team)s?,? who)/
 const verb =
   /(?:has|had|have|is|was|are|were|does|did|holds?|keeps?|knows?|leads?|asks?|waits?|wants?|needs?|comes?|may|shall|should)/
 
-/** Phrases, each group with its remedy. */
+/** Groups of vague phrases, each with its remedy. */
 const vague = [
   {
     phrases: [
@@ -17,7 +18,7 @@ const vague = [
       /(?:he|they|those|the ones?) who/,
       /(?:by|for|to) whom/,
       new RegExp(/who/.source + person.source + / /.source + verb.source),
-      // The first word of a sentence, but not of a question or a heading.
+      // This matches the pronoun at the start of a sentence, but not of a question or a heading.
       /who(?<![\w,)`’"|] who)(?![^.:?¦]*[:?])/,
     ],
     remedy: 'name the part that acts (coordinator, replica, client, ...) or the person (user, operator)',
@@ -29,12 +30,12 @@ const vague = [
   },
 ].map(({ phrases, remedy }) => {
   const either = phrases.map(({ source }) => source).join('|')
-  // A phrase may go on in the next line.
+  // A phrase may continue on the next line.
   return { phrase: new RegExp(`\\b(?:${either})\\b`.replaceAll(' ', '\\s+'), 'gi'), remedy }
 })
 
 export interface Found {
-  /** Where it begins in the text. */
+  /** The offset of the match in the text. */
   readonly at: number
   readonly text: string
 }
@@ -49,7 +50,10 @@ export function vaguePhrasesOf(prose: string): (Found & { readonly remedy: strin
   )
 }
 
-/** The comments of a program, and its strings if asked for. All else is blotted out, so that places stay. */
+/**
+ * Returns the comments of a program, and optionally its strings. Everything else is masked, so that offsets
+ * are preserved.
+ */
 export function proseOf({ text, program }: Source, withStrings: boolean): string {
   const literals: { start: number; end: number; isText: boolean }[] = []
   visit(program, ({ type, start, end, value }) => {
@@ -65,7 +69,7 @@ export function proseOf({ text, program }: Source, withStrings: boolean): string
   return prose + commentsOf(text.slice(prose.length))
 }
 
-/** Comments of code that has no literals; their marks become blanks. */
+/** Extracts the comments from code that has no literals, and replaces their markers with spaces. */
 function commentsOf(code: string): string {
   let shown = ''
   for (const { index, 0: comment } of code.matchAll(/\/\/.*|\/\*[\s\S]*?\*\//g)) {
@@ -75,12 +79,15 @@ function commentsOf(code: string): string {
   return shown + blotted(code.slice(shown.length))
 }
 
-/** Blanks stay: comments in successive lines are one text. */
+/** Masks code. Pure whitespace is kept, so that comments on consecutive lines form one text. */
 function blotted(code: string): string {
   return code.trim() === '' ? code : '¦'.repeat(code.length)
 }
 
-/** Files that comments name, with or without folders: `put.ts`, `docs/reference/limits.md`, `src/core/ring/ring`, `client/codec`. */
+/**
+ * Finds the files that comments mention, with or without folders: `put.ts`, `docs/reference/limits.md`,
+ * `src/core/ring/ring`, `client/codec`.
+ */
 export function filesNamed(comments: string, folders: readonly string[]): Found[] {
   const name = /[\w-]+(?:\.test|\.system|\.long)*/.source
   const withEnding = `(?:${name}/)*${name}\\.(?:ts|mjs|md)`
@@ -89,7 +96,10 @@ export function filesNamed(comments: string, folders: readonly string[]): Found[
   return [...comments.matchAll(mention)].map(({ index, 0: text }) => ({ at: index, text }))
 }
 
-/** Matches the paths that this name can mean. It may leave out folders and the ending: `client/codec`. */
+/**
+ * Returns a pattern for the paths that a name can refer to. The name may omit folders and the extension, as
+ * in `client/codec`.
+ */
 export function pathsNamed(name: string): RegExp {
   return new RegExp(`(?:^|/)${name.replaceAll('.', '\\.').replaceAll('/', '/(?:.*/)?')}(?:[./]|$)`)
 }
