@@ -55,8 +55,8 @@ async function nextCaches() {
 }
 
 /**
- * Runs a server of our own on loopback, as long as `use` needs it. No client may reach another one: it ends
- * if its port is taken.
+ * Runs a private server on loopback for the duration of `use`. The server exits if its port is taken, which
+ * is checked so that no client reaches an unrelated server.
  */
 async function withServer(command, argsFor, use) {
   if (spawnSync(command, ['--version']).status !== 0) return undefined
