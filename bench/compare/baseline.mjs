@@ -65,9 +65,9 @@ export async function run({ seconds }) {
       operation,
       'in flight': String(inFlight),
       'per second': perSecond,
-      'p50 us': p50,
-      'p99 us': p99,
-      'p99.9 us': p999,
+      'p50 µs': p50,
+      'p99 µs': p99,
+      'p99.9 µs': p999,
     })),
   )
   return results

@@ -52,7 +52,7 @@ export async function run({ seconds, options }) {
       valueBytes,
     })
   console.log(
-    '\nhits a second of the processor time of one thread, values of 100 and 6,000 bytes, and the ratio to lru-cache\n',
+    '\nhits per CPU second of one thread, with values of 100 and 6,000 bytes, and the ratio to lru-cache\n',
   )
   // Keys that are read once are measured only with values of 100 bytes.
   const ratioOf = (valueBytes, call) =>
@@ -144,15 +144,15 @@ function show(results) {
     results.find((one) => one.name === 'lru-cache' && one.source === source && one.threads === threads)?.loads
   table(
     results.map((one) => ({
-      'requests of': one.source,
+      workload: one.source,
       cache: one.name,
       threads: String(one.threads),
       loads: one.loads,
-      'of lru-cache': loadsOfLru(one) === undefined ? '' : (one.loads / loadsOfLru(one)).toFixed(2),
+      'vs lru-cache': loadsOfLru(one) === undefined ? '' : (one.loads / loadsOfLru(one)).toFixed(2),
       'hits %': (100 * (1 - one.loads / one.requests)).toFixed(1),
-      'p50 us': one.p50.toFixed(1),
-      'p99 us': one.p99.toFixed(1),
-      'hits a second': one.perSecond,
+      'p50 µs': one.p50.toFixed(1),
+      'p99 µs': one.p99.toFixed(1),
+      'hits/s': one.perSecond,
     })),
   )
   console.log('\nlru-cache has the quickest hit: it hands out a reference, which the caller must not change.')

@@ -137,15 +137,15 @@ function print(results) {
       'per second': one.perSecond,
       slowest: one.slowest,
       fastest: one.fastest,
-      'p50 us': one.p50,
-      'p99 us': one.p99,
-      'writes an fsync': one.writesPerFsync ? one.writesPerFsync.toFixed(1) : '',
-      'us of CPU': one.cpu,
-      'dw=1 / it': ratioText(ratio(own(one.inFlight), one)),
+      'p50 µs': one.p50,
+      'p99 µs': one.p99,
+      'writes per fsync': one.writesPerFsync ? one.writesPerFsync.toFixed(1) : '',
+      'CPU µs': one.cpu,
+      'dw=1 / peer': ratioText(ratio(own(one.inFlight), one)),
     })),
   )
   const spread = median(results.map((one) => one.fastest / one.slowest))
   console.log(
-    `\nmedian of ${rounds} rounds; between slowest and fastest of one contestant: ${spread.toFixed(2)}`,
+    `\nmedian of ${rounds} rounds; typical ratio of a contestant's fastest to its slowest round: ${spread.toFixed(2)}`,
   )
 }

@@ -59,7 +59,7 @@ export async function run({ seconds, options }) {
 function rowOf(what, own, redis) {
   return {
     what,
-    'to Redis': redis === undefined ? '' : ratioText(ratio(own, redis)),
+    'vs Redis': redis === undefined ? '' : ratioText(ratio(own, redis)),
     'ringspun/s': own.perSecond,
     'CPU µs': own.cpu,
     'Redis/s': redis?.perSecond ?? '',

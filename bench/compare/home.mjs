@@ -138,13 +138,13 @@ function print(pairs) {
   const rows = pairs.flatMap(([base, other]) =>
     [base, other].map((each) => ({
       'puts of a bucket with': each.name,
-      beside: each === base ? '' : base.name,
+      'compared with': each === base ? '' : base.name,
       'puts/s': each.perSecond,
       ratio: each === base ? '' : ratioText(speed(base, other)),
-      'us of CPU': each.cpu ?? '',
-      'in this thread': each.own ?? '',
-      'p50 us': each.p50,
-      'p99 us': each.p99,
+      'CPU µs': each.cpu ?? '',
+      'owning thread µs': each.own ?? '',
+      'p50 µs': each.p50,
+      'p99 µs': each.p99,
     })),
   )
   table(rows)

@@ -32,7 +32,7 @@ export async function run({ options }) {
   table(
     Object.keys(workloads).map((what) => ({
       what,
-      'to Redis': other === undefined ? '' : ratioText(ratio(own, other, what)),
+      'vs Redis': other === undefined ? '' : ratioText(ratio(own, other, what)),
       'ringspun/s': own[what],
       'CPU µs': own[`${what}, CPU`],
       'Redis/s': other?.[what] ?? '',

@@ -245,13 +245,13 @@ function print(results) {
         'per second': one.perSecond,
         slowest: one.slowest,
         fastest: one.fastest,
-        'us of CPU': one.cpu,
-        'ours / it': ratioText(ratio(like(one, own), one)),
-        'CPU: it / ours': ratioText(ratio(one, like(one, own), 'cpu')),
+        'CPU µs': one.cpu,
+        'ringspun / peer': ratioText(ratio(like(one, own), one)),
+        'CPU: peer / ringspun': ratioText(ratio(one, like(one, own), 'cpu')),
       }
     }),
   )
-  console.log('\nours: put dw=0, get r=2, getSync r=2; median of the rounds, and the least and the most')
+  console.log('\nratios are to put dw=0, get r=2 or getSync r=2: median (minimum-maximum) of the rounds')
   againstBest(results)
   for (const one of results.filter(({ peer }) => peer.startsWith('ringspun') && peer.endsWith('r=1'))) {
     const lmdb = like(one, 'lmdb')

@@ -59,8 +59,8 @@ export async function run({ seconds }) {
       operation: operations[one.what],
       from: one.name,
       'per second': one.perSecond,
-      'times a thread': against(one, 'a thread'),
-      'times ioredis': against(one, 'ioredis'),
+      'vs a thread': against(one, 'a thread'),
+      'vs ioredis': against(one, 'ioredis'),
     })),
   )
   return results

@@ -45,9 +45,9 @@ export async function run({ options }) {
       results.map(({ server, command, depth, perSecond, cpu, ratio: found }) => ({
         server,
         request: `${command}, ${depth}`,
-        'a second': perSecond,
-        'us of CPU': cpu,
-        [`to ${servers.at(-1).name}`]: ratioText(found),
+        'per second': perSecond,
+        'CPU µs': cpu,
+        [`vs ${servers.at(-1).name}`]: ratioText(found),
       })),
     )
     return results

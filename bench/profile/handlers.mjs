@@ -40,7 +40,7 @@ export async function run({ seconds }) {
     results.map(({ what, inFlight, microseconds }) => ({
       what,
       'in flight': String(inFlight),
-      'us a put': microseconds,
+      'µs per put': microseconds,
     })),
   )
   return results

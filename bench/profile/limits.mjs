@@ -30,7 +30,7 @@ export async function run({ seconds, options }) {
       what,
       unit,
       median: middle,
-      '99 %': p99 === undefined ? '' : p99.toFixed(2),
+      p99: p99 === undefined ? '' : p99.toFixed(2),
     })),
   )
   return results.map((result) => ({ ...result, fileSystem }))

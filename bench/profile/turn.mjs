@@ -40,10 +40,10 @@ export async function run({ seconds }) {
     results.map(({ what, perSecond, cpu, turns, stages }) => ({
       what,
       'per second': perSecond,
-      'us of client': cpu?.client ?? 0,
-      'us of nodes': cpu?.others ?? 0,
-      'turns of nodes': turns,
-      'of the client': stages
+      'client µs': cpu?.client ?? 0,
+      'nodes µs': cpu?.others ?? 0,
+      'node turns': turns,
+      'client time by file': stages
         .slice(0, 3)
         .map(([name, share]) => `${name} ${Math.round(share * 100)}%`)
         .join(', '),

@@ -51,7 +51,7 @@ export async function run({ seconds, options }) {
         backup: each.backup,
         'p50 µs': micros(each.p50),
         'p99 µs': micros(each.p99),
-        'p99 to that without': at % 2 === 0 ? '' : ratioText(ratio(each, found[at - 1], 'p99')),
+        'p99 vs no backup': at % 2 === 0 ? '' : ratioText(ratio(each, found[at - 1], 'p99')),
       })),
     )
     return { once, found }

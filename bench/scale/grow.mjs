@@ -152,12 +152,12 @@ function printCosts(results) {
     results.map((one) => ({
       what: one.what,
       objects: one.objects.toLocaleString('en'),
-      'bytes a replica': one.bytes,
+      'bytes per replica': one.bytes,
       'per second': one.perSecond,
       slowest: one.slowest,
       fastest: one.fastest,
-      'us of CPU': one.cpu,
-      'CPU: it / the fewest': ratioText(ratio(one, least(one.what), 'cpu')),
+      'CPU µs': one.cpu,
+      'CPU vs smallest size': ratioText(ratio(one, least(one.what), 'cpu')),
     })),
   )
 }
@@ -168,7 +168,7 @@ function printOpening(results) {
     results.map(({ objects, openedMs, servedMs }) => ({
       'objects on disk': objects.toLocaleString('en'),
       'open, ms': openedMs,
-      'first get answered, ms': servedMs,
+      'first get, ms': servedMs,
     })),
   )
 }

@@ -52,13 +52,13 @@ export async function run({ seconds, options }) {
   table(
     results.map((one) => ({
       when: one.when,
-      'puts a second': one.perSecond,
+      'puts/s': one.perSecond,
       failed: one.failed,
-      'p50 us': one.p50,
-      'p99 us': one.p99,
-      'p99.9 us': one.p999,
-      'objects on it': one.there,
-      whole: one.complete ? 'yes' : 'no',
+      'p50 µs': one.p50,
+      'p99 µs': one.p99,
+      'p99.9 µs': one.p999,
+      'objects on the node': one.there,
+      complete: one.complete ? 'yes' : 'no',
     })),
   )
   return results

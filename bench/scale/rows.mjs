@@ -28,8 +28,8 @@ export async function run({ options }) {
     table(
       results.map(({ what, perSecond, cpu }) => ({
         what,
-        'rows a second': perSecond,
-        'CPU, µs a row': cpu,
+        'rows/s': perSecond,
+        'CPU µs per row': cpu,
       })),
     )
     return results

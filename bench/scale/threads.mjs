@@ -24,11 +24,11 @@ export async function run({ seconds, options }) {
   table(
     results.map((one) => ({
       what: one.what,
-      threads: one.threads === 0 ? 'the opener' : `${one.threads} attached`,
+      threads: one.threads === 0 ? 'owning thread' : `${one.threads} attached`,
       nodes: String(one.nodes),
       'per second': one.perSecond,
-      'us of CPU': one.cpu,
-      'times the opener': ratioText(ratio(one, opener(one))),
+      'CPU µs': one.cpu,
+      'vs owning thread': ratioText(ratio(one, opener(one))),
     })),
   )
   return results

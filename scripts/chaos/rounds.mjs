@@ -321,7 +321,7 @@ async function files() {
 async function native(cycles) {
   if (commonOptions.store !== 'rocksdb') return 'it tests the binding of RocksDB'
   const tally = new Tally('threads ended among calls of native code')
-  const script = fileURLToPath(new URL('./native-life.mjs', import.meta.url))
+  const script = fileURLToPath(new URL('./native-process.mjs', import.meta.url))
   const { exit } = run([process.execPath, script, folder(), String(cycles)], ['ignore', 'ignore', 'inherit'])
   const [code, signal] = await exit
   tally.cycles = cycles

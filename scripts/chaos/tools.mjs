@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 
-const script = fileURLToPath(new URL('./life.mjs', import.meta.url))
+const script = fileURLToPath(new URL('./writer-process.mjs', import.meta.url))
 const children = new Set()
 process.once('exit', () => {
   for (const child of children) child.kill('SIGKILL')
@@ -52,7 +52,7 @@ export const quorum = { n: 3, r: 2, w: 2, dw: 1 }
 const defaults = { nodes: 3, partitions: 16, memory: 32 * 1024 * 1024, keys: 256, bucket: quorum }
 
 /**
- * A data directory that successive processes use (see life.mjs), and the notes file with their acknowledged
+ * A data directory that successive processes use (see writer-process.mjs), and the notes file with their acknowledged
  * writes.
  */
 export class Place {

@@ -67,7 +67,7 @@ const adding = `
 export const memoryChecks = [
   {
     name: 'own-pages',
-    title: 'other pages can take the place of those of a growable SharedArrayBuffer, and V8 gives them back',
+    title: 'other pages can be mapped over a growable SharedArrayBuffer, and V8 unmaps them',
     async run({ load }) {
       if (isElsewhere) return isElsewhere
       return offered(load, async ({ createSharedMemory, describeMemory }) => {
@@ -85,8 +85,7 @@ export const memoryChecks = [
   },
   {
     name: 'atomics-of-processes',
-    title:
-      'atomics and plain loads of two processes, also of two versions of Node, work as those of two threads',
+    title: 'atomics and plain loads work across processes as across threads, even between Node versions',
     async run({ load, url }) {
       if (isElsewhere) return isElsewhere
       return offered(load, async ({ createSharedMemory, describeMemory }) => {
@@ -109,8 +108,7 @@ export const memoryChecks = [
   },
   {
     name: 'descriptor-of-a-socket',
-    title:
-      'a descriptor that Node does not know, and a socket of a thread reads, is closed once when the thread ends',
+    title: 'a foreign descriptor wrapped in a socket is closed exactly once when its thread exits',
     async run({ url, load }) {
       if (isElsewhere) return isElsewhere
       const { canMapMemory } = await load('base/system/shared-memory.js')

@@ -61,8 +61,7 @@ async function runChild(args, wrap, enough = Number.POSITIVE_INFINITY) {
 const survival = [
   {
     name: 'killed-process',
-    title:
-      'a killed process leaves every batch that was answered, though nothing was synced, and none in part',
+    title: 'a killed process keeps every acknowledged batch without an fsync, and no partial batch',
     run: ({ load, url }) =>
       inDirectory(async (dir) => {
         const lines = await runChild(['commit', url('storage/rocksdb/rocksdb-store.js'), dir], [], 200)
@@ -75,8 +74,7 @@ const survival = [
   },
   {
     name: 'terminated-thread',
-    title:
-      "a terminated thread has released its store at 'exit'; its batches are whole, and those answered are there",
+    title: "a terminated thread has released its store by 'exit', and keeps every acknowledged batch intact",
     run: ({ load, url }) =>
       inDirectory(async (dir) => {
         const words = sharedWords()
@@ -161,7 +159,7 @@ const failing = [
   },
   {
     name: 'failed-write-raw',
-    title: 'it is RocksDB itself that refuses after a failed write, also when there is room again',
+    title: 'RocksDB itself refuses writes after a failed one, even when there is space again',
     run: ({ url }) =>
       inDirectory(async (dir) => {
         if (process.platform === 'win32') return skipped('there are no limits of file sizes here')

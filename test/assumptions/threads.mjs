@@ -59,7 +59,7 @@ const order = [
   {
     name: 'mailbox-order',
     title:
-      'messages of one pair of threads arrive in order and whole, through the mailboxes in shared memory',
+      'messages of one pair of threads arrive intact and in order, through the mailboxes in shared memory',
     async run({ load, url }) {
       const { createMailbox } = await load('runtime/shared/mailbox.js')
       const { MailboxReader } = await load('runtime/shared/mailbox-reader.js')
@@ -89,7 +89,7 @@ const order = [
 const death = [
   {
     name: 'port-of-the-dead',
-    title: "a dead worker's MessagePort says 'close' once; postMessage to it neither throws nor arrives",
+    title: "a dead worker's MessagePort emits 'close' once; postMessage to it neither throws nor arrives",
     async run() {
       const { port1, port2 } = new MessageChannel()
       const worker = thread(
@@ -115,7 +115,7 @@ const death = [
   },
   {
     name: 'posted-before-death',
-    title: 'what a thread posted before it was terminated arrives, and nothing is half',
+    title: 'messages that a thread posted before it was terminated arrive intact',
     async run() {
       for (let death = 0; death < 10; death++) {
         const words = sharedWords()
@@ -141,8 +141,7 @@ const death = [
   },
   {
     name: 'exit-once',
-    title:
-      "terminate() cuts a turn at any point: no finally, no exit listener; 'exit' comes once, with code 1",
+    title: "terminate() interrupts code anywhere and skips finally blocks; 'exit' fires once, with code 1",
     async run() {
       const words = sharedWords()
       const worker = thread(
@@ -194,7 +193,7 @@ const death = [
   },
   {
     name: 'answers-of-the-dead',
-    title: "an answer that a dead thread owes never comes: its promise stays pending, only 'exit' tells",
+    title: "a promise for the response of a dead thread stays pending, and only 'exit' reports the death",
     async run() {
       const worker = thread("parentPort.on('message', () => new Promise(() => {}))")
       await once(worker, 'online')
@@ -216,7 +215,7 @@ const death = [
 const errors = [
   {
     name: 'uncaught',
-    title: "an uncaught error ends its own thread, with 'error' and then exit code 1, and no other",
+    title: "an uncaught error stops only its own thread, with 'error' and then exit code 1",
     async run() {
       const other = thread("parentPort.on('message', (value) => parentPort.postMessage(value + 1))")
       const worker = thread("setImmediate(() => { throw new Error('uncaught on purpose') })")
@@ -233,7 +232,7 @@ const errors = [
   {
     name: 'out-of-memory',
     title:
-      'a thread whose heap is full of small things ends with ERR_WORKER_OUT_OF_MEMORY; the process lives',
+      'a thread whose heap is full of small objects fails with ERR_WORKER_OUT_OF_MEMORY; the process survives',
     async run() {
       const limits = { maxYoungGenerationSizeMb: 4, maxOldGenerationSizeMb: 24 }
       const source = `
@@ -252,7 +251,7 @@ const errors = [
 const loading = [
   {
     name: 'ended-while-loading',
-    title: 'a thread that is terminated while it loads its program ends alone',
+    title: 'terminating a thread while it loads its program does not crash the process',
     async run({ url }) {
       // If the thread were linking ES modules, the whole process would crash on Node 20 and 22, in
       // v8::Module::IsGraphAsync.
@@ -278,7 +277,7 @@ const valued = /^--(conditions|disable-warning|redirect-warnings|allow-fs-(read|
 const beginning = [
   {
     name: 'flags-of-threads',
-    title: 'a thread takes all flags that nodes are begun with where the application preloads modules',
+    title: 'a thread accepts every flag that nodes are started with when the application preloads modules',
     async run({ load }) {
       const { threadFlags } = await load('runtime/threads/thread-flags.js')
       const known = [...process.allowedNodeEnvironmentFlags].filter((name) => name.startsWith('--'))

@@ -20,7 +20,7 @@ const sleeping = `
 const atomics = [
   {
     name: 'wait-async',
-    title: 'Atomics.waitAsync: woken by a notify of another thread; at once when the word has changed',
+    title: 'Atomics.waitAsync is woken by another thread, and returns at once if the word has changed',
     async run() {
       const words = sharedWords()
       const worker = thread(sleeping, { words: words.buffer })
@@ -36,8 +36,7 @@ const atomics = [
   },
   {
     name: 'wait-async-alone',
-    title:
-      'Atomics.waitAsync alone does not keep a thread: it ends, with code 0, and is not counted as a waiter',
+    title: 'Atomics.waitAsync does not keep a thread alive: it exits with code 0, and is no longer a waiter',
     async run() {
       const words = sharedWords()
       const worker = thread('Atomics.waitAsync(words, 0, 0)', { words: words.buffer })

@@ -161,13 +161,13 @@ describe('a corrupt file in a real data directory', () => {
 
 describe('a corrupt buckets.json is refused by name, and left unchanged', () => {
   const cases: readonly (readonly [string, string])[] = [
-    ['cut off', '{"sessions": {"n"'],
-    ['a list', '[]'],
-    ['a bucket that is no object', '{"sessions": 2}'],
-    ['a name that no bucket has', '{"a b": {}}'],
-    ['a quorum that is a text', '{"sessions": {"n": "2"}}'],
-    ['a quorum beyond all bounds', '{"sessions": {"n": 1e308}}'],
-    ['a property that is not there', '{"sessions": {"copies": 2}}'],
+    ['truncated JSON', '{"sessions": {"n"'],
+    ['an array', '[]'],
+    ['a bucket that is not an object', '{"sessions": 2}'],
+    ['an invalid bucket name', '{"a b": {}}'],
+    ['a quorum that is a string', '{"sessions": {"n": "2"}}'],
+    ['a quorum that is out of range', '{"sessions": {"n": 1e308}}'],
+    ['an unknown property', '{"sessions": {"copies": 2}}'],
   ]
 
   it.each(cases)('%s', async (_name, json) => {

@@ -206,7 +206,7 @@ describe('other rows of a store', () => {
 
   it.each([
     ['a meta row', metas, decodeMeta],
-    ['a history of membership', histories.map((bytes) => Buffer.from(bytes)), decodeHistory],
+    ['a membership history', histories.map((bytes) => Buffer.from(bytes)), decodeHistory],
   ] as const)('%s is Malformed when mutated', (_what, captures, decode) => {
     fc.assert(
       fc.property(mutated(captures), (bytes) => {

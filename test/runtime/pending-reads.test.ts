@@ -208,7 +208,7 @@ describe('a row that cannot be read', () => {
     'a bad block': new Error('bad block'),
     'a wrong checksum': Buffer.from('not an object at all'),
     'the object of another key': encodeObject(objectOf('v'), 12345),
-    nothing: new Uint8Array(0),
+    'an empty value': new Uint8Array(0),
   }
 
   it.each(Object.keys(damages))('fails the read instead of reporting the key as absent (%s)', (name) => {

@@ -125,7 +125,7 @@ describe('an existing directory', () => {
   })
 
   const writers: readonly [string, (directory: DataDirectory) => void][] = [
-    ['a node begins', (directory) => void directory.nodeDirectory(1)],
+    ['a node starts', (directory) => void directory.nodeDirectory(1)],
     ['a bucket is set', (directory) => directory.writeJson('buckets.json', {})],
     ['a node has joined', (directory) => directory.setNodes(6)],
   ]
@@ -169,13 +169,19 @@ describe('an existing directory', () => {
 describe('opening is refused without any write for', () => {
   const cases: readonly [string, RingspunError['code'], RegExp, () => void, WantedLayout?][] = [
     [
-      'other nodes',
+      'a different number of nodes',
       'data-dir-layout',
       /was created with 5 nodes; it cannot be opened with 3/,
       make,
       { ...five, nodes: 3 },
     ],
-    ['other partitions', 'data-dir-layout', /64 partitions; .* with 128/, make, { ...five, partitions: 128 }],
+    [
+      'a different number of partitions',
+      'data-dir-layout',
+      /64 partitions; .* with 128/,
+      make,
+      { ...five, partitions: 128 },
+    ],
     ['another hash', 'data-dir-layout', /the hash md5; .* with halfsip/, make, { ...five, hash: 'halfsip' }],
     [
       'a newer format',
@@ -187,7 +193,7 @@ describe('opening is refused without any write for', () => {
       },
     ],
     [
-      'what it does not know',
+      'an unknown required feature',
       'data-dir-format',
       /needs tomorrow, homes, which ringspun 7\.8\.9 does not know; ringspun 8\.0\.0 has used it/,
       () => {
@@ -195,7 +201,7 @@ describe('opening is refused without any write for', () => {
         rewrite((identity) => Object.assign(identity, { needs: ['tomorrow', 'homes'], neededBy: '8.0.0' }))
       },
     ],
-    ['a file', 'data-dir-invalid', /is not a directory/, () => writeFileSync(dir, 'precious')],
+    ['a path that is a file', 'data-dir-invalid', /is not a directory/, () => writeFileSync(dir, 'precious')],
     [
       'files of another program',
       'data-dir-invalid',

@@ -104,23 +104,23 @@ export const pureImports: Readonly<Record<string, readonly string[]>> = {
 export const impureNames: Readonly<Record<string, string>> = {
   Date: 'take the time from the turn (now, wall)',
   performance: 'take the time from the turn (now)',
-  setTimeout: 'arm a timer of the turn (after)',
-  setInterval: 'arm a timer of the turn (after), again and again',
-  setImmediate: 'send a message to oneself, or use the ports of the host',
-  queueMicrotask: 'send a message to oneself, or use the ports of the host',
-  clearTimeout: 'let the handler of the timer find that nothing is left to do',
-  clearInterval: 'let the handler of the timer find that nothing is left to do',
-  Promise: 'answer by a message or a callback: nothing waits here',
-  process: 'have it handed in by the ports of the host',
-  WeakRef: 'keep what you need: the collector is not deterministic',
-  FinalizationRegistry: 'close what you open: the collector is not deterministic',
+  setTimeout: 'arm a timer with turn.after',
+  setInterval: 'arm a timer with turn.after, and re-arm it each time',
+  setImmediate: "send a message to the same actor, or use the dispatcher's ports",
+  queueMicrotask: "send a message to the same actor, or use the dispatcher's ports",
+  clearTimeout: 'let the timer fire, and have its handler ignore it',
+  clearInterval: 'let the timer fire, and have its handler ignore it',
+  Promise: 'respond with a message or a callback, because pure code never waits',
+  process: "inject it through the dispatcher's ports",
+  WeakRef: 'hold a strong reference, because garbage collection is not deterministic',
+  FinalizationRegistry: 'release resources explicitly, because garbage collection is not deterministic',
   structuredClone: 'copy the fields that matter',
   Intl: 'compare by code units: locales differ between machines',
 }
 
 /** Impure members of allowed globals: object, member, remedy. */
 export const impureMembers: readonly (readonly [string, string, string])[] = [
-  ['Math', 'random', 'take it from the turn (random)'],
+  ['Math', 'random', 'use turn.random'],
 ]
 
 /**

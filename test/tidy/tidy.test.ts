@@ -60,7 +60,7 @@ describe('imports', () => {
     expect(src.length).toBeGreaterThan(50)
     const lost = src.filter(({ path }) => layerOf(path) === undefined)
     expectNone(
-      lost.map(({ path }) => `${path}:1 is in no folder of test/tidy/rules.ts: move it, or add the folder`),
+      lost.map(({ path }) => `${path}:1 is in no layer of test/tidy/rules.ts: move it, or add its folder`),
     )
   })
 
@@ -74,7 +74,7 @@ describe('imports', () => {
         const layer = layerOf(target)
         if (layer !== undefined && layers.indexOf(layer) <= own) continue
         faults.push(
-          `${place(source, at)} imports ${target}, which stands below it: hand it in, or move what is shared up`,
+          `${place(source, at)} imports ${target}, which is in a later layer: inject it, or move the shared code to an earlier layer`,
         )
       }
     }
@@ -85,7 +85,7 @@ describe('imports', () => {
     expectNone(
       circles().map(
         (circle) =>
-          `${circle[0]}:1 is in a circle: ${circle.join(' -> ')}: move what is shared into a file of its own`,
+          `${circle[0]}:1 is in an import cycle: ${circle.join(' -> ')}: move the shared code into its own file`,
       ),
     )
   })
@@ -96,9 +96,9 @@ describe('imports', () => {
     for (const source of src) {
       for (const { from, at } of importsOf(source)) {
         if (!from.startsWith('.')) continue
-        if (!from.endsWith('.js')) faults.push(`${place(source, at)} imports ${from}: end it in .js`)
+        if (!from.endsWith('.js')) faults.push(`${place(source, at)} imports ${from}: add the extension .js`)
         else if (!paths.has(resolveImport(source, from)))
-          faults.push(`${place(source, at)} imports ${from}, which is not there`)
+          faults.push(`${place(source, at)} imports ${from}, which does not exist`)
       }
     }
     expectNone(faults)
@@ -111,7 +111,7 @@ describe('imports', () => {
         const allowed = guardedModules[from.startsWith('.') ? resolveImport(source, from) : from]
         if (allowed === undefined || allowed.includes(layerOf(source.path) as Layer)) continue
         faults.push(
-          `${place(source, at)} imports ${from}: only ${allowed.join(' and ')} may; have it handed in`,
+          `${place(source, at)} imports ${from}: only ${allowed.join(' and ')} may import it, so inject it instead`,
         )
       }
     }
@@ -123,7 +123,8 @@ describe('imports', () => {
     for (const source of src) {
       if (publicFaces.includes(source.path)) continue
       for (const { isExport, at } of importsOf(source)) {
-        if (isExport) faults.push(`${place(source, at)} exports what is another file's: import it from there`)
+        if (isExport)
+          faults.push(`${place(source, at)} re-exports from another file: import from that file directly`)
       }
     }
     expectNone(faults)
@@ -182,7 +183,8 @@ describe('comments, strings and documents', () => {
         filesNamed(proseOf(source, false), folders)
           .filter(({ text }) => !exists(pathsNamed(text)))
           .map(
-            ({ at, text }) => `${place(source, at)} names ${text}, which does not exist: give its new name`,
+            ({ at, text }) =>
+              `${place(source, at)} names ${text}, which does not exist: update the reference`,
           ),
       ),
     )
@@ -199,7 +201,7 @@ describe('purity', () => {
         const wrong = names.length === 0 ? [from] : names.filter((name) => !allowed.includes(name))
         if (wrong.length === 0) continue
         faults.push(
-          `${place(source, at)} takes ${wrong.join(', ')} from ${from}: have it handed in (runtime/ports.ts)`,
+          `${place(source, at)} imports ${wrong.join(', ')} from ${from}: inject it (runtime/ports.ts)`,
         )
       }
     }
@@ -231,7 +233,7 @@ function impurities(source: Source): string[] {
       }
       if (member === 'localeCompare') fault(node, 'localeCompare', 'compare with < and >: locales differ')
     } else if (!isPatient && (node['async'] === true || node.type === 'AwaitExpression')) {
-      fault(node, 'async', 'a handler never waits: answer by a message or a callback')
+      fault(node, 'async', 'a handler never waits, so respond with a message or a callback')
     }
   })
   return faults
@@ -253,8 +255,7 @@ describe('size limits', () => {
       functionsOf(source)
         .filter(({ lines }) => lines > functionLinesMax)
         .map(
-          ({ node, name, lines }) =>
-            `${place(source, node)} ${name} has ${lines} lines: name a step of it and take it out`,
+          ({ node, name, lines }) => `${place(source, node)} ${name} has ${lines} lines: extract a function`,
         ),
     )
     expectNone(faults)
@@ -269,10 +270,10 @@ describe('style', () => {
       const length = lines.slice(begin).findIndex((line) => !/^(\/\/|\/?\*| \*)/.test(line))
       if (length === 0)
         faults.push(
-          `${path}:${begin + 1} opens without a comment: say its job, the section of the paper, what it keeps`,
+          `${path}:${begin + 1} has no header comment: state its job, its section of the paper and its invariants`,
         )
       if (length > openingLinesMax)
-        faults.push(`${path}:1 opens with ${length} lines of comment: ${openingLinesMax} are enough`)
+        faults.push(`${path}:1 has a header of ${length} lines: the limit is ${openingLinesMax}`)
     }
     expectNone(faults)
   })
@@ -286,8 +287,8 @@ describe('style', () => {
   it('there are no default exports, enums, namespaces or parameter properties', () => {
     const remedies: Readonly<Record<string, string>> = {
       ExportDefaultDeclaration: 'has a default export: export it by name',
-      TSEnumDeclaration: 'has an enum: use a union of texts',
-      TSModuleDeclaration: 'has a namespace: a file is one',
+      TSEnumDeclaration: 'has an enum: use a union of string literals',
+      TSModuleDeclaration: 'has a namespace: use a separate module',
       TSParameterProperty: 'has a parameter property: declare the field and assign it',
     }
     const faults: string[] = []
@@ -308,13 +309,13 @@ describe('style', () => {
       const isScript = !source.path.startsWith('src/') && !source.path.startsWith('test/')
       visit(source.program, (node) => {
         if (node.type === 'DebuggerStatement')
-          faults.push(`${place(source, node)} has a breakpoint: remove it`)
+          faults.push(`${place(source, node)} has a debugger statement: remove it`)
         if (node.type !== 'MemberExpression') return
         const [object, member] = [nameOf(node['object']), nameOf(node['property'])]
         if (object === 'console' && !isScript)
-          faults.push(`${place(source, node)} writes to the console: use the log that was handed in`)
+          faults.push(`${place(source, node)} writes to the console: use the injected logger`)
         if (member === 'only' && ['it', 'test', 'describe'].includes(object ?? '')) {
-          faults.push(`${place(source, node)} runs alone: remove .only`)
+          faults.push(`${place(source, node)} disables the other tests: remove .only`)
         }
       })
     }
@@ -326,7 +327,7 @@ it('no system test scales its runs, because only long tests run in full', () => 
   const repeating = everything.filter(
     ({ path, text }) => path.includes('.system.') && /\/runs\.js/.test(text),
   )
-  expectNone(repeating.map(({ path }) => `${path} never runs whole: make it a file *.long.test.ts`))
+  expectNone(repeating.map(({ path }) => `${path} never runs in full: rename it to *.long.test.ts`))
 })
 
 describe('message types, interfaces and handlers share their names', () => {
@@ -337,7 +338,7 @@ describe('message types, interfaces and handlers share their names', () => {
     expect(messages.size).toBeGreaterThan(20)
     const wrong = [...messages].filter(([name, { type }]) => pascal(type) !== name)
     expectNone(
-      wrong.map(([name, { type, at }]) => `${at} ${name} has the type '${type}': call one as the other`),
+      wrong.map(([name, { type, at }]) => `${at} ${name} has the type '${type}': make the two names match`),
     )
   })
 
@@ -347,7 +348,7 @@ describe('message types, interfaces and handlers share their names', () => {
     expectNone(
       lost.map(
         ([name, { at }]) =>
-          `${at} no actor understands ${name}: add it to a union in src/core/protocol/envelope.ts, or remove it`,
+          `${at} no actor accepts ${name}: add it to a union in src/core/protocol/envelope.ts, or remove it`,
       ),
     )
   })
@@ -437,7 +438,7 @@ describe('single sources of truth', () => {
       visit(source.program, (node) => {
         const made = node.type === 'NewExpression' ? nameOf(node['callee']) : undefined
         if (made === 'SharedArrayBuffer' && source.path !== sharedMemoryFile)
-          faults.push(`${place(source, node)} makes shared memory: call createSharedMemory`)
+          faults.push(`${place(source, node)} allocates shared memory: call createSharedMemory`)
         if (node.type !== 'MemberExpression' || nameOf(node['object']) !== 'Atomics') return
         const member = nameOf(node['property']) ?? ''
         if (wakingMembers.includes(member) && source.path !== wakingFile)

@@ -16,7 +16,7 @@ import {
   uniform,
   zipf,
 } from '../../../src/lab/load/draws.js'
-import { misfit, shares } from './drawing.js'
+import { misfit, shares } from './chi-square.js'
 
 const draws = 400_000
 

@@ -131,7 +131,7 @@ describe('warming', () => {
   })
 
   it.each([
-    ['lives', Number.POSITIVE_INFINITY, 1],
+    ['is live', Number.POSITIVE_INFINITY, 1],
     ['has expired', 0, 0],
   ])('leaves memory incomplete after the eviction of an object that %s', (_what, end, evictions) => {
     const lifetimes = { wall: () => 1, endOf: () => end }

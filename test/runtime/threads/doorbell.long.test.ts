@@ -98,8 +98,8 @@ describe('between threads', () => {
   }
 
   test.each([
-    ['without lines', false],
-    ['with lines', true],
+    ['without message ports', false],
+    ['with message ports', true],
   ])(
     'no wake-up is lost in 10^5 sleeps of two threads that fall asleep at random moments, %s',
     async (_, hasLines) => {
@@ -155,8 +155,8 @@ describe('between threads', () => {
   })
 
   test.each([
-    ['without lines', false, 3],
-    ['with lines', true, 100],
+    ['without message ports', false, 3],
+    ['with message ports', true, 100],
   ])(
     'the doorbell wakes the next incarnation of a thread that was terminated in its sleep, %s',
     async (_, hasLines, rings) => {

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { startWorld } from '../../lab/sim/helpers.js'
-import { keysListedAt, memoryAt } from '../../lab/sim/looks.js'
+import { keysListedAt, memoryAt } from '../../lab/sim/internals.js'
 
 describe('a memory-only bucket that is used as a cache', () => {
   it('tracks at most three times as many keys as it holds, after most of 20,000 were evicted', () => {

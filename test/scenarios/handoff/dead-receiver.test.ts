@@ -15,7 +15,7 @@ import {
   startWorld,
   values,
 } from '../../lab/sim/helpers.js'
-import { hasGivenAway, refuseCopies } from '../../lab/sim/looks.js'
+import { hasGivenAway, refuseCopies } from '../../lab/sim/internals.js'
 import { seeds } from '../../support/runs.js'
 
 const exact = { exact: true, conflicts: 'last-write-wins', w: 2, dw: 2, pw: 2, level: 'disk' } as const

@@ -19,7 +19,7 @@ import {
   startWorld,
   values,
 } from '../../lab/sim/helpers.js'
-import { ringAt } from '../../lab/sim/looks.js'
+import { ringAt } from '../../lab/sim/internals.js'
 import { seeds } from '../../support/runs.js'
 
 const keys = Array.from({ length: 40 }, (_, index) => `k${index}`)

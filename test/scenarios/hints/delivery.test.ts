@@ -16,7 +16,7 @@ import {
   startWorld,
   valuesAtEach,
 } from '../../lab/sim/helpers.js'
-import { holdsHint, refuseCopies, timersOf } from '../../lab/sim/looks.js'
+import { holdsHint, refuseCopies, timersOf } from '../../lab/sim/internals.js'
 import { seeds } from '../../support/runs.js'
 
 describe('a hint of a memory-only bucket', () => {

@@ -26,7 +26,7 @@ import {
   values,
   valuesAtEach,
 } from '../../lab/sim/helpers.js'
-import { fillHintsFor } from '../../lab/sim/looks.js'
+import { fillHintsFor } from '../../lab/sim/internals.js'
 import { Workload } from '../../lab/sim/workload.js'
 import { seeds } from '../../support/runs.js'
 

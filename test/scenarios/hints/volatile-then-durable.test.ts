@@ -12,7 +12,7 @@ import {
   startLedWorld,
   valuesAtEach,
 } from '../../lab/sim/helpers.js'
-import { holdsHint } from '../../lab/sim/looks.js'
+import { holdsHint } from '../../lab/sim/internals.js'
 import { seeds } from '../../support/runs.js'
 
 function story(seed: number, lastAt?: number) {

@@ -11,7 +11,7 @@ import type { Envelope, Message } from '../../../src/core/protocol/envelope.js'
 import type { World } from '../../../src/lab/sim/world.js'
 import { membershipRow } from '../../../src/storage/meta.js'
 import { mustPut, nodeOf, settle, startWorld, values } from '../../lab/sim/helpers.js'
-import { replaceHistory } from '../../lab/sim/looks.js'
+import { replaceHistory } from '../../lab/sim/internals.js'
 
 let requests = 6_000_000
 

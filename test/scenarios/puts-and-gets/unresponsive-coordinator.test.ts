@@ -17,7 +17,7 @@ import {
   values,
   valuesAtEach,
 } from '../../lab/sim/helpers.js'
-import { attemptsOf } from '../../lab/sim/looks.js'
+import { attemptsOf } from '../../lab/sim/internals.js'
 
 const client: NodeId = 0
 

@@ -13,7 +13,7 @@ import {
   startWorld,
   untilFlushed,
 } from '../../lab/sim/helpers.js'
-import { isForgetting } from '../../lab/sim/looks.js'
+import { isForgetting } from '../../lab/sim/internals.js'
 
 const latest = { conflicts: 'last-write-wins' } as const
 

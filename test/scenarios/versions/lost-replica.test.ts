@@ -20,7 +20,7 @@ import {
   startWorld,
   valuesAtEach,
 } from '../../lab/sim/helpers.js'
-import { memoryAt } from '../../lab/sim/looks.js'
+import { memoryAt } from '../../lab/sim/internals.js'
 
 describe('a coordinator that lost its replica of a key without a restart', () => {
   it('through a failed disk read loses no acknowledged write with its next blind write', () => {

@@ -14,7 +14,7 @@ import {
   startLedWorld,
   values,
 } from '../../lab/sim/helpers.js'
-import { memoryAt } from '../../lab/sim/looks.js'
+import { memoryAt } from '../../lab/sim/internals.js'
 
 describe('a coordinator that has evicted its replica', () => {
   it('loses no value that others hold, however many writes it coordinates afterwards', () => {

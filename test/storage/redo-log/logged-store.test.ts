@@ -323,9 +323,9 @@ describe('a disk that is full', () => {
 
 describe('the files of the log', () => {
   it.each([
-    ['the log', [record('os')]],
-    ['a batch that is on disk', [other('disk'), record('os')]],
-    ['a batch that is not', [other('os'), record('os')]],
+    ['a log record', [record('os')]],
+    ['an fsynced batch', [other('disk'), record('os')]],
+    ['an unsynced batch', [other('os'), record('os')]],
   ])('are reused when their entries are deleted and %s follows', async (_name, following) => {
     const world = new LoggedWorld(300, 0)
     await world.live([])

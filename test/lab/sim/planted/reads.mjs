@@ -2,7 +2,7 @@
 
 import { noteRead } from '../../../../dist/core/quorum/tally.js'
 import { differ, lost } from './checks.mjs'
-import { saying } from './saying.mjs'
+import { withInterceptedSend } from './intercept-send.mjs'
 
 export const readBugs = [
   {
@@ -40,7 +40,7 @@ export const readBugs = [
         said.type === 'fetch-failed' && said.code === 'unreadable'
           ? send(to, absent, request, turn.travelEnd)
           : send(to, said, request, deadline)
-      saying(turn, say, () => fetch(state, envelope, message, turn))
+      withInterceptedSend(turn, say, () => fetch(state, envelope, message, turn))
     },
     found: lost,
   },

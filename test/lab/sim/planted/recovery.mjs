@@ -1,5 +1,5 @@
 // Planted bugs in repair, and in the recovery of memory, store and log after a restart (see bugs.mjs). Redo
-// log bugs that these runs miss are detected by test/runtime/restart/redo-story.test.ts (see
+// log bugs that these runs miss are detected by test/runtime/restart/redo-invariants.test.ts (see
 // docs/internals/correctness.md).
 
 import { entryState } from '../../../../dist/storage/buffer/layout.js'

@@ -6,7 +6,7 @@
 import { expect, test } from 'vitest'
 import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
 import { seeds } from '../../support/runs.js'
-import { type End, RedoStory } from '../restart/redo-story.js'
+import { type End, RedoModel } from '../restart/redo-model.js'
 
 const MiB = 1024 * 1024
 const pauses = [0, 6, 300, 1_100, 11_000]
@@ -16,7 +16,7 @@ function oneOf<T>(random: Random, list: readonly T[]): T {
   return list[randomBelow(random, list.length)] as T
 }
 
-function write(story: RedoStory, keys: number, random: Random): void {
+function write(story: RedoModel, keys: number, random: Random): void {
   const level = oneOf(random, ['memory', 'os', 'disk'] as const)
   const count = 1 + randomBelow(random, randomBelow(random, 4) === 0 ? 1_200 : 40)
   for (let i = 0; i < count; i++) {
@@ -27,7 +27,7 @@ function write(story: RedoStory, keys: number, random: Random): void {
   }
 }
 
-function step(story: RedoStory, keys: number, memoryBytes: number, random: Random): void {
+function step(story: RedoModel, keys: number, memoryBytes: number, random: Random): void {
   const what = randomBelow(random, 20)
   if (what < 8) write(story, keys, random)
   else if (what < 9)
@@ -45,7 +45,7 @@ test.each(seeds(1, 12))('no record is deleted from the log before its row is wri
   const random = seededRandom(seed)
   const memoryBytes = oneOf(random, [1, 2, 8]) * MiB
   const keys = oneOf(random, [300, 1_500, 4_000])
-  const story = new RedoStory(memoryBytes)
+  const story = new RedoModel(memoryBytes)
   for (let i = 0; i < 150; i++) {
     step(story, keys, memoryBytes, random)
     if (i % 3 === 0) story.checkPromised()

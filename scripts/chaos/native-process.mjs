@@ -2,7 +2,7 @@
 // random moments. A node makes a few hundred such calls per second, and these threads make as many as they
 // can.
 //
-//     node scripts/chaos/native-life.mjs DIRECTORY DEATHS [bare]
+//     node scripts/chaos/native-process.mjs DIRECTORY DEATHS [bare]
 //
 // With `bare`, the native gate is not used. The process then crashes with SIGSEGV within two thousand
 // terminations.

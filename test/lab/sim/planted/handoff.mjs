@@ -2,7 +2,7 @@
 
 import { hintKey } from '../../../../dist/core/protocol/hint.js'
 import { differ, lost } from './checks.mjs'
-import { saying } from './saying.mjs'
+import { withInterceptedSend } from './intercept-send.mjs'
 
 export const placeBugs = [
   // -- hints ----------------------------------------------------------------------------------------------
@@ -17,7 +17,7 @@ export const placeBugs = [
         turn.delete(partition, hint, hash)
         send(to, said, request, ...rest)
       }
-      saying(turn, say, () => rowsRead(state, envelope, message, turn))
+      withInterceptedSend(turn, say, () => rowsRead(state, envelope, message, turn))
     },
     found: lost,
   },

@@ -200,7 +200,7 @@ describe('a request of the Redis protocol', () => {
   it.each([
     ['a count of bulk strings', '*1048576\r\n'],
     ['a bulk string', '*2\r\n$3\r\nSET\r\n$67108864\r\n'],
-    ['a bulk string, and a little of it', '*1\r\n$67108864\r\nabc'],
+    ['a bulk string and sends only its start', '*1\r\n$67108864\r\nabc'],
   ])('that declares %s allocates nothing before the data arrives', (_what, text) => {
     const before = process.memoryUsage()
     const parsers = Array.from({ length: 64 }, () => {

@@ -32,7 +32,7 @@ interface Versions {
 
 export type End = 'thread' | 'process' | 'power' | 'close'
 
-export class RedoStory {
+export class RedoModel {
   disk: MemoryStore
   memory: ObjectBuffer
   private bytes: SharedArrayBuffer

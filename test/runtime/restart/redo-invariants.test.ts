@@ -5,7 +5,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { runs } from '../../support/runs.js'
-import { type End, RedoStory } from './redo-story.js'
+import { type End, RedoModel } from './redo-model.js'
 
 const names = ['a', 'b', 'c', 'd']
 const sizes = [10, 200, 5_000, 20_000]
@@ -57,7 +57,7 @@ const step = fc.oneof(
 
 type Step = typeof step extends fc.Arbitrary<infer S> ? S : never
 
-function take(story: RedoStory, step: Step): void {
+function take(story: RedoModel, step: Step): void {
   if (step.what === 'write') {
     story.write(step.name, step.size, step.level, step.isVolatile && step.level === 'memory')
   } else if (step.what === 'persist') story.persist(step.name, step.level)
@@ -71,7 +71,7 @@ function take(story: RedoStory, step: Step): void {
 
 describe('a deletion that is not in the store yet', () => {
   it('keeps the log of the deleted object, so that its older row is not resurrected if the thread dies', () => {
-    const story = new RedoStory(memories[0] as number)
+    const story = new RedoModel(memories[0] as number)
     story.write('a', 10, 'memory')
     story.settle()
     // The row of this key is written. Then a newer version is logged, and survives a power failure.
@@ -92,7 +92,7 @@ describe('after any sequence of operations and crashes', () => {
   it('no incarnation loses a durable write or resurrects a deleted one', () => {
     fc.assert(
       fc.property(fc.array(step, { minLength: 1, maxLength: 60, size: 'max' }), (steps) => {
-        const story = new RedoStory(memories[0] as number)
+        const story = new RedoModel(memories[0] as number)
         for (const each of steps) {
           take(story, each)
           story.check()
