@@ -1,7 +1,7 @@
 // How fast are exact buckets, compared with a Redis that syncs every write? Measures gets, updates and
-// counters, with 64 in flight and one at a time. The two stores alternate for `--rounds` rounds (default 5) of
-// `--seconds` in total, after two rounds of warm-up. An update in Redis is a GET and a compare-and-set script.
-// `--only TEXT` selects the rows whose name contains the text.
+// counters, with 64 in flight and one at a time. The two stores alternate for `--rounds` rounds (default 5)
+// of `--seconds` in total, after two rounds of warm-up. An update in Redis is a GET and a compare-and-set
+// script. `--only TEXT` selects the rows whose name contains the text.
 
 import { Cluster } from '../../dist/index.js'
 import { openRedisDurable } from '../stores/redis.mjs'

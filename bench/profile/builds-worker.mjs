@@ -1,4 +1,5 @@
-// One contestant of builds.mjs: opens a cluster of the given build, and runs a workload whenever it is asked to.
+// One contestant of builds.mjs: opens a cluster of the given build, and runs a workload whenever it is asked
+// to.
 
 import { pathToFileURL } from 'node:url'
 import { temporaryDirectory } from '../tools.mjs'

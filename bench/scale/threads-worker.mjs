@@ -1,4 +1,5 @@
-// One thread of bench/scale/threads.mjs: attaches to the cluster, reports that it is ready, and measures on request.
+// One thread of bench/scale/threads.mjs: attaches to the cluster, reports that it is ready, and measures on
+// request.
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { Cluster } from '../../dist/index.js'

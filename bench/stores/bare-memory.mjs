@@ -1,6 +1,6 @@
-// The lower bound for a read of two copies in shared memory: one index slot in each, the entry that it names, one entry
-// copied, the other compared. No keys, no hashes, no validation, no concurrent writer. How much the read slows down
-// with more objects depends only on the machine's caches.
+// The lower bound for a read of two copies in shared memory: one index slot in each, the entry that it names,
+// one entry copied, the other compared. No keys, no hashes, no validation, no concurrent writer. How much the
+// read slows down with more objects depends only on the machine's caches.
 
 import { useLargePages } from '../../dist/storage/buffer/layout.js'
 

@@ -52,8 +52,8 @@ export const quorum = { n: 3, r: 2, w: 2, dw: 1 }
 const defaults = { nodes: 3, partitions: 16, memory: 32 * 1024 * 1024, keys: 256, bucket: quorum }
 
 /**
- * A data directory that successive processes use (see writer-process.mjs), and the notes file with their acknowledged
- * writes.
+ * A data directory that successive processes use (see writer-process.mjs), and the notes file with their
+ * acknowledged writes.
  */
 export class Place {
   /** `wrap` is a command that is prefixed to each run. */

@@ -1,5 +1,5 @@
-// A feature module for the NestJS recipe, written as it would be for Redis. scripts/package/check-nest.mjs compiles
-// it as mail.module.ts, next to the files of the recipe.
+// A feature module for the NestJS recipe, written as it would be for Redis. scripts/package/check-nest.mjs
+// compiles it as mail.module.ts, next to the files of the recipe.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import {

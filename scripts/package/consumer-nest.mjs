@@ -1,5 +1,5 @@
-// Runs the compiled NestJS recipe (scripts/package/check-nest.mjs): a job, a flow, events, and a graceful shutdown
-// while a job is active. The program must also exit by itself.
+// Runs the compiled NestJS recipe (scripts/package/check-nest.mjs): a job, a flow, events, and a graceful
+// shutdown while a job is active. The program must also exit by itself.
 
 import { deepStrictEqual, strictEqual } from 'node:assert'
 import { once } from 'node:events'

@@ -1,5 +1,6 @@
-// Compares the CSV parser of src/server/import-export/rows.ts with csv-parse and Papa Parse: CPU time on three kinds of
-// input, and the handling of malformed rows. docs/internals/dependencies.md has the conclusions.
+// Compares the CSV parser of src/server/import-export/rows.ts with csv-parse and Papa Parse: CPU time on
+// three kinds of input, and the handling of malformed rows. docs/internals/dependencies.md has the
+// conclusions.
 //
 //     npm install --prefix DIR csv-parse papaparse
 //     npm run build && node scripts/studies/compare-csv.mjs DIR

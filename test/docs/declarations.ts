@@ -1,5 +1,5 @@
-// Reads the public API from the declaration files of the build: what each entry point exports, and which other
-// types those declarations mention.
+// Reads the public API from the declaration files of the build: what each entry point exports, and which
+// other types those declarations mention.
 
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

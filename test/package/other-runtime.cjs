@@ -1,4 +1,5 @@
-// Preloaded into every thread: makes Node.js look like Bun or Deno, whose `hrtime` starts at zero in each thread.
+// Preloaded into every thread: makes Node.js look like Bun or Deno, whose `hrtime` starts at zero in each
+// thread.
 
 const { hrtime } = process
 const start = hrtime()

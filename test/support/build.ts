@@ -1,4 +1,5 @@
-// Runs once before all tests, which load dist/ (vitest.config.ts). The build does nothing when no source has changed.
+// Runs once before all tests, which load dist/ (vitest.config.ts). The build does nothing when no source has
+// changed.
 
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'

@@ -1,5 +1,6 @@
-// The SQLite store: the store contract, large values, locks, crashes, corrupt files and the order of its system
-// calls. These are long tests because CI runs the short ones on Node.js 20, which has no `node:sqlite`.
+// The SQLite store: the store contract, large values, locks, crashes, corrupt files and the order of its
+// system calls. These are long tests because CI runs the short ones on Node.js 20, which has no
+// `node:sqlite`.
 
 import { execFileSync } from 'node:child_process'
 import { cpSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
@@ -194,7 +195,9 @@ describe.runIf(hasSqlite)('a corrupt SQLite store', () => {
     await close(store)
   }
 
-  /** Returns the number of reads and walks that reported corruption. All others must have the right result. */
+  /**
+   * Returns the number of reads and walks that reported corruption. All others must have the right result.
+   */
   async function countReports(store: Store, where: string): Promise<number> {
     const found = await read(
       store,

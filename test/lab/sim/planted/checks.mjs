@@ -1,4 +1,5 @@
-// Groups of checks that several bugs share (src/lab/sim/check-name.ts); one check of a group must find the bug.
+// Groups of checks that several bugs share (src/lab/sim/check-name.ts); one check of a group must find the
+// bug.
 
 export const lost = ['an acknowledged write is lost', 'a read missed what it must see']
 export const differ = ['replicas differ', ...lost]
