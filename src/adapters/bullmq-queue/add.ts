@@ -102,28 +102,36 @@ export function addJob(
   customId: string | undefined,
   turn: number,
 ): Promise<string> {
-  return batch.run(async () => {
-    const { parent } = job
-    const family =
-      parent?.id === undefined
-        ? undefined
-        : await makeParent(queue.sibling(parent.queueKey), parent.id, 'addJob')
-    let id = customId?.toWellFormed() || (await queue.ids.take())
-    // The id takes precedence over the deduplication id, so it is checked first.
-    for (let checksId = Boolean(customId && job.opts?.deduplication); ; checksId = true) {
-      const existing = checksId ? await queue.settledJob(id) : undefined
-      if (existing !== undefined && customId) {
-        if (family !== undefined && !(await adopt(queue, existing, parent as ParentKeys, family))) continue
-        if (family !== undefined) await updateParent(family, { queue: queue.name, id })
-        queue.emit('duplicated', { jobId: id })
-        return id
-      }
-      if (existing !== undefined) id = await queue.ids.takeInsteadOf(id)
-      batch.hold(id)
-      const result = await tryToAdd(queue, batch, attached(newJob(queue, { ...job, id }, turn), family))
-      if (result !== undefined) return result
+  return batch.run(() => queue.additions.run(() => addOrFind(queue, batch, job, customId, turn)))
+}
+
+async function addOrFind(
+  queue: JobQueue,
+  batch: Batch,
+  job: JobJson,
+  customId: string | undefined,
+  turn: number,
+): Promise<string> {
+  const { parent } = job
+  const family =
+    parent?.id === undefined
+      ? undefined
+      : await makeParent(queue.sibling(parent.queueKey), parent.id, 'addJob')
+  let id = customId?.toWellFormed() || (await queue.ids.take())
+  // The id takes precedence over the deduplication id, so it is checked first.
+  for (let checksId = Boolean(customId && job.opts?.deduplication); ; checksId = true) {
+    const existing = checksId ? await queue.settledJob(id) : undefined
+    if (existing !== undefined && customId) {
+      if (family !== undefined && !(await adopt(queue, existing, parent as ParentKeys, family))) continue
+      if (family !== undefined) await updateParent(family, { queue: queue.name, id })
+      queue.emit('duplicated', { jobId: id })
+      return id
     }
-  })
+    if (existing !== undefined) id = await queue.ids.takeInsteadOf(id)
+    batch.hold(id)
+    const result = await tryToAdd(queue, batch, attached(newJob(queue, { ...job, id }, turn), family))
+    if (result !== undefined) return result
+  }
 }
 
 /** Returns undefined after a lost race, or if the id is taken. */

@@ -8,6 +8,7 @@ import { Front } from './front.js'
 import { JobIds } from './ids.js'
 import { Lists, quietMs } from './lists.js'
 import { idOf, isInTransition, keyOf, type Place, type StoredJob, waiting } from './records.js'
+import { Semaphore } from './semaphore.js'
 import { inChunks, type JobStore, pause } from './store.js'
 import type { Wire } from './wire.js'
 
@@ -16,6 +17,8 @@ export type Settings = Readonly<Record<string, string>>
 
 /** The number of due jobs that are promoted at a time. */
 const dueMax = 500
+/** Without a bound, the writes of a large `addBulk` would time out while they wait for each other. */
+const additionsMax = 512
 const timerMsMax: Millis = 2 ** 31 - 1
 /** How often a job is polled while it belongs to a flow that another caller has not committed yet. */
 const pollMs: Millis = 20
@@ -35,6 +38,7 @@ export class JobQueue {
   readonly lists: Lists
   readonly front: Front
   readonly ids: JobIds
+  readonly additions = new Semaphore(additionsMax)
   /** Wakes the workers of this thread when there may be work. */
   readonly work = new Alarm()
   /** Increases whenever there may be new work. */

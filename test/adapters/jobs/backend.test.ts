@@ -79,6 +79,21 @@ test('a busy worker starts jobs in the order in which they were added', async ()
   expect(started).toEqual(numbers)
 })
 
+test('a large bulk has a bounded number of writes in flight, and its ids follow its order', async () => {
+  let [inFlight, most] = [0, 0]
+  const point = async () => {
+    most = Math.max(most, ++inFlight)
+    await nextTurn()
+    inFlight--
+  }
+  const { queue } = await startProcess(new MemoryStore(), { ...noFaults, point })
+  const numbers = Array.from({ length: 3_000 }, (_, n) => n + 1)
+  const jobs = await queue.addBulk(numbers.map((n) => ({ name: 'job', data: n })))
+  expect(jobs.map(({ id }) => Number(id))).toEqual(numbers)
+  expect(await queue.getWaitingCount()).toBe(numbers.length)
+  expect(most).toBeLessThan(600)
+})
+
 test('a log may be larger than a value, and rows that are not awaited precede the result', async () => {
   const { queue, worker } = await startProcess()
   const rows = Array.from({ length: 5_000 }, (_, n) => `row ${n}`.padEnd(100))
