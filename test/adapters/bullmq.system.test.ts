@@ -143,6 +143,18 @@ test('concurrency and rate limits apply across processes, and each job runs once
   expect((begun[8]?.at ?? 0) - (begun[0]?.at ?? 0)).toBeGreaterThan(300)
 })
 
+test('a worker that is closed while it stores a result does not wait for the end of its rate limit', async () => {
+  const { queue, worker } = await startProcess()
+  const jobs = queue('closing')
+  await jobs.add('job', {})
+  const hour = 3_600_000
+  const options = { limiter: { max: 1, duration: hour }, maximumRateLimitDelay: hour }
+  await new Promise((resolve) => {
+    const limited = worker('closing', async () => void setImmediate(() => resolve(limited.close())), options)
+  })
+  expect(await jobs.getCompletedCount()).toBe(1)
+})
+
 test('a scheduler produces successive jobs, and jobs with the same deduplication id run once', async () => {
   const { queue, worker } = await startProcess()
   const ticks = queue('ticks')

@@ -262,7 +262,17 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
     return { name, lockDuration: numberOf(lockDuration, lockMsDefault), limiter }
   }
 
-  async moveToActive(token: string, name?: string, next?: NextJob): Promise<Taken> {
+  moveToActive(token: string, name?: string): Promise<Taken> {
+    return this.fetch(token, name, this.waits.signal)
+  }
+
+  /** `signal` is aborted if the worker closes or pauses during the call that includes this fetch. */
+  private async fetch(
+    token: string,
+    name: string | undefined,
+    signal: AbortSignal,
+    next?: NextJob,
+  ): Promise<Taken> {
     const { queue, batches, limiter } = this.shared
     // A program that starts a worker and adds jobs at once does not expect `drained` before those jobs.
     if (this.newsSeen === -1) await batches.settled()
@@ -272,8 +282,10 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
         ? none
         : await takeJob(queue, limiter, this.workerSettings(name), token, next)
       this.backOffMs = backOffMsMin
-      if (taken[0] === null) await nextTurn()
-      return taken
+      if (taken[0] !== null) return taken
+      await nextTurn()
+      // BullMQ would wait for the end of a rate limit before it lets the worker close.
+      return signal.aborted ? none : taken
     } catch (error) {
       await this.idle(this.backOffMs)
       this.backOffMs = Math.min(this.backOffMs * 2, backOffMsMax)
@@ -319,6 +331,7 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
     fetchNext: boolean,
   ): Promise<FinishResult> {
     const { queue, retention } = this.shared
+    const { signal } = this.waits
     const kept = keptJobs(keep)
     const next = new NextJob(queue, this.workerSettings(), token)
     const afterwards = async (finished: StoredJob) => {
@@ -328,7 +341,7 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
       const pointsMax = numberOf(this.options.metrics?.maxDataPoints)
       if (pointsMax > 0) await countFinished(queue, state, finished.rank, pointsMax)
       if ((await queue.settings())['concurrency'] !== undefined) queue.announce()
-      const taken = fetchNext && !this.closing ? await this.moveToActive(token, undefined, next) : undefined
+      const taken = fetchNext && !this.closing ? await this.fetch(token, undefined, signal, next) : undefined
       if (!taken?.[0]) await emitDrained(queue, taken !== undefined)
       return taken
     }
@@ -351,11 +364,12 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
     token = '0',
     { fetchNext, ...attempt }: MoveToDelayedOpts = {},
   ): Promise<Taken | []> {
+    const { signal } = this.waits
     const delay = numberOf(given)
     const dueAt = numberOf(timestamp) + Math.max(delay, 0)
     await this.onJob(id, (queue) => delayJob(queue, id, token, { dueAt, delay }, attempt))
     if (!fetchNext || this.closing) return []
-    const taken = await this.moveToActive(token).catch(this.report)
+    const taken = await this.fetch(token, undefined, signal).catch(this.report)
     return taken?.[0] ? taken : []
   }
 
