@@ -1,5 +1,5 @@
 // How many jobs per second does BullMQ add and process, on ringspun and on a Redis that syncs every write?
-// The two alternate for `--rounds` rounds (default 5) of `--jobs` jobs (default 5,000), after `--warm-up`
+// The two alternate for `--rounds` rounds (default 5) of `--jobs` jobs (default 3,000), after `--warm-up`
 // rounds (default 4): each of ringspun's threads must compile its own code first.
 
 import * as bull from 'bullmq'
@@ -9,7 +9,7 @@ import { openRedisDurable } from '../stores/redis.mjs'
 import { alternate, diskDirectory, priced, ratio, ratioText, table } from '../tools.mjs'
 
 export async function run({ options }) {
-  const jobs = Number(options.jobs ?? 5_000)
+  const jobs = Number(options.jobs ?? 3_000)
   const { dir, remove } = diskDirectory(options.dir)
   const cluster = await Cluster.open({ dir: `${dir}/data`, nodes: 3, log: () => {} })
   const redis = await openRedisDurable(dir)
