@@ -69,6 +69,11 @@ function prepare(folder) {
   )
 }
 
+/** Vitest's JSON report has only a placeholder for the error of a test that timed out. */
+function reasonOf(failure) {
+  return failure.includes('STACK_TRACE_ERROR') ? 'timed out' : failure.split('\n', 2).join(' ').slice(0, 300)
+}
+
 const folder = mkdtempSync(join(tmpdir(), 'ringspun-bullmq-'))
 try {
   prepare(folder)
@@ -80,8 +85,7 @@ try {
   for (const { name, message, assertionResults } of report.testResults) {
     if (message) console.log(`${name}: ${message}`)
     for (const { status, fullName, failureMessages } of assertionResults)
-      if (status === 'failed')
-        console.log(`${fullName}\n    ${String(failureMessages?.[0]).split('\n', 2).join(' ').slice(0, 300)}`)
+      if (status === 'failed') console.log(`${fullName}\n    ${reasonOf(String(failureMessages?.[0]))}`)
   }
   console.log(`${report.numPassedTests} of ${report.numPassedTests + report.numFailedTests} tests pass`)
 } finally {
