@@ -9,34 +9,17 @@
 //   other. The long tests run only on the first and the last version.
 //
 // `node scripts/package/check-package.mjs 22 24` tries only those major versions.
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import {
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
+import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { fetchNode } from './fetch-node.mjs'
+import { emptyFolder, installing, pack, root, run, say } from './tools.mjs'
 
-const root = fileURLToPath(new URL('../..', import.meta.url))
 const lines = process.argv.length > 2 ? process.argv.slice(2) : ['20', '22', '24', '26']
 const peers = Object.keys(JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).peerDependencies)
 const temporary = mkdtempSync(join(tmpdir(), 'ringspun-package-'))
-const say = (text) => process.stdout.write(`${text}\n`)
-
-function run(command, args, options = {}) {
-  const done = spawnSync(command, args, { encoding: 'utf8', cwd: root, timeout: 300_000, ...options })
-  if (done.status === 0) return done.stdout
-  const reason = done.error?.message ?? `status ${done.status ?? done.signal}`
-  throw new Error(`${command} ${args.join(' ')}: ${reason}\n${done.stdout ?? ''}${done.stderr ?? ''}`)
-}
 
 const failures = []
 
@@ -53,22 +36,12 @@ function step(name, work) {
   }
 }
 
-/** Creates a directory that contains only a package.json. */
-function emptyFolder(name) {
-  const folder = join(temporary, name)
-  mkdirSync(folder)
-  writeFileSync(join(folder, 'package.json'), '{ "name": "home", "private": true, "type": "module" }\n')
-  return folder
-}
-
-const installing = ['install', '--no-audit', '--no-fund', '--omit=dev']
-
 /**
  * Starts the installation by git URL. npm clones, installs the tools and builds, in parallel with the
  * read-only steps.
  */
 function beginInstallByGit() {
-  const folder = emptyFolder('by-git')
+  const folder = emptyFolder(temporary, 'by-git')
   const child = spawn('npm', [...installing, `git+file://${root}`], { cwd: folder })
   const said = []
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => said.push(text))
@@ -100,10 +73,8 @@ const byGit = existsSync(join(root, '.git')) ? beginInstallByGit() : undefined
 let packed = ''
 const tool = (name) => join(root, 'node_modules', '.bin', name)
 const isPacked = step('npm pack', () => {
-  const [{ filename, size, entryCount }] = JSON.parse(
-    run('npm', ['pack', '--json', '--ignore-scripts', '--pack-destination', temporary]),
-  )
-  packed = join(temporary, filename)
+  const { path, filename, size, entryCount } = pack(temporary)
+  packed = path
   return `${filename}, ${entryCount} files, ${Math.round(size / 1024)} KiB`
 })
 if (isPacked) {
@@ -111,7 +82,7 @@ if (isPacked) {
   step('attw', () => void run(tool('attw'), [packed, '--profile', 'esm-only', '--no-emoji']))
   // The steps from here on have deadlines, so they run alone.
   await byGit?.ended
-  const home = emptyFolder('home')
+  const home = emptyFolder(temporary, 'home')
   const isInstalled = step('install into an empty folder', () => {
     run('npm', [...installing, packed], { cwd: home })
     const brought = peers.filter((name) => existsSync(join(home, 'node_modules', name)))

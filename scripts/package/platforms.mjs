@@ -1,0 +1,192 @@
+// The platforms that check-platforms.mjs tests. Each has two steps:
+//
+// - `tools(folder)` fetches the runtime or package manager. If it throws, the platform is skipped.
+// - `start(tools, project, tarball)` installs ringspun in the project and returns the output of the scenarios.
+
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fetchNode } from './fetch-node.mjs'
+import { installing, run } from './tools.mjs'
+
+export const scenarios = 'consumer-scenarios.mjs'
+
+/** Fixed versions, so that a new release of a tool cannot change the result. */
+const packages = {
+  bun: '@oven/bun-linux-x64@1.5.0',
+  deno: '@deno/linux-x64-glibc@2.9.6',
+  pnpm: 'pnpm@10.34.9',
+  yarn: '@yarnpkg/cli-dist@4.18.1',
+}
+
+/** Installs a tool from the npm registry, and returns the path of one of its files. */
+function fetchTool(folder, name, file) {
+  const prefix = join(folder, name)
+  mkdirSync(prefix, { recursive: true })
+  run('npm', [...installing, '--ignore-scripts', '--prefix', prefix, packages[name]], { cwd: prefix })
+  return join(prefix, 'node_modules', packages[name].replace(/@[\d.]+$/, ''), file)
+}
+
+function fetchRuntime(folder, name, file) {
+  const program = fetchTool(folder, name, file)
+  run('chmod', ['+x', program])
+  run(program, ['--version'], { env: withEnv(quiet) })
+  return program
+}
+
+let node24
+const fetchNode24 = (folder) => {
+  node24 ??= process.versions.node.startsWith('24.') ? process.execPath : fetchNode(24, folder)
+  return node24
+}
+
+const withEnv = (variables) => ({ ...process.env, ...variables })
+/** Turns off telemetry, crash reports and update checks. */
+const quiet = {
+  DO_NOT_TRACK: '1',
+  BUN_ENABLE_CRASH_REPORTING: '0',
+  DENO_NO_UPDATE_CHECK: '1',
+  YARN_ENABLE_TELEMETRY: '0',
+  npm_config_update_notifier: 'false',
+}
+
+/** Warnings and errors go straight to this script's standard error. */
+const runScenarios = (command, args, options) =>
+  run(command, [...args, scenarios], { ...options, stdio: ['ignore', 'pipe', 'inherit'] })
+
+function runAfterNpm(command, args, project, tarball) {
+  run('npm', [...installing, tarball], { cwd: project })
+  return runScenarios(command, args, {
+    cwd: project,
+    env: withEnv({ ...quiet, DENO_DIR: join(project, 'cache') }),
+  })
+}
+
+let wine
+/** Returns Node.js for Windows, and the environment of a Wine prefix of its own. Wine must be installed. */
+function prepareWine(folder) {
+  if (wine !== undefined) return wine
+  run('wine', ['--version'])
+  const prefix = join(folder, 'windows-node')
+  const channel = ['--override-channels', '--channel', 'conda-forge']
+  run('micromamba', [
+    'create',
+    '--yes',
+    '--prefix',
+    prefix,
+    '--platform',
+    'win-64',
+    ...channel,
+    'nodejs=22.22',
+  ])
+  const env = withEnv({
+    WINEPREFIX: join(folder, 'wine'),
+    WINEARCH: 'win64',
+    WINEDEBUG: '-all',
+    WINEDLLOVERRIDES: 'mscoree=;mshtml=;winemenubuilder.exe=',
+    LANG: 'C.UTF-8',
+  })
+  const found = { node: join(prefix, 'node.exe'), env }
+  // Node.js refuses to start on Windows 7, which Wine claims to be by default.
+  runInWine(found, ['winecfg', '-v', 'win10'], folder)
+  runInWine(found, [found.node, '--version'], folder)
+  wine = found
+  return wine
+}
+
+/** The output goes to a file, because Node.js cannot use a Linux pipe under Wine. */
+function runInWine({ env }, args, cwd) {
+  const path = join(cwd, 'output.txt')
+  const output = openSync(path, 'w')
+  try {
+    run('wine', args, { cwd, env, stdio: ['ignore', output, output] })
+    return readFileSync(path, 'utf8')
+  } catch (error) {
+    throw new Error(`${error.message}${readFileSync(path, 'utf8')}`)
+  } finally {
+    closeSync(output)
+  }
+}
+
+/** Stops all processes of this run's Wine prefix. */
+export function stopWine(folder) {
+  const env = withEnv({ WINEPREFIX: join(folder, 'wine') })
+  try {
+    if (existsSync(env.WINEPREFIX)) run('wineserver', ['--kill'], { env })
+  } catch {
+    // They have already exited.
+  }
+}
+
+const onWindows =
+  (...args) =>
+  (tools, project, tarball) => {
+    run('npm', [...installing, '--ignore-scripts', '--os', 'win32', '--cpu', 'x64', tarball], {
+      cwd: project,
+    })
+    return runInWine(tools, [tools.node, scenarios, ...args], project)
+  }
+
+/** Yarn does not read npm's configuration. */
+function yarnSettings(project) {
+  const registry = run('npm', ['config', 'get', 'registry']).trim()
+  return withEnv({
+    ...quiet,
+    YARN_NPM_REGISTRY_SERVER: registry,
+    YARN_UNSAFE_HTTP_WHITELIST: new URL(registry).hostname,
+    YARN_GLOBAL_FOLDER: join(project, '.yarn-global'),
+    YARN_ENABLE_IMMUTABLE_INSTALLS: 'false',
+    YARN_NODE_LINKER: 'pnp',
+  })
+}
+
+/** By the name on the command line. The title is the first cell of the row in the support table. */
+export const platforms = {
+  'no-rocksdb': {
+    title: 'Node.js 24 without RocksDB',
+    tools: fetchNode24,
+    start(node, project, tarball) {
+      run('npm', [...installing, tarball], { cwd: project })
+      // Neither package has a build for musl.
+      for (const name of ['rocksdb', 'fs-native-extensions'])
+        rmSync(join(project, 'node_modules', name), { recursive: true })
+      return runScenarios(node, [], { cwd: project })
+    },
+  },
+  windows: { title: 'Node.js 22 under Wine', tools: prepareWine, start: onWindows() },
+  'windows-sqlite': {
+    title: "Node.js 22 under Wine, with `store: 'sqlite'`",
+    tools: prepareWine,
+    start: onWindows('sqlite'),
+  },
+  pnpm: {
+    title: 'Node.js 24 with pnpm 10',
+    tools: (folder) => ({ node: fetchNode24(folder), pnpm: fetchTool(folder, 'pnpm', 'bin/pnpm.cjs') }),
+    start({ node, pnpm }, project, tarball) {
+      run(node, [pnpm, 'add', '--store-dir', join(project, '.store'), tarball], {
+        cwd: project,
+        env: withEnv(quiet),
+      })
+      return runScenarios(node, [], { cwd: project })
+    },
+  },
+  yarn: {
+    title: "Node.js 24 with Yarn 4 Plug'n'Play",
+    tools: (folder) => ({ node: fetchNode24(folder), yarn: fetchTool(folder, 'yarn', 'bin/yarn.js') }),
+    start({ node, yarn }, project, tarball) {
+      const options = { cwd: project, env: yarnSettings(project) }
+      writeFileSync(join(project, 'yarn.lock'), '')
+      run(node, [yarn, 'add', `ringspun@file:${tarball}`], options)
+      return runScenarios(node, [yarn, 'node'], options)
+    },
+  },
+  bun: {
+    title: 'Bun 1.5',
+    tools: (folder) => fetchRuntime(folder, 'bun', 'bin/bun'),
+    start: (bun, project, tarball) => runAfterNpm(bun, [], project, tarball),
+  },
+  deno: {
+    title: 'Deno 2.9',
+    tools: (folder) => fetchRuntime(folder, 'deno', 'deno'),
+    start: (deno, project, tarball) => runAfterNpm(deno, ['run', '-A'], project, tarball),
+  },
+}

@@ -1,0 +1,34 @@
+// Helpers for the scripts that check the packed package: running programs, packing, and empty projects.
+
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+export const root = fileURLToPath(new URL('../..', import.meta.url))
+export const installing = ['install', '--no-audit', '--no-fund', '--omit=dev']
+export const say = (text) => process.stdout.write(`${text}\n`)
+
+/** Returns the standard output. Throws an error with all output if the program fails. */
+export function run(command, args, options = {}) {
+  const done = spawnSync(command, args, { encoding: 'utf8', cwd: root, timeout: 300_000, ...options })
+  if (done.status === 0) return done.stdout
+  const reason = done.error?.message ?? `status ${done.status ?? done.signal}`
+  throw new Error(`${command} ${args.join(' ')}: ${reason}\n${done.stdout ?? ''}${done.stderr ?? ''}`)
+}
+
+/** Packs the existing build into `folder`. Returns npm's report, with the `path` of the tarball. */
+export function pack(folder) {
+  const [report] = JSON.parse(
+    run('npm', ['pack', '--json', '--ignore-scripts', '--pack-destination', folder]),
+  )
+  return { ...report, path: join(folder, report.filename) }
+}
+
+/** Creates a project that contains only a manifest. */
+export function emptyFolder(parent, name) {
+  const folder = join(parent, name)
+  mkdirSync(folder)
+  writeFileSync(join(folder, 'package.json'), '{ "name": "home", "private": true, "type": "module" }\n')
+  return folder
+}
