@@ -275,9 +275,9 @@ async function corrupt(each) {
   await intact.progress(20_000)
   await intact.end('SIGTERM')
   await intact.read()
-  // SQLite deletes its write-ahead log when it is closed.
+  // Only a crash leaves a write-ahead log of SQLite. With dw = 3, the other replicas still have every write.
   if (commonOptions.store === 'sqlite') {
-    await intact.begin()
+    await intact.begin({ bucket: { ...quorum, w: 3, dw: 3 } })
     await intact.progress(20_000)
     await intact.end()
   }
