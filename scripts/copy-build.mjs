@@ -12,7 +12,7 @@ const root = fileURLToPath(new URL('..', import.meta.url))
 export function copyBuild(home) {
   const dist = join(home, 'dist')
   cpSync(join(root, 'dist'), dist, { recursive: true, filter: (from) => !/\.(map|d\.ts)$/.test(from) })
-  symlinkSync(join(root, 'node_modules'), join(home, 'node_modules'))
+  symlinkSync(join(root, 'node_modules'), join(home, 'node_modules'), 'junction')
   cpSync(join(root, 'package.json'), join(home, 'package.json'))
   const program =
     "exports.live = async (task) => (await import('./runtime/threads/node-thread.js')).live(task)\n"

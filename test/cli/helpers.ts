@@ -7,6 +7,7 @@ import { connect, type Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import RedisParser from 'redis-parser'
 import { expect, onTestFinished } from 'vitest'
+import { isWindows } from '../support/platform.js'
 
 export { temporary } from '../runtime/threads/cluster-helpers.js'
 
@@ -76,7 +77,10 @@ export async function serve(...args: readonly string[]): Promise<Serving> {
     stdout: () => stdout,
     stderr: () => stderr,
     end: async (signal) => {
-      child.kill(signal)
+      // Windows has no signals, so a graceful shutdown takes the `stop` command there.
+      if (isWindows && signal !== 'SIGKILL')
+        ringspun('stop', '--dir', args[args.indexOf('--dir') + 1] as string)
+      else child.kill(signal)
       const [status] = (await exit) as [number | null]
       return { status, stdout, stderr }
     },

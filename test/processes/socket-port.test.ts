@@ -5,8 +5,10 @@ import { connect, createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { lineOf, readLine } from '../../src/processes/greeting.js'
+import { newPipe } from '../../src/processes/holder-folder.js'
 import { SocketPort } from '../../src/processes/socket-port.js'
 import { temporary } from '../runtime/threads/cluster-helpers.js'
+import { isWindows } from '../support/platform.js'
 
 const memories = {
   nameOf: (memory: SharedArrayBuffer) => memory.byteLength,
@@ -14,7 +16,7 @@ const memories = {
 }
 
 async function pair(): Promise<[Socket, Socket]> {
-  const path = join(temporary(), 'socket')
+  const path = isWindows ? newPipe() : join(temporary(), 'socket')
   const server = createServer()
   onTestFinished(() => void server.close())
   server.listen(path)

@@ -17,6 +17,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import type { RingspunError } from '../../src/base/errors.js'
 import { type DataDirectory, openDataDirectory, type WantedLayout } from '../../src/storage/data-directory.js'
 import type { Built } from '../runtime/threads/object-buffer-build.js'
+import { expectMode, isWindows } from '../support/platform.js'
 import { buildStorage, Child, script } from './built-storage.js'
 import { replaceFile } from './replace-file.js'
 import { type Place, temporaryPlace } from './store-calls.js'
@@ -80,7 +81,7 @@ describe('a missing directory', () => {
       createdBy: version,
     })
     expect(made.identity.id).toMatch(/^[0-9a-f]{32}$/)
-    expect(statSync(dir).mode & 0o777).toBe(0o700)
+    expectMode(dir, 0o700)
     expect(readdirSync(dir).filter((name) => name.startsWith('node-'))).toEqual(
       [1, 2, 3, 4, 5].map((node) => `node-${node}`),
     )
@@ -153,7 +154,7 @@ describe('an existing directory', () => {
     mkdirSync(join(place.path, 'real', 'lost+found'), { recursive: true })
     writeFileSync(join(place.path, 'real', 'LOCK'), '')
     writeFileSync(join(place.path, 'real', 'ringspun.json.new'), '{"form')
-    symlinkSync(join(place.path, 'real'), dir)
+    symlinkSync(join(place.path, 'real'), dir, 'junction')
     expect(make().created).toBe(true)
     expect(make(anything).created).toBe(false)
   })
@@ -257,11 +258,14 @@ describe('opening is refused without any write for', () => {
     expect(refusal()).toMatchObject({ code: 'data-dir-invalid' })
   })
 
-  it.skipIf(process.getuid?.() === 0)('a directory that is not writable (skipped for root)', () => {
-    mkdirSync(dir, { mode: 0o500 })
-    expect(refusal()).toMatchObject({ code: 'data-dir-invalid' })
-    chmodSync(dir, 0o700)
-  })
+  it.skipIf(isWindows || process.getuid?.() === 0)(
+    'a directory that is not writable (skipped for root)',
+    () => {
+      mkdirSync(dir, { mode: 0o500 })
+      expect(refusal()).toMatchObject({ code: 'data-dir-invalid' })
+      chmodSync(dir, 0o700)
+    },
+  )
 
   it.skipIf(process.platform !== 'linux')('a directory that cannot be created', () => {
     dir = '/proc/ringspun/data'

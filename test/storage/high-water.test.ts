@@ -1,19 +1,12 @@
 // Tests the high-water file, which is kept next to a node's store and records the last batch that the node
 // has acknowledged.
 
-import fs, {
-  closeSync,
-  openSync,
-  readFileSync,
-  statSync,
-  truncateSync,
-  writeFileSync,
-  writeSync,
-} from 'node:fs'
+import fs, { closeSync, openSync, readFileSync, truncateSync, writeFileSync, writeSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { createHighWater, openHighWater } from '../../src/storage/high-water.js'
+import { expectMode } from '../support/platform.js'
 import { type Place, temporaryPlace } from './store-calls.js'
 
 let place: Place
@@ -49,7 +42,7 @@ function damage(position: number, bytes: Uint8Array): void {
 describe('a high-water file', () => {
   it('that is new has no note', () => {
     expect(last()).toBeUndefined()
-    expect(statSync(path).mode & 0o777).toBe(0o600)
+    expectMode(path, 0o600)
   })
 
   it('that was created with the cluster counts as unused until its first note', () => {

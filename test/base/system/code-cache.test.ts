@@ -4,8 +4,12 @@
 import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, test as anyTest, beforeEach, expect } from 'vitest'
 import { loadProgram, readCodeCache, saveCodeCache } from '../../../src/base/system/code-cache.js'
+import { isWindows } from '../../support/platform.js'
+
+// There is no code cache on Windows, where the owner of its file cannot be checked.
+const test = anyTest.skipIf(isWindows)
 
 let folder: string
 let file: string
