@@ -51,7 +51,7 @@ function beginInstallByGit() {
 /** Tries the first things that a user does: import, require, types and the command. */
 function tryInstalled(folder) {
   for (const name of ['consumer.mjs', 'consumer.cts', 'consumer-serve.mjs'])
-    copyFileSync(join(root, 'scripts', name), join(folder, name))
+    copyFileSync(join(root, 'scripts/package', name), join(folder, name))
   const options = { cwd: folder, timeout: 120_000 }
   run('node', ['consumer.mjs'], options)
   const types = ['--types', 'node', '--typeRoots', join(root, 'node_modules', '@types')]
