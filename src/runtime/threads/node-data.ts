@@ -185,7 +185,8 @@ export class NodeData {
       })
       if ('incarnationInfo' in outcome) return this.begin(store, outcome)
       this.damage = outcome.damage
-      if (outcome.failed === 'to read') await this.replaceStore(outcome.error)
+      // A write to SQLite reads pages too, so it can also meet corruption.
+      if (outcome.failed === 'to read' || isCorruption(outcome.error)) await this.replaceStore(outcome.error)
       else await this.readOnly(outcome.error)
     }
   }

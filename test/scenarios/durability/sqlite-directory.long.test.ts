@@ -1,7 +1,7 @@
 // Clusters on the SQLite store: how a directory records its store, conversion through a backup, and the
 // replacement of a corrupt store.
 
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { Cluster } from '../../../dist/index.js'
@@ -93,6 +93,30 @@ describe.runIf(hasSqlite)('a directory with the SQLite store', () => {
     })
     await expect.poll(async () => (await cluster.verify()).equal).toBe(true)
     expect(await valuesIn(cluster)).toEqual(values)
+  })
+
+  test('opens and serves every key, whichever page of one store is corrupt', {
+    timeout: 180_000,
+  }, async () => {
+    const intact = temporary()
+    const first = await openCluster({ dir: intact, store: 'sqlite' })
+    await first.bucket('things').putMany(
+      keys.map((key) => [key, key]),
+      patient,
+    )
+    await first.close()
+    const bytes = readFileSync(databaseOf(intact, 1))
+    for (let page = 4_096; page < bytes.length; page += 4_096) {
+      const dir = temporary()
+      cpSync(intact, dir, { recursive: true })
+      // The first byte of a page is its type.
+      writeFileSync(databaseOf(dir, 1), Buffer.from(bytes).fill(0x55, page, page + 1))
+      const cluster = await Cluster.open({ ...quick, dir })
+      const found = await valuesIn(cluster)
+      // A node that first meets the corruption while it is closing reports that.
+      await cluster.close().catch((error) => expect(error).toMatchObject({ code: 'storage-failed' }))
+      expect(found).toEqual(keys)
+    }
   })
 
   test('is refused and left alone if the stores of all nodes are corrupt', async () => {
