@@ -2,7 +2,7 @@
 // writes 1, 2, 3 and so on, and waits for each write.
 //
 // While the writers are stopped, a read must find the last acknowledged number, or the next one if its put
-// got no response. An older number is a lost write. Any other value is reported as "from nowhere".
+// got no response. An older number is a lost write. Any other value is reported as an anomaly.
 
 import { sleep } from './tools.mjs'
 
@@ -82,7 +82,7 @@ export class Load {
   async stop() {
     this.isOver = true
     const msMax = 2 * timeoutMs + graceMs
-    const late = sleep(msMax).then(() => Promise.reject(new Error('a put is never answered')))
+    const late = sleep(msMax).then(() => Promise.reject(new Error('a put got no response')))
     await Promise.race([this.writers, late])
     if (this.slowestMs > msMax) throw new Error(`a put took ${Math.round(this.slowestMs)} ms`)
   }
@@ -103,8 +103,8 @@ export class Load {
       const { name, number } = key
       const newest = this.newestOf(key, values)
       key.context = context
-      if (newest < number) found.lost.push(`${name}: ${newest} of ${number}`)
-      else if (newest > number + 1) found.strange.push(`${name}: ${newest} after ${number}`)
+      if (newest < number) found.lost.push(`${name}: read ${newest}, expected ${number}`)
+      else if (newest > number + 1) found.strange.push(`${name}: read ${newest}, expected ${number}`)
       else key.number = newest
     }
     return found
@@ -141,7 +141,7 @@ export async function whole(cluster) {
   while (!cluster.status().nodes.every(isWhole)) {
     if (performance.now() > until) {
       const states = cluster.status().nodes.map(({ node, state }) => `${node} ${state}`)
-      throw new Error(`the nodes do not come back: ${states.join(', ')}`)
+      throw new Error(`the nodes did not restart: ${states.join(', ')}`)
     }
     await sleep(20)
   }

@@ -25,7 +25,7 @@ async function serve(dir) {
     '--quiet',
   ])
   const { value } = await server.lines.next()
-  if (value === undefined) throw new Error(`it does not serve: ${server.said.errors}`)
+  if (value === undefined) throw new Error(`the server did not start: ${server.said.errors}`)
   return { ...server, port: Number(/resp=[^ ]*:(\d+) /.exec(value)[1]) }
 }
 
@@ -60,7 +60,7 @@ function bucketOf(clients) {
   }
   const write = async (key, value, ...command) => {
     const [, found] = await settle(clients[key.slice(1) % connections], [command, ['GET', key]])
-    if (found !== value) throw new Error(`${key} is ${found} and not ${value}`)
+    if (found !== value) throw new Error(`${key}: read ${found}, expected ${value}`)
     return {}
   }
   return {
@@ -106,6 +106,6 @@ export async function served(cycles) {
     await load.stop()
   }
   tally.written = load.written
-  tally.words.push(`requests that failed: ${JSON.stringify(load.errors)}`)
+  tally.words.push(`failed requests: ${JSON.stringify(load.errors)}`)
   return tally.done()
 }

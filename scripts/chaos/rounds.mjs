@@ -45,7 +45,7 @@ async function killed(name, cycles, bucket, mustBeZero = true) {
       tally.cycles++
     } else {
       const { wasClosed } = await place.begin()
-      if (wasClosed) tally.strange.push('a node that was killed says that it was closed in order')
+      if (wasClosed) tally.strange.push('a killed node reported a graceful shutdown')
       await place.progress(tally.cycles % 4 === 2 ? 0 : 2_000 + random(60_000))
     }
     await place.end(random(3) === 0 ? 'SIGTERM' : 'SIGKILL')
@@ -65,7 +65,7 @@ async function lived(place, cycles, happens, before = () => {}) {
     await place.begin()
     await place.progress(5_000)
     await happens(place.life.child)
-    if (!(await place.progress(5_000))) tally.strange.push('it does not go on')
+    if (!(await place.progress(5_000))) tally.strange.push('the writer made no progress')
     await place.end()
   }
   await place.last()
@@ -113,14 +113,14 @@ function copyAtOnce(file, copy) {
     must('cp', '--sparse=always', file, copy)
     if (spawnSync('cmp', ['-s', file, copy]).status === 0) return
   }
-  throw new Error(`${file} changes all the time`)
+  throw new Error(`${file} never stopped changing`)
 }
 
 /**
  * Simulates power failures by copying the image of a loop-mounted file system while the cluster is using it.
  */
 async function power(cycles) {
-  if (!isRoot) return 'needs root, to mount'
+  if (!isRoot) return 'mounting requires root'
   const tally = new Tally('power cuts, dw 1, level disk')
   const at = folder()
   const [image, copy, here, there] = ['image', 'copy', 'here', 'there'].map((name) => join(at, name))
@@ -170,7 +170,7 @@ async function power(cycles) {
  * again.
  */
 async function onSmallDisk(name, spoil, mend) {
-  if (!isRoot) return 'needs root, to mount'
+  if (!isRoot) return 'mounting requires root'
   const tally = new Tally(name)
   const disk = folder()
   try {
@@ -188,8 +188,8 @@ async function onSmallDisk(name, spoil, mend) {
     place.life.child.kill('SIGUSR2')
     const { errors } = await place.next()
     mend(disk)
-    tally.words.push(`puts that failed meanwhile: ${JSON.stringify(errors)}`)
-    if (!(await place.progress(5_000))) tally.strange.push('it does not go on')
+    tally.words.push(`puts that failed during the fault: ${JSON.stringify(errors)}`)
+    if (!(await place.progress(5_000))) tally.strange.push('the writer made no progress')
     await place.end()
     await place.last()
   } finally {
@@ -223,7 +223,7 @@ const codeOf = (error) => /code: '([a-z-]+)'/.exec(error.message)?.[1]
  * directory is writable again.
  */
 async function unwritable() {
-  if (!isRoot) return 'needs root, to mount'
+  if (!isRoot) return 'mounting requires root'
   const tally = new Tally('a directory that cannot be written when it is opened')
   const place = new Place(tally)
   await place.begin()
@@ -237,10 +237,10 @@ async function unwritable() {
   }
   try {
     await place.read()
-    tally.strange.push('it was opened')
+    tally.strange.push('the read-only directory was opened')
   } catch (error) {
     if (codeOf(error) === undefined) tally.strange.push(error.message)
-    tally.words.push(`refused as ${codeOf(error)}`)
+    tally.words.push(`refused with ${codeOf(error)}`)
   } finally {
     must('umount', place.dir)
   }
@@ -307,9 +307,9 @@ async function files() {
       await place.begin({ errors: ['storage-failed'] })
       await place.progress(20_000, 10_000)
       await place.end()
-      tally.words.push(`${limit}: it runs`)
+      tally.words.push(`limit ${limit}: runs`)
     } catch (error) {
-      tally.words.push(`${limit}: ${codeOf(error) ?? 'it ends'}`)
+      tally.words.push(`limit ${limit}: ${codeOf(error) ?? 'exits'}`)
     }
     place.wrap = []
     await place.last()
@@ -319,13 +319,13 @@ async function files() {
 
 /** Runs in a separate process, because a failure in native code crashes the whole process. */
 async function native(cycles) {
-  if (commonOptions.store !== 'rocksdb') return 'it tests the binding of RocksDB'
+  if (commonOptions.store !== 'rocksdb') return 'this round only tests the RocksDB binding'
   const tally = new Tally('threads ended among calls of native code')
   const script = fileURLToPath(new URL('./native-process.mjs', import.meta.url))
   const { exit } = run([process.execPath, script, folder(), String(cycles)], ['ignore', 'ignore', 'inherit'])
   const [code, signal] = await exit
   tally.cycles = cycles
-  if (code !== 0) tally.strange.push(`the process ended with ${signal ?? code}`)
+  if (code !== 0) tally.strange.push(`the process exited with ${signal ?? code}`)
   return tally.done()
 }
 

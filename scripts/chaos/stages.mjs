@@ -54,7 +54,7 @@ export async function staged(cycles, only = '') {
     const lane = async () => {
       for (let each = queue.shift(); each !== undefined; each = queue.shift()) {
         if (await endAt(each, hands, births.includes(each))) tally.cycles++
-        else tally.strange.push(`${each.stage}: no death here, or no life after it`)
+        else tally.strange.push(`${each.stage}: the node did not die here, or did not restart`)
       }
     }
     await Promise.all(Array.from({ length: lanes }, lane))

@@ -38,7 +38,7 @@ async function hurt(name, nodes, cycles, act) {
     await check(cluster, load, tally, 'at the end')
     await cluster.close()
     tally.written += load.written
-    tally.words.push(`puts that failed: ${JSON.stringify(load.errors)}`)
+    tally.words.push(`failed puts: ${JSON.stringify(load.errors)}`)
     tally.strange.push(...lines.filter((line) => /damaged|corrupt/.test(line)))
   }
   return tally.done()
@@ -76,13 +76,13 @@ async function dying({ cluster, tally, load, victims, lines, last }, order, line
       .control(node)
       .call((control) => control[order](), 10_000)
       .catch(() => {})
-    if (!(await victims.reborn(node, generation))) tally.strange.push(`node ${node} does not come back`)
+    if (!(await victims.reborn(node, generation))) tally.strange.push(`node ${node} did not restart`)
   }
   const wanted = last - first
   const deaths = cluster.status().nodes.reduce((sum, { generation }) => sum + generation - 1, 0)
   const said = lines.filter((each) => line.test(each)).length
   if (deaths !== wanted || said !== wanted)
-    tally.strange.push(`${deaths} of ${wanted} deaths, the log names ${said}`)
+    tally.strange.push(`expected ${wanted} deaths, but ${deaths} occurred and ${said} were logged`)
 }
 
 export const uncaught = (cycles) =>
@@ -105,14 +105,14 @@ export const blocked = (cycles) =>
       await cluster.faults.stall(node, ms)
       // With one of five nodes blocked, writes that it does not coordinate continue. The others resume as
       // soon as the node is marked as slow.
-      if (!(await load.more(200))) tally.strange.push(`nothing is written while node ${node} is blocked`)
+      if (!(await load.more(200))) tally.strange.push(`writes stopped while node ${node} was blocked`)
       await sleep(ms / 2)
     }
     await whole(cluster)
     const lives = cluster.status().nodes.map(({ generation }) => generation)
-    if (lives.some((life) => life !== 1)) tally.strange.push(`lives of the nodes: ${lives}`)
+    if (lives.some((life) => life !== 1)) tally.strange.push(`a node restarted; start counts: ${lives}`)
     const isSlow = (line) => /node \d is slow/.test(line)
-    if (longest > 2_000 && !lines.some(isSlow)) tally.strange.push('the log names no slow node')
+    if (longest > 2_000 && !lines.some(isSlow)) tally.strange.push('no node was logged as slow')
   })
 
 /**

@@ -75,7 +75,8 @@ export class Place {
   /** Returns the next report of the running process. */
   async next() {
     const { value } = await this.life.lines.next()
-    if (value === undefined) throw new Error(`it ended (${await this.life.exit}): ${this.life.said.errors}`)
+    if (value === undefined)
+      throw new Error(`the writer exited (${await this.life.exit}): ${this.life.said.errors}`)
     return JSON.parse(value)
   }
 
@@ -94,7 +95,7 @@ export class Place {
   async end(signal = 'SIGKILL') {
     this.life.child.kill(signal)
     const [code, by] = await this.life.exit
-    if (by !== signal) throw new Error(`it ended by itself (${code}): ${this.life.said.errors}`)
+    if (by !== signal) throw new Error(`the writer exited unexpectedly (${code}): ${this.life.said.errors}`)
     this.count()
   }
 
@@ -102,7 +103,7 @@ export class Place {
   async read() {
     await this.begin({ writes: false })
     const [code, by] = await this.life.exit
-    if (code !== 0) throw new Error(`it did not close (${code ?? by}): ${this.life.said.errors}`)
+    if (code !== 0) throw new Error(`the writer failed to close (${code ?? by}): ${this.life.said.errors}`)
   }
 
   /** Runs the final verification, and adds the acknowledged writes to the results. */
@@ -155,7 +156,7 @@ export class Tally {
     const words = this.words.length === 0 ? '' : `; ${this.words.join('; ')}`
     say(
       `${isWell ? 'ok    ' : 'FAILED'} ${this.name}: ${this.cycles} cycles, ${this.written} writes acknowledged,` +
-        ` ${this.lost.length} lost, ${this.strange.length} from nowhere${words}`,
+        ` ${this.lost.length} lost, ${this.strange.length} anomalies${words}`,
     )
     if (!isWell) for (const line of [...this.lost, ...this.strange].slice(0, 10)) say(`         ${line}`)
     return isWell

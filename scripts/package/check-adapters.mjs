@@ -50,13 +50,13 @@ async function check(name, folder) {
     const { stdout } = await run(node, ['program.mjs'], { cwd: folder, timeout: 120_000 })
     const promised = [...text.matchAll(/^\s*console\.log\(.+\) \/\/ (.+)$/gm)].map(([, comment]) => comment)
     if (stdout.trimEnd() !== promised.join('\n'))
-      throw new Error(`${name}: ${stdout} in place of ${promised}`)
+      throw new Error(`${name}: printed ${stdout}, expected ${promised}`)
   }
   copyFileSync(join(root, 'scripts/compatibility/frameworks/next-rows.mjs'), join(folder, 'next-rows.mjs'))
   copyFileSync(join(root, 'scripts/package/consumer-adapters.mjs'), join(folder, 'consumer-adapters.mjs'))
   const options = { cwd: folder, timeout: 240_000 }
   const { stdout } = await run(node, ['consumer-adapters.mjs'], options)
-  process.stdout.write(`${name}: ${programs.length} programs of the manual, ${stdout}`)
+  process.stdout.write(`${name}: ${programs.length} examples from the guides, ${stdout}`)
 }
 
 const names = Object.keys(sets)

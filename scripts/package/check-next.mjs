@@ -137,7 +137,7 @@ async function start() {
     server.stdout.resume()
     return { server, url }
   }
-  throw new Error(`next start has ended: ${said}`)
+  throw new Error(`next start exited: ${said}`)
 }
 
 /** Writes the file from the guide that lets several servers share one cache. */
@@ -177,18 +177,21 @@ async function drive({ get, revalidate, changes }) {
     ['/', 'page'],
   ]) {
     const first = await get(path)
-    check(`${tag}: answered from the cache`, first !== undefined && (await get(path)) === first)
+    check(`${tag}: served from the cache`, first !== undefined && (await get(path)) === first)
     await revalidate(tag, { expire: 0 })
     const second = await get(path)
-    check(`${tag}: made anew after revalidateTag, and kept`, second !== first && (await get(path)) === second)
+    check(
+      `${tag}: regenerated and cached after revalidateTag`,
+      second !== first && (await get(path)) === second,
+    )
     if (!isNewest) continue
     await revalidate(tag, 'max')
-    check(`${tag}: revalidateTag(tag, 'max') answers the old value once`, (await get(path)) === second)
-    check(`${tag}: and makes a new one in the background`, await changes(path, second))
+    check(`${tag}: revalidateTag(tag, 'max') serves the old value once`, (await get(path)) === second)
+    check(`${tag}: 'max' regenerates the value in the background`, await changes(path, second))
     const third = await get(path)
     await revalidate(tag, { expire: 0 })
     await revalidate(tag, 'max')
-    check(`${tag}: what has expired stays so after 'max'`, (await get(path)) !== third)
+    check(`${tag}: an expired entry stays expired after 'max'`, (await get(path)) !== third)
   }
 }
 
@@ -205,12 +208,12 @@ async function driveOrigin({ get, revalidate, changes }) {
   answerNow()
   // Next.js would make a request that arrives before this one finishes wait for the same page.
   const old = await first
-  check('slow: rendered while its tag was revalidated, it is made again', (await get('/slow')) !== old)
+  check('slow: a page revalidated during rendering is regenerated', (await get('/slow')) !== old)
   const short = await get('/long')
   answers.isLong = true
   check('long: a page that outgrows the bucket is not served in its old form', await changes('/long', short))
   await sleep(2_000)
-  check('long: nor later', (await get('/long')) !== short)
+  check('long: the old page is not served later either', (await get('/long')) !== short)
   answers.isLong = false
 }
 
@@ -224,12 +227,12 @@ async function rebuild(urls, { get }) {
   await run(process.execPath, [next, 'build'])
   const all = await Promise.all(urls.map(async (url) => (await fetch(`${url}/function`)).text()))
   check(
-    'next build leaves the cache to the servers that run',
+    'next build preserves the cache of running servers',
     all.every((text) => text === old),
   )
   const { server, url } = await start()
   const html = await (await fetch(url)).text()
-  check('and a server of the next build has pages of its own', html.includes('next build'))
+  check('a server of the new build serves its own pages', html.includes('next build'))
   server.kill()
   await once(server, 'close')
 }

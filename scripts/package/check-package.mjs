@@ -86,7 +86,7 @@ if (isPacked) {
   const isInstalled = step('install into an empty folder', () => {
     run('npm', [...installing, packed], { cwd: home })
     const brought = peers.filter((name) => existsSync(join(home, 'node_modules', name)))
-    if (brought.length > 0) throw new Error(`npm has installed what only some users need: ${brought}`)
+    if (brought.length > 0) throw new Error(`npm installed optional peer dependencies: ${brought}`)
     return tryInstalled(home)
   })
   step('adapters with the lowest and newest libraries', () =>
@@ -98,11 +98,11 @@ if (isPacked) {
   if (isInstalled) for (const line of lines) step(`Node ${line}`, () => tryLine(line, home))
 }
 
-if (byGit === undefined) say('  left out: install by git URL, since this is no clone')
+if (byGit === undefined) say('  skip  install by git URL: this is not a git clone')
 else {
   const [status] = await byGit.ended
   step('install by git URL', () => {
-    if (status !== 0) throw new Error(`npm ended with ${status}\n${byGit.said.join('')}`)
+    if (status !== 0) throw new Error(`npm exited with ${status}\n${byGit.said.join('')}`)
     return tryInstalled(byGit.folder)
   })
 }

@@ -113,10 +113,10 @@ try {
     say(`  ${requests} requests, the slowest took ${slowestMs.toFixed(0)} ms`)
     check(`all workers were replaced: ${workers.size}`, workers.size >= 4 * (reloads + 1))
     check(
-      `every request was answered, and every write was read: ${failures.slice(0, 5).join('; ')}`,
+      `every request succeeded, and every write was read back: ${failures.slice(0, 5).join('; ')}`,
       failures.length === 0,
     )
-    check('the cache has outlived all workers', pages.size === 1)
+    check('the cache outlived all workers', pages.size === 1)
   } finally {
     await run(pm2, ['kill'])
   }

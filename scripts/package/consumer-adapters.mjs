@@ -65,7 +65,7 @@ async function withServer(command, argsFor, use) {
   const ended = once(server, 'exit')
   try {
     await sleep(2_000)
-    if (server.exitCode !== null) throw new Error(`${command} has ended with ${server.exitCode}`)
+    if (server.exitCode !== null) throw new Error(`${command} exited with ${server.exitCode}`)
     return await use(port)
   } finally {
     server.kill()
@@ -120,8 +120,8 @@ const parts = {
 const said = []
 for (const [name, work] of Object.entries(parts)) {
   const isRight = await work()
-  if (isRight === false) throw new Error(`${name} does not do what it should`)
-  said.push(isRight === undefined ? `${name} left out (its server is not installed)` : name)
+  if (isRight === false) throw new Error(`${name} failed its check`)
+  said.push(isRight === undefined ? `${name} skipped (its server is not installed)` : name)
 }
 process.stdout.write(`${said.join(', ')}\n`)
 process.exit()
