@@ -101,7 +101,7 @@ const options = [
   [
     'a date in a session',
     (store) => visits(store, {}, ['/login', '/'], ({ at }) => typeof at),
-    'a date comes back as text',
+    'A `Date` stored in a session is returned as a string',
   ],
   [
     'a cookie without an end, and a bucket with a ttl of 3 s: unused',

@@ -70,7 +70,7 @@ const functions = (isNewest) => {
               await sleep(5)
               await handler.updateTags(['tag'], { expire: hour })
             }),
-            "An expired tag stays expired when it is revalidated again, even with `'max'`",
+            'An entry that a tag has expired stays expired',
           ],
         ]
       : []),

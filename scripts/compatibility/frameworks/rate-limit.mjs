@@ -158,7 +158,7 @@ const fastifyOptions = [
   [
     'exponentialBackoff, after one timeWindow',
     (store) => visitFastify(store, { exponentialBackoff: true, timeWindow: 1_000 }, [...get(4), 1_100, '/']),
-    'An `exponentialBackoff` lasts as long as the response announces',
+    'An `exponentialBackoff` lasts for the time stated in the response',
   ],
   ['enableDraftSpec', (store) => visitFastify(store, { enableDraftSpec: true }, get(3))],
   ['keyGenerator', (store) => visitFastify(store, { keyGenerator: ({ url }) => url }, [...get(2), '/other'])],
@@ -168,7 +168,7 @@ const fastifyOptions = [
   [
     'cache',
     (store) => visitFastify(store, { cache: 1, keyGenerator: ({ url }) => url }, ['/', '/', '/other', '/']),
-    'The bucket keeps all counts until their windows end: `cache` has no effect',
+    'The `cache` option has no effect',
   ],
 ]
 
