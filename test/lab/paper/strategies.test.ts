@@ -106,7 +106,9 @@ describe.each(strategies)('strategy %i', (strategy) => {
     for (let range = 0; range < lists.ranges; range++) {
       const list = lists.preferenceList(range)
       for (let copies = 1; copies < 8; copies++) {
-        expect(list.slice(0, copies)).toEqual(list.slice(0, copies + 1).slice(0, -1))
+        const longer = lists.preferenceList(range, copies + 1)
+        expect(longer).toHaveLength(copies + 1)
+        expect(lists.preferenceList(range, copies)).toEqual(longer.slice(0, copies))
       }
       if (strategy !== 3) expect(of(5).preferenceList(range)).toEqual(list)
     }
