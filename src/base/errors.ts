@@ -3,7 +3,9 @@
 // Invariant: a *refused* operation had no effect. An *indeterminate* one may have taken effect, or may still
 // do so. Codes are part of the public interface; messages and remedies are not.
 
-/** `'refused'`: the operation had no effect. `'indeterminate'`: it may have taken effect, or may still do so. */
+/**
+ * `'refused'`: the operation had no effect. `'indeterminate'`: it may have taken effect, or may still do so.
+ */
 export type Outcome = 'refused' | 'indeterminate'
 
 interface Entry {
@@ -32,7 +34,7 @@ export const errorTable = {
     "read the key with codec 'bytes': the value was not written with this bucket's codec",
   ),
   'option-unknown': refused('correct the name of the option, or remove it'),
-  'option-invalid': refused('use a value of the type and range given in the message'),
+  'option-invalid': refused('correct the option or argument that the message names'),
   'quorum-invalid': refused('use 1 <= r <= n, 1 <= w <= n, 0 <= dw <= w and n <= nodes'),
   'expiry-invalid': refused(
     'use a `ttl` greater than 0, or an `expiresAt` in milliseconds since 1970, no later than the year 9999',
@@ -217,6 +219,11 @@ export class RingspunError extends Error {
     this.remedy = errorTable[code].remedy
     this.details = details
   }
+}
+
+/** Replaces the code's general remedy, for a throw site where it would miss the point. */
+export function withRemedy(error: RingspunError, remedy: string): RingspunError {
+  return Object.assign(error, { remedy })
 }
 
 /** Validates a code that was received over the network. */

@@ -2,7 +2,7 @@
 
 import { Buffer } from 'node:buffer'
 import { latin1Slice } from '../base/bytes.js'
-import { RingspunError } from '../base/errors.js'
+import { RingspunError, withRemedy } from '../base/errors.js'
 import { bucketOf, cacheBucketPrefix } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
 import type { Key } from '../base/units.js'
@@ -97,7 +97,7 @@ export function keyText(key: KeyInput): string {
     const view = Buffer.isBuffer(key) ? key : Buffer.from(key.buffer, key.byteOffset, key.byteLength)
     bytes = latin1Slice(view, 0, view.length)
   } else {
-    throw new RingspunError('key-invalid', `a key must be a string or a Uint8Array, got ${describe(key)}`)
+    throw invalidKey(key)
   }
   if (bytes.length === 0) {
     throw new RingspunError('key-empty', `a key must have 1 to ${limits.keyBytesMax} bytes, got 0`, {
@@ -115,7 +115,10 @@ function utf8Key(key: string): string {
   const utf8 = Buffer.from(key, 'utf8')
   // UTF-8 cannot encode a lone surrogate. It would become U+FFFD, so distinct keys would collide.
   if (utf8.toString('utf8') !== key) {
-    throw new RingspunError('key-invalid', 'the key contains a lone surrogate and cannot be encoded as UTF-8')
+    throw withRemedy(
+      new RingspunError('key-invalid', 'the key contains a lone surrogate and cannot be encoded as UTF-8'),
+      'pass key.toWellFormed(), or encode the key as bytes yourself',
+    )
   }
   return utf8.toString('latin1')
 }
@@ -146,4 +149,13 @@ export function describe(value: unknown): string {
 
 function withArticle(name: string): string {
   return name === 'Object' ? 'an object' : `${/^[AEIO]/i.test(name) ? 'an' : 'a'} ${name}`
+}
+
+function invalidKey(key: unknown): RingspunError {
+  const error = new RingspunError(
+    'key-invalid',
+    `a key must be a string or a Uint8Array, got ${describe(key)}`,
+  )
+  const isNumeric = typeof key === 'number' || typeof key === 'bigint'
+  return isNumeric ? withRemedy(error, 'convert the number with String(key)') : error
 }

@@ -7,7 +7,7 @@
 // Invariant: an operation whose options are refused had no effect.
 
 import { closest } from '../base/closest.js'
-import { RingspunError } from '../base/errors.js'
+import { RingspunError, withRemedy } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import type { Millis, NodeId } from '../base/units.js'
 import type { RequestOptions } from './api.js'
@@ -141,7 +141,10 @@ export const onUse: Check = () => {}
 export const unsupported: Check = (option, value) => {
   if (value === false) return
   const reason = `this method does not support the option "${option}"`
-  throw new RingspunError('option-unknown', reason, { option })
+  throw withRemedy(
+    new RingspunError('option-unknown', reason, { option }),
+    'leave the option out of this call',
+  )
 }
 
 export function satisfying(rule: string, isValid: (value: unknown) => boolean): Check {

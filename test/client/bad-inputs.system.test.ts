@@ -320,3 +320,10 @@ describe('batches', () => {
     expect(await bucket.putMany([])).toEqual([])
   })
 })
+
+test('a numeric key gets a remedy of its own', async () => {
+  await expect(bucket.get(7 as never)).rejects.toMatchObject({
+    code: 'key-invalid',
+    remedy: 'convert the number with String(key)',
+  })
+})
