@@ -1,9 +1,10 @@
 // Tracks the keys that this gateway has written and whose first replica may not have the write yet, because
 // another replica coordinated it or acknowledged it sooner. If r + w <= n, a shared-memory read usually
 // checks only the first replica. For the tracked keys it uses messages instead, so that a thread reads its
-// own writes (docs/internals/shared-reads.md).
+// own writes (docs/internals/shared-reads.md). A second instance tracks the undecided writes to exact
+// buckets, which are identified by their request ID instead of a counter.
 //
-// Invariant: once a write to such a bucket is acknowledged, either the first replica has it or its key is
+// Invariant: once a write with r + w <= n is acknowledged, either the first replica has it or its key is
 // tracked here. A key stays tracked until the replica is seen to have the write, or until the copy can no
 // longer be in flight. After that, only a hint or a sync can deliver it.
 

@@ -93,7 +93,7 @@ export interface HintedHandoffState {
   deliveryDue: Millis
   // Counts of hints that will never be delivered. The owner is missing these writes until anti-entropy
   // repairs it.
-  /** Hints that no replica can store. */
+  /** The number of corrupt hints, which no replica can store. */
   damaged: number
   /** Hints refused because of the size or age limit. */
   refused: number

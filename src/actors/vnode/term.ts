@@ -103,7 +103,10 @@ export function raiseWord(
   return deadline === 0 || turn.readClock() <= deadline
 }
 
-/** Lets gateways answer gets from shared memory, if no exact write of this term is pending or in doubt. */
+/**
+ * Lets gateways answer gets of exact buckets from shared memory, unless a write of this term to such a bucket
+ * is pending or may be on too few disks ("in doubt").
+ */
 export function publishIfSettled({ self, term }: VnodeState, turn: Turn): void {
   if (term.word !== undefined && isSettled(term)) turn.deciders.publishSettled(self.partition, term.word)
 }

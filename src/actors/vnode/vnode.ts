@@ -1,6 +1,6 @@
 // The vnode actor, which holds one partition on one node. This file creates its initial state and dispatches
-// its messages. Each handler is named after its message, and responses.ts handles the responses to the vnode's
-// own requests.
+// its messages. Each handler is named after its message, and responses.ts handles the responses to the
+// vnode's own requests.
 
 import { unreachable } from '../../base/assert.js'
 import { NumberMap } from '../../base/number-map.js'

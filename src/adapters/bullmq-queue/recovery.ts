@@ -1,5 +1,6 @@
-// Completes the operations that a dead process left unfinished, and repairs a queue after a restore. A backup
-// reads each key at a different moment, so it can hold combinations that never existed together.
+// Completes the operations that a dead process left unfinished, and repairs inconsistencies between keys.
+// Workers run this periodically. It also repairs a restored queue: a backup reads each key at a different
+// moment, so it can hold combinations that never existed together.
 //
 // Invariant: every step here is also safe while the original process is still alive and merely slow.
 
@@ -55,7 +56,7 @@ export async function completeAbandoned(queue: JobQueue, ageMs = abandonedMs): P
   }
 }
 
-/** Verifies everything that waits for another key: schedulers, markers that hold a job, and parents. */
+/** Repairs the schedulers, deduplication markers and parents whose related records are missing. */
 async function audit(queue: JobQueue): Promise<void> {
   const { lists, store, name } = queue
   const each = async (keys: readonly string[], check: (key: string) => Promise<unknown>) => {
@@ -128,7 +129,10 @@ export async function removeOrphans(
   return removed
 }
 
-/** Verifying a marker removes it if it is stale. An older marker may belong to a queue with a longer name. */
+/**
+ * Verifying a marker removes it if it is stale. A marker in the old format does not name its queue, so it may
+ * belong to another queue whose name starts with this one's.
+ */
 async function isStaleMarker(queue: JobQueue, id: string, { queue: owner, until }: Marker): Promise<boolean> {
   if (owner === undefined && id.includes(':') && (until === 0 || until > Date.now())) return false
   return (await currentMarker(queue, id)).marker === undefined

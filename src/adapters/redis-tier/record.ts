@@ -2,11 +2,11 @@
 // by the encoded value. A deleted value leaves its header behind for a while as a tombstone, so that other
 // processes know who deleted it.
 //
-//     u32 mark, 8 bytes writer, 8 bytes nonce;
-//     u8 encoding, u8 unused, u16 bytes of tags, f64 expiry, u64 u64 epoch;
+//     u32 magic number, 8 bytes writer, 8 bytes nonce;
+//     u8 encoding, u8 unused, u16 bytes of tags, f64 expiry, u128 epoch (high half first);
 //     tags as JSON; value
 //
-// Invariant: no two records have the same version (mark, writer and nonce).
+// Invariant: no two records have the same version (magic number, writer and nonce).
 
 import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'

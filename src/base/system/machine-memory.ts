@@ -10,8 +10,8 @@ export function availableBytes(): number {
 }
 
 /**
- * Returns the size of one RocksDB write buffer, from 4 to 32 MiB. Larger buffers mean fewer compactions, but a
- * node fills up to three of them, and the buffers of all nodes should stay under a tenth of the memory.
+ * Returns the size of one RocksDB write buffer, from 4 to 32 MiB. Larger buffers mean fewer compactions, but
+ * a node fills up to three of them, and the buffers of all nodes should stay under a tenth of the memory.
  */
 export function writeBufferBytesFor(nodes: number, bytes: number = availableBytes()): number {
   const MiB = 1024 * 1024

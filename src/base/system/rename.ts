@@ -1,5 +1,5 @@
-// Renames a file or a directory. Windows refuses that while another process has the source or the target open,
-// as virus scanners and indexers do for a moment after every write, so there the rename is retried.
+// Renames a file or a directory. Windows refuses that while another process has the source or the target
+// open, as virus scanners and indexers do for a moment after every write, so there the rename is retried.
 
 import { renameSync } from 'node:fs'
 import { createSharedMemory } from './shared-memory.js'

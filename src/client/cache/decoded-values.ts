@@ -21,18 +21,18 @@ import type { KeyInput } from '../api.js'
 import type { Requests } from '../requests/requests.js'
 import type { Entry } from './entry.js'
 
-const rowWords = 16
+const recordWords = 16
 /** The last view in which the value was validated. */
 const viewAt = placeWords
 /** The reference bit: whether the value has been used since the clock hand of `evict` last passed it. */
 const usedAt = placeWords + 1
 const plainAt = 14
-const rowDoubles = rowWords / 2
+const recordDoubles = recordWords / 2
 const createdAt = 4
 const expiresAt = 5
 const loadMsAt = 6
 
-const firstRows = 64
+const initialRecords = 64
 /** A single value may use at most 1/`partMax` of the memory. */
 const partMax = 8
 /**
@@ -46,7 +46,7 @@ const overheadBytes = 320
 const objectSizeFactor = 3
 
 /** The index of one cache's decoded values in this thread. */
-class CacheRows {
+class CacheIndex {
   readonly byKey = new Map<KeyInput, number>()
   readonly bucket: string
   /** The approximate heap size of the values. */
@@ -61,10 +61,13 @@ class CacheRows {
 
 /** The metadata of a value that a hit rarely needs. */
 interface Details {
-  readonly cache: CacheRows
+  readonly cache: CacheIndex
   readonly key: KeyInput
   readonly size: number
-  /** The era of the shared reads and the generation of the bucket at the time the value was read. */
+  /**
+   * The bucket's generation and `SharedReads.era` when the value was read. The era changes whenever reads may
+   * go to other replicas than before.
+   */
   readonly era: number
   readonly generation: number
   /** The entry's invalidation number, and all slots whose invalidation applies to the entry. */
@@ -86,7 +89,7 @@ export class DecodedMemory {
   private readonly generations: Generations
   private readonly invalidations: Invalidations
   private readonly bytesMax: number
-  private readonly caches = new Map<string, CacheRows>()
+  private readonly caches = new Map<string, CacheIndex>()
   private bytes = 0
   /** The clock hand: the next record to consider for eviction. */
   private hand = 0
@@ -109,28 +112,28 @@ export class DecodedMemory {
   }
 
   /** Returns the index of the cache that uses this bucket. */
-  rowsOf(bucket: string): CacheRows {
-    const rows = this.caches.get(bucket) ?? new CacheRows(bucket)
-    this.caches.set(bucket, rows)
-    return rows
+  indexOf(bucket: string): CacheIndex {
+    const cacheIndex = this.caches.get(bucket) ?? new CacheIndex(bucket)
+    this.caches.set(bucket, cacheIndex)
+    return cacheIndex
   }
 
-  isPlain(row: number): boolean {
-    return this.words[row * rowWords + plainAt] === 1
+  isPlain(index: number): boolean {
+    return this.words[index * recordWords + plainAt] === 1
   }
 
   /** Marks the value and its entry as recently used. As with reads, only one hit in four does this. */
-  countUse(row: number): void {
-    this.words[row * rowWords + usedAt] = 1
-    this.shared.countUse(this.words, row * rowWords)
+  countUse(index: number): void {
+    this.words[index * recordWords + usedAt] = 1
+    this.shared.countUse(this.words, index * recordWords)
   }
 
   /** Returns whether a read of shared memory would still find the entry that this value was decoded from. */
-  isCurrent(row: number): boolean {
+  isCurrent(index: number): boolean {
     const { words } = this
-    const at = row * rowWords
+    const at = index * recordWords
     if (!(this.isSameEra() && this.areSameClears() && this.areSameInvalidations())) this.beginView()
-    return (words[at + viewAt] === this.view || this.isValid(row)) && this.shared.isCurrent(words, at)
+    return (words[at + viewAt] === this.view || this.isValid(index)) && this.shared.isCurrent(words, at)
   }
 
   private isSameEra(): boolean {
@@ -153,10 +156,10 @@ export class DecodedMemory {
     this.invalidated = this.invalidations.changed
   }
 
-  private isValid(row: number): boolean {
-    const details = this.details[row] as Details
+  private isValid(index: number): boolean {
+    const details = this.details[index] as Details
     if (!this.isInEra(details) || this.wasCleared(details) || this.isVoid(details)) return false
-    this.words[row * rowWords + viewAt] = this.view
+    this.words[index * recordWords + viewAt] = this.view
     return true
   }
 
@@ -195,7 +198,7 @@ export class DecodedMemory {
   }
 
   /** Caches the value of the entry that this thread has just read from shared memory. */
-  keep(cache: CacheRows, key: string, entry: Entry, value: unknown, slots: readonly number[]): void {
+  keep(cache: CacheIndex, key: string, entry: Entry, value: unknown, slots: readonly number[]): void {
     const { bytesMax } = this
     const old = cache.byKey.get(key)
     if (old !== undefined) this.remove(old)
@@ -203,8 +206,8 @@ export class DecodedMemory {
       overheadBytes + key.length + (isPlain(value) ? 1 : objectSizeFactor) * (entry.end - entry.start)
     if (size * partMax > bytesMax) return
     while (this.bytes + size > bytesMax) this.evict()
-    const row = this.free.pop() ?? this.values.length
-    const at = row * rowWords
+    const index = this.free.pop() ?? this.values.length
+    const at = index * recordWords
     if (at >= this.words.length) this.grow()
     const { words, doubles } = this
     this.shared.notePlace(words, at)
@@ -212,12 +215,12 @@ export class DecodedMemory {
     words[at + viewAt] = this.view
     words[at + usedAt] = 0
     words[at + plainAt] = isPlain(value) ? 1 : 0
-    doubles[row * rowDoubles + createdAt] = entry.createdAt
-    doubles[row * rowDoubles + expiresAt] = entry.expiresAt
-    doubles[row * rowDoubles + loadMsAt] = entry.loadMs
-    this.values[row] = value
+    doubles[index * recordDoubles + createdAt] = entry.createdAt
+    doubles[index * recordDoubles + expiresAt] = entry.expiresAt
+    doubles[index * recordDoubles + loadMsAt] = entry.loadMs
+    this.values[index] = value
     const { era } = this.shared
-    this.details[row] = {
+    this.details[index] = {
       cache,
       key,
       size,
@@ -226,26 +229,26 @@ export class DecodedMemory {
       number: entry.number,
       slots,
     }
-    cache.byKey.set(key, row)
+    cache.byKey.set(key, index)
     cache.bytes += size
     this.bytes += size
   }
 
   private grow(): void {
-    const words = new Int32Array(Math.max(firstRows * rowWords, 2 * this.words.length))
+    const words = new Int32Array(Math.max(initialRecords * recordWords, 2 * this.words.length))
     words.set(this.words)
     this.words = words
     this.doubles = new Float64Array(words.buffer)
   }
 
-  private remove(row: number): void {
-    const { cache, key, size } = this.details[row] as Details
+  private remove(index: number): void {
+    const { cache, key, size } = this.details[index] as Details
     cache.byKey.delete(key)
     cache.bytes -= size
     this.bytes -= size
-    this.values[row] = undefined
-    this.details[row] = undefined
-    this.free.push(row)
+    this.values[index] = undefined
+    this.details[index] = undefined
+    this.free.push(index)
   }
 
   /**
@@ -254,11 +257,11 @@ export class DecodedMemory {
    */
   private evict(): void {
     for (;;) {
-      const row = this.hand
-      this.hand = row + 1 >= this.values.length ? 0 : row + 1
-      if (this.details[row] === undefined) continue
-      const used = row * rowWords + usedAt
-      if (this.words[used] === 0) return this.remove(row)
+      const index = this.hand
+      this.hand = index + 1 >= this.values.length ? 0 : index + 1
+      if (this.details[index] === undefined) continue
+      const used = index * recordWords + usedAt
+      if (this.words[used] === 0) return this.remove(index)
       this.words[used] = 0
     }
   }
@@ -268,14 +271,14 @@ export class DecodedMemory {
 export class DecodedValues {
   private hits = 0
   private readonly memory: DecodedMemory
-  private readonly own: CacheRows
+  private readonly own: CacheIndex
   private readonly requests: Requests
   private readonly areShared: boolean
 
   /** If `areShared` is true, callers may receive frozen objects as well as primitives. */
   constructor(memory: DecodedMemory, requests: Requests, bucket: string, areShared: boolean) {
     this.memory = memory
-    this.own = memory.rowsOf(bucket)
+    this.own = memory.indexOf(bucket)
     this.requests = requests
     this.areShared = areShared
   }
@@ -305,21 +308,21 @@ export class DecodedValues {
   }
 
   createdAt(index: number): Millis {
-    return this.memory.doubles[index * rowDoubles + createdAt] as Millis
+    return this.memory.doubles[index * recordDoubles + createdAt] as Millis
   }
 
   expiresAt(index: number): Millis {
-    return this.memory.doubles[index * rowDoubles + expiresAt] as Millis
+    return this.memory.doubles[index * recordDoubles + expiresAt] as Millis
   }
 
   loadMs(index: number): Millis {
-    return this.memory.doubles[index * rowDoubles + loadMsAt] as Millis
+    return this.memory.doubles[index * recordDoubles + loadMsAt] as Millis
   }
 
   /**
    * Returns whether to cache the value of a fresh entry that this thread has just read from shared memory
-   * after `findFresh` missed. A new key is admitted on its second read, so values that are read only once cost
-   * little and evict nothing.
+   * after `findFresh` missed. A new key is admitted on its second read, so values that are read only once
+   * cost little and evict nothing.
    */
   wants(key: KeyInput): key is string {
     return typeof key === 'string' && (this.own.byKey.has(key) || this.memory.wasSeen())

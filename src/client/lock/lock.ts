@@ -1,7 +1,8 @@
 // Implements `cluster.lock`: it waits for the lease (lease.ts), renews it while the work runs, and releases
 // it. Waiters take turns within their thread, and then across threads, so that none starves.
 //
-// Invariant: a call resolves only if its lease was valid from before the work started until after it returned.
+// Invariant: a call resolves only if its lease was valid from before the work started until after it
+// returned.
 
 import { onAbort } from '../../base/abort.js'
 import { isTemporary, RingspunError } from '../../base/errors.js'

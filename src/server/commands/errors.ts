@@ -1,6 +1,7 @@
 // Error replies. Errors that also exist in Redis use its messages. ringspun's own errors have the form
 // `-PREFIX code: reason (remedy)`, and clients may rely on the prefix and the code. INDETERMINATE means that
-// the write may have happened, and every other prefix means that it had no effect.
+// the write may have happened, and every other prefix means that it had no effect. The exception is
+// `ERR internal error`, whose outcome is unknown.
 //
 // Invariant: clients never see a stack trace, or the message of an unexpected exception.
 

@@ -2,7 +2,9 @@
 
 const inQueue = (file) => `adapters/bullmq-queue/${file}.js`
 
-/** For each fault: the checker, the module, the function, its faulty version, and what the checker reports. */
+/**
+ * For each fault: the checker, the module, the function, its faulty version, and what the checker reports.
+ */
 export const faults = {
   'concurrent upserts overwrite each other': [
     'concurrency',

@@ -181,7 +181,7 @@ describe('an unreadable log', () => {
     damaged[3] = (damaged[3] as number) ^ 1
     store.commit([{ row: redoRow(2), value: damaged }], 'disk', () => {})
     const memory = fresh()
-    expect(restore(store, memory)?.message).toMatch(/corrupt/)
+    expect(restore(store, memory)?.message).toMatch(/invalid redo row/)
     expect(['a', 'b', 'c'].map((name) => memory.has(key(name), 1))).toEqual([true, false, true])
   })
 

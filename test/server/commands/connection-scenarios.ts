@@ -1,5 +1,5 @@
-// Scenarios (see scenarios.ts) about the state of a connection: client settings, transactions and the selected
-// database. Redis 7 sends the same replies.
+// Scenarios (see scenarios.ts) about the state of a connection: client settings, transactions and the
+// selected database. Redis 7 sends the same replies.
 
 import { abort, arity, array, bulk, type Line, nil, notInteger, queued, syntax, verbatim } from './replies.js'
 

@@ -1,5 +1,5 @@
-// Checks the raw reply to every command in RESP2 and RESP3, and the errors for invalid calls (scenarios.ts). If
-// redis-server is installed, it must send the same replies for the scenarios in `sameAsRedis`.
+// Checks the raw reply to every command in RESP2 and RESP3, and the errors for invalid calls (scenarios.ts).
+// If redis-server is installed, it must send the same replies for the scenarios in `sameAsRedis`.
 
 import { describe, expect, test } from 'vitest'
 import { commandTable } from '../../../src/server/commands/table.js'
