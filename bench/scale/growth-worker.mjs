@@ -132,8 +132,8 @@ function startWork(orders) {
   return counts
 }
 
-async function until(condition) {
-  while (!(await condition())) await sleep(20)
+async function until(condition, everyMs = 20) {
+  while (!(await condition())) await sleep(everyMs)
 }
 
 const nodesOf = async (cluster) => (await cluster.status()).nodes
@@ -286,14 +286,14 @@ const tasks = {
     return { 'start of a cache, CPU ms': micros / 1_000, 'start of a cache, resident MB': resident }
   },
 
-  /** The buckets take turns. The first turn only warms up. */
+  /** The buckets take turns. The first two turns only warm up. */
   async indexedPuts() {
     const cluster = await openCluster()
     const buckets = [cluster.bucket('plain', latest), cluster.bucket('indexed', { ...latest, indexes })]
     await rangeUntilAnswered(buckets[1])
-    const [rounds, count] = [4, 10_000]
+    const [rounds, count] = [8, 4_000]
     const micros = [0, 0]
-    for (let round = 0; round <= rounds; round++) {
+    for (let round = 0; round < 2 + rounds; round++) {
       for (const [at, bucket] of buckets.entries()) {
         const cost = await costOf(async () => {
           await repeat(count, (turn) =>
@@ -301,7 +301,7 @@ const tasks = {
           )
           await cluster.admin.flush()
         })
-        if (round > 0) micros[at] += cost.micros / (rounds * count)
+        if (round >= 2) micros[at] += cost.micros / (rounds * count)
       }
     }
     await cluster.close()
@@ -317,6 +317,31 @@ const tasks = {
       await cluster.close()
     })
     return { '300 MB in values of 100 KB, times written': written / (count * value.length) }
+  },
+
+  /** Compares the binding alone with and without blob files, which keep large values outside the tables. */
+  async blobFiles() {
+    const { openRocksDB } = await import('../stores/growing.mjs')
+    const value = randomBytes(100_000)
+    const figures = {}
+    for (const enableBlobFiles of [false, true]) {
+      const name = enableBlobFiles ? 'blob files' : 'tables'
+      const options = { enableBlobFiles, minBlobSize: 16_384, blobFileSize: 256 * 2 ** 20 }
+      const database = await openRocksDB(`${dir}/${name}`, options)
+      const before = usage()
+      for (let megabytes = 1; megabytes <= 1_500; megabytes++) {
+        const batch = database.write({ autoDestroy: true })
+        for (let at = 0; at < 10; at++) batch.tryPut(randomBytes(12), value)
+        await batch.flush()
+        if (megabytes % 300 !== 0) continue
+        await until(async () => (await database.getProperty('rocksdb.num-running-compactions')) === '0', 200)
+        figures[`${megabytes} MB in ${name}, times written`] =
+          (usage().written - before.written) / megabytes / 1e6
+      }
+      figures[`1500 MB in ${name}, CPU s`] = (usage().micros - before.micros) / 1e6
+      await database.close()
+    }
+    return figures
   },
 
   /** The reaper keeps up if the delay is about the 6 s that its protocol takes with this `reapAfterMs`. */
@@ -335,7 +360,7 @@ const tasks = {
     })
     await sleep(Math.max(0, first - Date.now()))
     const reaped = async () => (await nodesOf(cluster)).reduce((sum, node) => sum + node.reaped, 0)
-    const { micros, read } = await costOf(() => until(async () => (await reaped()) >= count))
+    const { micros, read } = await costOf(() => until(async () => (await reaped()) >= count, 250))
     const delayMs = Date.now() - (first + 10_000)
     await cluster.close()
     return {

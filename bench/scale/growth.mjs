@@ -74,7 +74,7 @@ const steps = {
 }
 
 /** The steps that do not depend on the size. Each has a new directory. */
-const fixedSteps = ['emptyDirectory', 'cacheStart', 'indexedPuts', 'largeValues', 'expiry']
+const fixedSteps = ['emptyDirectory', 'cacheStart', 'indexedPuts', 'largeValues', 'blobFiles', 'expiry']
 const peers = ['lmdb', 'SQLite', 'binding']
 
 export async function run({ seconds, options }) {

@@ -39,16 +39,23 @@ async function openSqlite(dir) {
   }
 }
 
-/** With the settings of a node. As in a node, the requests of one turn of the event loop share a batch. */
-async function openBinding(dir) {
+/** Opens RocksDB with the settings of a node. */
+export async function openRocksDB(dir, options) {
   const RocksDB = createRequire(import.meta.url)('rocksdb')
   const database = new RocksDB(dir, {
     maxBackgroundJobs: 2,
     writeBufferSize: 32 * 2 ** 20,
     maxWriteBufferNumber: 3,
     tableBlockSize: 4096,
+    ...options,
   })
   await database.ready()
+  return database
+}
+
+/** As in a node, the requests of one turn of the event loop share a batch. */
+async function openBinding(dir) {
+  const database = await openRocksDB(dir)
   const perTurn = (create) => {
     let batch
     return () => {
