@@ -1,5 +1,5 @@
 // The stores that bench/scale/growth.mjs compares with, behind the methods of a ringspun bucket. Each keeps
-// one copy and does not fsync. An function returns undefined if its store is not available.
+// one copy and does not fsync. A function returns undefined if its store is not available.
 
 import { mkdirSync } from 'node:fs'
 import { createRequire } from 'node:module'

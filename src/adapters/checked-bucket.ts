@@ -1,7 +1,7 @@
 // Helpers that all adapters share. Adapters store one value per key, so they need a last-write-wins bucket.
 
 import { createHash } from 'node:crypto'
-import { RingspunError } from '../base/errors.js'
+import { RingspunError, withRemedy } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import type { Bucket } from '../client/api.js'
 import { expiresMax } from '../client/bucket/change.js'
@@ -27,7 +27,8 @@ function checkBucket<T>(bucket: Bucket<unknown>, adapter: string): Bucket<T> {
   }
   if (bucket.properties.conflicts !== 'last-write-wins') {
     const reason = `${adapter} needs a bucket with conflicts 'last-write-wins', and '${bucket.name}' keeps siblings`
-    throw new RingspunError('option-invalid', reason, { bucket: bucket.name })
+    const error = new RingspunError('option-invalid', reason, { bucket: bucket.name })
+    throw withRemedy(error, "pass { conflicts: 'last-write-wins' } to cluster.bucket")
   }
   return bucket as Bucket<T>
 }
