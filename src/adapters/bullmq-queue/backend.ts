@@ -122,7 +122,7 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
     await this.ready
   }
 
-  /** Waits for the calls in flight, unless `force` is set. */
+  /** Waits for the calls in flight and for their notifications, unless `force` is set. */
   close(force = false): Promise<void> {
     if (this.closing === undefined) {
       const leave = async () => {
@@ -130,6 +130,9 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
         // This worker may have been woken for a job that another worker must now take.
         if (this.isWorker) this.queue.announce()
         this.queues.leave(this.qualifiedName, this)
+        // The application may close the cluster next, and idle workers elsewhere would not learn of its jobs.
+        const drained = this.queues.drain()
+        if (!force) await drained
         this.emit('close')
       }
       void this.disconnect()
@@ -274,8 +277,12 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
     next?: NextJob,
   ): Promise<Taken> {
     const { queue, batches, limiter } = this.shared
-    // A program that starts a worker and adds jobs at once does not expect `drained` before those jobs.
-    if (this.newsSeen === -1) await batches.settled()
+    if (this.newsSeen === -1) {
+      // A job that arrived between the first read and the subscription would wait for the next poll.
+      await this.ready.catch(() => {})
+      // A program that starts a worker and adds jobs at once does not expect `drained` before those jobs.
+      await batches.settled()
+    }
     this.newsSeen = queue.news
     try {
       const taken = this.isDisconnected

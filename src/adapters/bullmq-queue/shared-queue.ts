@@ -49,6 +49,11 @@ export class SharedQueues {
     shared.users.set(user, '')
   }
 
+  /** Resolves when the events and notifications of all queues have been sent. */
+  drain(): Promise<void> {
+    return this.ports.wire.drain()
+  }
+
   leave(name: string, user: object): void {
     const shared = this.queues.get(name)
     shared?.users.delete(user)

@@ -30,6 +30,7 @@ export class Wire {
   private readonly subscribed = new Set<string>()
   /** By channel, the fragments that later messages must wait for. */
   private readonly sending = new Map<string, Promise<void>>()
+  private readonly publishing = new Set<Promise<void>>()
   private changes = 0
 
   constructor(cluster: Messaging, tag: string) {
@@ -95,6 +96,12 @@ export class Wire {
     this.outbox.set(channel, [item])
   }
 
+  /** Resolves when the items sent so far have left this thread, so that it may close the cluster or exit. */
+  async drain(): Promise<void> {
+    this.flush()
+    await Promise.all([...this.publishing, ...this.sending.values()])
+  }
+
   private flush(): void {
     const all = [...this.outbox]
     this.outbox.clear()
@@ -111,7 +118,8 @@ export class Wire {
     const size = Math.min(fragmentBytesMax, Math.floor(this.cluster.options.valueBytesMax / 2))
     const earlier = this.sending.get(channel)
     if (message.length <= size && earlier === undefined) {
-      void this.publish(channel, message)
+      const published = this.publish(channel, message).finally(() => this.publishing.delete(published))
+      this.publishing.add(published)
       return
     }
     // One fragment at a time, because a burst of them would overflow a mailbox.

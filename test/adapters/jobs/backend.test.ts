@@ -1,9 +1,10 @@
 // Tests the behavior of the BullMQ backend that the two checkers do not reach, on the in-memory stand-in.
 
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { type Job, type Processor, withBackend } from 'bullmq'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { bullmq } from '../../../src/adapters/bullmq.js'
+import { bullmq, type JobCluster } from '../../../src/adapters/bullmq.js'
 import { RingspunError } from '../../../src/base/errors.js'
 import { seededRandom } from '../../../src/base/random.js'
 import { type Faults, MemoryStore, memoryCluster, noFaults } from './memory-cluster.js'
@@ -92,6 +93,28 @@ test('a large bulk has a bounded number of writes in flight, and its ids follow 
   expect(jobs.map(({ id }) => Number(id))).toEqual(numbers)
   expect(await queue.getWaitingCount()).toBe(numbers.length)
   expect(most).toBeLessThan(600)
+})
+
+test('close resolves only after other processes have been notified of a new job', async () => {
+  const store = new MemoryStore()
+  const channel = 'bullmq:work:bull:old'
+  const messages: string[] = []
+  store.channels.on(channel, ({ message }) => messages.push(String(message)))
+  const { queue } = await startProcess(store)
+  await queue.add('job', {})
+  await queue.close()
+  expect(messages.join()).toContain('"list":"wait"')
+})
+
+test('a new worker subscribes to notifications before it first looks for a job', async () => {
+  const store = new MemoryStore()
+  const cluster: JobCluster = memoryCluster(store, noFaults)
+  const subscribe: JobCluster['subscribe'] = (...all) => passTurns(50).then(() => cluster.subscribe(...all))
+  const { Worker } = withBackend(await bullmq({ ...cluster, subscribe }))
+  const worker = new Worker('old', async () => {}, { connection: {} })
+  onTestFinished(() => worker.close(true))
+  await once(worker, 'drained')
+  expect(store.channels.listenerCount('bullmq:work:bull:old')).toBe(1)
 })
 
 test('a log may be larger than a value, and rows that are not awaited precede the result', async () => {
