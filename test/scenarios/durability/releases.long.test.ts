@@ -24,7 +24,9 @@ async function expectOrders(cluster: LocalCluster, release: string): Promise<voi
   expect(await bucket.count()).toBe(orders.length)
   for (const order of orders) expect((await bucket.get(`order-${order.id}`)).value).toEqual(order)
   for (const customer of [3, 4]) {
-    const { entries } = await bucket.range({ index: 'byCustomer', equals: [customer], limit: 100 })
+    // The first range waits until the index is built.
+    const wanted = { index: 'byCustomer', equals: [customer], limit: 100, timeout: 30_000 }
+    const { entries } = await bucket.range(wanted)
     const ids = entries.map(({ value }) => value.id).sort((a, b) => a - b)
     expect(ids).toEqual(orders.filter((order) => order.customer === customer).map(({ id }) => id))
   }
