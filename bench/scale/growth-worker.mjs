@@ -53,7 +53,7 @@ function diskBytes() {
 
 async function openCluster(options = { dir, memory }) {
   const { Cluster } = await import(pathToFileURL(join(settings.build, 'ringspun.js')).href)
-  return Cluster.open({ ...options, log: () => {} })
+  return Cluster.open({ ...options, ...(settings.engine && { store: settings.engine }), log: () => {} })
 }
 
 async function openOrders(options) {
@@ -82,6 +82,15 @@ async function repeat(count, request, inFlight = 64) {
   }
   await Promise.all(Array.from({ length: inFlight }, loop))
 }
+
+/** Wraps a request so that its duration in milliseconds is appended to `durations`. */
+const timed = (durations, request) => async (turn) => {
+  const start = performance.now()
+  await request(turn)
+  durations.push(performance.now() - start)
+}
+
+const p99 = (durations) => durations.sort((a, b) => a - b)[Math.floor(0.99 * durations.length)]
 
 function fill(count, putMany) {
   const putBatch = (batch) => {
@@ -170,19 +179,23 @@ const tasks = {
     const count = 30_000
     const get = () => store.get(keyOf(anyNumber()))
     await repeat(2 * count, get)
-    const gets = await costOf(() => repeat(count, get))
+    const [getMs, putMs] = [[], []]
+    const gets = await costOf(() => repeat(count, timed(getMs, get)))
     const misses = await costOf(() => repeat(count, () => store.get(`${keyOf(anyNumber())}-absent`)))
     const puts = await costOf(async () => {
-      await repeat(count, (turn) => store.put(keyOf(anyNumber()), orderOf(turn)))
+      const put = (turn) => store.put(keyOf(anyNumber()), orderOf(turn))
+      await repeat(count, timed(putMs, put))
       await store.flush?.()
     })
     await store.close()
     return {
       'random get, CPU µs': gets.micros / count,
       'random get, bytes read': gets.read / count,
+      'random get, p99 ms': p99(getMs),
       'absent key, CPU µs': misses.micros / count,
       'overwrite, CPU µs': puts.micros / count,
       'overwrite, bytes written': puts.written / count,
+      'overwrite, p99 ms': p99(putMs),
     }
   },
 

@@ -13,6 +13,7 @@
 //     --dir PARENT       where to create the data directories
 //     --keep PARENT      keep the filled directories there, and reuse them in later runs
 //     --build DIST       measure another build
+// --store sqlite measures ringspun on its SQLite store, which needs Node.js 22.13 or later.
 
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -85,6 +86,7 @@ export async function run({ seconds, options }) {
     dir: `${parent}/data`,
     build: resolve(options.build ?? fileURLToPath(new URL('../../dist', import.meta.url))),
     memory: options.memory === 'default' ? undefined : Number(options.memory ?? 16) * 2 ** 20,
+    engine: options.store,
     crashes: Number(options.crashes ?? 10),
     idleSeconds: Number(options.idle ?? 60),
     loaders: Number(options.loaders ?? 1),
