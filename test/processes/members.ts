@@ -65,7 +65,7 @@ export function isRunning(pid: number): boolean {
   try {
     process.kill(pid, 0)
     // A process that has exited remains a zombie until its parent reaps it.
-    return !readFileSync(`/proc/${pid}/stat`, 'latin1').includes(') Z ')
+    return process.platform !== 'linux' || !readFileSync(`/proc/${pid}/stat`, 'latin1').includes(') Z ')
   } catch {
     return false
   }
