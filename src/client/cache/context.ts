@@ -26,7 +26,7 @@ export interface CacheContext<T> extends LoadContext<T> {
   numbers(): PersistedInvalidations | undefined
 }
 
-/** Classifies an entry. Every read uses this function, so all of them agree on whether an entry is usable. */
+/** Classifies an entry against the current invalidations. A missing entry is 'gone'. */
 export function stateOf<T>(context: CacheContext<T>, entry: Entry | undefined, wall: Millis): EntryState {
   return entry?.stateAt(wall, context.entries.invalidations, context.scopeSlots) ?? 'gone'
 }

@@ -118,8 +118,12 @@ export class Entry {
    * the namespaces that contain the key.
    */
   stateAt(wall: Millis, invalidations: Invalidations, scopeSlots: readonly number[]): EntryState {
+    return this.stateAfter(wall - this.freshUntil(wall, invalidations, scopeSlots))
+  }
+
+  /** Returns the entry's state `past` milliseconds after it stopped being fresh. */
+  stateAfter(past: Millis): EntryState {
     const { data, start } = this
-    const past = wall - this.freshUntil(wall, invalidations, scopeSlots)
     if (past < 0) return 'fresh'
     if (past < data.getFloat64(start + staleAt, true)) return 'stale'
     return past < data.getFloat64(start + graceAt, true) ? 'grace' : 'gone'

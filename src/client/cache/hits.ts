@@ -88,15 +88,13 @@ export function peek<T>(context: CacheContext<T>, stored: KeyInput): Hit<T> | un
   }
 
   const entry = entries.find(stored)
+  if (entry === undefined) return undefined
   const wall = cacheWall()
-  const state = stateOf(context, entry, wall)
-  if (entry === undefined || state === 'gone') return undefined
-  return {
-    value: decode(context, stored, entry, state),
-    state,
-    ageMs: wall - entry.createdAt,
-    freshForMs: entry.freshUntil(wall, entries.invalidations, scopeSlots) - wall,
-  }
+  // Other threads may invalidate the entry at any moment, so the state and the time come from one reading.
+  const freshForMs = entry.freshUntil(wall, entries.invalidations, scopeSlots) - wall
+  const state = entry.stateAfter(-freshForMs)
+  if (state === 'gone') return undefined
+  return { value: decode(context, stored, entry, state), state, ageMs: wall - entry.createdAt, freshForMs }
 }
 
 /** Counts a `get` as a hit, a stale hit or a miss, and returns the entry's state. */
