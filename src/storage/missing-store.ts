@@ -32,10 +32,14 @@ export function hasStores(dir: string): boolean {
   return nodesIn(dir).some((node) => hasStore(join(dir, node)))
 }
 
-/** `dir` is the node's directory. Returns the new path, or undefined if the store was not renamed. */
-export function setAside(dir: string, kind: StoreKind): string | undefined {
+/**
+ * `dir` is the node's directory. Returns the new path, or undefined if the store was not renamed. A caller
+ * that knows that the other nodes are up passes a `lockWaitMs` of 0, so that it does not block on their locks.
+ */
+export function setAside(dir: string, kind: StoreKind, lockWaitMs?: number): string | undefined {
   const others = nodesIn(dirname(dir)).filter((name) => name !== basename(dir))
-  const looksIntact = kind === 'sqlite' ? sqliteStoreLooksIntact : rocksStoreLooksIntact
+  const looksIntact = (store: string) =>
+    kind === 'sqlite' ? sqliteStoreLooksIntact(store, lockWaitMs) : rocksStoreLooksIntact(store)
   if (!others.some((name) => looksIntact(join(dirname(dir), name, objectsFolder)))) return undefined
   for (let number = 1; number <= corruptStoresMax; number++) {
     const aside = asidePath(dir, number)

@@ -143,7 +143,7 @@ export class Machine {
     const dir = this.options.nodeDirectory?.(node)
     if (dir === undefined) return false
     const obstacle = obstacleToNewStore(this.status, node, this.incarnations.keys())
-    const aside = obstacle === undefined ? setAside(dir, this.options.store) : undefined
+    const aside = obstacle === undefined ? setAside(dir, this.options.store, 0) : undefined
     if (aside === undefined) {
       const reason =
         'no other node has an intact store, or too many stores of this node are set aside already'

@@ -185,8 +185,10 @@ export class NodeData {
       })
       if ('incarnationInfo' in outcome) return this.begin(store, outcome)
       this.damage = outcome.damage
-      // A write to SQLite reads pages too, so it can also meet corruption.
-      if (outcome.failed === 'to read' || isCorruption(outcome.error)) await this.replaceStore(outcome.error)
+      // A write to SQLite reads pages too, so it can also meet corruption. After a restart, the start fails
+      // instead, and the machine decides whether the other nodes can refill the store.
+      const isUnusable = outcome.failed === 'to read' || (isCorruption(outcome.error) && !task.hasPredecessor)
+      if (isUnusable) await this.replaceStore(outcome.error)
       else await this.readOnly(outcome.error)
     }
   }

@@ -260,6 +260,17 @@ describe.runIf(hasSqlite)('a corrupt SQLite store', () => {
     expect(isCorruption(error), error.message).toBe(true)
   })
 
+  it('does not look intact merely because a node that is failing to open it holds its lock', async () => {
+    await fill()
+    const program = `
+      const database = new (require('node:sqlite').DatabaseSync)(process.argv[1])
+      database.exec('PRAGMA locking_mode = EXCLUSIVE; DROP TRIGGER after_update')
+      console.log('LOCKED')
+      setTimeout(() => database.close(), 300)`
+    await new Child(process.execPath, ['--no-warnings', '-e', program, database()]).line('LOCKED')
+    expect(sqliteStoreLooksIntact(dir, 30_000)).toBe(false)
+  })
+
   it('is refused as corrupt if its header forbids writing', async () => {
     await fill()
     const writeVersionAt = 18
