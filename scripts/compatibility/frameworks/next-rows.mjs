@@ -70,7 +70,7 @@ const functions = (isNewest) => {
               await sleep(5)
               await handler.updateTags(['tag'], { expire: hour })
             }),
-            'An entry that a tag has expired stays expired',
+            'An entry that was expired through a tag stays expired',
           ],
         ]
       : []),
