@@ -59,7 +59,9 @@ test.runIf(isLinux)('processes share a cache with koffi alone', async () => {
   const home = copyWith(['koffi', '@koromix'])
   expect(await run(home, 'one-cache.mjs', 'workers', './data')).toBe('100 keys, loaded 1 to 1 times')
   const [cluster, bucket] = (await refusals(home)).split('\n')
-  expect(cluster).toMatch(/^storage-unavailable: RocksDB, .* the package rocksdb is missing.*Node\.js 22\.13/)
+  expect(cluster).toMatch(
+    /^storage-unavailable: RocksDB, .* the package rocksdb is not installed.*Node\.js 22\.13/,
+  )
   expect(bucket).toMatch(/^storage-unavailable: durability 'disk' is not possible here: RocksDB, /)
 })
 
