@@ -147,7 +147,9 @@ test.runIf(isLinux)(
     const program = `
     import { Cluster } from 'ringspun'
     const log = (level, text) => level === 'warn' && process.stdout.write(text + '\\n')
-    const open = (memory) => Cluster.open({ dir: './data', nodes: 1, durability: 'memory', shared: { lingerMs: 0, memory }, log })
+    // Without RocksDB, a store that is not named causes a warning of its own.
+    const store = ${hasSqlite} ? 'sqlite' : undefined
+    const open = (memory) => Cluster.open({ dir: './data', nodes: 1, store, durability: 'memory', shared: { lingerMs: 0, memory }, log })
     for (const cluster of [await open(), await open(), await open('socket')]) await cluster.close()`
     const warnings = (await run(home, '--input-type=module', '-e', program)).split('\n')
     expect(warnings).toEqual([expect.stringMatching(/cannot use shared memory.*linux_\w+\/koffi\.node/)])
