@@ -1,6 +1,6 @@
-// Installs the packed package on each platform of platforms.mjs, runs consumer-scenarios.mjs there, and checks
-// that the results match the table in docs/reference/support.md. A platform whose tools cannot be installed is
-// reported as skipped. Exits with 1 if a scenario fails or the table differs.
+// Installs the packed package on each platform of platforms.mjs, runs consumer-scenarios.mjs there, and
+// checks that the results match the table in docs/reference/support.md. A platform whose tools cannot be
+// installed is reported as skipped. Exits with 1 if a scenario fails or the table differs.
 //
 //     npm run build && node scripts/package/check-platforms.mjs [PLATFORM...]
 

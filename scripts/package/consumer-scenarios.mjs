@@ -1,6 +1,6 @@
-// The scenarios that check-platforms.mjs runs on every platform, in a project that has installed ringspun. The
-// last line of output has one result for each column of the support table. The program also serves as its own
-// worker thread and child process.
+// The scenarios that check-platforms.mjs runs on every platform, in a project that has installed ringspun.
+// The last line of output has one result for each column of the support table. The program also serves as its
+// own worker thread and child process.
 //
 //     node consumer-scenarios.mjs [rocksdb|sqlite] [ROLE DIR]
 

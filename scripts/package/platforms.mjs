@@ -1,7 +1,8 @@
 // The platforms that check-platforms.mjs tests. Each has two steps:
 //
 // - `tools(folder)` fetches the runtime or package manager. If it throws, the platform is skipped.
-// - `start(tools, project, tarball)` installs ringspun in the project and returns the output of the scenarios.
+// - `start(tools, project, tarball)` installs ringspun in the project and returns the output of the
+//   scenarios.
 
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

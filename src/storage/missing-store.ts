@@ -34,7 +34,8 @@ export function hasStores(dir: string): boolean {
 
 /**
  * `dir` is the node's directory. Returns the new path, or undefined if the store was not renamed. A caller
- * that knows that the other nodes are up passes a `lockWaitMs` of 0, so that it does not block on their locks.
+ * that knows that the other nodes are up passes a `lockWaitMs` of 0, so that it does not block on their
+ * locks.
  */
 export function setAside(dir: string, kind: StoreKind, lockWaitMs?: number): string | undefined {
   const others = nodesIn(dirname(dir)).filter((name) => name !== basename(dir))

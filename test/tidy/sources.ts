@@ -163,10 +163,25 @@ export function functionsOf(source: Source): FunctionFound[] {
 }
 
 function isChapter(parent: Node | undefined): boolean {
-  if (parent?.type !== 'CallExpression') return false
-  const callee = parent['callee'] as Node
-  const name = nameOf(callee) ?? nameOf(callee['object']) ?? nameOf((callee['callee'] as Node)?.['object'])
-  return name === 'describe'
+  return parent?.type === 'CallExpression' && calledName(parent) === 'describe'
+}
+
+/** Returns `test` for `test(...)`, `test.skip(...)` and `test.each(...)(...)`. */
+function calledName(call: Node): string | undefined {
+  const callee = call['callee'] as Node
+  return nameOf(callee) ?? nameOf(callee['object']) ?? nameOf((callee['callee'] as Node)?.['object'])
+}
+
+/** Returns the titles of a file's tests and suites, without their quotes. */
+export function titlesOf({ program, text }: Source): { at: number; text: string }[] {
+  const titles: { at: number; text: string }[] = []
+  visit(program, (node) => {
+    if (node.type !== 'CallExpression' || !['it', 'test', 'describe'].includes(calledName(node) ?? '')) return
+    const [title] = node['arguments'] as readonly Node[]
+    if (title?.type === 'TemplateLiteral' || typeof title?.['value'] === 'string')
+      titles.push({ at: title.start, text: text.slice(title.start + 1, title.end - 1) })
+  })
+  return titles
 }
 
 /** Returns the names of a file's top-level function declarations. */
