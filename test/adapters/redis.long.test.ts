@@ -78,7 +78,7 @@ describe.skipIf(!hasRedis)('caches on several hosts', () => {
   test('share loads and changes through ioredis', async () => {
     const manual = readFileSync(new URL('../../docs/guides/hosts.md', import.meta.url), 'utf8')
     const [, commands = '', channel = ''] =
-      /needs\s+`(\+get [^`]+)`,\s+the channel `([^`]+)`/.exec(manual) ?? []
+      /commands\s+`(\+get [^`]+)`,\s+the channel `([^`]+)`/.exec(manual) ?? []
     const permissions = [...commands.split(' '), channel, '~app:users:*']
     const { path } = await startRedis('--user', 'limited', 'on', '>secret', ...permissions)
     const user = { username: 'limited', password: 'secret', enableReadyCheck: false }

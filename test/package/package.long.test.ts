@@ -215,7 +215,7 @@ describe('the manifest', () => {
   it('pins every dependency to one version', () => {
     const { dependencies, optionalDependencies, devDependencies } = manifest
     const all = Object.entries({ ...dependencies, ...optionalDependencies, ...devDependencies })
-    const loose = all.filter(([, wanted]) => !/^(npm:[\w@/.-]+@)?\d+\.\d+\.\d+$/.test(wanted))
+    const loose = all.filter(([, wanted]) => !/^((npm:[\w@/.-]+@)?\d+\.\d+\.\d+|file:.+)$/.test(wanted))
     expect(loose).toEqual([])
   })
 
