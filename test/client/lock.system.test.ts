@@ -119,3 +119,22 @@ test('invalid arguments are refused', async () => {
   await expectRefused(() => cluster.lock('a', work, { ttl: 5 }), 'option-invalid')
   await expectRefused(() => cluster.lock('a', work, { retries: 1 } as never), 'option-unknown')
 })
+
+test('a lock that is released by force is reported as lost, even if the work ends before the next renewal', async () => {
+  const work = () => cluster.bucket('ringspun.locks').delete('forced', patient)
+  const call = cluster.lock('forced', work, { ...patient, ttl: 600_000 })
+  await expect(call).rejects.toMatchObject({ code: 'lock-lost' })
+})
+
+test('the work does not start if the signal is aborted while the lock is being written', async () => {
+  const controller = new AbortController()
+  let hasRun = false
+  const work = () => {
+    hasRun = true
+  }
+  const call = cluster.lock('late abort', work, { ...patient, signal: controller.signal })
+  controller.abort()
+  await expect(call).rejects.toMatchObject({ code: 'aborted' })
+  expect(hasRun).toBe(false)
+  expect(await cluster.lock('late abort', () => 'free', patient)).toBe('free')
+})

@@ -15,11 +15,14 @@ export class LockLease {
   token = 0
   /** The key does not expire before this time, unless the wall clock jumps. */
   validUntil: Millis = 0
+  /** Whether `release` found that the claim had disappeared before it was due to expire. */
+  wasRevoked = false
   private readonly owner = randomUUID()
   private readonly bucket: Bucket<unknown>
   private readonly name: string
   private readonly ttl: Millis
   private hasWritten = false
+  private hasDeleted = false
 
   constructor(bucket: Bucket<unknown>, name: string, ttl: Millis) {
     this.bucket = bucket
@@ -46,8 +49,12 @@ export class LockLease {
   async release(waits: RequestOptions): Promise<void> {
     if (!this.hasWritten) return
     const { value, context } = await this.bucket.get(this.name, waits)
-    if (value === this.owner)
-      await this.bucket.delete(this.name, { ...waits, context, condition: 'unchanged' })
+    if (value !== this.owner) {
+      this.wasRevoked = !this.hasDeleted && now() < this.validUntil
+      return
+    }
+    this.hasDeleted = true
+    await this.bucket.delete(this.name, { ...waits, context, condition: 'unchanged' })
   }
 
   private async write(context: string | undefined, waits: RequestOptions): Promise<number> {

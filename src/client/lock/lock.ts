@@ -51,23 +51,30 @@ export class Locks {
     this.core.requests.check(signal)
     const lease = new LockLease(this.openBucket(), name, ttl)
     const turn = this.waiters.join([name])
+    let result: R
     try {
       if (turn.ready !== undefined) await wait.for(turn.ready)
       await this.acquire(lease, hash, wait)
+      if (signal?.aborted) wait.check()
       // A lost lock is free for the next waiter, even if the work never returns.
-      return await new Tenure(this.core, lease, name, ttl, turn.leave).run(work, signal)
+      result = await new Tenure(this.core, lease, name, ttl, turn.leave).run(work, signal)
     } finally {
       await release(lease)
       turn.leave()
     }
+    // The key may have been deleted since the last renewal, which only the release can notice.
+    if (lease.wasRevoked) throw lockLost(name, 'it has expired or was deleted')
+    return result
   }
 
   private async acquire(lease: LockLease, hash: number, wait: Wait): Promise<void> {
-    const line = new UpdateLine(this.core.caches, hash)
+    const { caches, requests } = this.core
+    const line = new UpdateLine(caches, hash)
     try {
       for (let pauseMs = 1, isFirst = true; ; pauseMs = Math.min(2 * pauseMs, pollMsMax), isFirst = false) {
-        const mustQueue = line.isJoined ? line.needsRenewal : !isFirst || line.isContested
-        if (mustQueue) await line.waitForTurn(() => !wait.isOver)
+        // Without shared memory, a thread cannot see whether others are waiting, so it always queues.
+        const mustQueue = line.isJoined ? line.needsRenewal : !isFirst || line.isContested || caches.areCopies
+        if (mustQueue) await line.waitForTurn(() => !wait.isOver && !requests.refuses(undefined))
         wait.check()
         if (await lease.acquire({ timeout: wait.leftMs }).catch(ifTemporary(false))) return
         await sleep(pauseMs)
@@ -187,8 +194,7 @@ class Tenure {
   private lose(why: string, cause?: unknown): void {
     if (this.isOver) return
     this.stop()
-    const { name: lock } = this
-    this.loss = new RingspunError('lock-lost', `lock ${describe(lock)} was lost: ${why}`, { lock }, cause)
+    this.loss = lockLost(this.name, why, cause)
     this.working.abort(this.loss)
     this.onLost()
   }
@@ -198,6 +204,10 @@ class Tenure {
     clearTimeout(this.renewalTimer)
     clearTimeout(this.expiryTimer)
   }
+}
+
+function lockLost(lock: string, why: string, cause?: unknown): RingspunError {
+  return new RingspunError('lock-lost', `lock ${describe(lock)} was lost: ${why}`, { lock }, cause)
 }
 
 /** Never fails: a lock that cannot be released expires. A renewal in flight may force a second attempt. */
