@@ -4,7 +4,9 @@ import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import { expect, test } from 'vitest'
-import { errorOf, expectRefused, openShared, openSmall } from './helpers.js'
+import { Cluster } from '../../dist/index.js'
+import { temporary } from '../runtime/threads/cluster-helpers.js'
+import { errorOf, expectRefused, openShared, openSmall, small } from './helpers.js'
 
 const cluster = await openShared()
 const patient = { timeout: 60_000 }
@@ -137,4 +139,16 @@ test('the work does not start if the signal is aborted while the lock is being w
   await expect(call).rejects.toMatchObject({ code: 'aborted' })
   expect(hasRun).toBe(false)
   expect(await cluster.lock('late abort', () => 'free', patient)).toBe('free')
+})
+
+test('a process without shared memory takes locks in turn, and its waiters notice close()', async () => {
+  const shared = { memory: 'socket', lingerMs: 0 } as const
+  const relayed = await Cluster.open({ ...small, dir: temporary(), shared })
+  const tokens = await Promise.all([1, 2, 3].map(() => relayed.lock('turns', ({ token }) => token, patient)))
+  expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b))
+
+  await relayed.bucket('ringspun.locks').put('taken', 'another owner', patient)
+  const waiter = errorOf(() => relayed.lock('taken', () => {}, patient))
+  await relayed.close()
+  expect(await waiter).toMatchObject({ code: 'closed' })
 })
