@@ -15,6 +15,8 @@ import { keyText } from '../keys.js'
 export class BucketKeys {
   /** The key that `prepare` last packed and hashed. It is overwritten by the next call. */
   words: KeyWords
+  /** The generation of the bucket that `words` belongs to. */
+  generation = 0
   private readonly core: ClusterCore
   private readonly bucket: string
   /**
@@ -53,7 +55,8 @@ export class BucketKeys {
     if (generations !== this.generations) this.place = undefined
     this.generations = generations
     this.changes = generations.changes
-    const prefix = bucketPrefix(this.bucket, generations.of(this.bucket))
+    this.generation = generations.of(this.bucket)
+    const prefix = bucketPrefix(this.bucket, this.generation)
     if (prefix === this.currentPrefix) return
     this.currentPrefix = prefix
     this.words = new KeyWords(prefix, new KeyWords(bucketPrefix(this.bucket)))

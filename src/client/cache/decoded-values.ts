@@ -51,8 +51,6 @@ class CacheIndex {
   readonly bucket: string
   /** The approximate heap size of the values. */
   bytes = 0
-  /** The bucket's generation, which counts its clears. */
-  generation = 0
 
   constructor(bucket: string) {
     this.bucket = bucket
@@ -64,11 +62,12 @@ interface Details {
   readonly cache: CacheIndex
   readonly key: KeyInput
   readonly size: number
-  /**
-   * The bucket's generation and `SharedReads.era` when the value was read. The era changes whenever reads may
-   * go to other replicas than before.
-   */
+  /** `SharedReads.era` when the value was read. It changes whenever reads may go to other replicas. */
   readonly era: number
+  /**
+   * The bucket's generation in the key that was read. It must not be looked up separately, because a clear
+   * stores the next generation shortly before requests start to use it.
+   */
   readonly generation: number
   /** The entry's invalidation number, and all slots whose invalidation applies to the entry. */
   readonly number: number
@@ -172,8 +171,7 @@ export class DecodedMemory {
    * keys.
    */
   private wasCleared({ cache, generation }: Details): boolean {
-    if (this.clears !== 0) cache.generation = this.generations.of(cache.bucket)
-    return cache.generation !== generation
+    return this.generations.of(cache.bucket) !== generation
   }
 
   private isVoid({ slots, number }: Details): boolean {
@@ -198,7 +196,14 @@ export class DecodedMemory {
   }
 
   /** Caches the value of the entry that this thread has just read from shared memory. */
-  keep(cache: CacheIndex, key: string, entry: Entry, value: unknown, slots: readonly number[]): void {
+  keep(
+    cache: CacheIndex,
+    key: string,
+    entry: Entry,
+    value: unknown,
+    slots: readonly number[],
+    generation: number,
+  ): void {
     const { bytesMax } = this
     const old = cache.byKey.get(key)
     if (old !== undefined) this.remove(old)
@@ -220,15 +225,7 @@ export class DecodedMemory {
     doubles[index * recordDoubles + loadMsAt] = entry.loadMs
     this.values[index] = value
     const { era } = this.shared
-    this.details[index] = {
-      cache,
-      key,
-      size,
-      era,
-      generation: cache.generation,
-      number: entry.number,
-      slots,
-    }
+    this.details[index] = { cache, key, size, era, generation, number: entry.number, slots }
     cache.byKey.set(key, index)
     cache.bytes += size
     this.bytes += size
@@ -328,9 +325,12 @@ export class DecodedValues {
     return typeof key === 'string' && (this.own.byKey.has(key) || this.memory.wasSeen())
   }
 
-  /** Caches a value. `slots` are all slots whose invalidation applies to the entry. */
-  keep(key: string, entry: Entry, value: unknown, slots: readonly number[]): void {
-    this.memory.keep(this.own, key, entry, value, slots)
+  /**
+   * Caches a value. `slots` are all slots whose invalidation applies to the entry, and `generation` is the
+   * generation of the bucket in which it was found.
+   */
+  keep(key: string, entry: Entry, value: unknown, slots: readonly number[], generation: number): void {
+    this.memory.keep(this.own, key, entry, value, slots, generation)
   }
 }
 

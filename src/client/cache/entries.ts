@@ -98,8 +98,10 @@ export class Entries {
   freshValueOf(key: KeyInput, entry: Entry, scopeSlots: readonly number[]): unknown {
     const { value } = entry
     const canKeep = this.areShared ? freeze(value) : typeof value !== 'object' || value === null
-    if (canKeep && this.decoded?.wants(key))
-      this.decoded.keep(key, entry, value, [...scopeSlots, ...entry.slots, this.slotOf(key)])
+    if (canKeep && this.decoded?.wants(key)) {
+      const slots = [...scopeSlots, ...entry.slots, this.slotOf(key)]
+      this.decoded.keep(key, entry, value, slots, this.values.internalKeys.generation)
+    }
     return value
   }
 

@@ -16,9 +16,9 @@ const reader = (method, plant) => ({ 'storage/buffer/reader.js': { [`ObjectReade
 const without = (chosen) => ({
   'client/cache/decoded-values.js': {
     'DecodedValues.keep': (keep) =>
-      function (key, entry, value, slots) {
+      function (key, entry, value, slots, generation) {
         const rest = slots.filter((_, i, all) => !chosen(i, all.length))
-        return keep.call(this, key, entry, value, rest)
+        return keep.call(this, key, entry, value, rest, generation)
       },
   },
 })
