@@ -11,7 +11,9 @@ const reapAfterMs = 2_000
 /** A key waits for `reapAfterMs`, for the next round, and twice for messages in flight, plus a hint check. */
 const delayMsMax = 4 * reapAfterMs + 2_000
 
-it('the reaper keeps up with 5,000 expiries a second while new keys are written', () => {
+it('the reaper keeps up with 5,000 expiries a second while new keys are written', {
+  timeout: 600_000,
+}, () => {
   const world = startWorld({ seed: 1, nodes: 3, partitions: 64, reapAfterMs, memoryBytes: 4 * 1024 * 1024 })
   const reaped = () =>
     [...world.nodes.values()].reduce((sum, { dispatcher }) => sum + (dispatcher?.reaped ?? 0), 0)

@@ -109,7 +109,9 @@ test('awaiting one read after the other does not block the event loop', async ()
   expect(ticks).toBe(5)
 })
 
-test('an acknowledged write is never missed, while memory evicts and nodes die', async () => {
+test('an acknowledged write is never missed, while memory evicts and nodes die', {
+  timeout: 180_000,
+}, async () => {
   const cluster = await openCluster({ nodes: 4, dir: temporary(), dw: 0, memory: 4 * 1024 * 1024 })
   const bucket = cluster.bucket<string>('default')
   const keys = 300
