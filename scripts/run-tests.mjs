@@ -36,6 +36,6 @@ const vitest = join(root, 'node_modules/vitest/vitest.mjs')
 const { status } = spawnSync(process.execPath, [vitest, 'run', ...args(), ...options], {
   cwd: root,
   stdio: 'inherit',
-  env: { ...process.env, RINGSPUN_RUNS: '1', ...env },
+  env: { RINGSPUN_RUNS: '1', ...process.env, ...env },
 })
 process.exit(status ?? 1)

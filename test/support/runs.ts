@@ -1,12 +1,14 @@
 // Scales how much of a test runs. `npm test` runs a twentieth of the seeds and generated cases, and only some
-// rows of slow tables. `npm run test:long` runs everything. The seeds of the short run are the first seeds of
-// the long run.
+// rows of slow tables. `npm run test:long` runs everything, and CI a quarter of the seeds. A smaller share
+// runs the first seeds of a larger one.
+
+const shortShare = 0.05
 
 /**
  * The share of runs, where 1 means all. A larger value searches for rare failures: `RINGSPUN_RUNS=50 npx
  * vitest run FILE`.
  */
-const share = Number(process.env['RINGSPUN_RUNS'] ?? 0.05)
+const share = Number(process.env['RINGSPUN_RUNS'] ?? shortShare)
 
 /** The number of runs out of `all`, at least 1. */
 export function runs(all: number): number {
@@ -23,7 +25,7 @@ export function seeds(first: number, last: number): number[] {
  * the same mechanism.
  */
 export function some<T>(table: readonly T[], count: number): readonly T[] {
-  if (share >= 1 || count >= table.length) return table
+  if (share > shortShare || count >= table.length) return table
   const step = (table.length - 1) / Math.max(1, count - 1)
   return Array.from({ length: count }, (_, index) => table[Math.round(index * step)] as T)
 }
