@@ -46,6 +46,9 @@ export const errorTable = {
     "read the key, merge its values and put the result with the context of that read, or set the bucket's `conflicts` to 'last-write-wins'",
   ),
   'batch-too-large': refused('split the batch into smaller batches'),
+  'transaction-too-large': refused(
+    'use fewer keys, shorter keys or smaller values in one transaction; its new values together must fit in `valueBytesMax`',
+  ),
   'cursor-invalid': refused('restart the scan or range without a cursor'),
   'type-mismatch': refused(
     'use the methods for the type that the key or field holds (counter, map, set or plain value), or delete it first',

@@ -113,6 +113,16 @@ export const limits = {
   bucketTtlMsMax: 3_153_600_000_000 as Millis,
   /** Maximum number of keys in one `getMany`, `putMany` or `deleteMany` call. */
   batchKeysMax: 100_000,
+  /** Maximum number of keys in one transaction. */
+  transactionKeysMax: 256,
+  /** Maximum size of all keys of one transaction. Its new values together are limited by `valueBytesMax`. */
+  transactionKeyBytesMax: 60 * KiB,
+  /** How long the `id` of a committed transaction is remembered. */
+  transactionIdMs: 86_400_000 as Millis,
+  /** Maximum number of buckets that have taken part in a transaction. */
+  transactionalBucketsMax: 1024,
+  /** Maximum number of backups and listings that read such buckets at the same time. Further ones wait. */
+  snapshotsMax: 16,
   /** Maximum number of indexes per bucket. */
   indexesMax: 16,
   /** Maximum number of fields per index. */

@@ -19,6 +19,7 @@ export const layers = [
   'src/core/membership',
   'src/core/protocol',
   'src/replication',
+  'src/transactions',
   'src/actors',
   'src/storage/backup',
   'src/storage/buffer',
@@ -38,6 +39,7 @@ export const layers = [
   'src/lab/sim/home',
   'src/lab/sim',
   'src/lab/sim/hosts',
+  'src/lab/sim/transactions',
   'src/lab/load',
   'src/lab/tune',
   'src/lab/paper',
@@ -66,6 +68,7 @@ const pureLayers: readonly Layer[] = [
   'src/storage/backup',
   'src/core/quorum',
   'src/replication',
+  'src/transactions',
   'src/core/merkle',
   'src/core/membership',
   'src/core/protocol',
@@ -74,6 +77,7 @@ const pureLayers: readonly Layer[] = [
   'src/lab/sim/home',
   'src/lab/sim',
   'src/lab/sim/hosts',
+  'src/lab/sim/transactions',
 ]
 
 /**
@@ -84,8 +88,14 @@ export function isPure(path: string): boolean {
   return layer !== undefined && pureLayers.includes(layer)
 }
 
-/** Pure folders that may use promises, to talk to a home. Tests settle those promises in virtual time. */
-const waitingLayers: readonly Layer[] = ['src/replication', 'src/lab/sim/home', 'src/lab/sim/hosts']
+/** Pure folders that may use promises, to talk to a home or the nodes. Tests settle them in virtual time. */
+const waitingLayers: readonly Layer[] = [
+  'src/replication',
+  'src/transactions',
+  'src/lab/sim/home',
+  'src/lab/sim/hosts',
+  'src/lab/sim/transactions',
+]
 
 export function mayWait(path: string): boolean {
   const layer = layerOf(path)

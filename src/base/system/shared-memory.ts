@@ -33,6 +33,7 @@ export type SharedMemoryName =
   | 'decisions'
   | 'bucket generations'
   | 'buckets with a home'
+  | 'transactional buckets'
   | 'bells'
   | 'links'
   | 'clock'

@@ -1,0 +1,150 @@
+// One attempt to commit a transaction. It locks every key with a pending version, writes the commit record,
+// and then replaces the pending versions with their final values.
+//
+// Invariants: the record is written only after every lock was acknowledged. Once that write may have been
+// sent, only the record can say whether the keys get their old or their new values.
+
+import { RingspunError } from '../base/errors.js'
+import type { Key, Millis } from '../base/units.js'
+import type { Context, StoredObject } from '../core/versions/object.js'
+import { encodeObject } from '../core/versions/object-codec.js'
+import { encodePending, pendingCodec, pendingIn } from '../core/versions/pending.js'
+import { type ExactKeys, valueIn } from './exact-keys.js'
+import {
+  aborted,
+  type CommitRecord,
+  commitWindowMs,
+  createRecord,
+  deleteRecord,
+  readRecord,
+  type Writes,
+} from './records.js'
+import type { Resolver } from './resolver.js'
+
+/** Others wait this long for an attempt before they abort it, plus `holdMsPerKey` for each of its keys. */
+export const holdMs: Millis = 1_000
+const holdMsPerKey: Millis = 20
+/** How long the owner tries to unlock its keys. After that, other clients and the sweeper do it. */
+const unlockMsMax: Millis = 5_000
+
+interface Lock {
+  readonly before: StoredObject | undefined
+  /** The context of the pending version. Undefined if its write has not been acknowledged. */
+  context: Context | undefined
+}
+
+export class Attempt {
+  /** The end of the call or of the commit window, whichever comes first. */
+  readonly deadline: Millis
+  /** True while a commit record may exist, or may still be written, without the owner knowing. */
+  isInDoubt = false
+  private readonly id: string
+  private readonly keys: ExactKeys
+  private readonly resolver: Resolver
+  private readonly yieldsAt: Millis
+  private readonly windowEnd: Millis
+  private readonly locks = new Map<Key, Lock>()
+  private record = aborted
+
+  constructor(keys: ExactKeys, resolver: Resolver, keyCount: number, callDeadline: Millis) {
+    const { ports } = keys
+    const now = ports.now()
+    this.keys = keys
+    this.resolver = resolver
+    this.id = ports.newId()
+    this.windowEnd = now + commitWindowMs
+    this.deadline = Math.min(callDeadline, this.windowEnd)
+    this.yieldsAt = ports.wall() + Math.min(holdMs + keyCount * holdMsPerKey, this.deadline - now)
+  }
+
+  /** Locks a key if it still has this version, which must not be a pending one. */
+  async lock(key: Key, before: StoredObject | undefined): Promise<boolean> {
+    const { keys } = this
+    const bytes = encodePending(this.id, this.yieldsAt, before && encodeObject(before, keys.ports.hash(key)))
+    const lock: Lock = { before, context: undefined }
+    this.locks.set(key, lock)
+    lock.context = await keys.replace(
+      key,
+      before,
+      { encoding: pendingCodec, bytes, expires: 0 },
+      this.deadline,
+    )
+    if (lock.context === undefined) this.locks.delete(key)
+    return lock.context !== undefined
+  }
+
+  /** Locks the keys concurrently, and waits for all responses even if one is a failure. */
+  async lockAll(keys: readonly Key[], versions: readonly (StoredObject | undefined)[]): Promise<boolean> {
+    const results = await Promise.allSettled(keys.map((key, at) => this.lock(key, versions[at])))
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+    return results.every((result) => result.status === 'fulfilled' && result.value)
+  }
+
+  /** Whether all locks were still in place at one moment during this call. */
+  async holdsAll(): Promise<boolean> {
+    const objects = await Promise.all([...this.locks.keys()].map((key) => this.keys.read(key, this.deadline)))
+    return objects.every((object) => pendingIn(object)?.transaction === this.id)
+  }
+
+  get mayHaveCommitted(): boolean {
+    return this.isInDoubt || this.record.isCommitted
+  }
+
+  /**
+   * Returns false if another client has aborted the attempt, or if `isWanted` has turned false before a record
+   * could be written. After an error, check `isInDoubt`.
+   */
+  async commit(writes: Writes, isWanted: () => boolean): Promise<boolean> {
+    const wanted = { isCommitted: true, writes }
+    const step = async () => (this.isInDoubt || isWanted() ? this.decide(wanted) : aborted)
+    const record = await this.keys.retry(this.deadline, step)
+    if (!record.isCommitted && this.isInDoubt && !this.isInWindow())
+      throw new RingspunError('deadline', 'the commit record was read too late to be trusted')
+    this.record = record
+    this.isInDoubt = false
+    return record.isCommitted
+  }
+
+  /** After the window, the sweeper may have deleted `committed`, and a slow reader written `aborted`. */
+  private isInWindow(): boolean {
+    return this.keys.ports.now() <= this.windowEnd
+  }
+
+  private async decide(wanted: CommitRecord): Promise<CommitRecord> {
+    const { keys, id, deadline, isInDoubt: wasInDoubt } = this
+    this.isInDoubt = true
+    try {
+      if (await createRecord(keys, id, wanted, deadline)) return wanted
+    } catch (error) {
+      if (error instanceof RingspunError && error.outcome === 'refused') this.isInDoubt = wasInDoubt
+      throw error
+    }
+    // The record that exists may come from an earlier request of this attempt, whose response was lost.
+    return (await readRecord(keys, id, deadline)) ?? aborted
+  }
+
+  /** Unlocks the keys, unless the outcome is unknown. Never rejects. */
+  async finish(): Promise<void> {
+    if (this.isInDoubt) return
+    const deadline = this.keys.ports.now() + unlockMsMax
+    const results = await Promise.allSettled(
+      [...this.locks].map(([key, lock]) => this.unlock(key, lock, deadline)),
+    )
+    if (this.record.isCommitted && results.every(({ status }) => status === 'fulfilled'))
+      void deleteRecord(this.keys, this.id, deadline).catch(() => {})
+  }
+
+  private async unlock(key: Key, { before, context }: Lock, deadline: Millis): Promise<void> {
+    const { record } = this
+    if (context !== undefined) {
+      const value = record.writes.has(key) ? record.writes.get(key) : valueIn(before)
+      try {
+        // If the condition fails, another client has unlocked the key.
+        return void (await this.keys.write(key, value, 'unchanged', context, deadline))
+      } catch {
+        // The key itself shows whether the write took effect.
+      }
+    }
+    await this.resolver.complete(key, this.id, record, deadline)
+  }
+}

@@ -1,0 +1,70 @@
+// What the transaction protocol needs from its surroundings. The client (client/transactions/) and the
+// simulator (lab/sim/transactions/) each provide it, and run the same protocol code.
+//
+//     exact-keys.ts    reads and conditional writes of single keys, on which everything else is built
+//     transaction.ts   one call of `update`: its attempts, and its turn among other writers (start here)
+//     attempt.ts       locking the keys, committing and unlocking
+//     records.ts       the commit records
+//     resolver.ts      what a reader or writer does when it meets a pending version
+//     snapshots.ts     consistent views of whole buckets, for backups and listings
+//     sweeper.ts       removes what dead clients have left behind
+
+import type { Key, Millis, Partition } from '../base/units.js'
+import type { Range, RangeAnswered } from '../core/protocol/range.js'
+import type { Get, GetAnswered } from '../core/protocol/read.js'
+import type { Level, Put, PutAnswered, PutFailed } from '../core/protocol/write.js'
+import type { StoredObject } from '../core/versions/object.js'
+
+/** The internal buckets, all of which are exact. */
+export const recordsBucket = '@commits'
+export const receiptsBucket = '@receipts'
+export const snapshotsBucket = '@snapshots'
+
+export function isTransactionBucket(name: string): boolean {
+  return name === recordsBucket || name === receiptsBucket || name === snapshotsBucket
+}
+
+export interface Quorums {
+  readonly n: number
+  readonly r: number
+  readonly w: number
+  readonly durability: Level
+}
+
+/** A first-come, first-served queue of the threads that write one key. It affects only fairness. */
+export interface Line {
+  readonly isJoined: boolean
+  readonly isContested: boolean
+  waitForTurn(isWanted: () => boolean): Promise<void>
+  leave(): void
+}
+
+/** The events that the metrics count, in addition to the outcomes of calls. */
+export type TransactionEvent = 'conflicts' | 'abortedOthers'
+
+export interface TransactionPorts {
+  /** A monotonic clock that all threads and processes share. Deadlines refer to it. */
+  now(): Millis
+  wall(): Millis
+  /** Starts a timer, and returns a function that cancels it. */
+  after(ms: Millis, run: () => void): () => void
+  /** Returns a binary string of `transactionIdBytes` bytes that was never returned before. */
+  newId(): string
+  /** Requests reject with a `RingspunError`, and their responses may contain pending versions. */
+  get(message: Get, deadline: Millis): Promise<GetAnswered>
+  /** A failed condition is a response, not an error. No node starts the write after the deadline. */
+  put(message: Put, deadline: Millis): Promise<PutAnswered | PutFailed>
+  range(message: Range, deadline: Millis): Promise<RangeAnswered>
+  /** Reads shared memory, which may hold an unacknowledged write. Returns undefined if that is impossible. */
+  peek(key: Key): { readonly object: StoredObject | undefined } | undefined
+  hash(key: Key): number
+  partitionOf(key: Key): Partition
+  quorumsOf(bucket: string): Quorums
+  /** The prefix of the bucket's internal keys in its current generation. */
+  prefixOf(bucket: string): string
+  /** Marks a bucket as one that may contain pending versions. Returns undefined if it is marked already. */
+  declare(bucket: string): Promise<void> | undefined
+  isDeclared(bucket: string): boolean
+  lineOf(key: Key): Line | undefined
+  count(event: TransactionEvent): void
+}

@@ -1,0 +1,304 @@
+// One call of `update`. It is optimistic at first: it reads the keys, runs the function, and locks the keys
+// only if they are unchanged. After repeated conflicts it locks the keys first, one by one in key order, so
+// that a transaction over many keys is not starved by smaller ones.
+//
+// Invariants: the function sees only values that the keys held at one moment. A transaction that holds locks
+// waits only for keys that sort after them, so transactions cannot deadlock.
+
+import { isTemporary, RingspunError } from '../base/errors.js'
+import { bucketOf, bucketPrefix } from '../base/internal-key.js'
+import { limits } from '../base/limits.js'
+import type { Key, Millis } from '../base/units.js'
+import type { StoredObject } from '../core/versions/object.js'
+import { isPending } from '../core/versions/pending.js'
+import { Attempt, holdMs } from './attempt.js'
+import { holdsDataType, isLive, isSameVersion, valueIn } from './exact-keys.js'
+import { type Line, receiptsBucket } from './ports.js'
+import type { Writes } from './records.js'
+import type { Transactions } from './transactions.js'
+
+export type Versions = readonly (StoredObject | undefined)[]
+
+export interface TransactionCall {
+  /** Returns the distinct internal keys. It is called for each attempt, because a clear changes them. */
+  keys(): readonly Key[]
+  /** Returns the writes, or undefined to write nothing. */
+  change(versions: Versions, keys: readonly Key[]): Writes | undefined | Promise<Writes | undefined>
+  readonly deadline: Millis
+  /** Makes the call idempotent. A binary string. */
+  readonly id?: string | undefined
+  /** False for a batch read, which does not queue behind this thread's transactions. */
+  readonly isQueued?: boolean
+  /** Receives a description of each step, for `explain`. */
+  readonly note?: ((step: string) => void) | undefined
+}
+
+export interface TransactionOutcome {
+  /** `replayed` means that an earlier call with the same ID has committed. */
+  readonly result: 'committed' | 'read' | 'replayed'
+  /** The versions that the last attempt read. */
+  readonly versions: Versions
+  readonly tries: number
+}
+
+type Decision =
+  | { readonly result: 'committed'; readonly writes: Writes }
+  | { readonly result: 'read' | 'replayed' }
+
+const optimisticTries = 2
+const retryMsMax: Millis = 200
+const noBytes = Buffer.alloc(0)
+
+export class Transaction {
+  private readonly shared: Transactions
+  private readonly call: TransactionCall
+  private readonly receipt: Key | undefined
+  private attempt: Attempt | undefined
+  private line: Line | undefined
+  private tries = 0
+  /** False if the function is too slow to run under locks, or a key holds a CRDT, which cannot be locked. */
+  private mayLockFirst = true
+  private isCancelled = false
+  private interrupt = () => {}
+
+  constructor(shared: Transactions, call: TransactionCall) {
+    this.shared = shared
+    this.call = call
+    this.receipt = call.id === undefined ? undefined : ((bucketPrefix(receiptsBucket) + call.id) as Key)
+  }
+
+  /** Stops the transaction as soon as possible. Returns true if it certainly does not commit. */
+  cancel(): boolean {
+    this.isCancelled = true
+    this.interrupt()
+    return this.attempt?.mayHaveCommitted !== true
+  }
+
+  /** Resolves at the commit point. The keys are unlocked afterwards. */
+  async run(): Promise<TransactionOutcome> {
+    const { shared, call } = this
+    const keys = call.keys()
+    const turn = call.isQueued === false ? undefined : shared.turns.join(keys)
+    const first = keys.reduce((least, key) => (key < least ? key : least))
+    this.line = turn && shared.ports.lineOf(first)
+    shared.running++
+    try {
+      if (turn?.ready !== undefined) await this.wait(turn.ready, 'earlier transactions on its keys')
+      return await this.tryUntilDone()
+    } finally {
+      shared.running--
+      void Promise.resolve(this.attempt?.finish()).then(() => {
+        this.line?.leave()
+        turn?.leave()
+      })
+    }
+  }
+
+  private async tryUntilDone(): Promise<TransactionOutcome> {
+    const { shared, call, line } = this
+    let failure: RingspunError | undefined
+    for (let pauseMs = 2; ; ) {
+      if (line !== undefined && (this.tries > 0 || line.isContested))
+        await line.waitForTurn(() => !this.isOver())
+      if (this.isOver()) throw this.failure(`after ${this.tries} tries`, failure)
+      this.tries++
+      try {
+        const outcome = await this.tryOnce()
+        if (outcome !== undefined) return outcome
+        call.note?.('a key has changed, so the transaction starts again')
+        shared.ports.count('conflicts')
+        failure = undefined
+      } catch (error) {
+        if (error instanceof Thrown) throw error.cause
+        if (this.attempt?.isInDoubt) throw inDoubt(error)
+        if (!isTemporary(error) || error.code === 'unavailable') throw withoutEffect(error)
+        call.note?.(`a request failed, so the transaction starts again: ${error.message}`)
+        failure = error
+        pauseMs = Math.min(2 * pauseMs, retryMsMax)
+      }
+      const finished = this.attempt?.finish()
+      this.attempt = undefined
+      if (finished !== undefined) await this.wait(finished, 'its keys to be unlocked')
+      if (failure !== undefined) await this.wait(shared.keys.sleep(pauseMs), 'the nodes', failure)
+    }
+  }
+
+  /** Returns undefined after a conflict. */
+  private async tryOnce(): Promise<TransactionOutcome | undefined> {
+    const { call, receipt, tries } = this
+    const own = call.keys()
+    const keys = receipt === undefined ? own : [...own, receipt]
+    if (receipt !== undefined) await this.declare([receipt])
+    const locksFirst = tries > optimisticTries && this.mayLockFirst
+    const versions = await (locksFirst ? this.lockInOrder(keys) : this.readTogether(keys))
+    if (versions === undefined) return undefined
+    call.note?.(`try ${tries} has ${locksFirst ? 'locked and read' : 'read'} ${own.length} keys`)
+    const readAt = this.shared.ports.wall()
+    const read = versions.slice(0, own.length)
+    const decision = await this.decide(own, read, versions[own.length]).catch(async (error: unknown) => {
+      // An exception is a result too, and must not rest on a write that was never acknowledged.
+      if (this.isOver() || locksFirst || (await this.areCurrent(keys, versions))) throw new Thrown(error)
+    })
+    if (decision === undefined) return undefined
+    const outcome = { result: decision.result, versions: read, tries }
+    if (decision.result !== 'committed')
+      return locksFirst || (await this.areCurrent(keys, versions)) ? outcome : undefined
+    if (!locksFirst && !(await (await this.begin(keys)).lockAll(keys, versions))) return undefined
+    call.note?.('all keys are locked')
+    if (!(await this.commit(keys, versions, decision.writes, readAt))) return undefined
+    call.note?.(`the commit record is stored, with ${decision.writes.size} writes`)
+    return outcome
+  }
+
+  private async decide(
+    keys: readonly Key[],
+    versions: Versions,
+    receipt: StoredObject | undefined,
+  ): Promise<Decision> {
+    const { ports } = this.shared
+    if (isLive(valueIn(receipt), ports.wall())) return { result: 'replayed' }
+    const calledAt = ports.now()
+    const returned = this.call.change(versions, keys)
+    const writes = returned instanceof Promise ? await this.wait(returned, 'its function') : returned
+    if (ports.now() - calledAt > holdMs / 2) this.mayLockFirst = false
+    if (writes === undefined || writes.size === 0) return { result: 'read' }
+    if (this.receipt === undefined) return { result: 'committed', writes }
+    const value = { encoding: 0, bytes: noBytes, expires: Math.ceil(ports.wall()) + limits.transactionIdMs }
+    return { result: 'committed', writes: new Map([...writes, [this.receipt, value]]) }
+  }
+
+  /** Reads all keys twice. If nothing has changed in between, the keys held these versions at one moment. */
+  private async readTogether(keys: readonly Key[]): Promise<Versions | undefined> {
+    const first = await this.readAll(keys, (key) => this.readUnlocked(key))
+    if (keys.length === 1) return first
+    const second = await this.readAll(keys, (key) => this.shared.keys.read(key, this.call.deadline))
+    return areSame(first, second) ? first : undefined
+  }
+
+  private readAll(keys: readonly Key[], read: (key: Key) => Promise<StoredObject | undefined>) {
+    return Promise.all(
+      keys.map((key) => {
+        const found = this.shared.ports.peek(key)
+        return found === undefined || isPending(found.object) ? read(key) : found.object
+      }),
+    )
+  }
+
+  /** Waits until the key is not locked, and returns its version. */
+  private async readUnlocked(key: Key): Promise<StoredObject | undefined> {
+    const { keys, resolver } = this.shared
+    let object = await keys.read(key, this.call.deadline)
+    while (isPending(object)) {
+      this.call.note?.('a key is locked by another transaction')
+      object = await this.wait(resolver.outwait(key, object, this.call.deadline), 'another transaction')
+    }
+    return object
+  }
+
+  /** Confirms the versions with linearizable reads, for a result that no lock confirms. */
+  private async areCurrent(keys: readonly Key[], versions: Versions): Promise<boolean> {
+    const current = await Promise.all(keys.map((key) => this.shared.keys.read(key, this.call.deadline)))
+    return areSame(versions, current) && !this.isAnyCleared(keys)
+  }
+
+  private async lockInOrder(keys: readonly Key[]): Promise<Versions | undefined> {
+    const attempt = await this.begin(keys)
+    const versions = new Map<Key, StoredObject | undefined>()
+    for (const key of keys.toSorted()) {
+      do {
+        if (this.isOver() || this.shared.keys.isCleared(key)) return undefined
+        const object = await this.readUnlocked(key)
+        this.mayLockFirst = !holdsDataType(object, this.shared.ports.wall())
+        if (!this.mayLockFirst) return undefined
+        versions.set(key, object)
+      } while (!(await attempt.lock(key, versions.get(key))))
+    }
+    return (await attempt.holdsAll()) && !this.isAnyCleared(keys)
+      ? keys.map((key) => versions.get(key))
+      : undefined
+  }
+
+  private async begin(keys: readonly Key[]): Promise<Attempt> {
+    const { shared, call } = this
+    await this.declare(keys)
+    this.attempt = new Attempt(shared.keys, shared.resolver, keys.length, call.deadline)
+    return this.attempt
+  }
+
+  private async declare(keys: readonly Key[]): Promise<void> {
+    for (const key of keys) {
+      const declared = this.shared.ports.declare(bucketOf(key))
+      if (declared !== undefined) await this.wait(declared, 'the data directory')
+    }
+  }
+
+  /** Commits an attempt that holds all its locks. Returns false after a conflict. */
+  private async commit(keys: readonly Key[], versions: Versions, writes: Writes, readAt: Millis) {
+    const { ports, snapshots } = this.shared
+    const attempt = this.attempt as Attempt
+    const replaced = () => new Map(keys.flatMap((key, at) => (writes.has(key) ? [[key, versions[at]]] : [])))
+    if (!(await snapshots.preserve(attempt, replaced))) return false
+    // Locks do not stop a clear or an expiry.
+    const hasExpired = (object: StoredObject | undefined) =>
+      isLive(valueIn(object), readAt) && !isLive(valueIn(object), ports.wall())
+    if (this.isAnyCleared(keys) || versions.some(hasExpired)) return false
+    return attempt.commit(writes, () => !this.isOver())
+  }
+
+  private isAnyCleared(keys: readonly Key[]): boolean {
+    return keys.some((key) => this.shared.keys.isCleared(key))
+  }
+
+  private isOver(): boolean {
+    return this.isCancelled || this.shared.ports.now() >= this.call.deadline
+  }
+
+  /** Waits for an event, but not beyond the deadline or a cancellation. */
+  private wait<R>(event: Promise<R>, what: string, cause?: RingspunError): Promise<R> {
+    const { ports } = this.shared
+    return new Promise((resolve, reject) => {
+      const giveUp = () => {
+        this.isCancelled = true
+        stopTimer()
+        reject(this.failure(`while it waited for ${what}`, cause))
+      }
+      const stopTimer = ports.after(this.isCancelled ? 0 : this.call.deadline - ports.now(), giveUp)
+      this.interrupt = giveUp
+      void event.then(resolve, reject).then(stopTimer)
+    })
+  }
+
+  private failure(when: string, cause: RingspunError | undefined): RingspunError {
+    const reason = `the transaction timed out ${when}${cause ? `: ${cause.message}` : ''} (no effect)`
+    return new RingspunError('expired', reason, { tries: this.tries }, cause)
+  }
+}
+
+/** Carries an exception of the application's function past the handling of failed requests. */
+class Thrown {
+  readonly cause: unknown
+
+  constructor(cause: unknown) {
+    this.cause = cause
+  }
+}
+
+function areSame(first: Versions, second: Versions): boolean {
+  return first.every((object, at) => isSameVersion(object, second[at]))
+}
+
+function inDoubt(error: unknown): RingspunError {
+  const isIndeterminate = error instanceof RingspunError && error.outcome === 'indeterminate'
+  const reason = `the transaction may have committed: ${(error as Error).message}`
+  return new RingspunError(isIndeterminate ? error.code : 'quorum-lost', reason, {}, error)
+}
+
+function withoutEffect(error: unknown): unknown {
+  if (!(error instanceof RingspunError)) return error
+  return new RingspunError(
+    error.code,
+    `the transaction had no effect: ${error.message}`,
+    error.details,
+    error,
+  )
+}
