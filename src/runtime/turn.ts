@@ -29,6 +29,7 @@ import { latestOf } from '../core/versions/merge.js'
 import { isVolatile } from '../core/versions/mode.js'
 import type { StoredObject, Timestamp } from '../core/versions/object.js'
 import { decodeObject, encodeObject, hasValidChecksum } from '../core/versions/object-codec.js'
+import { changesOnlyLock } from '../core/versions/pending.js'
 import { mergedMarginBytes } from '../storage/buffer/layout.js'
 import type { Accounts } from './accounts/accounts.js'
 import type { DeadObjects } from './background/dead-objects.js'
@@ -295,6 +296,8 @@ export class DispatcherTurn implements Turn {
     const before = read?.object
     const wasInMemory = read?.found === 'in-memory'
     const wasDurable = volatile && read !== undefined && isDurable(read)
+    // `before` points into the buffer, which the write may change.
+    const isOnlyLock = this.changes !== undefined && changesOnlyLock(before, encoded)
     let stored: Stored | undefined
     if (!isHint) {
       stored = trees.update(hash, before, encoded, this.now)
@@ -307,7 +310,7 @@ export class DispatcherTurn implements Turn {
     if (!memory.put(key, hash, encoded, volatile ? 'volatile' : 'unflushed', stored)) {
       throw new Error('invariant broken: the object buffer is full of unflushed objects')
     }
-    this.changes?.stored(key, hash, encoded, this.wall)
+    if (!isOnlyLock) this.changes?.stored(key, hash, encoded, this.wall)
     this.fetched?.delete(key)
     if (volatile) {
       // A key that was in memory is listed already.

@@ -37,7 +37,7 @@ const format = 4
  * The features that this version can read. To add one, add its name together with the code that reads it, and
  * call `need` before its first use. A name is never reused.
  */
-const featuresKnown: readonly string[] = ['generations', 'types', 'exact', 'home', 'sqlite']
+const featuresKnown: readonly string[] = ['generations', 'types', 'exact', 'home', 'sqlite', 'transactions']
 const identityFile = 'ringspun.json'
 export const ringFile = 'ring.json'
 const ownerFile = 'owner.json'

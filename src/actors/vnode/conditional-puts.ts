@@ -16,6 +16,7 @@ import { latestOf } from '../../core/versions/merge.js'
 import { codecOf, withMode } from '../../core/versions/mode.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
+import { isPending } from '../../core/versions/pending.js'
 import { contextOf, liveSiblings } from '../../core/versions/read.js'
 import { timestampSeconds } from '../../core/versions/timestamp.js'
 import { seen } from '../../core/versions/vector.js'
@@ -76,6 +77,7 @@ function conditionFailure(
   // gateway has read enough other replicas.
   if (!state.complete && !exact) return failed('recovering', { node: state.self.node })
   if (isVoid(message, turn)) return failed('condition-failed', { cleared: true })
+  if (isLockedOut(message, local, turn)) return failed('condition-failed', { locked: true })
   if (condition === 'unchanged' && !isUnchanged(message, local))
     return failed('condition-failed', { changed: true })
   const live = local === undefined ? [] : liveSiblings(local, turn.wall)
@@ -85,6 +87,15 @@ function conditionFailure(
   if (change === 'touch' && live.length > 1)
     return failed('too-many-siblings', { siblings: live.length, limit: 1 })
   return undefined
+}
+
+/**
+ * Whether a transaction has locked the key. Only a put that names the pending version may replace it. The
+ * client sends any other put again once the key is unlocked (client/transactions/locked-keys.ts).
+ */
+function isLockedOut(message: Put, local: StoredObject | undefined, turn: Turn): boolean {
+  if (!isPending(local) || isRead(message) || turn.isCleared(message.key)) return false
+  return message.condition !== 'unchanged' || !isUnchanged(message, local)
 }
 
 /**

@@ -16,6 +16,7 @@ import { isLater } from '../versions/merge.js'
 import { codecOf } from '../versions/mode.js'
 import type { Sibling } from '../versions/object.js'
 import { decodeVerified } from '../versions/object-codec.js'
+import { replacedBy } from '../versions/pending.js'
 import { propertyOf, skip, textHead, uintAt } from './packed-fields.js'
 
 /** The names that lead to a field, from the outermost object inwards, in UTF-8. */
@@ -87,6 +88,12 @@ export function objectEntry(
   key: string,
   keyStart: number,
 ): string | undefined {
+  // A key that a transaction has locked stays at the position of its committed value.
+  const replaced = replacedBy(bytes, start, end)
+  if (replaced !== undefined) {
+    const hasValue = replaced.start < replaced.end
+    return hasValue ? objectEntry(bytes, replaced.start, replaced.end, fields, key, keyStart) : undefined
+  }
   const isLatest = findLatest(bytes, start, end, place)
   if (isLatest === false) return undefined
   if (isLatest || findOnly(bytes, start, end, place))

@@ -28,6 +28,8 @@ export interface CountersPart {
 export interface TableChanges {
   readonly status?: Int32Array
   readonly generations?: readonly (readonly [bucket: string, generation: number])[]
+  /** All buckets that have taken part in a transaction. */
+  readonly transactional?: readonly string[]
   /** The number of the last invalidation. */
   readonly lastInvalidation?: number
   readonly invalidations?: readonly (readonly [slot: number, row: Uint8Array])[]

@@ -8,7 +8,7 @@ import type { NodeId } from '../../base/units.js'
 import { threadsMax } from '../../core/protocol/address.js'
 import { CacheOptionsTable } from '../shared/cache-options.js'
 import { DeciderTable } from '../shared/decider-table.js'
-import { Generations } from '../shared/generations.js'
+import { Generations, TransactionalBuckets } from '../shared/generations.js'
 import { Invalidations, KnownInvalidations } from '../shared/invalidations.js'
 import type { StatusTable } from '../shared/status-table.js'
 import type { Lease, Leases } from '../threads/leases.js'
@@ -19,6 +19,8 @@ import { changedParts } from './relayed-tables.js'
 export class TableWatch {
   private readonly status: StatusTable
   private readonly generations: Generations
+  private readonly transactional: TransactionalBuckets
+  private knownTransactional = 0
   private readonly invalidations: Invalidations
   private readonly cacheOptions: CacheOptionsTable
   private readonly deciders: DeciderTable
@@ -40,6 +42,7 @@ export class TableWatch {
   constructor(shared: SharedState, status: StatusTable, thread: NodeId, leases: Leases) {
     this.status = status
     this.generations = new Generations(shared.generations)
+    this.transactional = new TransactionalBuckets(shared.transactional)
     this.invalidations = new Invalidations(shared.invalidations)
     this.cacheOptions = new CacheOptionsTable(shared.cacheOptions)
     this.deciders = new DeciderTable(shared.deciders)
@@ -63,6 +66,7 @@ export class TableWatch {
     const news = {
       ...this.changedStatus(),
       ...this.changedGenerations(),
+      ...this.changedTransactional(),
       ...this.changedInvalidations(),
       ...this.changedCacheOptions(),
       ...this.changedDeciders(),
@@ -92,6 +96,13 @@ export class TableWatch {
       changed.push([bucket, generation])
     }
     return { generations: changed }
+  }
+
+  private changedTransactional(): TableChanges | undefined {
+    if (this.transactional.size === this.knownTransactional) return undefined
+    const transactional = this.transactional.names()
+    this.knownTransactional = transactional.length
+    return { transactional }
   }
 
   private changedInvalidations(): TableChanges | undefined {

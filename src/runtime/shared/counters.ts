@@ -134,6 +134,20 @@ export const fieldsOf = {
    * out.
    */
   cache: ['hits', 'staleHits', 'misses', 'joined', 'loads', 'loadFailures', 'loadMs', 'loadTimeouts'],
+  /**
+   * Transactions by outcome, their total time, the attempts that met a conflict, and the transactions of other
+   * clients that were aborted. The only group has the empty name.
+   */
+  transaction: [
+    'committed',
+    'read',
+    'replayed',
+    'refused',
+    'indeterminate',
+    'ms',
+    'conflicts',
+    'abortedOthers',
+  ],
 } as const satisfies Readonly<Record<string, readonly string[]>>
 
 export type GroupKind = keyof typeof fieldsOf

@@ -139,7 +139,46 @@ export class Homes {
   }
 }
 
-// The entries of both tables: bucket names, each with a number.
+// Records in shared memory which buckets have taken part in a transaction. Only those can contain pending
+// versions, so the readers of all other buckets skip the steps that handle them.
+//
+// Invariant: only the owning thread writes, and it adds a bucket before its first pending version is written.
+
+export function createTransactionalBuckets(): SharedArrayBuffer {
+  return createSharedMemory('transactional buckets', tableBytes(limits.transactionalBucketsMax))
+}
+
+/** A view of the buckets that have taken part in a transaction, usable from any thread. */
+export class TransactionalBuckets {
+  private readonly entries: NameTable
+
+  constructor(memory: SharedArrayBuffer) {
+    this.entries = new NameTable(memory, limits.transactionalBucketsMax)
+  }
+
+  get size(): number {
+    return limits.transactionalBucketsMax - this.entries.room
+  }
+
+  get isEmpty(): boolean {
+    return this.size === 0
+  }
+
+  has(bucket: string): boolean {
+    return this.entries.numberOf(bucket) !== 0
+  }
+
+  names(): string[] {
+    return [...this.entries.names()]
+  }
+
+  /** Only the owning thread may call this, and there must be room for the bucket. */
+  add(bucket: string): void {
+    this.entries.set(bucket, 1)
+  }
+}
+
+// The entries of these tables: bucket names, each with a number.
 //
 //     header, whose second word is the number of entries | per entry: number, length of the name, name
 //

@@ -12,7 +12,7 @@ import { createCacheOptions } from '../shared/cache-options.js'
 import { createCounters } from '../shared/counters.js'
 import { createDeciderTable } from '../shared/decider-table.js'
 import { createDecisions } from '../shared/decisions.js'
-import { createGenerations, createHomes } from '../shared/generations.js'
+import { createGenerations, createHomes, createTransactionalBuckets } from '../shared/generations.js'
 import { createInvalidations, Invalidations } from '../shared/invalidations.js'
 import { createMailbox } from '../shared/mailbox.js'
 import { createServingTable, ServingTable } from '../shared/serving-table.js'
@@ -40,6 +40,8 @@ export interface SharedState {
   readonly generations: SharedArrayBuffer
   /** Which buckets have a home, and which of their dead objects must be retained (generations.ts). */
   readonly homes: SharedArrayBuffer
+  /** Which buckets have taken part in a transaction (generations.ts). */
+  readonly transactional: SharedArrayBuffer
   readonly partitions: number
   /** Links that are deliberately cut (`Links`, below). */
   readonly links: SharedArrayBuffer
@@ -74,6 +76,7 @@ export function createTables(partitions: number): SharedState {
     decisions: createDecisions(),
     generations: createGenerations(),
     homes: createHomes(),
+    transactional: createTransactionalBuckets(),
     partitions,
     links: createLinks(),
     clock: clockMemory(),
