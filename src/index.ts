@@ -98,6 +98,16 @@ export type {
 } from './client/cache/api.js'
 export type { HeldLock, Locking, LockOptions } from './client/lock/api.js'
 export type {
+  Transacting,
+  TransactionChanges,
+  TransactionKey,
+  TransactionOptions,
+  TransactionResult,
+  TransactionValues,
+  TransactionWrite,
+  TransactionWrites,
+} from './client/transactions/api.js'
+export type {
   AddOptions,
   ChangeOptions,
   Counter,

@@ -33,6 +33,7 @@ import type {
 } from './api-requests.js'
 import type { Cache, CacheOptions, UntypedCache } from './cache/api.js'
 import type { Locking } from './lock/api.js'
+import type { Transacting } from './transactions/api.js'
 import type { DataTypes } from './types/api.js'
 
 export type {
@@ -390,7 +391,7 @@ export type AnyCluster = AttachedCluster &
   Readonly<Record<'faults' | 'handle', never> & { admin: AttachedAdmin }>
 
 /** An open cluster, as returned by `Cluster.open`. */
-export interface Cluster extends AsyncDisposable, Messaging, Locking {
+export interface Cluster extends AsyncDisposable, Messaging, Locking, Transacting {
   /** The effective options, including defaults. */
   readonly options: Readonly<Required<Omit<ClusterOptions, 'dir' | 'log' | 'home' | 'store'>>> & {
     readonly dir: string | undefined

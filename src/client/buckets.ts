@@ -12,6 +12,7 @@ import { limits } from '../base/limits.js'
 import type { CopiesChanged } from '../core/protocol/raise-copies.js'
 import type { Conflicts } from '../core/versions/object.js'
 import { corruptFile, type DataDirectory, bucketsFile as file } from '../storage/data-directory.js'
+import { isTransactionBucket } from '../transactions/ports.js'
 import type { BucketProperties } from './api.js'
 import { BucketGenerations } from './bucket-generations.js'
 import { checkMemories, nodeLimits } from './bucket-memory.js'
@@ -19,7 +20,7 @@ import { cacheProperties, isPlainCache } from './cache/bucket-properties.js'
 import { memoryForLimits } from './default-sizes.js'
 import { areSameIndexes, type Indexes } from './indexes.js'
 import { checkBucketName, isBucketName, isCacheBucket, isReservedName, isStoredName } from './keys.js'
-import { type ClusterSettings, checkBucketOptions, checkProperties } from './options.js'
+import { type ClusterSettings, checkBucketOptions, checkProperties, majorityExact } from './options.js'
 
 /**
  * A key in the file that is not a bucket name. `{ named: true }` means that the file lists every bucket with
@@ -150,6 +151,11 @@ export class Buckets {
    */
   private firstProperties(name: string): Partial<BucketProperties> {
     if (isCacheBucket(name)) return cacheProperties
+    if (isTransactionBucket(name))
+      return {
+        ...majorityExact(this.settings.defaults.n, this.settings.diskless),
+        conflicts: 'last-write-wins',
+      }
     const { conflicts } = this.settings.defaults
     if (name === 'default' || (conflicts === 'siblings' && !this.areAllNamed)) return {}
     return { conflicts }

@@ -18,7 +18,7 @@ import type { DispatcherPorts, IncarnationInfo } from '../runtime/ports.js'
 import type { ClientRelay } from '../runtime/relay/client-relay.js'
 import { DeciderTable } from '../runtime/shared/decider-table.js'
 import { Decisions, withDecisions } from '../runtime/shared/decisions.js'
-import { Generations, Homes } from '../runtime/shared/generations.js'
+import { Generations, Homes, TransactionalBuckets } from '../runtime/shared/generations.js'
 import { ServingTable } from '../runtime/shared/serving-table.js'
 import { SharedReads } from '../runtime/shared/shared-reads.js'
 import { StatusTable } from '../runtime/shared/status-table.js'
@@ -41,6 +41,7 @@ import { Meter } from './requests/meter.js'
 import { Flow, Pace } from './requests/pace.js'
 import { ReadGroup } from './requests/read-group.js'
 import { Requests } from './requests/requests.js'
+import { passLock } from './transactions/locked-keys.js'
 import { ClientEvents } from './watch/client-events.js'
 
 interface ClientThreadOptions {
@@ -56,6 +57,7 @@ interface ClientThreadOptions {
   readonly propertiesOf: ClusterCore['propertiesOf']
   readonly beginGeneration: ClusterCore['beginGeneration']
   readonly declareTypes: ClusterCore['declareTypes']
+  readonly declareTransactional: ClusterCore['declareTransactional']
   readonly home: HomeLink | undefined
   /** Receives envelopes for recipients outside the dispatcher, other than the client. */
   readonly outside?: (envelope: Envelope) => void
@@ -114,6 +116,7 @@ export class ClientThread {
       decoded: reads && new DecodedMemory(reads, generations, caches.invalidations, settings.decodedBytesMax),
       generations,
       homes: new Homes(shared.homes),
+      transactional: new TransactionalBuckets(shared.transactional),
       meter,
       caches,
       events: this.events,
@@ -136,6 +139,7 @@ export class ClientThread {
       areRequestsLate: () => this.status.greatest('lateUntil') > now(),
       beginGeneration: options.beginGeneration,
       declareTypes: options.declareTypes,
+      declareTransactional: options.declareTransactional,
     }
     const failed = (error: Error) => {
       const text = `the client's dispatcher stopped: ${error.stack ?? error.message}`
@@ -153,13 +157,15 @@ export class ClientThread {
 
   private makeRequests(meter: Meter): Requests {
     const { thread, intercept } = this.options
-    return new Requests(thread, meter, {
+    const requests = new Requests(thread, meter, {
       deliver: (envelope) => {
         if (intercept?.(envelope) !== true) this.deliver(envelope)
       },
       gateway: () => this.gateway(),
       ended: (gateway, isInTime) => this.gateways.ended(this.dispatcher.gateway, gateway, isInTime, now()),
     })
+    requests.passLock = (message, deadline) => passLock(this.core, message, deadline)
+    return requests
   }
 
   private observed(): ClusterCore['observed'] {

@@ -18,6 +18,8 @@ import type { HeldLock, LockOptions } from './lock/api.js'
 import { Locks, locksBucket } from './lock/lock.js'
 import type { WithCounters } from './operator/status.js'
 import { checkBucketOptions, majorityExact } from './options.js'
+import type { TransactionOptions } from './transactions/api.js'
+import { type Change, updateKeys } from './transactions/update.js'
 import { publish, subscribe } from './watch/messaging.js'
 
 export abstract class ClusterBase implements AttachedCluster, WithCounters {
@@ -49,6 +51,15 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
 
   cache<T>(name: string, options: CacheOptions<T> = {}): OpenedCache<T> {
     return openCache(this, name, options)
+  }
+
+  update(
+    keys: unknown,
+    change: (...given: never) => unknown,
+    options: TransactionOptions = {},
+  ): Promise<never> {
+    // The types of the values are those of the buckets, which only the interface knows.
+    return updateKeys(this.core, keys, change as Change, options) as Promise<never>
   }
 
   lock<R>(name: string, work: (lock: HeldLock) => R | Promise<R>, options: LockOptions = {}): Promise<R> {

@@ -48,6 +48,7 @@ import { fullText, keptModesText, loggedEvents } from './operator/logged-events.
 import { Membership, type RingState } from './operator/membership.js'
 import { statusOf } from './operator/status.js'
 import { type ClusterSettings, checkBucketOptions, publicOptions } from './options.js'
+import { Declarations } from './transactions/declarations.js'
 
 /** The size of a message apart from its objects: addresses, the key and contexts. */
 const messageOverheadBytes = 1024 * 1024
@@ -69,6 +70,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   /** Still undefined during part of the constructor, when the first notifications may already arrive. */
   private readonly attached: AttachedThreads
   private readonly serving: ServingTable
+  private readonly declarations: Declarations
   private readonly openedAt = now()
   private closing: Promise<void> | undefined
   directoryLost: (error: RingspunError) => void = () => {}
@@ -132,6 +134,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       view: () => this.dispatcher.view,
     })
     this.buckets_.generations.confirm = () => this.attached.confirm()
+    const { confirm } = this.buckets_.generations
+    this.declarations = new Declarations({ core: this.core, buckets: this.buckets_, directory, confirm })
     home?.serve(this, (news) => this.attached.broadcastHome(news))
     this.buckets_.changed = (name, given) => {
       this.attached.broadcastBucket([name, given])
@@ -169,6 +173,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       propertiesOf: (bucket) => this.buckets_.get(bucket),
       beginGeneration: (bucket) => this.buckets_.generations.begin(bucket),
       declareTypes: () => this.declareTypes(),
+      declareTransactional: (bucket) => this.declarations.declare(bucket),
       home: this.home,
       outside: (envelope) => this.receiveOutside(envelope),
       more: {
@@ -350,6 +355,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       while (!this.allThreadsKnowAllNodes()) await new Promise((resolve) => setTimeout(resolve, 1))
       if (this.buckets_.needsModes) this.keepModes()
       for (const repair of this.directory?.repair() ?? []) this.settings.log('warn', repair)
+      this.declarations.startSweeping()
       await this.home?.start(travelMsOf(this.settings.reapAfterMs))
     } catch (error) {
       await this.abandon()
@@ -385,6 +391,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
 
   private async abandon(error?: RingspunError): Promise<void> {
     this.membership.close()
+    this.declarations.close()
     void this.attached.close(0, error?.message)
     this.core.requests.close(error)
     await this.machine.destroyAll()
@@ -444,6 +451,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
 
   private async closeAll(): Promise<void> {
     this.membership.close()
+    this.declarations.close()
     const left = this.attached.close(closeMsMax)
     // Replication closes only after the last writes of attached threads and this thread's writes in flight,
     // so that the home receives them.

@@ -4,7 +4,7 @@ import type { GatewayState } from '../actors/gateway/state.js'
 import type { Partition } from '../base/units.js'
 import type { KeyWords } from '../core/ring/hash.js'
 import type { Decisions } from '../runtime/shared/decisions.js'
-import type { Generations, Homes } from '../runtime/shared/generations.js'
+import type { Generations, Homes, TransactionalBuckets } from '../runtime/shared/generations.js'
 import type { SharedReads } from '../runtime/shared/shared-reads.js'
 import type { Recorder } from '../runtime/threads/recorder.js'
 import type { PoolUse } from '../storage/buffer/pools.js'
@@ -30,6 +30,7 @@ export interface ClusterCore {
   readonly decoded: DecodedMemory | undefined
   readonly generations: Generations
   readonly homes: Homes
+  readonly transactional: TransactionalBuckets
   readonly meter: Meter
   readonly caches: CacheTables
   readonly events: ClientEvents
@@ -65,6 +66,11 @@ export interface ClusterCore {
    * before the first operation, and returns undefined if the mark already exists or there is no directory.
    */
   declareTypes(): Promise<void> | undefined
+  /**
+   * Adds a bucket to `transactional` before its first transaction (transactions/declarations.ts). Returns
+   * undefined if there is nothing to wait for.
+   */
+  declareTransactional(bucket: string): Promise<void> | undefined
   /**
    * Returns true if more than a few requests, from any client, are waiting for their nodes. Background work
    * then yields to them.

@@ -45,6 +45,22 @@ export function explainCall<R extends object>(
   return withExplanation(trace, () => run(trace.begin()))
 }
 
+/** Explains a transaction by its steps, and by the messages for its first key. */
+export function explainTransaction<R extends object>(
+  core: ClusterCore,
+  bucket: string,
+  key: KeyInput,
+  run: (note: (step: string) => void) => Promise<R>,
+): Promise<R> {
+  const trace = new Trace(core, bucket, 'transaction', subjectOf(core, bucket, key))
+  return withExplanation(trace, async () => {
+    await trace.begin()
+    const since = now()
+    trace.remarks.push('the messages are those for the first key of the transaction')
+    return run((step) => trace.remarks.push(`after ${rounded(now() - since)} ms, ${step}`))
+  })
+}
+
 async function withExplanation<R extends object>(trace: Trace, run: () => Promise<R>): Promise<R> {
   try {
     const result = await run()

@@ -6,6 +6,7 @@ import { RingspunError, withRemedy } from '../base/errors.js'
 import { bucketOf, cacheBucketPrefix } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
 import type { Key } from '../base/units.js'
+import { isTransactionBucket } from '../transactions/ports.js'
 import type { KeyInput } from './api.js'
 import { isBytes } from './call-arguments.js'
 
@@ -69,11 +70,11 @@ export function isCacheBucket(name: string): boolean {
 }
 
 /**
- * True for the name of any bucket that this version can store: an application's bucket, a cache or a Redis
- * database.
+ * True for the name of any bucket that this version can store: an application's bucket, a cache, a Redis
+ * database or an internal bucket of transactions.
  */
 export function isStoredName(name: string): boolean {
-  return isBucketName(name) || isDatabaseBucket(name) || isCacheBucket(name)
+  return isBucketName(name) || isDatabaseBucket(name) || isCacheBucket(name) || isTransactionBucket(name)
 }
 
 /** Names that start with `@`, or end with `#` and a number, are reserved for internal use. */

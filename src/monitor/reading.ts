@@ -8,7 +8,7 @@ import type { ClusterStatus } from '../client/api-reports.js'
 import { cacheBucket, isCacheBucket } from '../client/keys.js'
 import type { WithCounters } from '../client/operator/status.js'
 import { sliceReasons } from '../runtime/background/admission.js'
-import type { Counters, Group, GroupKind } from '../runtime/shared/counters.js'
+import type { Counters, Group } from '../runtime/shared/counters.js'
 import type { PoolUse } from '../storage/buffer/pools.js'
 
 /** A server's connection statistics. */
@@ -73,7 +73,7 @@ export class ClusterReader {
     }
   }
 
-  private limited(kind: GroupKind, all: readonly Group[]): Measured[] {
+  private limited(kind: 'bucket' | 'cache', all: readonly Group[]): Measured[] {
     const named = this.named[kind]
     const shown: Measured[] = []
     const rest: number[] = []

@@ -134,6 +134,17 @@ test('caches have their own metrics', async () => {
   expect(lines.filter((line) => line.includes('@'))).toEqual([])
 })
 
+test('transactions are counted by outcome', async () => {
+  const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 16, log: () => {} })
+  onTestFinished(() => cluster.close())
+  const keys = [[cluster.bucket('bank', { exact: true }), 'a']] as const
+  for (let time = 0; time < 3; time++) await cluster.update(keys, () => [1], { id: 'once' })
+  const lines = metricsOf(cluster).split('\n')
+  expect(lines).toContain('ringspun_transactions_total{outcome="committed"} 1')
+  expect(lines).toContain('ringspun_transactions_total{outcome="replayed"} 2')
+  expect(lines.filter((line) => line.includes('@'))).toEqual([])
+})
+
 test('caches beyond the limit of named ones are counted together', async () => {
   const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 16, log: () => {} })
   onTestFinished(() => cluster.close())

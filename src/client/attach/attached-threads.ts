@@ -210,6 +210,7 @@ export class AttachedThreads {
     if (wanted.type === 'set-bucket') return this.storeBucket(wanted.bucket)
     if (wanted.type === 'clear') return core.beginGeneration(wanted.bucket)
     if (wanted.type === 'declare-types') return core.declareTypes()
+    if (wanted.type === 'declare-transactional') return core.declareTransactional(wanted.bucket)
     if (wanted.type === 'admin') {
       const { call } = wanted
       return 'owner' in call ? admin()[call.method](call.owner) : admin()[call.method]()

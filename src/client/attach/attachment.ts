@@ -121,6 +121,10 @@ export class Attachment {
       propertiesOf: (bucket) => this.buckets.get(bucket),
       beginGeneration: (bucket) => this.askOwningThread<boolean>({ type: 'clear', bucket }, { bucket }),
       declareTypes: () => this.declareTypes(),
+      declareTransactional: (bucket) =>
+        this.client.core.transactional.has(bucket)
+          ? undefined
+          : this.askOwningThread({ type: 'declare-transactional', bucket }),
       home: this.homeOf(welcome),
       intercept: (envelope) => this.unstored.intercept(envelope),
       relay,

@@ -102,6 +102,7 @@ export type OwnerRequest =
    */
   | { readonly type: 'clear'; readonly bucket: string }
   | { readonly type: 'declare-types' }
+  | { readonly type: 'declare-transactional'; readonly bucket: string }
   | { readonly type: 'admin'; readonly call: AdminCall }
   /**
    * 'carry' waits until the home has this host's version of the key, and 'refresh' until this host has the

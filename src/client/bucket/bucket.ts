@@ -85,6 +85,15 @@ export class ClusterBucket<T> implements Bucket<T> {
     return new ClusterBucket(this.core, this.name, options, false)
   }
 
+  belongsTo(core: ClusterCore): boolean {
+    return core === this.core
+  }
+
+  /** Whether the bucket has taken part in a transaction. */
+  get isTransactional(): boolean {
+    return this.core.transactional.has(this.name)
+  }
+
   get prefix(): string {
     return this.internalKeys.prefix
   }

@@ -36,7 +36,7 @@ const singleKeyShape = { ...quorumShape, explain: checkFlag, home: checkFlag }
 export const deleteManyShape = { ...quorumShape, home: checkFlag, returnPrevious: checkFlag }
 const expireShape = { ...singleKeyShape, returnPrevious: checkFlag, context: onUse }
 const deleteShape = { ...expireShape, condition: oneOf('unchanged') }
-const expiryShape = { ttl: onUse, expiresAt: onUse, keepExpiry: checkFlag }
+export const expiryShape = { ttl: onUse, expiresAt: onUse, keepExpiry: checkFlag }
 const putShape = { ...expireShape, condition: oneOf('absent', 'present', 'unchanged'), ...expiryShape }
 export const putManyShape = { ...putShape, explain: unsupported }
 /** An update supplies its own context and condition. */

@@ -112,5 +112,7 @@ async function sumOf({
     sum.add(counts)
     partitions = counts.unknown
   }
+  // The nodes count every key that a transaction has locked, even if it has no value.
+  if (core.transactional.has(bucket.name)) return { sum: new Sum(), partitions: undefined }
   return { sum, partitions }
 }

@@ -21,6 +21,7 @@ import type { ClusterCore } from '../core.js'
 import { explainPage } from '../explain.js'
 import { checkOptions, timeoutOf } from '../option-checks.js'
 import { groupMax } from '../requests/read-group.js'
+import { completeCommitted, mayReadTogether, readTogether } from '../transactions/run.js'
 import { checkBoundTypes } from './bound-types.js'
 import { BucketKeys } from './bucket-keys.js'
 import { countKeys } from './count.js'
@@ -78,7 +79,8 @@ async function firstPage<T, K extends keyof KeyTypes>(
   core: ClusterCore,
   query: FirstQuery,
 ): Promise<ScanPage<T, K>> {
-  const bounds = await skip(bucket, core, query)
+  let bounds = core.transactional.has(bucket.name) ? undefined : await skip(bucket, core, query)
+  if (core.transactional.has(bucket.name)) bounds = await skipByReading(bucket, core, query)
   const read = () => readPage<T, K>(bucket, core, { ...query, ...bounds })
   const page = bounds === undefined ? { entries: [], cursor: undefined } : await read()
   await checkTypes(bucket, core, query)
@@ -114,6 +116,23 @@ async function skip(bucket: Scanned, core: ClusterCore, query: FirstQuery): Prom
     if (last === undefined || !isCut) return undefined
     left -= proposed.length
     bounds = boundsAfter(bounds, last, isReverse)
+  }
+  return bounds
+}
+
+/** Like `skip`, for a bucket whose nodes may propose keys that a transaction has locked but not created. */
+async function skipByReading<T>(
+  bucket: Ranged<T>,
+  core: ClusterCore,
+  query: FirstQuery,
+): Promise<Bounds | undefined> {
+  let bounds: Bounds = query
+  for (let left = query.offset; left > 0; ) {
+    const limit = Math.min(left, limits.listedKeysMax)
+    const { entries, cursor } = await readPage(bucket, core, { ...query, ...bounds, limit, hasValues: false })
+    if (cursor === undefined) return undefined
+    left -= entries.length
+    bounds = boundsAfterCursor({ ...query, ...bounds }, cursor)
   }
   return bounds
 }
@@ -166,6 +185,8 @@ async function readPage<T, K extends keyof KeyTypes>(
   const { limit, isReverse, waits } = query
   const until = now() + timeoutOf(waits)
   const entries: ListedEntry<T, K>[] = []
+  if (query.fields.length > 0 && core.transactional.has(bucket.name))
+    await completeCommitted(core, bucket.prefix, waits)
   for (let bounds: Bounds = query; ; ) {
     const left = { ...waits, timeout: Math.max(1, Math.ceil(until - now())) }
     const missing = limit - entries.length
@@ -233,7 +254,8 @@ async function countRange<T>(bucket: Ranged<T>, core: ClusterCore, options: Rang
   const until = now() + timeout
   const counted = await countFromLists(bucket, core, query, until - timeout / 2)
   await checkTypes(bucket, core, query)
-  if (counted >= 0) return counted
+  // The lists show a key that a transaction has locked whatever the outcome is.
+  if (counted >= 0 && !core.transactional.has(bucket.name)) return counted
   let count = 0
   const page = { isReverse: false, limit: limits.listedKeysMax, hasValues: false, isText: false }
   for (let bounds: Bounds = query; ; ) {
@@ -318,6 +340,13 @@ async function readKeys(
   const internalKeys = new BucketKeys(core, name)
   // A listing treats an exact bucket like any other.
   const plain = { ...properties, exact: false }
+  if (mayReadTogether(core, name, keys.length)) {
+    const versions = await readTogether(core, internalKeys, keys, waits)
+    // A page takes over the bytes of its values, so a key that was proposed twice is visited once.
+    for (const [at, object] of versions.entries())
+      if (object !== undefined && keys.indexOf(keys[at] as string) === at) visit(at, object)
+    return
+  }
   const requested: Promise<void>[] = []
   for (let start = 0; start < keys.length; start += groupMax) {
     const group = keys.slice(start, start + groupMax).map((key) => Buffer.from(key, 'latin1'))

@@ -10,6 +10,7 @@ import { KeyWords } from '../../core/ring/hash.js'
 import { findLatest, ValuePlace } from '../../core/versions/encoded-object.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { expiresFlag } from '../../core/versions/object-layout.js'
+import { isPending } from '../../core/versions/pending.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { wall } from '../../runtime/threads/clock.js'
 import type { ObjectCopy } from '../../storage/buffer/object-copy.js'
@@ -74,7 +75,9 @@ export function readUnconfirmed(
   if (shared === undefined || found === undefined) return undefined
   const isEnough = shared.isEnough(sought.hash, n, r, w)
   try {
-    return { object: shared.object(found, sought, n, conflicts, isEnough), fastest: shared.firstNode }
+    const object = shared.object(found, sought, n, conflicts, isEnough)
+    // Only the commit record can tell the value of a locked key.
+    return isPending(object) ? undefined : { object, fastest: shared.firstNode }
   } catch (error) {
     // The checksum is wrong. A read with messages will repair this replica.
     onlyMalformed(error)

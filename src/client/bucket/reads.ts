@@ -4,16 +4,20 @@ import { Malformed } from '../../base/bytes.js'
 import type { Get, GetAnswered } from '../../core/protocol/read.js'
 import type { KeyWords } from '../../core/ring/hash.js'
 import { findOnly, ValuePlace } from '../../core/versions/encoded-object.js'
+import { codecOf } from '../../core/versions/mode.js'
+import { isPending, pendingCodec } from '../../core/versions/pending.js'
 import { absent } from '../../storage/buffer/reader.js'
 import type { BucketProperties, GetResult, KeyInput, ReadOptions } from '../api.js'
 import { copyKey, copyKeys } from '../call-arguments.js'
 import type { ClusterCore } from '../core.js'
 import { explainCall } from '../explain.js'
 import { HomeWaits } from '../home/homed-requests.js'
+import { keyText } from '../keys.js'
 import { timeoutOf } from '../option-checks.js'
 import { checkPr, getManyShape, getShape, readQuorum } from '../options.js'
 import { type GroupedGet, groupMax } from '../requests/read-group.js'
 import type { Answer } from '../requests/requests.js'
+import { mayReadTogether, readTogether } from '../transactions/run.js'
 import { decodeBytes, isRaw } from '../values/codec.js'
 import { checkBatch, windowMax } from './batch.js'
 import type { BucketKeys } from './bucket-keys.js'
@@ -167,6 +171,8 @@ export class BucketReads<T> {
     }
     if (isEnough && shared.isVerified(hash, r) && findOnly(bytes, valueStart, valueEnd, this.place)) {
       const { encoding, start, end } = this.place
+      // Only the commit record can tell the value of a locked key.
+      if (codecOf(encoding) === pendingCodec) return undefined
       const value = isRaw(encoding, this.codec)
         ? copy.aligned(start, end)
         : decodeBytes(bytes, start, end, encoding)
@@ -175,6 +181,7 @@ export class BucketReads<T> {
     }
     try {
       const object = shared.object(found, keyWords, n, conflicts, isEnough)
+      if (isPending(object)) return undefined
       this.core.meter.countSharedGet(this.internalKeys.counts, valuesIn(object))
       return new ObjectResult(source, object, hash, first, true)
     } catch (error) {
@@ -212,6 +219,8 @@ export class BucketReads<T> {
       const home = new HomeWaits(this.core, this.name, own, options)
       return home.refresh((left) => this.getMany(own, { r, pr, signal, timeout: left }))
     }
+    const isAtomic = () => properties.exact === true && mayReadTogether(this.core, this.name, own.length)
+    if (isAtomic()) return this.getAtomically(own, { timeout, signal })
     const wanted = { properties, r, pr, timeout, signal }
     const results = new Array<GetResult<T>>(own.length)
     for (let start = 0; start < own.length; start += windowMax) {
@@ -229,7 +238,19 @@ export class BucketReads<T> {
       if (requested.length > 0) await Promise.all(requested)
       else if (end < own.length) await this.core.pace.yield()
     }
-    return results
+    // The bucket's first transaction may have run in the meantime.
+    return isAtomic() ? this.getAtomically(own, { timeout, signal }) : results
+  }
+
+  /** Reads the keys as a transaction, so that the results cannot show half of another one. */
+  private async getAtomically(keys: readonly KeyInput[], waits: ReadOptions): Promise<GetResult<T>[]> {
+    const { core, internalKeys } = this
+    const versions = await readTogether(core, internalKeys, keys.map(keyText), waits)
+    return versions.map((object, at) => {
+      internalKeys.prepare(keys[at] as KeyInput)
+      core.meter.countValues(internalKeys.counts, valuesIn(object))
+      return new ObjectResult(this.bucket, object, internalKeys.words.hash, 0, false)
+    })
   }
 
   /** Reads a group of keys into `results`. Reads that need messages add their promises to `requested`. */

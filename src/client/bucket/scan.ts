@@ -31,6 +31,7 @@ import {
   requestShape,
   timeoutOf,
 } from '../option-checks.js'
+import { committedRows, pageOf } from '../transactions/locked-keys.js'
 import type { Timing } from '../watch/event-queue.js'
 import { countPartitions, isTransient, partitionsFrom } from './partition-counts.js'
 import { listedEntry } from './results.js'
@@ -200,7 +201,26 @@ function nextCursors(
   return cursors
 }
 
+/** Reads a page without pending versions. Nodes take those for live values, so their key lists cannot be used. */
 export async function readPartition(
+  bucket: Scanned,
+  core: ClusterCore,
+  prefix: string,
+  cursor: PartitionCursor,
+  limit: number,
+  form: PageForm,
+  options: RequestOptions,
+): Promise<ScanAnswered> {
+  if (!core.transactional.has(bucket.name)) {
+    const page = await readStoredPage(bucket, core, prefix, cursor, limit, form, options)
+    if (!core.transactional.has(bucket.name)) return page
+  }
+  const most = Math.min(limit, limits.walkRowsMax)
+  const { rows, next } = await readStoredPage(bucket, core, prefix, cursor, most, 'objects', options)
+  return pageOf(await committedRows(core, rows, timeoutOf(options)), form, next)
+}
+
+export async function readStoredPage(
   bucket: Scanned,
   core: ClusterCore,
   prefix: string,

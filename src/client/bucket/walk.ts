@@ -13,6 +13,8 @@ import { now } from '../../runtime/threads/clock.js'
 import type { Bucket, KeyTypes, ListedEntry, PrefixOptions, RequestOptions, ScanOptions } from '../api.js'
 import type { ClusterCore, PartitionCursor } from '../core.js'
 import { checkInteger, checkOptions, copyWaitOptions } from '../option-checks.js'
+import { pageOf } from '../transactions/locked-keys.js'
+import { openSnapshot } from '../transactions/run.js'
 import { countPartitions, partitionsFrom } from './partition-counts.js'
 import {
   entryMaker,
@@ -22,6 +24,7 @@ import {
   prefixShape,
   readCursor,
   readPartition,
+  readStoredPage,
   type Scanned,
 } from './scan.js'
 
@@ -48,7 +51,38 @@ export interface Walk {
 }
 
 /** Yields all non-empty pages of the walk, in no particular order. */
-export async function* pagesOf(walk: Walk): AsyncGenerator<ScanAnswered> {
+export function pagesOf(walk: Walk): AsyncGenerator<ScanAnswered> {
+  const { bucket, core, from, partitions } = walk
+  const isWhole = partitions === undefined && from.partition === 0 && from.after === ''
+  return isWhole && core.transactional.has(bucket.name) ? snapshotPages(walk) : currentPages(walk)
+}
+
+/** Reads from a snapshot, which contains each transaction whole or not at all. */
+async function* snapshotPages(walk: Walk): AsyncGenerator<ScanAnswered> {
+  const { bucket, core, prefix, form, waits } = walk
+  const snapshot = await openSnapshot(core, waits)
+  const begunAt = now()
+  const limit = Math.min(walk.limit, limits.walkRowsMax)
+  const storedRows = async function* (partition: Partition): AsyncGenerator<Rows> {
+    for (let after: string | undefined = ''; after !== undefined; ) {
+      const cursor = { partition, after, begunAt }
+      const page = await readStoredPage(bucket, core, prefix, cursor, limit, 'objects', waits)
+      yield page.rows
+      after = page.next
+    }
+  }
+  try {
+    for await (const rows of snapshot.read(prefix, await livePartitions(walk), storedRows)) {
+      // The snapshot may still have images of keys that were cleared since.
+      const current = rows.filter(({ key }) => key.startsWith(bucket.prefix))
+      if (current.length > 0) yield pageOf(current, form, undefined)
+    }
+  } finally {
+    await snapshot.close()
+  }
+}
+
+async function* currentPages(walk: Walk): AsyncGenerator<ScanAnswered> {
   const { bucket, core, prefix, from, limit, form, waits } = walk
   const partitions = await livePartitions(walk)
   const inFlight: { readonly cursor: PartitionCursor; readonly answer: Promise<ScanAnswered> }[] = []

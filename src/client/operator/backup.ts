@@ -3,20 +3,22 @@
 //
 // Invariants: the backup contains every write that was acknowledged before it started, by at least its
 // bucket's w replicas. A bucket that is cleared during the backup is restarted, so the backup never contains
-// a partially cleared bucket.
+// a partially cleared bucket. Each transaction is in it whole or not at all (transactions/snapshots.ts).
 
 import { constants, deflateSync } from 'node:zlib'
 import { RingspunError } from '../../base/errors.js'
 import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Partition } from '../../base/units.js'
-import type { ScanAnswered } from '../../core/protocol/pages.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
+import { isPending } from '../../core/versions/pending.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import { Rows } from '../../storage/backup/contents.js'
 import { FrameWriter, type Summary } from '../../storage/backup/frames.js'
+import { isTransactionBucket } from '../../transactions/ports.js'
+import type { Row, Snapshot } from '../../transactions/snapshots.js'
 import { version } from '../../version.js'
 import type { BucketProperties, Cluster, ClusterOptions } from '../api.js'
 import { countPartitions, partitionsFrom } from '../bucket/partition-counts.js'
@@ -27,6 +29,7 @@ import { checkDisk } from '../diskless.js'
 import { isBucketName, isDatabaseBucket } from '../keys.js'
 import { noOptions } from '../option-checks.js'
 import { defaultNames } from '../options.js'
+import { openSnapshot } from '../transactions/run.js'
 import { threadTiming } from '../watch/event-queue.js'
 
 /** The parts of a cluster that a backup uses, in the owning thread or another one. */
@@ -44,6 +47,9 @@ const attemptsMax = 20
 /** The number of partitions that are searched for buckets concurrently. */
 const searchedAtOnce = 16
 
+/** The timeout for each step of a snapshot, which must outlast restarting nodes. */
+const snapshotMsMax = 60_000
+
 const deflateOptions = { level: constants.Z_BEST_SPEED, chunkSize: 64 * 1024 }
 
 /**
@@ -58,14 +64,28 @@ export async function* backupOf(
   if (only === undefined) checkDisk('a backup', core.diskless)
   const begun = new Date(wall()).toISOString()
   const writer = new FrameWriter()
-  const stored = await storedBuckets(cluster)
-  const buckets = only === undefined ? stored : [knownBucket(only, cluster, stored)]
   const isRead = (name: string) => name === only || isPersistent(cluster, name)
-  let keys = 0
-  for (const name of buckets) if (isRead(name)) keys += (await livePartitions(cluster, name)).keys
-  const { hash, seed } = ring
-  yield writer.head({ by: version, begun, keys, hash, seed, options: { ...keptOptions(options) } })
-  for (const name of buckets) yield* bucketFrames(cluster, name, isRead, String(seed), writer)
+  const transactional = () =>
+    core.transactional.names().filter((name) => isBucketName(name) && (only ?? name) === name)
+  const snapshotWaits = { timeout: snapshotMsMax }
+  let snapshot = transactional().length > 0 ? await openSnapshot(core, snapshotWaits) : undefined
+  try {
+    const stored = await storedBuckets(cluster)
+    const buckets = only === undefined ? stored : [knownBucket(only, cluster, stored)]
+    let keys = 0
+    for (const name of buckets) if (isRead(name)) keys += (await livePartitions(cluster, name)).keys
+    const { hash, seed } = ring
+    yield writer.head({ by: version, begun, keys, hash, seed, options: { ...keptOptions(options) } })
+    for (const name of buckets) yield* bucketFrames(cluster, name, isRead, String(seed), writer, snapshot)
+    // The first transaction ran during the backup, so its buckets are restarted.
+    if (snapshot === undefined && transactional().length > 0) {
+      snapshot = await openSnapshot(core, snapshotWaits)
+      for (const name of transactional())
+        yield* bucketFrames(cluster, name, isRead, String(seed), writer, snapshot)
+    }
+  } finally {
+    await snapshot?.close()
+  }
   const { bytes, summary } = writer.end()
   yield bytes
   return { ...summary, bytes: writer.size }
@@ -96,6 +116,7 @@ async function* bucketFrames(
   isRead: (name: string) => boolean,
   seed: string,
   writer: FrameWriter,
+  snapshot: Snapshot | undefined,
 ): AsyncGenerator<Buffer, void> {
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
     const { core, ring } = cluster
@@ -113,7 +134,7 @@ async function* bucketFrames(
     if (!isRead(name)) return
     const rows = new Rows()
     let isWhole = true
-    for await (const page of pagesOf(cluster, name, generation)) {
+    for await (const page of pagesOf(cluster, name, generation, snapshot)) {
       // The nodes drop cleared keys immediately, so after a clear this page may be incomplete.
       isWhole = isSame()
       if (!isWhole) break
@@ -136,9 +157,10 @@ function packed(rows: Rows): [packed: Uint8Array, count: number] {
   return [deflateSync(rows.take(), deflateOptions), count]
 }
 
-function addPage(rows: Rows, page: ScanAnswered, core: ClusterCore): void {
-  for (const { key, object } of page.rows) {
-    if (liveSiblings(object, wall()).length === 0) continue
+function addPage(rows: Rows, page: readonly Row[], core: ClusterCore): void {
+  for (const { key, object } of page) {
+    // A pending version is met only without a snapshot, in a bucket that will be restarted.
+    if (liveSiblings(object, wall()).length === 0 || isPending(object)) continue
     rows.add(key.slice(key.indexOf('\0') + 1), encodeObject(object, core.hash(key)))
   }
 }
@@ -176,17 +198,23 @@ async function livePartitions(cluster: BackedUp, name: string) {
   return { partitions: [...live, ...unknown].sort((a, b) => a - b), keys }
 }
 
-async function* pagesOf(cluster: BackedUp, name: string, generation: number): AsyncGenerator<ScanAnswered> {
+async function* pagesOf(
+  cluster: BackedUp,
+  name: string,
+  generation: number,
+  snapshot: Snapshot | undefined,
+): AsyncGenerator<readonly Row[]> {
+  const { core } = cluster
   const { partitions } = await livePartitions(cluster, name)
   const prefix = bucketPrefix(name, generation)
   const begunAt = now()
-  for (const partition of partitions)
-    yield* pagesWithRetries(cluster.core, threadTiming, {
-      ...strictRead(cluster, name),
-      partition,
-      prefix,
-      begunAt,
-    })
+  const storedRows = async function* (partition: Partition): AsyncGenerator<readonly Row[]> {
+    const question = { ...strictRead(cluster, name), partition, prefix, begunAt }
+    for await (const { rows } of pagesWithRetries(core, threadTiming, question)) yield rows
+  }
+  const isExact = quorumOf(cluster, name).exact === true || core.transactional.has(name)
+  if (snapshot !== undefined && isExact) yield* snapshot.read(prefix, partitions, storedRows)
+  else for (const partition of partitions) yield* storedRows(partition)
 }
 
 /** Returns the fields that all page requests for this bucket share. */
@@ -209,7 +237,7 @@ export async function storedBuckets(cluster: BackedUp): Promise<string[]> {
       for await (const name of bucketsIn(cluster, next)) names.add(name)
   }
   await Promise.all(Array.from({ length: searchedAtOnce }, search))
-  return [...names].sort()
+  return [...names].filter((name) => !isTransactionBucket(name)).sort()
 }
 
 async function* bucketsIn(cluster: BackedUp, partition: Partition): AsyncGenerator<string> {

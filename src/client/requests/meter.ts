@@ -21,6 +21,8 @@ const getsPerTimedMax = 61
 const mostValues = fieldsOf.bucket.indexOf('more')
 const writesField = fieldsOf.bucket.indexOf('writes')
 
+type TransactionField = (typeof fieldsOf.transaction)[number]
+
 export class Meter {
   /** The number of shared-memory gets since the last sample. */
   private untimed = 0
@@ -30,6 +32,8 @@ export class Meter {
   private readonly thread: NodeId
   private readonly values: Float64Array
   private readonly buckets = new Map<string, number>()
+  /** The offset of the transaction counters, looked up on first use. */
+  private transactions: number | undefined
 
   constructor(counters: Counters, thread: NodeId) {
     this.counters = counters
@@ -86,6 +90,16 @@ export class Meter {
     const isAnswered = code === undefined || code === 'condition-failed'
     this.counters.countOperation(this.thread, kind, isAnswered ? 'ok' : errorTable[code].outcome)
     this.counters.countLatency(this.thread, latencyKindOf[kind], now() - begunAt, 1)
+  }
+
+  countTransaction(field: TransactionField, by = 1): void {
+    this.transactions ??= this.counters.group(this.thread, 'transaction', '')
+    this.values[this.transactions + fieldsOf.transaction.indexOf(field)]! += by
+  }
+
+  transactionEnded(outcome: TransactionField, begunAt: Millis): void {
+    this.countTransaction(outcome)
+    this.countTransaction('ms', now() - begunAt)
   }
 
   /** Counts a request that was refused before it was sent. */

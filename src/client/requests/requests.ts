@@ -19,7 +19,9 @@ import {
   PlainEnvelope,
   type Protocol,
 } from '../../core/protocol/envelope.js'
+import type { Get } from '../../core/protocol/read.js'
 import type { Put, PutFailed } from '../../core/protocol/write.js'
+import { isPending } from '../../core/versions/pending.js'
 import { clearInterval, now, setImmediate, setInterval } from '../../runtime/threads/clock.js'
 import { failureOf, rejectedWithStack } from './failure.js'
 import type { Meter } from './meter.js'
@@ -29,6 +31,13 @@ import { type KeyQueue, WriteQueues } from './write-queue.js'
 export type { ResponseReader as ReadAnswer, SuccessResponse as Answer, WriteReader }
 
 const unchanged: ResponseReader<unknown, SuccessResponse> = (answer) => answer
+
+/** Marks the requests of the transaction protocol, which handles locked keys itself. */
+const raw: ResponseReader<unknown, SuccessResponse> = (answer) => answer
+const failedCondition = (failure: PutFailed) => (failure.code === 'condition-failed' ? failure : undefined)
+
+/** Resolves to the response to a request that met a locked key, or to undefined if it can be sent again. */
+type PassLock = (message: Get | Put, deadline: Millis) => Promise<ClientMessage | undefined>
 
 interface RequestPath {
   /** Delivers an envelope to the gateway in this thread, or sends it to one in another thread. */
@@ -51,6 +60,8 @@ const sweepMs = 100
 export class Requests {
   /** The writes that wait for earlier writes of their key. */
   writes = new WriteQueues()
+  /** Continues the requests that meet a transaction's lock (transactions/locked-keys.ts). */
+  passLock: PassLock | undefined
   private readonly self: Address<'client'>
   private path: RequestPath
   readonly meter: Meter
@@ -159,6 +170,20 @@ export class Requests {
       this.dispatch(singleAddress('gateway', this.path.gateway()), message, timeoutMs, signal, read),
   }
 
+  /**
+   * Sends a request of the transaction protocol, even during a shutdown. The response may contain a pending
+   * version, or be a failed condition. The deadline is absolute, so a pause of this thread cannot extend it.
+   */
+  sendRaw(message: GatewayMessage, deadline: Millis): Promise<SuccessResponse | PutFailed> {
+    return new Promise((resolve, reject) => {
+      const to = singleAddress('gateway', this.path.gateway())
+      const envelope = new PlainEnvelope(to, this.self, this.nextRequest(), deadline, message)
+      const open = new OpenRequest(resolve, reject, raw, envelope, undefined, now())
+      open.refused = failedCondition
+      this.deliver(open)
+    })
+  }
+
   private start<M extends Message, R>(
     to: Address,
     message: M,
@@ -235,9 +260,34 @@ export class Requests {
 
   /** Handles a response. It is dropped if its request has already ended. */
   receive(envelope: Envelope): void {
-    const open = this.remove(envelope.request)
-    if (open === undefined) return
     const message = envelope.message as ClientMessage
+    if (!meetsLock(message) || !this.waitForLock(envelope.request)) this.complete(envelope.request, message)
+  }
+
+  /** The request stays open meanwhile, so it keeps its deadline, its signal and its place in the key's queue. */
+  private waitForLock(request: RequestId): boolean {
+    const open = this.open.get(request)
+    if (open === undefined || open.read === raw || open.isAbandoned || this.passLock === undefined)
+      return false
+    const { message, deadline } = open.envelope
+    const resume = (response: ClientMessage | undefined) => {
+      if (this.open.get(request) !== open) return
+      if (response !== undefined) return this.complete(request, response)
+      if (open.isAbandoned)
+        return this.complete(request, { type: 'put-failed', code: 'aborted', details: {} })
+      this.detach(request)
+      if (open.gateway !== this.self.node) this.path.ended(open.gateway, true)
+      this.take(open, message)
+    }
+    this.passLock(message as Get | Put, deadline).then(resume, (error: unknown) =>
+      this.remove(request)?.reject(error),
+    )
+    return true
+  }
+
+  private complete(request: RequestId, message: ClientMessage): void {
+    const open = this.remove(request)
+    if (open === undefined) return
     if (open.gateway !== this.self.node)
       this.path.ended(open.gateway, !('code' in message && message.code === 'deadline'))
     switch (message.type) {
@@ -458,6 +508,11 @@ export class Requests {
       else this.fail(open, 'deadline', {}, 'no response before the deadline')
     }
   }
+}
+
+function meetsLock(message: ClientMessage): boolean {
+  if (message.type === 'get-answered') return isPending(message.object)
+  return message.type === 'put-failed' && message.details['locked'] === true
 }
 
 /** The requests that change nothing, and are therefore safe to resend. */

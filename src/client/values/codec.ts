@@ -5,6 +5,7 @@ import { copyBytes, Malformed, textOf, viewIn } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { codecOf } from '../../core/versions/mode.js'
 import type { Sibling } from '../../core/versions/object.js'
+import { pendingCodec } from '../../core/versions/pending.js'
 import { checkNotTransferred, isBytes } from '../call-arguments.js'
 import { describe } from '../keys.js'
 import { pack } from './pack.js'
@@ -67,13 +68,10 @@ export function decodeValue(
   return owned ? alignedDown(value) : slice.call(value)
 }
 
-/** Reserved for values with a header, in which not all stored bytes belong to the user. */
-const withHeader = 3
-
 /** Returns true if the stored bytes are the value itself. `mode` is the sibling's encoding byte. */
 export function isRaw(mode: number, codec: 'auto' | 'bytes'): boolean {
   const encoding = codecOf(mode)
-  return (codec === 'bytes' && encoding !== withHeader) || encoding === encodings.bytes
+  return (codec === 'bytes' && encoding !== pendingCodec) || encoding === encodings.bytes
 }
 
 const { copyWithin, slice } = Uint8Array.prototype

@@ -3,6 +3,7 @@
 
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises'
 import type { GetResult } from '../../client/api.js'
+import type { ClusterBucket } from '../../client/bucket/bucket.js'
 import type { Arguments, Session } from './command.js'
 import { CommandError } from './errors.js'
 
@@ -27,7 +28,9 @@ export async function readMany(
   try {
     for (let at = 1; at < args.length; ) {
       if (draft.isAbandoned()) throw new CommandError('ERR the connection is closed')
-      const inMemory = bucket.getSync(args[at] as Buffer)
+      // `getMany` reads the keys of a bucket with transactions at one moment.
+      const isAtomic = (bucket as ClusterBucket<Uint8Array>).isTransactional
+      const inMemory = isAtomic ? undefined : bucket.getSync(args[at] as Buffer)
       if (inMemory !== undefined) {
         keptBytes += keep(inMemory)
         const memory = draft.reserve(keptBytes)
@@ -36,7 +39,8 @@ export async function readMany(
         continue
       }
       const expected = server.valueSize.bytes
-      const keys = args.slice(at, at + Math.min(pageKeysMax, Math.ceil(pageBytes / expected)))
+      const count = isAtomic ? pageKeysMax : Math.min(pageKeysMax, Math.ceil(pageBytes / expected))
+      const keys = args.slice(at, at + count)
       const memory = draft.reserve(keptBytes + keys.length * expected)
       if (memory !== undefined) await memory
       let largest = 1

@@ -1,0 +1,61 @@
+// Continues the single-key requests that have met a transaction's lock (requests/requests.ts), and removes
+// the locks from the pages of listings.
+//
+// Invariant: no pending version reaches the code that decodes values.
+
+import { RingspunError } from '../../base/errors.js'
+import type { Millis } from '../../base/units.js'
+import { listOf } from '../../core/protocol/key-list.js'
+import type { PageForm, ScanAnswered } from '../../core/protocol/pages.js'
+import type { Get, GetAnswered, GetFailed } from '../../core/protocol/read.js'
+import type { Put, PutFailed } from '../../core/protocol/write.js'
+import { isPending } from '../../core/versions/pending.js'
+import { now, wall } from '../../runtime/threads/clock.js'
+import { isLive, valueIn } from '../../transactions/exact-keys.js'
+import type { Row } from '../../transactions/snapshots.js'
+import type { ClusterCore } from '../core.js'
+import { transactionsOf } from './ports.js'
+
+/** Returns the response to the request, or undefined if it is a write that can now be sent again. */
+export async function passLock(
+  core: ClusterCore,
+  message: Get | Put,
+  deadline: Millis,
+): Promise<GetAnswered | GetFailed | PutFailed | undefined> {
+  const { resolver } = transactionsOf(core)
+  try {
+    if (message.type === 'get')
+      return { type: 'get-answered', object: await resolver.read(message.key, deadline), fastest: 0 }
+    await resolver.readAfterWaiting(message.key, deadline)
+    return undefined
+  } catch (error) {
+    if (!(error instanceof RingspunError)) throw error
+    // The write itself was refused, whatever became of the requests that tried to unlock its key.
+    const code = error.outcome === 'refused' ? error.code : 'expired'
+    const details = { because: 'a transaction had locked the key' }
+    return { type: message.type === 'get' ? 'get-failed' : 'put-failed', code, details }
+  }
+}
+
+/** Replaces each pending version by its key's committed version, and drops the keys that have no value. */
+export async function committedRows(
+  core: ClusterCore,
+  rows: readonly Row[],
+  timeoutMs: Millis,
+): Promise<Row[]> {
+  const { resolver } = transactionsOf(core)
+  const deadline = now() + timeoutMs
+  const objects = await Promise.all(
+    rows.map(({ key, object }) => (isPending(object) ? resolver.read(key, deadline) : object)),
+  )
+  return rows.flatMap(({ key }, at) => {
+    const object = objects[at]
+    return object !== undefined && isLive(valueIn(object), wall()) ? { key, object } : []
+  })
+}
+
+/** Builds the page that a node would have sent for these live rows. */
+export function pageOf(rows: readonly Row[], form: PageForm, next: string | undefined): ScanAnswered {
+  const keys = listOf(form === 'keys' ? rows.map(({ key }) => key.slice(key.indexOf('\0') + 1)) : [])
+  return { type: 'scan-answered', rows: form === 'objects' ? rows : [], keys, count: rows.length, next }
+}

@@ -1,0 +1,126 @@
+// Connects the transaction protocol (src/transactions) to a thread's requests, clock and shared memory.
+
+import { randomBytes } from 'node:crypto'
+import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
+import type { Key, Millis, Partition } from '../../base/units.js'
+import type { Range, RangeAnswered } from '../../core/protocol/range.js'
+import type { Get, GetAnswered } from '../../core/protocol/read.js'
+import type { Put, PutAnswered, PutFailed } from '../../core/protocol/write.js'
+import { partitionOf, type Ring } from '../../core/ring/ring.js'
+import { transactionIdBytes } from '../../core/versions/pending.js'
+import { clearTimeout, now, setTimeout, wall } from '../../runtime/threads/clock.js'
+import type { Line, Quorums, TransactionEvent, TransactionPorts } from '../../transactions/ports.js'
+import { Transactions } from '../../transactions/transactions.js'
+import { BucketKeys } from '../bucket/bucket-keys.js'
+import { type FoundObject, readUnconfirmed } from '../bucket/read-object.js'
+import { UpdateLine } from '../bucket/update-line.js'
+import type { ClusterCore } from '../core.js'
+import { userKey } from '../keys.js'
+
+const byCore = new WeakMap<ClusterCore, Transactions>()
+
+/** Creates the protocol's state at its first use. It holds only `core`, whose parts may be replaced. */
+export function transactionsOf(core: ClusterCore): Transactions {
+  let transactions = byCore.get(core)
+  if (transactions === undefined) {
+    transactions = new Transactions(new ClientPorts(core))
+    byCore.set(core, transactions)
+  }
+  return transactions
+}
+
+/** Longer timers are timeouts and renewals, which must not keep the process alive after a close. */
+const awaitedMsMax: Millis = 1_000
+const counterBytes = 6
+
+class ClientPorts implements TransactionPorts {
+  private readonly core: ClusterCore
+  private readonly keys = new Map<string, BucketKeys>()
+  /** A random prefix, followed by a counter. */
+  private readonly id = randomBytes(transactionIdBytes)
+  private ids = 0
+
+  constructor(core: ClusterCore) {
+    this.core = core
+  }
+
+  now(): Millis {
+    return now()
+  }
+
+  wall(): Millis {
+    return wall()
+  }
+
+  after(ms: Millis, run: () => void): () => void {
+    const timer = setTimeout(run, Math.max(0, Math.ceil(ms)))
+    if (ms > awaitedMsMax) timer.unref()
+    return () => clearTimeout(timer)
+  }
+
+  newId(): string {
+    this.id.writeUIntBE(++this.ids, transactionIdBytes - counterBytes, counterBytes)
+    return this.id.toString('latin1')
+  }
+
+  get(message: Get, deadline: Millis): Promise<GetAnswered> {
+    return this.core.requests.sendRaw(message, deadline) as Promise<GetAnswered>
+  }
+
+  put(message: Put, deadline: Millis): Promise<PutAnswered | PutFailed> {
+    return this.core.requests.sendRaw(message, deadline) as Promise<PutAnswered | PutFailed>
+  }
+
+  range(message: Range, deadline: Millis): Promise<RangeAnswered> {
+    return this.core.requests.sendRaw(message, deadline) as Promise<RangeAnswered>
+  }
+
+  peek(key: Key): FoundObject | undefined {
+    const bucket = bucketOf(key)
+    const keys = this.keysOf(bucket)
+    // After a clear, the words are those of another generation.
+    if (keys.internal(keys.prepare(userKey(key))) !== key) return undefined
+    return readUnconfirmed(this.core, this.core.propertiesOf(bucket), keys.words)
+  }
+
+  private keysOf(bucket: string): BucketKeys {
+    let keys = this.keys.get(bucket)
+    if (keys === undefined) {
+      keys = new BucketKeys(this.core, bucket)
+      this.keys.set(bucket, keys)
+    }
+    return keys
+  }
+
+  hash(key: Key): number {
+    return this.core.hash(key)
+  }
+
+  partitionOf(key: Key): Partition {
+    return partitionOf(this.core.observed.gateway().ring as Ring, this.hash(key))
+  }
+
+  quorumsOf(bucket: string): Quorums {
+    return this.core.propertiesOf(bucket)
+  }
+
+  prefixOf(bucket: string): string {
+    return bucketPrefix(bucket, this.core.generations.of(bucket))
+  }
+
+  declare(bucket: string): Promise<void> | undefined {
+    return this.core.declareTransactional(bucket)
+  }
+
+  isDeclared(bucket: string): boolean {
+    return this.core.transactional.has(bucket)
+  }
+
+  lineOf(key: Key): Line {
+    return new UpdateLine(this.core.caches, this.hash(key))
+  }
+
+  count(event: TransactionEvent): void {
+    this.core.meter.countTransaction(event)
+  }
+}

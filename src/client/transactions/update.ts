@@ -1,0 +1,229 @@
+// Implements `cluster.update`: it validates the call, converts between the application's values and stored
+// ones, and runs the transaction (transactions/transaction.ts).
+//
+// Invariant: the function gets private copies of the values, so whatever it does to them has no effect unless
+// it returns them.
+
+import { RingspunError } from '../../base/errors.js'
+import { limits } from '../../base/limits.js'
+import type { Key, Millis } from '../../base/units.js'
+import type { StoredObject } from '../../core/versions/object.js'
+import { now, wall } from '../../runtime/threads/clock.js'
+import { holdsDataType, isLive, type Value, valueIn } from '../../transactions/exact-keys.js'
+import type { Writes } from '../../transactions/records.js'
+import type { TransactionCall, TransactionOutcome, Versions } from '../../transactions/transaction.js'
+import type { KeyInput, PutOptions } from '../api.js'
+import { ClusterBucket } from '../bucket/bucket.js'
+import { expiryShape, valueChange } from '../bucket/change.js'
+import { copyKey } from '../call-arguments.js'
+import type { ClusterCore } from '../core.js'
+import { explainTransaction } from '../explain.js'
+import { describe, keyText } from '../keys.js'
+import {
+  callable,
+  checkFlag,
+  checkOptions,
+  noOptions,
+  requestShape,
+  satisfying,
+  timeoutOf,
+} from '../option-checks.js'
+import { keyFailure } from '../requests/failure.js'
+import { decodeValue, encodeValue } from '../values/codec.js'
+import type { TransactionOptions, TransactionResult, TransactionWrite, TransactionWrites } from './api.js'
+import { runTransaction } from './run.js'
+
+export type Change = (values: unknown[], writes: TransactionWrites) => unknown
+
+const idLengthMax = 256
+const transactionShape = {
+  ...requestShape,
+  explain: checkFlag,
+  id: satisfying(
+    `a string of 1 to ${idLengthMax} characters`,
+    (id) => typeof id === 'string' && id !== '' && id.length <= idLengthMax && id.isWellFormed(),
+  ),
+}
+
+class SpecialWrite<T> implements TransactionWrite<T> {
+  readonly kind = 'ringspun-write'
+  readonly value: T | undefined
+  /** Undefined for a deletion. */
+  readonly expiry: PutOptions | undefined
+
+  constructor(value: T | undefined, expiry: PutOptions | undefined) {
+    this.value = value
+    this.expiry = expiry
+  }
+}
+
+const specialWrites: TransactionWrites = Object.freeze({
+  remove: () => new SpecialWrite<never>(undefined, undefined),
+  expiring: <T>(value: T, expiry: PutOptions) => {
+    checkOptions(expiry, expiryShape, 'expiring')
+    return new SpecialWrite(value, { ...expiry })
+  },
+})
+
+interface Member {
+  readonly bucket: ClusterBucket<unknown>
+  readonly key: KeyInput
+  /** The key as a binary string. */
+  readonly text: string
+}
+
+export async function updateKeys(
+  core: ClusterCore,
+  keys: unknown,
+  change: Change,
+  options: TransactionOptions,
+): Promise<TransactionResult<unknown[]>> {
+  const members = membersOf(core, keys)
+  callable()('change', change)
+  checkOptions(options, transactionShape, 'update')
+  const update = new Update(core, members, change, options)
+  const [{ bucket, key }] = members as [Member]
+  if (options.explain !== true) return update.run(undefined)
+  return explainTransaction(core, bucket.name, key, (note) => update.run(note))
+}
+
+function membersOf(core: ClusterCore, keys: unknown): Member[] {
+  if (!Array.isArray(keys) || keys.length === 0)
+    throw invalid(`a transaction needs an array of at least one [bucket, key], got ${describe(keys)}`)
+  checkLimit('keys', keys.length, limits.transactionKeysMax)
+  const names = new Set<string>()
+  let bytes = 0
+  const members = Array.from(keys, (entry: unknown): Member => {
+    if (!Array.isArray(entry) || entry.length !== 2)
+      throw invalid(`a key of a transaction must be [bucket, key], got ${describe(entry)}`)
+    const [bucket, key] = entry as [unknown, KeyInput]
+    if (!(bucket instanceof ClusterBucket) || !bucket.belongsTo(core))
+      throw invalid(`a transaction needs buckets from this cluster object, got ${describe(bucket)}`)
+    if (bucket.properties.exact !== true)
+      throw invalid(`bucket ${bucket.name} is not exact: a transaction needs buckets with exact: true`)
+    const text = keyText(key)
+    const name = `${bucket.name}\0${text}`
+    if (names.has(name)) throw invalid(`key ${describe(key)} of bucket ${bucket.name} is listed twice`)
+    names.add(name)
+    bytes += text.length
+    return { bucket, key: copyKey(key), text }
+  })
+  checkLimit('bytes of keys', bytes, limits.transactionKeyBytesMax)
+  return members
+}
+
+function invalid(reason: string): RingspunError {
+  return new RingspunError('option-invalid', reason, { option: 'keys' })
+}
+
+function checkLimit(what: string, size: number, limit: number): void {
+  if (size <= limit) return
+  const reason = `the transaction has ${size} ${what}, the limit is ${limit}`
+  throw new RingspunError('transaction-too-large', reason, { size, limit })
+}
+
+class Update {
+  private readonly core: ClusterCore
+  private readonly members: readonly Member[]
+  private readonly change: Change
+  private readonly id: string | undefined
+  private readonly timeoutMs: Millis
+  private readonly signal: AbortSignal | undefined
+  /** The keys and the writes of the function's last run. */
+  private keys: readonly Key[] = []
+  private writes: Writes | undefined
+
+  constructor(core: ClusterCore, members: readonly Member[], change: Change, options: TransactionOptions) {
+    this.core = core
+    this.members = members
+    this.change = change
+    this.id = options.id === undefined ? undefined : keyText(options.id)
+    this.timeoutMs = timeoutOf(options)
+    this.signal = options.signal
+  }
+
+  async run(note: TransactionCall['note']): Promise<TransactionResult<unknown[]>> {
+    const { core, members, id } = this
+    const begunAt = now()
+    const call: TransactionCall = {
+      keys: () => members.map(({ bucket, text }) => (bucket.prefix + text) as Key),
+      change: (versions, keys) => this.invoke(versions, keys),
+      deadline: begunAt + this.timeoutMs,
+      id,
+      note,
+    }
+    // Gets that were called before this transaction must not see it.
+    core.group?.read()
+    const outcome = await runTransaction(core, call, this.signal).catch((error: unknown) => {
+      const isInDoubt = error instanceof RingspunError && error.outcome === 'indeterminate'
+      core.meter.transactionEnded(isInDoubt ? 'indeterminate' : 'refused', begunAt)
+      throw error
+    })
+    core.meter.transactionEnded(outcome.result, begunAt)
+    return this.resultOf(outcome)
+  }
+
+  private invoke(versions: Versions, keys: readonly Key[]): Writes | undefined | Promise<Writes | undefined> {
+    const values = this.members.map(({ bucket }, at) => {
+      if (!holdsDataType(versions[at], wall())) return bucket.valuesOf(versions[at])[0]
+      const reason = 'it holds a counter, map or set, and a transaction supports only plain values'
+      throw keyFailure('update', keys[at] as Key, 'type-mismatch', {}, reason)
+    })
+    const { change } = this
+    const returned = change(values, specialWrites)
+    const take = (changes: unknown) => {
+      this.keys = keys
+      this.writes = this.writesOf(changes, versions, keys)
+      return this.writes
+    }
+    const isAsync = typeof (returned as Promise<unknown> | undefined)?.then === 'function'
+    return isAsync ? Promise.resolve(returned).then(take) : take(returned)
+  }
+
+  private writesOf(changes: unknown, versions: Versions, keys: readonly Key[]): Writes | undefined {
+    if (changes === undefined) return undefined
+    if (!Array.isArray(changes) || changes.length !== keys.length) {
+      const got = Array.isArray(changes) ? `an array of ${changes.length}` : describe(changes)
+      const reason = `the function of a transaction must return undefined or an array of ${keys.length}, one entry per key, got ${got}`
+      throw new RingspunError('value-invalid', reason)
+    }
+    const writes = new Map<Key, Value | undefined>()
+    let bytes = 0
+    for (const [at, { bucket }] of this.members.entries()) {
+      if (changes[at] === undefined) continue
+      const value = this.encode(bucket, changes[at], versions[at])
+      writes.set(keys[at] as Key, value)
+      bytes += value?.bytes.length ?? 0
+      checkLimit('or more bytes of new values', bytes, this.core.valueBytesMax)
+    }
+    return writes
+  }
+
+  private encode(
+    bucket: ClusterBucket<unknown>,
+    given: unknown,
+    old: StoredObject | undefined,
+  ): Value | undefined {
+    const { value, expiry } = given instanceof SpecialWrite ? given : { value: given, expiry: noOptions }
+    if (expiry === undefined) return undefined
+    const { expires, keepExpiry } = valueChange(value, expiry, bucket.properties.ttl)
+    const before = valueIn(old)
+    const kept = isLive(before, wall()) ? before.expires : 0
+    return {
+      ...encodeValue(value, bucket.codec, this.core.valueBytesMax),
+      expires: keepExpiry ? kept : expires,
+    }
+  }
+
+  private resultOf({ result, versions, tries }: TransactionOutcome): TransactionResult<unknown[]> {
+    const writes = result === 'committed' ? this.writes : undefined
+    const values = this.members.map(({ bucket }, at) => {
+      const key = this.keys[at] as Key
+      if (writes?.has(key) !== true) return bucket.valuesOf(versions[at])[0]
+      this.core.meter.countWrite(bucket.internalKeys.counts)
+      const value = writes.get(key)
+      return value && decodeValue({ value: value.bytes, encoding: value.encoding }, bucket.codec)
+    })
+    return { written: result !== 'read', replayed: result === 'replayed', values, tries }
+  }
+}
