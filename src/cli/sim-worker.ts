@@ -4,12 +4,15 @@ import { hostsPlanOf } from '../lab/sim/hosts/plan.js'
 import { runHosts } from '../lab/sim/hosts/run-hosts.js'
 import { planOf } from '../lab/sim/plan.js'
 import { runPlan } from '../lab/sim/run.js'
+import { runTransactions } from '../lab/sim/transactions/run-transactions.js'
 
 export interface SeedsTask {
   readonly from: number
   readonly to: number
   /** The number of hosts. Undefined means a single cluster without a home. */
   readonly hosts: number | undefined
+  /** Whether the clients run transactions instead of the usual workloads. */
+  readonly transactions: boolean
   readonly nodes: number | undefined
   readonly copies: number | undefined
   readonly seconds: number | undefined
@@ -30,8 +33,7 @@ export interface SeedResult {
 }
 
 export async function runSeeds(task: SeedsTask): Promise<SeedResult[]> {
-  const { hosts } = task
-  if (hosts !== undefined) return runSeedsOfHosts({ ...task, hosts })
+  if (task.hosts !== undefined || task.transactions) return runWaitingSeeds(task)
   const results: SeedResult[] = []
   for (let seed = task.from; seed <= task.to; seed++) {
     const { violations, virtualMs, events, digest, faults, rare, outcomes } = runPlan(planOf(seed, task))
@@ -42,12 +44,20 @@ export async function runSeeds(task: SeedsTask): Promise<SeedResult[]> {
 }
 
 /** Resolves after all pending microtasks have run. */
-export const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-async function runSeedsOfHosts(task: SeedsTask & { readonly hosts: number }): Promise<SeedResult[]> {
+/** Runs a seed of one of the simulations that use promises: several hosts, or transactions. */
+export function runWaiting(seed: number, task: SeedsTask, trace: boolean) {
+  const { hosts } = task
+  return hosts === undefined
+    ? runTransactions(seed, { ...task, settle, trace })
+    : runHosts(hostsPlanOf(seed, { ...task, hosts }), { settle, trace })
+}
+
+async function runWaitingSeeds(task: SeedsTask): Promise<SeedResult[]> {
   const results: SeedResult[] = []
   for (let seed = task.from; seed <= task.to; seed++) {
-    const outcome = await runHosts(hostsPlanOf(seed, task), { settle })
+    const outcome = await runWaiting(seed, task, false)
     const { violations, virtualMs, events, digest, faults, outcomes } = outcome
     const { check, text } = violations[0] ?? {}
     results.push({ seed, check, text, virtualMs, events, digest, faults, rare: new Map(), outcomes })

@@ -3,8 +3,6 @@
 // that still fails.
 
 import { Piscina } from 'piscina'
-import { hostsPlanOf } from '../lab/sim/hosts/plan.js'
-import { runHosts } from '../lab/sim/hosts/run-hosts.js'
 import { planOf } from '../lab/sim/plan.js'
 import { runPlan } from '../lab/sim/run.js'
 import { commandOf, indexesOf, shrink } from '../lab/sim/shrink.js'
@@ -17,7 +15,7 @@ import {
   UsageError,
 } from './arguments.js'
 import { canShowProgress, clearProgress, print, printJson, showProgress } from './output.js'
-import { type SeedResult, type SeedsTask, settle } from './sim-worker.js'
+import { runWaiting, type SeedResult, type SeedsTask } from './sim-worker.js'
 import { duration, table } from './table.js'
 
 const options: readonly Option[] = [
@@ -28,6 +26,7 @@ const options: readonly Option[] = [
     value: 'H',
     help: 'simulate 2 to 4 clusters that replicate through one home (default: a single cluster)',
   },
+  { name: 'transactions', help: 'run transactions, and check that they are strictly serializable' },
   { name: 'nodes', value: 'S', help: 'nodes of the cluster (default: drawn from the seed)' },
   { name: 'copies', value: 'N', help: 'replicas of each key (default: drawn from the seed)' },
   { name: 'seconds', value: 'T', help: 'virtual seconds with faults (default: drawn from the seed)' },
@@ -78,6 +77,7 @@ async function run(args: readonly string[]): Promise<number> {
   const task: SeedsTask = {
     ...range,
     hosts,
+    transactions: given['transactions'] === true,
     nodes: integerOption(given, 'nodes', hosts === undefined ? 2 : 1, 16),
     copies: integerOption(given, 'copies', 1, 16),
     seconds: integerOption(given, 'seconds', 1, 3_600),
@@ -90,6 +90,8 @@ async function run(args: readonly string[]): Promise<number> {
   }
   if (hosts !== undefined && (given['shrink'] === true || task.copies !== undefined))
     throw new UsageError('--shrink and --copies are for one cluster: leave out --hosts')
+  if (task.transactions && (given['shrink'] === true || hosts !== undefined))
+    throw new UsageError('--transactions cannot be combined with --shrink or --hosts')
   if (given['shrink'] === true) return showShrunk(task, given['trace'] === true)
   if (given['trace'] === true) return showTrace(task)
   return showAll(task, jobs, given['json'] === true)
@@ -98,9 +100,9 @@ async function run(args: readonly string[]): Promise<number> {
 async function showTrace(task: SeedsTask): Promise<number> {
   const { from, hosts } = task
   const { lines, violations } =
-    hosts === undefined
+    hosts === undefined && !task.transactions
       ? runPlan(planOf(from, task), { trace: true })
-      : await runHosts(hostsPlanOf(from, { ...task, hosts }), { settle, trace: true })
+      : await runWaiting(from, task, true)
   print(lines)
   print(violations.map(({ check, at, text }) => `${at.toFixed(3)} BROKEN ${check}: ${text}`))
   return violations.length === 0 ? 0 : 1
@@ -206,14 +208,14 @@ function reportOf(all: readonly SeedResult[], task: SeedsTask, ms: number, jobs:
     }
   }
   const { hosts, nodes, copies, seconds, faults: only, operations } = task
-  const ofHosts = hosts === undefined ? '' : ` --hosts ${hosts}`
+  const mode = task.transactions ? ' --transactions' : hosts === undefined ? '' : ` --hosts ${hosts}`
   const failures = all
     .filter(({ check }) => check !== undefined)
     .map(({ seed, check, text }) => ({
       seed,
       check,
       text,
-      command: commandOf(seed, { nodes, copies, seconds, faults: only, operations }) + ofHosts,
+      command: commandOf(seed, { nodes, copies, seconds, faults: only, operations }) + mode,
     }))
   const rate = virtualMs / ms / jobs
   return {

@@ -24,6 +24,7 @@ import { Oracle } from './oracle.js'
 import type { FaultKind, SimPlan } from './plan.js'
 import { Ranging } from './ranging.js'
 import { Sessions } from './sessions.js'
+import type { Timeline } from './timeline.js'
 import { perform } from './workload.js'
 import { World } from './world.js'
 
@@ -55,12 +56,12 @@ export interface RunOptions {
   readonly endsAt?: (violation: Violation) => boolean
 }
 
-export function runPlan(plan: SimPlan, options: RunOptions = {}): RunOutcome {
-  const { trace = false, endsAt = () => false } = options
-  const applying = options.application && new ApplicationWorkload(options.application)
+/** Creates the world of a plan, and schedules its faults. The caller must start the world. */
+export function worldWithFaults(plan: SimPlan, trace: boolean, timeline?: Timeline) {
   const rare = new Map<RareBranch, { taken: number; seen: number }>()
   let nemesis: Nemesis | undefined
   const world: World = new World({
+    ...(timeline && { timeline }),
     seed: plan.seed,
     nodes: plan.nodes,
     n: plan.copies,
@@ -83,6 +84,13 @@ export function runPlan(plan: SimPlan, options: RunOptions = {}): RunOutcome {
     rarely: rareBranches(plan, rare, () => nemesis?.isOver ?? true),
   })
   nemesis = new Nemesis(world, plan)
+  return { world, nemesis, rare }
+}
+
+export function runPlan(plan: SimPlan, options: RunOptions = {}): RunOutcome {
+  const { trace = false, endsAt = () => false } = options
+  const applying = options.application && new ApplicationWorkload(options.application)
+  const { world, nemesis, rare } = worldWithFaults(plan, trace)
   const oracle = new Oracle(nemesis.damages, plan.reapAfterMs > 0, () => world.generations.of(simBucket))
   const checks = new Checks(world, oracle, nemesis, plan.copies)
   const sessions = new Sessions(world, oracle, checks, plan.paddingBytes)

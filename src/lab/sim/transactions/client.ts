@@ -1,0 +1,215 @@
+// One incarnation of a client that runs transactions in the simulated world. It provides the ports of the real
+// protocol code, and injects the faults of clients: it stalls, loses responses, and dies between any two
+// requests.
+
+import { onlyMalformed } from '../../../base/bytes.js'
+import { RingspunError } from '../../../base/errors.js'
+import { bucketOf, bucketPrefix } from '../../../base/internal-key.js'
+import { type Random, randomBelow } from '../../../base/random.js'
+import type { Key, Millis, Partition } from '../../../base/units.js'
+import { supervisorThread } from '../../../core/protocol/address.js'
+import type { ClientMessage, GatewayMessage } from '../../../core/protocol/envelope.js'
+import type { Range, RangeAnswered } from '../../../core/protocol/range.js'
+import type { Get, GetAnswered } from '../../../core/protocol/read.js'
+import type { Put, PutAnswered, PutFailed } from '../../../core/protocol/write.js'
+import { KeyWords } from '../../../core/ring/hash.js'
+import { hashOf, packAndHash, partitionOf } from '../../../core/ring/ring.js'
+import type { StoredObject } from '../../../core/versions/object.js'
+import { pendingCodec, transactionIdBytes } from '../../../core/versions/pending.js'
+import {
+  type Quorums,
+  recordsBucket,
+  snapshotsBucket,
+  type TransactionEvent,
+  type TransactionPorts,
+} from '../../../transactions/ports.js'
+import { Transactions } from '../../../transactions/transactions.js'
+import type { WaitingTimeline } from '../hosts/waiting-timeline.js'
+import type { World } from '../world.js'
+
+/** The kinds of requests in the protocol. */
+export const steps = ['read', 'lock', 'write', 'read-record', 'write-record', 'registry', 'listing'] as const
+type Step = (typeof steps)[number]
+
+/** The probabilities of a client's own faults, per request. */
+export interface ClientFaults {
+  readonly death: number
+  readonly stall: number
+  readonly lostResponse: number
+  /** The requests that are often delayed, which widens the windows between particular steps. */
+  readonly slowSteps: readonly Step[]
+  readonly slowMsMax: Millis
+}
+
+/** What all clients of a run share. */
+export interface Surroundings {
+  readonly world: World
+  readonly timeline: WaitingTimeline
+  readonly quorums: Quorums
+  readonly readsMemory: boolean
+  readonly random: Random
+  readonly events: Record<TransactionEvent | 'deaths', number>
+  faults: ClientFaults | undefined
+  ids: number
+}
+
+/** A request without a response fails this long after its deadline, as in the real client. */
+const graceMs: Millis = 200
+/** Long enough to outlast the commit window, and the time for which the sweeper keeps a record. */
+const stallMsMax: Millis = 60_000
+/** The share of requests that go through the gateway of a node. */
+const servedShare = 0.1
+
+export class TransactionClient implements TransactionPorts {
+  readonly transactions: Transactions = new Transactions(this)
+  isDead = false
+  private readonly around: Surroundings
+  private readonly deathListeners = new Set<() => void>()
+
+  constructor(around: Surroundings) {
+    this.around = around
+  }
+
+  /** None of its promises settles from now on. Requests that were sent still take effect. */
+  die(): void {
+    if (this.isDead) return
+    this.isDead = true
+    this.around.events.deaths++
+    this.around.timeline.wakes()
+    for (const listener of this.deathListeners) listener()
+  }
+
+  /** Resolves to the result of the work, or to undefined if the client dies first. */
+  unlessDead<R>(work: Promise<R>): Promise<R | undefined> {
+    return new Promise((resolve, reject) => {
+      const died = () => resolve(undefined)
+      if (this.isDead) died()
+      this.deathListeners.add(died)
+      void work.then(resolve, reject).then(() => this.deathListeners.delete(died))
+    })
+  }
+
+  now(): Millis {
+    return this.around.world.now()
+  }
+
+  wall(): Millis {
+    return this.around.world.wall()
+  }
+
+  after(ms: Millis, run: () => void): () => void {
+    return this.around.timeline.after(Math.max(0, ms), () => this.isDead || run()).cancel
+  }
+
+  newId(): string {
+    return String(++this.around.ids).padStart(transactionIdBytes, '0')
+  }
+
+  get(message: Get, deadline: Millis): Promise<GetAnswered> {
+    return this.send(message, deadline) as Promise<GetAnswered>
+  }
+
+  put(message: Put, deadline: Millis): Promise<PutAnswered | PutFailed> {
+    return this.send(message, deadline) as Promise<PutAnswered | PutFailed>
+  }
+
+  range(message: Range, deadline: Millis): Promise<RangeAnswered> {
+    return this.send(message, deadline) as Promise<RangeAnswered>
+  }
+
+  send(message: GatewayMessage, deadline: Millis): Promise<ClientMessage> {
+    const { random, faults } = this.around
+    return new Promise((resolve, reject) => {
+      if (faults !== undefined && random() < faults.death) this.die()
+      const isLost = faults !== undefined && message.type === 'put' && random() < faults.lostResponse
+      const respond = (answer: ClientMessage | undefined) => {
+        if (answer === undefined || isLost) reject(new RingspunError('deadline', 'the response was lost'))
+        else if (!('code' in answer) || answer.code === 'condition-failed') resolve(answer)
+        else reject(new RingspunError(answer.code, `${message.type} failed with ${answer.code}`))
+      }
+      const isSlow = faults?.slowSteps.includes(stepOf(message)) === true
+      const delayMs = this.stallMs() + (isSlow ? faults.slowMsMax * random() ** 8 : 0)
+      const responded = (answer?: ClientMessage) => this.after(this.stallMs(), () => respond(answer))
+      this.after(delayMs, () => this.transmit(message, deadline, responded))
+    })
+  }
+
+  private stallMs(): Millis {
+    const { random, faults } = this.around
+    return faults !== undefined && random() < faults.stall ? stallMsMax * random() ** 4 : 0
+  }
+
+  private transmit(message: GatewayMessage, deadline: Millis, done: (answer?: ClientMessage) => void): void {
+    const { world, random, faults } = this.around
+    const { nodes } = world.ring
+    const isServed = faults !== undefined && random() < servedShare
+    const via = isServed ? (nodes[randomBelow(random, nodes.length)] as number) : supervisorThread
+    const request = world.client.send(message, deadline - this.now(), via)
+    const stopTimer = this.after(deadline + graceMs - this.now(), () => {
+      world.client.giveUp(request)
+      done()
+    })
+    request.onAnswer = (answer) => {
+      stopTimer()
+      done(answer)
+    }
+  }
+
+  peek(key: Key): { readonly object: StoredObject | undefined } | undefined {
+    const { world, quorums, readsMemory } = this.around
+    if (!readsMemory || this.isDead) return undefined
+    const end = key.indexOf('\0') + 1
+    const words = new KeyWords(key.slice(0, end))
+    packAndHash(world.ring, words, key.slice(end))
+    const found = world.shared.read(words, quorums.n, quorums.r)
+    try {
+      if (found === undefined) return undefined
+      return { object: world.shared.object(found, words, quorums.n, 'last-write-wins', true) }
+    } catch (error) {
+      onlyMalformed(error)
+      return undefined
+    }
+  }
+
+  hash(key: Key): number {
+    return hashOf(this.around.world.ring, key)
+  }
+
+  partitionOf(key: Key): Partition {
+    return partitionOf(this.around.world.ring, this.hash(key))
+  }
+
+  quorumsOf(): Quorums {
+    return this.around.quorums
+  }
+
+  prefixOf(bucket: string): string {
+    return bucketPrefix(bucket)
+  }
+
+  declare(): undefined {
+    return undefined
+  }
+
+  isDeclared(): boolean {
+    return true
+  }
+
+  /** Without a line, the clients conflict as often as possible. */
+  lineOf(): undefined {
+    return undefined
+  }
+
+  count(event: TransactionEvent): void {
+    this.around.events[event]++
+  }
+}
+
+function stepOf(message: GatewayMessage): Step {
+  if (message.type !== 'get' && message.type !== 'put') return 'listing'
+  const bucket = bucketOf(message.key)
+  if (bucket === snapshotsBucket) return 'registry'
+  if (bucket === recordsBucket) return message.type === 'get' ? 'read-record' : 'write-record'
+  if (message.type === 'get') return 'read'
+  return message.encoding === pendingCodec ? 'lock' : 'write'
+}

@@ -1,0 +1,201 @@
+// Runs the transaction protocol (src/transactions) in a simulated world, under the faults of an ordinary plan,
+// and returns the violations. The same seed produces the same run.
+//
+//     client.ts     the ports of the protocol, and the faults of clients
+//     workload.ts   the bank, the lists and the snapshots (start here to add an operation)
+//     history.ts    the serializability checker
+
+import { randomBelow, seededRandom } from '../../../base/random.js'
+import type { Millis } from '../../../base/units.js'
+import { recordsBucket, snapshotsBucket } from '../../../transactions/ports.js'
+import { Sweeper } from '../../../transactions/sweeper.js'
+import { WaitingTimeline } from '../hosts/waiting-timeline.js'
+import { type ExactPlan, type FaultKind, type PlanOptions, planOf, type SimPlan } from '../plan.js'
+import { worldWithFaults } from '../run.js'
+import { type ClientFaults, type Surroundings, steps, TransactionClient } from './client.js'
+import { checkHistory } from './history.js'
+import { lists, type TransactionCheck, TransactionWorkload } from './workload.js'
+
+export interface TransactionsOutcome {
+  readonly seed: number
+  readonly violations: readonly {
+    readonly check: TransactionCheck
+    readonly at: Millis
+    readonly text: string
+  }[]
+  readonly digest: string
+  readonly virtualMs: Millis
+  readonly events: number
+  readonly faults: ReadonlyMap<FaultKind, number>
+  readonly outcomes: TransactionWorkload['outcomes'] & Surroundings['events']
+  /** The transcript, if `trace` was set. */
+  readonly lines: readonly string[]
+}
+
+interface TransactionsRunOptions extends PlanOptions {
+  /** Resolves when all pending microtasks have run. */
+  readonly settle: () => Promise<void>
+  readonly trace?: boolean
+  /** Overrides the faults of clients that the seed picks. */
+  readonly clientFaults?: Partial<ClientFaults>
+  /** Whether to skip the wait for the sweeper, which takes most of the virtual time. */
+  readonly endsEarly?: boolean
+}
+
+const clientCount = 4
+/** The cluster and the sweeper must have recovered this long after the last fault. */
+const settleMsMax: Millis = 400_000
+
+export async function runTransactions(
+  seed: number,
+  options: TransactionsRunOptions,
+): Promise<TransactionsOutcome> {
+  // Short runs bring the operations close together, so that they conflict.
+  const drawn = planOf(seed, { ...options, seconds: options.seconds ?? 8 + (seed % 13), style: 'exact' })
+  // A clear would erase the lists that the checker needs, and too many faults would let nothing commit.
+  const faults = drawn.faults.filter(({ kind, index }) => kind !== 'clear' && index <= 2 + (seed % 11))
+  const plan = { ...drawn, faults }
+  const run = new Run(plan, options)
+  await run.toEnd(options.endsEarly === true).catch((error: unknown) => run.broken(error))
+  return run.outcome()
+}
+
+class Run {
+  private readonly plan: SimPlan
+  private readonly around: Surroundings
+  private readonly nemesis: ReturnType<typeof worldWithFaults>['nemesis']
+  private readonly workload: TransactionWorkload
+  private readonly violations: TransactionsOutcome['violations'][number][] = []
+  private readonly clients: TransactionClient[] = []
+  private open = 0
+
+  constructor(plan: SimPlan, { settle, trace = false, clientFaults }: TransactionsRunOptions) {
+    const timeline = new WaitingTimeline(settle)
+    const { world, nemesis } = worldWithFaults(plan, trace, timeline)
+    const { w, level, readsMemory } = plan.exact as ExactPlan
+    const random = seededRandom(plan.seed, 11)
+    const sometimes = (most: number) => (random() < 0.25 ? 0 : most * random() ** 2)
+    this.plan = plan
+    this.nemesis = nemesis
+    this.around = {
+      ...{ world, timeline, random, readsMemory, ids: 0 },
+      quorums: { n: plan.copies, r: plan.copies - w + 1, w, durability: level },
+      events: { conflicts: 0, abortedOthers: 0, deaths: 0 },
+      faults: {
+        death: sometimes(0.005),
+        stall: sometimes(0.03),
+        lostResponse: sometimes(0.15),
+        slowSteps: steps.filter(() => random() < 0.3),
+        slowMsMax: 10_000 * random() ** 2,
+        ...clientFaults,
+      },
+    }
+    this.workload = new TransactionWorkload(
+      () => this.client(randomBelow(random, clientCount)),
+      (check, text) => this.fail(check, text),
+    )
+    nemesis.processDied = () => {
+      for (const client of this.clients) client?.die()
+    }
+  }
+
+  /** A client that has died is replaced by a new one. */
+  private client(place: number): TransactionClient {
+    const known = this.clients[place]
+    if (known?.isDead === false) return known
+    this.clients[place] = new TransactionClient(this.around)
+    return this.clients[place]
+  }
+
+  private fail(check: TransactionCheck, text: string): void {
+    this.violations.push({ check, at: this.around.world.now(), text })
+  }
+
+  broken(error: unknown): void {
+    this.fail(
+      'an invariant is broken',
+      error instanceof Error ? (error.stack ?? error.message) : String(error),
+    )
+  }
+
+  private start(work: () => Promise<unknown>): void {
+    this.open++
+    this.around.timeline.after(0, () => {
+      void work()
+        .catch((error: unknown) => this.broken(error))
+        .then(() => this.open--)
+    })
+  }
+
+  async toEnd(endsEarly: boolean): Promise<void> {
+    const { plan, around } = this
+    const { world, timeline } = around
+    world.start()
+    for (const { at, seed, timeoutMs } of plan.operations) {
+      const random = seededRandom(plan.seed, 70_000 + seed)
+      const timeout = random() < 0.3 ? 30_000 : timeoutMs
+      world.schedule(at, () => this.start(() => this.workload.perform(random, timeout)))
+    }
+    this.sweepForever(500 + 4_500 * around.random() ** 2)
+    await timeline.pass(plan.seconds * 1_000)
+    around.faults = undefined
+    this.nemesis.heal()
+    await this.untilIdle('an operation has not ended')
+    this.start(() => this.checkEnd(endsEarly))
+    await this.untilIdle('records, images or locks are left, or the keys cannot be read')
+  }
+
+  private async untilIdle(problem: string): Promise<void> {
+    const { timeline } = this.around
+    const until = timeline.now + settleMsMax
+    while (this.open > 0 && timeline.now < until) await timeline.pass(1_000)
+    if (this.open > 0) this.fail('transactions leave something behind', problem)
+  }
+
+  /** The sweeper has a client of its own, and starts over when that dies. */
+  private sweepForever(everyMs: Millis, last?: { client: TransactionClient; sweeper: Sweeper }): void {
+    this.around.timeline.after(everyMs, () => {
+      const client = this.client(clientCount)
+      const sweeper = last?.client === client ? last.sweeper : new Sweeper(client.transactions)
+      const next = () => this.sweepForever(everyMs, { client, sweeper })
+      client.unlessDead(sweeper.sweep()).then(next, next)
+    })
+  }
+
+  private async checkEnd(endsEarly: boolean): Promise<void> {
+    const { workload } = this
+    const { keys } = this.client(0).transactions
+    // The sweeper goes first, so that a record that it deletes too early is missed by the last reads.
+    while (!endsEarly && (await this.areLeftovers().catch(() => true))) await keys.sleep(5_000)
+    while (!(await workload.audit(30_000))) await keys.sleep(1_000)
+    for (;;) {
+      const { call } = await workload.append(lists, 0, 30_000)
+      if (call.outcome !== 'ok') await keys.sleep(1_000)
+      else {
+        checkHistory(workload.calls, call.reads, (check, text) => this.fail(check, text))
+        return workload.checkAgainst(call.reads)
+      }
+    }
+  }
+
+  private async areLeftovers(): Promise<boolean> {
+    const { keys } = this.client(0).transactions
+    const records = await keys.list(recordsBucket, '', 5_000).next()
+    const images = await keys.list(snapshotsBucket, 'i', 5_000).next()
+    return records.done !== true || images.done !== true
+  }
+
+  outcome(): TransactionsOutcome {
+    const { world, events } = this.around
+    return {
+      seed: this.plan.seed,
+      violations: this.violations,
+      digest: world.transcript.digest,
+      virtualMs: world.now(),
+      events: world.happened,
+      faults: this.nemesis.counts,
+      outcomes: { ...this.workload.outcomes, ...events },
+      lines: world.transcript.lines,
+    }
+  }
+}

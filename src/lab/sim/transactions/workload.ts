@@ -1,0 +1,322 @@
+// The operations of a run with transactions, and the checks of their results. There are two workloads. In the
+// bank, transactions move money between accounts, and every consistent read must find the same total. The
+// lists record a history for the serializability checker (history.ts), and also get requests for single keys.
+
+import { crc32 } from '../../../base/crc.js'
+import { RingspunError } from '../../../base/errors.js'
+import { bucketPrefix } from '../../../base/internal-key.js'
+import { limits } from '../../../base/limits.js'
+import { type Random, randomBelow } from '../../../base/random.js'
+import type { Key, Millis, Partition } from '../../../base/units.js'
+import type { ScanAnswered } from '../../../core/protocol/pages.js'
+import { ClientPut } from '../../../core/protocol/write.js'
+import type { StoredObject } from '../../../core/versions/object.js'
+import { type Value, valueIn } from '../../../transactions/exact-keys.js'
+import type { Row } from '../../../transactions/snapshots.js'
+import { Transaction, type TransactionCall, type Versions } from '../../../transactions/transaction.js'
+import type { TransactionClient } from './client.js'
+import type { Call, HistoryCheck, Lists } from './history.js'
+
+export type TransactionCheck =
+  | HistoryCheck
+  | 'the total is wrong'
+  | 'a snapshot is wrong'
+  | 'transactions leave something behind'
+  | 'an invariant is broken'
+
+const keysIn = (bucket: string, count: number) =>
+  Array.from({ length: count }, (_, at) => `${bucketPrefix(bucket)}${bucket}${at}` as Key)
+
+export const accounts = keysIn('bank', 4)
+export const lists = keysIn('list', 4)
+/** The first account starts with all the money, which it has while it is not stored. */
+const total = 100
+const pageTimeoutMs: Millis = 30_000
+
+const nameOf = (key: Key) => key.slice(key.indexOf('\0') + 1)
+const encode = (value: unknown): Value => ({
+  encoding: 1,
+  bytes: Buffer.from(JSON.stringify(value)),
+  expires: 0,
+})
+
+function decode<T>(object: StoredObject | undefined, absent: T): T {
+  const value = valueIn(object)
+  return value === undefined ? absent : (JSON.parse(Buffer.from(value.bytes).toString()) as T)
+}
+
+const startOf = (key: Key) => (key === accounts[0] ? total : 0)
+const balanceOf = (key: Key, object: StoredObject | undefined) => decode<number>(object, startOf(key))
+
+export function listsOf(keys: readonly Key[], versions: Versions): Lists {
+  return new Map(keys.map((key, at) => [nameOf(key), decode<string[]>(versions[at], [])]))
+}
+
+export class TransactionWorkload {
+  readonly calls: Call[] = []
+  readonly outcomes = { ok: 0, refused: 0, unknown: 0, replayed: 0, snapshots: 0 }
+  /** The calls that share each ID, and whether one was told that the ID had taken effect. */
+  private readonly retried: { readonly calls: Call[]; isConfirmed: boolean }[] = []
+  private readonly snapshots: { readonly begunAt: Millis; readonly lists: Lists }[] = []
+  private readonly nextClient: () => TransactionClient
+  private readonly fail: (check: TransactionCheck, text: string) => void
+
+  constructor(nextClient: () => TransactionClient, fail: TransactionWorkload['fail']) {
+    this.nextClient = nextClient
+    this.fail = fail
+  }
+
+  /** Performs one operation. It rejects only if there is a bug. */
+  async perform(random: Random, timeoutMs: Millis): Promise<void> {
+    const some = (keys: readonly Key[]) => {
+      const others = [...keys]
+      const count = 2 + Math.floor(random() ** 2 * (keys.length - 1))
+      return Array.from(
+        { length: count },
+        () => others.splice(randomBelow(random, others.length), 1)[0] as Key,
+      )
+    }
+    const list = lists[randomBelow(random, lists.length)] as Key
+    const kind = random()
+    if (kind < 0.22) await this.transfer(some(accounts), random(), timeoutMs)
+    else if (kind < 0.28) await this.audit(timeoutMs)
+    else if (kind < 0.5) await this.appendAndGet(some(lists), 1 + randomBelow(random, 3), timeoutMs)
+    else if (kind < 0.58) await this.appendOnce(some(lists), timeoutMs)
+    else if (kind < 0.66) await this.append(some(lists), 0, timeoutMs)
+    else if (kind < 0.76) await this.get(list, timeoutMs)
+    else if (kind < 0.81) await this.appendToOne(list, timeoutMs)
+    else if (kind < 0.9) await this.touch(list, timeoutMs)
+    else await this.snapshot(random() * random() * 300)
+  }
+
+  /** Returns the result, or how the work has failed. */
+  private async outcomeOf<R extends object>(client: TransactionClient, work: Promise<R>) {
+    let outcome: R | 'refused' | 'unknown'
+    try {
+      outcome = (await client.unlessDead(work)) ?? 'unknown'
+    } catch (error) {
+      if (!(error instanceof RingspunError)) throw error
+      outcome = error.outcome === 'refused' ? 'refused' : 'unknown'
+    }
+    this.outcomes[typeof outcome === 'string' ? outcome : 'ok']++
+    return outcome
+  }
+
+  private run(keys: readonly Key[], change: TransactionCall['change'], timeoutMs: Millis, id?: string) {
+    const client = this.nextClient()
+    const call = { keys: () => keys, change, deadline: client.now() + timeoutMs, id }
+    return this.outcomeOf(client, new Transaction(client.transactions, call).run())
+  }
+
+  // -- the bank -------------------------------------------------------------------------------------------
+
+  /** Moves money to the first account from the richest other one. An account at its start is deleted. */
+  private transfer(keys: readonly Key[], share: number, timeoutMs: Millis) {
+    const change = (versions: Versions) => {
+      const balances = keys.map((key, at) => balanceOf(key, versions[at]))
+      if (keys.length === accounts.length) this.checkTotal('a transfer', balances)
+      const most = Math.max(...balances.slice(1))
+      const amount = Math.min(most, Math.ceil(2 * share * most))
+      const write = (at: number, by: number) => {
+        const [key, balance] = [keys[at] as Key, (balances[at] as number) + by]
+        return [key, balance === startOf(key) ? undefined : encode(balance)] as const
+      }
+      return new Map([write(0, amount), write(balances.indexOf(most, 1), -amount)])
+    }
+    return this.run(keys, change, timeoutMs)
+  }
+
+  /** Returns whether it could read the accounts. */
+  async audit(timeoutMs: Millis): Promise<boolean> {
+    const change = (versions: Versions) =>
+      void this.checkTotal(
+        'a transaction',
+        accounts.map((key, at) => balanceOf(key, versions[at])),
+      )
+    return typeof (await this.run(accounts, change, timeoutMs)) === 'object'
+  }
+
+  private checkTotal(
+    reader: string,
+    balances: readonly number[],
+    check: TransactionCheck = 'the total is wrong',
+  ) {
+    if (balances.reduce((sum, balance) => sum + balance) !== total)
+      this.fail(check, `${reader} has seen ${balances.join(' + ')}, not ${total}`)
+  }
+
+  // -- the lists ------------------------------------------------------------------------------------------
+
+  private begin(): Call {
+    const begunAt = this.nextClient().now()
+    const name = `t${this.calls.length}`
+    const call: Call = { name, begunAt, endedAt: Infinity, outcome: 'unknown', reads: new Map(), appends: [] }
+    this.calls.push(call)
+    return call
+  }
+
+  private end(call: Call, outcome: object | 'refused' | 'unknown'): void {
+    call.outcome = typeof outcome === 'string' ? outcome : 'ok'
+    if (call.outcome === 'ok') call.endedAt = this.nextClient().now()
+  }
+
+  /** Reads the lists, and appends to the first `count` of them. */
+  async append(keys: readonly Key[], count: number, timeoutMs: Millis, id?: string) {
+    const call = this.begin()
+    const written = keys.slice(0, count)
+    call.appends = written.map(nameOf)
+    const change = (versions: Versions) => {
+      call.reads = listsOf(keys, versions)
+      return new Map(written.map((key, at) => [key, encode([...decode(versions[at], []), call.name])]))
+    }
+    const outcome = await this.run(keys, change, timeoutMs, id)
+    const isReplayed = typeof outcome === 'object' && outcome.result === 'replayed'
+    this.end(call, isReplayed ? 'refused' : outcome)
+    return { call, isReplayed }
+  }
+
+  /** The get often arrives while the key is still locked. */
+  private async appendAndGet(keys: readonly Key[], count: number, timeoutMs: Millis): Promise<void> {
+    await this.append(keys, count, timeoutMs)
+    const client = this.nextClient()
+    // The checker orders two calls only if virtual time has passed between them.
+    await client.unlessDead(client.transactions.keys.sleep(0.001))
+    await this.get(keys[0] as Key, timeoutMs)
+  }
+
+  /** Repeats a call with the same ID, as an application does that has not received the result. */
+  private async appendOnce(keys: readonly Key[], timeoutMs: Millis): Promise<void> {
+    const family = { calls: [] as Call[], isConfirmed: false }
+    const id = `id${this.retried.push(family)}`
+    for (let tries = 0; tries < 2 || (tries < 4 && !family.isConfirmed); tries++) {
+      const { call, isReplayed } = await this.append(keys, keys.length, timeoutMs, id)
+      family.calls.push(call)
+      family.isConfirmed ||= isReplayed || call.outcome === 'ok'
+      if (isReplayed) this.outcomes.replayed++
+    }
+  }
+
+  private async get(key: Key, timeoutMs: Millis): Promise<void> {
+    const client = this.nextClient()
+    const call = this.begin()
+    const read = client.transactions.resolver.read(key, client.now() + timeoutMs)
+    const outcome = await this.outcomeOf(
+      client,
+      read.then((object) => [object]),
+    )
+    if (typeof outcome === 'object') call.reads = listsOf([key], outcome)
+    this.end(call, outcome)
+  }
+
+  /** A read and a conditional put, as in `bucket.update`. */
+  private async appendToOne(key: Key, timeoutMs: Millis): Promise<void> {
+    const client = this.nextClient()
+    const { keys, resolver } = client.transactions
+    const deadline = client.now() + timeoutMs
+    const call = this.begin()
+    call.appends = [nameOf(key)]
+    const work = async () => {
+      const object = await resolver.read(key, deadline)
+      call.reads = listsOf([key], [object])
+      const context = await keys.replace(key, object, encode([...decode(object, []), call.name]), deadline)
+      if (context === undefined)
+        throw new RingspunError('condition-failed', 'the key has changed or is locked')
+      return context
+    }
+    this.end(call, await this.outcomeOf(client, work()))
+  }
+
+  /** `expire` writes a new version without reading the key, and must not do that to a pending version. */
+  private async touch(key: Key, timeoutMs: Millis): Promise<void> {
+    const client = this.nextClient()
+    const { n, r, w, durability: level } = client.quorumsOf()
+    const [hash, value] = [client.hash(key), Buffer.alloc(0)]
+    const put = new ClientPut(
+      { key, hash },
+      { change: 'touch', expires: 0, keepExpiry: false, condition: 'present', returnPrevious: false },
+      { value, encoding: 0, checksum: crc32(value, hash) },
+      { context: undefined, coordinator: 0 },
+      { exact: true, conflicts: 'last-write-wins', n, r, w, dw: w, pw: w, level, clockEntriesMax: 1 },
+    )
+    await this.outcomeOf(client, client.put(put, client.now() + timeoutMs))
+  }
+
+  // -- snapshots ------------------------------------------------------------------------------------------
+
+  /** Reads both buckets as a backup does, with a pause before each page. */
+  private async snapshot(pauseMs: Millis): Promise<void> {
+    const client = this.nextClient()
+    const begunAt = client.now()
+    const partitions = [...new Set([...accounts, ...lists].map((key) => client.partitionOf(key)))]
+    const read = async () => {
+      const snapshot = await client.transactions.snapshots.open(pageTimeoutMs)
+      const found = new Map<Key, StoredObject>()
+      try {
+        for (const prefix of [bucketPrefix('bank'), bucketPrefix('list')]) {
+          const pages = (partition: Partition) => pagesOf(client, prefix, partition, pauseMs)
+          for await (const rows of snapshot.read(prefix, partitions, pages)) {
+            for (const { key, object } of rows) {
+              if (found.has(key)) this.fail('a snapshot is wrong', `it has ${nameOf(key)} twice`)
+              found.set(key, object)
+            }
+          }
+        }
+      } finally {
+        await snapshot.close()
+      }
+      return found
+    }
+    const found = await this.outcomeOf(client, read())
+    if (typeof found === 'string') return
+    this.outcomes.snapshots++
+    const balances = accounts.map((key) => balanceOf(key, found.get(key)))
+    this.checkTotal('a snapshot', balances, 'a snapshot is wrong')
+    this.snapshots.push({
+      begunAt,
+      lists: listsOf(
+        lists,
+        lists.map((key) => found.get(key)),
+      ),
+    })
+  }
+
+  /** Checks the snapshots and the IDs against the final lists. */
+  checkAgainst(final: Lists): void {
+    const isIn = (some: Lists, { name, appends }: Call) =>
+      appends.filter((key) => some.get(key)?.includes(name))
+    for (const { begunAt, lists: seen } of this.snapshots) {
+      for (const call of this.calls) {
+        const { length } = isIn(seen, call)
+        const isRequired = length > 0 || call.endedAt < begunAt
+        if (isRequired && (length < call.appends.length || isIn(final, call).length < length))
+          this.fail('a snapshot is wrong', `the one from ${begunAt} ms has ${length} appends of ${call.name}`)
+      }
+    }
+    for (const { calls, isConfirmed } of this.retried) {
+      const names = calls.flatMap((call) => (isIn(final, call).length > 0 ? call.name : []))
+      if (names.length > 1) this.fail('a transaction took effect twice', `${names.join(' and ')} share an ID`)
+      if (names.length === 0 && isConfirmed)
+        this.fail('an acknowledged transaction is lost', `${calls[0]?.name}`)
+    }
+  }
+}
+
+async function* pagesOf(
+  client: TransactionClient,
+  prefix: string,
+  partition: Partition,
+  pauseMs: Millis,
+): AsyncGenerator<readonly Row[]> {
+  const { keys } = client.transactions
+  const { n, r } = client.quorumsOf()
+  const scan = { type: 'scan', form: 'objects', conflicts: 'last-write-wins', isStrict: true, n, r } as const
+  const begunAt = client.now()
+  for (let after: string | undefined = ''; after !== undefined; ) {
+    await keys.sleep(pauseMs)
+    const message = { ...scan, prefix, partition, after, begunAt, limit: limits.walkRowsMax }
+    const deadline = client.now() + pageTimeoutMs
+    const page = (await keys.retry(deadline, () => client.send(message, deadline))) as ScanAnswered
+    yield page.rows
+    after = page.next
+  }
+}

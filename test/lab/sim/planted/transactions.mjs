@@ -1,0 +1,196 @@
+// Planted bugs for transactions: each one breaks a rule of docs/internals/transactions.md. `faults` are the
+// faults of clients that expose the bug, and `near` is a seed that detects it.
+
+const resolver = 'transactions/resolver.js'
+const attempt = 'transactions/attempt.js'
+const snapshots = 'transactions/snapshots.js'
+const transaction = 'transactions/transaction.js'
+
+const atomicity = [
+  'a transaction is torn',
+  'an acknowledged transaction is lost',
+  'a refused transaction is seen',
+  'a transaction took effect twice',
+  'the history is not serializable',
+  'the total is wrong',
+]
+const snapshot = ['a snapshot is wrong']
+const slow = (slowMsMax, ...slowSteps) => ({ slowMsMax, slowSteps })
+const recordKey = (id) => `@commits\0${id}`
+
+export const transactionBugs = [
+  {
+    name: 'a transaction commits without a record',
+    faults: slow(5_000, 'write'),
+    file: attempt,
+    of: 'Attempt.decide',
+    plant: () => async (wanted) => wanted,
+  },
+  {
+    name: 'the record is written although a lock was not acknowledged',
+    faults: { lostResponse: 0.2 },
+    file: attempt,
+    of: 'Attempt.lockAll',
+    plant: (lockAll) =>
+      function (...all) {
+        return lockAll.apply(this, all).catch(() => true)
+      },
+  },
+  {
+    name: 'a record overwrites an earlier one',
+    faults: slow(4_000, 'write-record'),
+    file: 'transactions/exact-keys.js',
+    of: 'ExactKeys.create',
+    plant: (create) =>
+      function (key, bytes, deadline) {
+        if (!key.startsWith(recordKey(''))) return create.call(this, key, bytes, deadline)
+        return this.write(key, { encoding: 0, bytes, expires: 0 }, 'none', undefined, deadline)
+      },
+  },
+  {
+    name: 'a waiter restores the old value without writing an abort record',
+    faults: slow(4_000, 'write-record'),
+    file: resolver,
+    of: 'Resolver.abort',
+    plant: () => async () => ({ isCommitted: false, writes: new Map() }),
+  },
+  {
+    name: 'a reader returns the old value without reading the key again',
+    faults: slow(200, 'read-record'),
+    file: resolver,
+    of: 'Resolver.readPast',
+    plant: (readPast) =>
+      async function (key, object, pending, deadline) {
+        const record = await this.keys.read(recordKey(pending.transaction), deadline)
+        if (record === undefined || record.siblings[0].deleted) return pending.before
+        return readPast.call(this, key, object, pending, deadline)
+      },
+  },
+  {
+    name: 'the commit record is deleted while a key is pending',
+    faults: slow(5_000, 'write'),
+    file: attempt,
+    of: 'Attempt.finish',
+    plant: (finish) =>
+      async function () {
+        const deadline = this.keys.ports.now() + 5_000
+        if (this.record.isCommitted)
+          await this.keys.write(recordKey(this.id), undefined, 'none', undefined, deadline).catch(() => {})
+        return finish.call(this)
+      },
+  },
+  {
+    name: 'an abort record is deleted within the commit window',
+    faults: slow(15_000, 'write-record'),
+    file: 'transactions/sweeper.js',
+    of: 'Sweeper.isOld',
+    plant: () => () => true,
+  },
+  {
+    name: 'the decider lets a write replace a pending version unseen',
+    faults: slow(1_000, 'write-record'),
+    file: 'actors/vnode/conditional-puts.js',
+    of: 'isLockedOut',
+    plant: () => () => false,
+  },
+  {
+    name: 'a commit without a response counts as failed',
+    faults: { lostResponse: 0.2 },
+    file: attempt,
+    of: 'Attempt.decide',
+    plant: (decide) =>
+      function (wanted) {
+        return decide.call(this, wanted).catch(() => {
+          this.isInDoubt = false
+          return { isCommitted: false, writes: new Map() }
+        })
+      },
+  },
+  {
+    name: 'the function sees keys that were read at different moments',
+    faults: slow(300, 'read'),
+    file: transaction,
+    of: 'Transaction.readTogether',
+    plant: () =>
+      function (keys) {
+        return this.readAll(keys, (key) => this.readUnlocked(key))
+      },
+  },
+  {
+    name: 'a transaction that locks first does not check that it still holds its locks',
+    faults: slow(4_000, 'lock'),
+    file: attempt,
+    of: 'Attempt.holdsAll',
+    found: [...atomicity, ...snapshot],
+    plant: () => async () => true,
+  },
+  {
+    name: 'the receipt of an ID is ignored',
+    faults: {},
+    file: transaction,
+    of: 'Transaction.decide',
+    plant: (decide) =>
+      function (keys, versions) {
+        return decide.call(this, keys, versions, undefined)
+      },
+  },
+  {
+    name: 'a transaction saves no image for an open snapshot',
+    faults: slow(1_000, 'listing'),
+    file: snapshots,
+    of: 'Snapshots.preserve',
+    found: snapshot,
+    plant: () => async () => true,
+  },
+  {
+    name: 'a later image replaces the first one',
+    faults: slow(1_000, 'listing'),
+    file: snapshots,
+    of: 'Snapshots.save',
+    found: snapshot,
+    plant: () =>
+      function (key, bytes, deadline) {
+        return this.keys.write(key, { encoding: 0, bytes, expires: 0 }, 'none', undefined, deadline)
+      },
+  },
+  {
+    name: 'a snapshot does not wait for a transaction that has locked a key',
+    faults: slow(1_000, 'write-record'),
+    file: snapshots,
+    of: 'Snapshot.decided',
+    found: snapshot,
+    plant: () =>
+      async function ({ key }) {
+        return { key, object: await this.snapshots.resolver.read(key, this.deadline()) }
+      },
+  },
+  {
+    name: 'a snapshot omits the keys that were deleted after it was opened',
+    faults: slow(1_000, 'listing'),
+    file: snapshots,
+    of: 'Snapshot.deletedKeys',
+    found: snapshot,
+    plant: () => () => [],
+  },
+].map((bug) => ({ found: atomicity, near: 1, ...bug }))
+
+let active
+
+/** Activates one bug, or none for an unknown name. */
+export function switchTo(name) {
+  active = transactionBugs.find((bug) => bug.name === name)
+}
+
+/** The replacements for scripts/copy-build.mjs. Each calls the original unless its bug is active. */
+export function plants() {
+  const all = {}
+  for (const { file, of } of transactionBugs) {
+    all[file] ??= {}
+    all[file][of] = (original) =>
+      function (...given) {
+        const isActive = active?.file === file && active.of === of
+        return (isActive ? active.plant(original) : original).apply(this, given)
+      }
+  }
+  return all
+}
