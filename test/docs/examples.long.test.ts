@@ -60,11 +60,7 @@ The news page is still the one that the old workers rendered.
 `,
   'stock.mjs': `
 60 customers want one of 50 lamps each, and all click twice at once, while two nodes are killed.
-50 customers have a lamp, there are 50 orders, and the stock is { left: 0, open: {} }
-
-Two lamps come back. A process reserves one, and exits before it writes the order.
-Order 99: undefined
-The next process completes it: { product: 'lamp', quantity: 1 }
+50 customers have a lamp, there are 50 orders, and 0 lamps are left.
 `,
   'common.mjs': `
 Look: # replicas were stored when put returned; the third follows.

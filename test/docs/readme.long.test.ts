@@ -58,6 +58,7 @@ describe('the programs in the manual', () => {
       'docs/guides/testing.md 1',
       'docs/guides/testing.md 2',
       'docs/guides/testing.md 3',
+      'docs/guides/transactions.md 1',
       'docs/guides/values.md 1',
       'docs/guides/values.md 2',
       'docs/operations/monitoring.md 1',
