@@ -21,9 +21,6 @@ import {
 } from './records.js'
 import type { Resolver } from './resolver.js'
 
-/** Others wait this long for an attempt before they abort it, plus `holdMsPerKey` for each of its keys. */
-export const holdMs: Millis = 1_000
-const holdMsPerKey: Millis = 20
 /** How long the owner tries to unlock its keys. After that, other clients and the sweeper do it. */
 const unlockMsMax: Millis = 5_000
 
@@ -46,7 +43,8 @@ export class Attempt {
   private readonly locks = new Map<Key, Lock>()
   private record = aborted
 
-  constructor(keys: ExactKeys, resolver: Resolver, keyCount: number, callDeadline: Millis) {
+  /** Others wait for `holdMs` before they abort the attempt. */
+  constructor(keys: ExactKeys, resolver: Resolver, holdMs: Millis, callDeadline: Millis) {
     const { ports } = keys
     const now = ports.now()
     this.keys = keys
@@ -54,7 +52,7 @@ export class Attempt {
     this.id = ports.newId()
     this.windowEnd = now + commitWindowMs
     this.deadline = Math.min(callDeadline, this.windowEnd)
-    this.yieldsAt = ports.wall() + Math.min(holdMs + keyCount * holdMsPerKey, this.deadline - now)
+    this.yieldsAt = ports.wall() + Math.min(holdMs, this.deadline - now)
   }
 
   /** Locks a key if it still has this version, which must not be a pending one. */

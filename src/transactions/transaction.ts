@@ -11,7 +11,7 @@ import { limits } from '../base/limits.js'
 import type { Key, Millis } from '../base/units.js'
 import type { StoredObject } from '../core/versions/object.js'
 import { isPending } from '../core/versions/pending.js'
-import { Attempt, holdMs } from './attempt.js'
+import { Attempt } from './attempt.js'
 import { holdsDataType, isLive, isSameVersion, valueIn } from './exact-keys.js'
 import { type Line, receiptsBucket } from './ports.js'
 import type { Writes } from './records.js'
@@ -46,6 +46,9 @@ type Decision =
   | { readonly result: 'read' | 'replayed' }
 
 const optimisticTries = 2
+/** Others wait at least this long for an attempt before they abort it, plus `holdMsPerKey` for each key. */
+const holdMs: Millis = 1_000
+const holdMsPerKey: Millis = 20
 const retryMsMax: Millis = 200
 const noBytes = Buffer.alloc(0)
 
@@ -56,6 +59,8 @@ export class Transaction {
   private attempt: Attempt | undefined
   private line: Line | undefined
   private tries = 0
+  /** The time that the failed attempts have taken. */
+  private lostMs: Millis = 0
   /** False if the function is too slow to run under locks, or a key holds a CRDT, which cannot be locked. */
   private mayLockFirst = true
   private isCancelled = false
@@ -102,6 +107,7 @@ export class Transaction {
         await line.waitForTurn(() => !this.isOver())
       if (this.isOver()) throw this.failure(`after ${this.tries} tries`, failure)
       this.tries++
+      const triedAt = shared.ports.now()
       try {
         const outcome = await this.tryOnce()
         if (outcome !== undefined) return outcome
@@ -116,6 +122,7 @@ export class Transaction {
         failure = error
         pauseMs = Math.min(2 * pauseMs, retryMsMax)
       }
+      this.lostMs += shared.ports.now() - triedAt
       const finished = this.attempt?.finish()
       this.attempt = undefined
       if (finished !== undefined) await this.wait(finished, 'its keys to be unlocked')
@@ -221,7 +228,9 @@ export class Transaction {
   private async begin(keys: readonly Key[]): Promise<Attempt> {
     const { shared, call } = this
     await this.declare(keys)
-    this.attempt = new Attempt(shared.keys, shared.resolver, keys.length, call.deadline)
+    // On a slow machine, a fixed time could be too short for every attempt.
+    const heldMs = holdMs + keys.length * holdMsPerKey + 2 * this.lostMs
+    this.attempt = new Attempt(shared.keys, shared.resolver, heldMs, call.deadline)
     return this.attempt
   }
 

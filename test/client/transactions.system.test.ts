@@ -30,7 +30,7 @@ async function abandon(own: Cluster, bucket: string, changes: Record<string, unk
   const { keys, resolver, ports } = transactionsOf((own as LocalCluster).core)
   await ports.declare(bucket)
   const deadline = ports.now() + 30_000
-  const attempt = new Attempt(keys, resolver, 0, deadline)
+  const attempt = new Attempt(keys, resolver, 1_000, deadline)
   const writes = new Map(
     Object.entries(changes).map(([key, value]) => [
       (ports.prefixOf(bucket) + key) as Key,

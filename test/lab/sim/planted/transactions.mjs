@@ -21,6 +21,7 @@ const recordKey = (id) => `@commits\0${id}`
 export const transactionBugs = [
   {
     name: 'a transaction commits without a record',
+    near: 2,
     faults: slow(5_000, 'write'),
     file: attempt,
     of: 'Attempt.decide',
@@ -28,6 +29,7 @@ export const transactionBugs = [
   },
   {
     name: 'the record is written although a lock was not acknowledged',
+    near: 3,
     faults: { lostResponse: 0.2 },
     file: attempt,
     of: 'Attempt.lockAll',
@@ -38,6 +40,7 @@ export const transactionBugs = [
   },
   {
     name: 'a record overwrites an earlier one',
+    near: 2,
     faults: slow(4_000, 'write-record'),
     file: 'transactions/exact-keys.js',
     of: 'ExactKeys.create',
@@ -49,6 +52,7 @@ export const transactionBugs = [
   },
   {
     name: 'a waiter restores the old value without writing an abort record',
+    near: 3,
     faults: slow(4_000, 'write-record'),
     file: resolver,
     of: 'Resolver.abort',
@@ -56,6 +60,7 @@ export const transactionBugs = [
   },
   {
     name: 'a reader returns the old value without reading the key again',
+    near: 6,
     faults: slow(200, 'read-record'),
     file: resolver,
     of: 'Resolver.readPast',
@@ -68,6 +73,7 @@ export const transactionBugs = [
   },
   {
     name: 'the commit record is deleted while a key is pending',
+    near: 3,
     faults: slow(5_000, 'write'),
     file: attempt,
     of: 'Attempt.finish',
@@ -81,6 +87,7 @@ export const transactionBugs = [
   },
   {
     name: 'an abort record is deleted within the commit window',
+    near: 3,
     faults: slow(15_000, 'write-record'),
     file: 'transactions/sweeper.js',
     of: 'Sweeper.isOld',
@@ -88,6 +95,7 @@ export const transactionBugs = [
   },
   {
     name: 'the decider lets a write replace a pending version unseen',
+    near: 5,
     faults: slow(1_000, 'write-record'),
     file: 'actors/vnode/conditional-puts.js',
     of: 'isLockedOut',
@@ -95,7 +103,7 @@ export const transactionBugs = [
   },
   {
     name: 'a commit without a response counts as failed',
-    faults: { lostResponse: 0.2 },
+    faults: { lostResponse: 0.2, ...slow(1_000, 'write') },
     file: attempt,
     of: 'Attempt.decide',
     plant: (decide) =>
