@@ -1,5 +1,5 @@
 // Planted bugs for transactions: each one breaks a rule of docs/internals/transactions.md. `faults` are the
-// faults of clients that expose the bug, and `near` is a seed that detects it.
+// faults of clients that expose the bug. The search for a seed that detects it starts at `near`.
 
 const resolver = 'transactions/resolver.js'
 const attempt = 'transactions/attempt.js'
@@ -103,6 +103,7 @@ export const transactionBugs = [
   },
   {
     name: 'a commit without a response counts as failed',
+    near: 6,
     faults: { lostResponse: 0.2, ...slow(1_000, 'write') },
     file: attempt,
     of: 'Attempt.decide',
@@ -126,6 +127,7 @@ export const transactionBugs = [
   },
   {
     name: 'a transaction that locks first does not check that it still holds its locks',
+    near: 3,
     faults: slow(4_000, 'lock'),
     file: attempt,
     of: 'Attempt.holdsAll',
@@ -163,6 +165,7 @@ export const transactionBugs = [
   },
   {
     name: 'a snapshot does not wait for a transaction that has locked a key',
+    near: 6,
     faults: slow(1_000, 'write-record'),
     file: snapshots,
     of: 'Snapshot.decided',
@@ -174,6 +177,7 @@ export const transactionBugs = [
   },
   {
     name: 'a snapshot omits the keys that were deleted after it was opened',
+    near: 3,
     faults: slow(1_000, 'listing'),
     file: snapshots,
     of: 'Snapshot.deletedKeys',
