@@ -134,8 +134,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       view: () => this.dispatcher.view,
     })
     this.buckets_.generations.confirm = () => this.attached.confirm()
-    const { confirm } = this.buckets_.generations
-    this.declarations = new Declarations({ core: this.core, buckets: this.buckets_, directory, confirm })
+    this.declarations = new Declarations({ core: this.core, buckets: this.buckets_, directory })
     home?.serve(this, (news) => this.attached.broadcastHome(news))
     this.buckets_.changed = (name, given) => {
       this.attached.broadcastBucket([name, given])

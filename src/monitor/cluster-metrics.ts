@@ -13,6 +13,7 @@ import {
 } from '../runtime/shared/counters.js'
 import type { Family, HistogramSample, Sample } from './exposition.js'
 import { type Disk, type Reading, type ServerCounts, sliceReason } from './reading.js'
+import { transactionMetrics } from './transaction-metrics.js'
 
 interface Definition<T> {
   readonly name: string
@@ -145,42 +146,6 @@ const requests: readonly Metric[] = [
         value: conflictsOf([group]),
       })),
   },
-]
-
-function transactionCount({ counters }: Reading, field: (typeof fieldsOf.transaction)[number]): number {
-  return sumOf(counters.groups('transaction'), fieldsOf.transaction.indexOf(field))
-}
-
-const transactions: readonly Metric[] = [
-  {
-    type: 'counter',
-    name: 'ringspun_transactions_total',
-    help: 'Completed transactions by outcome: committed, read (nothing to write), replayed (the id had committed before), refused (including exceptions of the function) or indeterminate.',
-    labels: ['outcome'],
-    read: (reading) =>
-      (['committed', 'read', 'replayed', 'refused', 'indeterminate'] as const).map((outcome) => ({
-        labels: { outcome },
-        value: transactionCount(reading, outcome),
-      })),
-  },
-  single(
-    'counter',
-    'ringspun_transaction_seconds_total',
-    'Total duration of completed transactions, including their waits and retries.',
-    (reading) => transactionCount(reading, 'ms') / 1000,
-  ),
-  single(
-    'counter',
-    'ringspun_transaction_conflicts_total',
-    'Attempts of transactions that were repeated because another writer had changed a key.',
-    (reading) => transactionCount(reading, 'conflicts'),
-  ),
-  single(
-    'counter',
-    'ringspun_transaction_aborts_total',
-    'Attempts of transactions that another client aborted, because their owner had died or held its locks for too long.',
-    (reading) => transactionCount(reading, 'abortedOthers'),
-  ),
 ]
 
 type CacheField = (typeof fieldsOf.cache)[number]
@@ -485,7 +450,7 @@ const machine: readonly Metric[] = [
 
 export const clusterMetrics: readonly Metric[] = [
   ...requests,
-  ...transactions,
+  ...transactionMetrics,
   ...caches,
   ...nodes,
   ...repair,

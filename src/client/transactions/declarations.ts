@@ -21,8 +21,6 @@ interface DeclarationParts {
   readonly core: ClusterCore
   readonly buckets: Buckets
   readonly directory: DataDirectory | undefined
-  /** Resolves when the clients without shared memory have received the shared tables, if there are any. */
-  confirm(): Promise<unknown> | undefined
 }
 
 export class Declarations {
@@ -54,7 +52,7 @@ export class Declarations {
 
   /** Returns undefined if the bucket is declared when the call returns. */
   declare(bucket: string): Promise<void> | undefined {
-    const { core, buckets, directory, confirm } = this.parts
+    const { core, buckets, directory } = this.parts
     const { transactional } = core
     if (transactional.has(bucket)) return this.unconfirmed.get(bucket)
     const names = [...transactional.names(), bucket]
@@ -69,7 +67,7 @@ export class Declarations {
     for (const name of [recordsBucket, receiptsBucket, snapshotsBucket]) buckets.get(name)
     transactional.add(bucket)
     this.startSweeping()
-    const confirmed = confirm()?.then(() => void this.unconfirmed.delete(bucket))
+    const confirmed = buckets.generations.confirm()?.then(() => void this.unconfirmed.delete(bucket))
     if (confirmed !== undefined) this.unconfirmed.set(bucket, confirmed)
     return confirmed
   }
