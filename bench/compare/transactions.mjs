@@ -1,9 +1,9 @@
-// How fast are durable transactions over two keys, compared with our own single-key update, SQLite, lmdb and Redis?
-// Each transaction moves one unit between two of 4,096 keys, with 1 and with 64 in flight. The stores alternate for
-// `--rounds` rounds (default 5) of `--seconds` in total. SQLite (`synchronous = FULL`, Node.js 22 or later) commits
-// each transaction on its own, lmdb groups those of one event loop iteration, and Redis (`appendfsync always`) uses
-// WATCH and MULTI with one connection per transaction in flight. Afterwards, 32 writers in four threads compete for
-// the same two keys, to show whether any of them starves.
+// How fast are durable transactions over two keys, compared with our own single-key update, SQLite, lmdb and
+// Redis? Each transaction moves one unit between two of 4,096 keys, with 1 and with 64 in flight. The stores
+// alternate for `--rounds` rounds (default 5) of `--seconds` in total. SQLite (`synchronous = FULL`, Node.js
+// 22 or later) commits each transaction on its own, lmdb groups those of one event loop iteration, and Redis
+// (`appendfsync always`) uses WATCH and MULTI with one connection per transaction in flight. Afterwards, 32
+// writers in four threads compete for the same two keys, to show whether any of them starves.
 
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'

@@ -1,11 +1,11 @@
-// Four processes move money between 20 accounts in one shared directory, while each round kills some of them, the
-// holder process, or all at once with SIGKILL. The total must be right in every snapshot that a process reads,
-// after every restart, and in every backup, which is taken under load and then restored.
+// Four processes move money between 20 accounts in one shared directory, while each round kills some of them,
+// the holder process, or all at once with SIGKILL. The total must be right in every snapshot that a process
+// reads, after every restart, and in every backup, which is taken under load and then restored.
 //
 //     node scripts/chaos/transfers.mjs [--rounds 100] [--backup-every 5] [--seed 1]
 //
-// Each transfer also counts itself in a key of its process, and is retried with its ID until it is acknowledged.
-// That count shows a transfer that was lost or applied twice.
+// Each transfer also counts itself in a key of its process, and is retried with its ID until it is
+// acknowledged. That count shows a transfer that was lost or applied twice.
 
 import { strict as assert } from 'node:assert'
 import { execFile, fork } from 'node:child_process'

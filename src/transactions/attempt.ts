@@ -89,8 +89,8 @@ export class Attempt {
   }
 
   /**
-   * Returns false if another client has aborted the attempt, or if `isWanted` has turned false before a record
-   * could be written. After an error, check `isInDoubt`.
+   * Returns false if another client has aborted the attempt, or if `isWanted` has turned false before a
+   * record could be written. After an error, check `isInDoubt`.
    */
   async commit(writes: Writes, isWanted: () => boolean): Promise<boolean> {
     const wanted = { isCommitted: true, writes }

@@ -64,7 +64,9 @@ export class ExactKeys {
     return (await ports.get(message, deadline)).object
   }
 
-  /** Replaces exactly this version. Returns the new version's context, or undefined if the key has changed. */
+  /**
+   * Replaces exactly this version. Returns the new version's context, or undefined if the key has changed.
+   */
   replace(
     key: Key,
     old: StoredObject | undefined,
@@ -119,6 +121,16 @@ export class ExactKeys {
       if (!isCut || keys.length === 0) return
       from = `${keys.at(-1)}\0`
     }
+  }
+
+  /** Reads many keys, with a bounded number in flight, and yields to the event loop between groups. */
+  async inGroups<R>(keys: readonly Key[], read: (key: Key) => Promise<R>): Promise<R[]> {
+    const results: R[] = []
+    for (let at = 0; at < keys.length; at += limits.walkRowsMax) {
+      if (at > 0) await this.sleep(0)
+      results.push(...(await Promise.all(keys.slice(at, at + limits.walkRowsMax).map(read))))
+    }
+    return results
   }
 
   /** Whether the key's bucket was cleared, so that no request reads or writes the key any more. */

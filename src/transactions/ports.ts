@@ -6,6 +6,7 @@
 //     attempt.ts       locking the keys, committing and unlocking
 //     records.ts       the commit records
 //     resolver.ts      what a reader or writer does when it meets a pending version
+//     batch-read.ts    consistent reads of several keys, without locks
 //     snapshots.ts     consistent views of whole buckets, for backups and listings
 //     sweeper.ts       removes what dead clients have left behind
 

@@ -2,7 +2,8 @@
 // writes `committed` with the new values, and a client that has waited long enough writes `aborted`.
 //
 //     u8 outcome (1 aborted, 2 committed), then for each write:
-//     varint key length, internal key, u8 codec (255 deletes), and for a value: f64 expires, varint length, bytes
+//     varint key length, internal key, u8 codec (255 deletes),
+//     and for a value: f64 expires, varint length, bytes
 //
 // Invariants: a record is only ever created, never overwritten. `committed` stays while a key that it writes
 // is pending. `aborted` stays for longer than the owner may try to commit.

@@ -64,6 +64,11 @@ function imagesOf(snapshot: string, prefix: string, partition?: Partition): stri
   return partition === undefined ? start : start + String.fromCharCode(partition >>> 8, partition & 255)
 }
 
+function imageName(snapshot: string, key: Key, partition: Partition): string {
+  const end = key.indexOf('\0') + 1
+  return imagesOf(snapshot, key.slice(0, end), partition) + key.slice(end)
+}
+
 function imageKey(name: string): Key {
   return (bucketPrefix(snapshotsBucket) + name) as Key
 }
@@ -78,7 +83,9 @@ export class Snapshots {
     this.resolver = resolver
   }
 
-  /** Registers a snapshot. `timeoutMs` applies to this step, and to each later one. The caller must close it. */
+  /**
+   * Registers a snapshot. `timeoutMs` applies to this step, and to each later one. The caller must close it.
+   */
   async open(timeoutMs: Millis): Promise<Snapshot> {
     const { ports } = this.keys
     const id = ports.newId()
@@ -128,8 +135,8 @@ export class Snapshots {
   }
 
   /**
-   * Saves the versions that an attempt is about to replace, for every open snapshot. The attempt must hold all
-   * its locks. Returns false if it has lost one.
+   * Saves the versions that an attempt is about to replace, for every open snapshot. The attempt must hold
+   * all its locks. Returns false if it has lost one.
    */
   async preserve(attempt: Attempt, replaced: () => Map<Key, StoredObject | undefined>): Promise<boolean> {
     const { keys } = this
@@ -142,12 +149,9 @@ export class Snapshots {
     const saves: Promise<unknown>[] = []
     for (const [key, object] of replaced()) {
       if (isTransactionBucket(bucketOf(key))) continue
-      const end = key.indexOf('\0') + 1
       const bytes = object === undefined ? noBytes : encodeObject(object, ports.hash(key))
-      for (const id of registry.keys()) {
-        const name = imagesOf(id, key.slice(0, end), ports.partitionOf(key)) + key.slice(end)
-        saves.push(this.save(imageKey(name), bytes, deadline))
-      }
+      for (const id of registry.keys())
+        saves.push(this.save(imageKey(imageName(id, key, ports.partitionOf(key))), bytes, deadline))
     }
     await Promise.all(saves)
     return true
@@ -191,8 +195,13 @@ export class Snapshot {
     this.renewLater()
   }
 
-  private deadline(): Millis {
+  /** Keeps the snapshot open for a reader that is making progress elsewhere. */
+  keepAlive(): void {
     this.usedAt = this.keys.ports.now()
+  }
+
+  private deadline(): Millis {
+    this.keepAlive()
     return this.usedAt + this.timeoutMs
   }
 
@@ -206,6 +215,17 @@ export class Snapshot {
       }
       this.snapshots.change(ports.now() + renewEveryMs, renew).catch(() => {})
     })
+  }
+
+  /** Reads keys of one bucket. There must be at least one. */
+  async readKeys(keys: readonly Key[]): Promise<(StoredObject | undefined)[]> {
+    const objects = await this.keys.inGroups(keys, async (key) => {
+      const stored = committedIn(await this.snapshots.resolver.readAfterWaiting(key, this.deadline()))
+      // An image is saved before its transaction commits, so it exists if the key shows the result.
+      return this.imageOr(imageName(this.id, key, this.keys.ports.partitionOf(key)), stored)
+    })
+    await this.confirm(keys[0] as Key)
+    return objects
   }
 
   /**

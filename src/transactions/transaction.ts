@@ -27,8 +27,6 @@ export interface TransactionCall {
   readonly deadline: Millis
   /** Makes the call idempotent. A binary string. */
   readonly id?: string | undefined
-  /** False for a batch read, which does not queue behind this thread's transactions. */
-  readonly isQueued?: boolean
   /** Receives a description of each step, for `explain`. */
   readonly note?: ((step: string) => void) | undefined
 }
@@ -83,18 +81,18 @@ export class Transaction {
   async run(): Promise<TransactionOutcome> {
     const { shared, call } = this
     const keys = call.keys()
-    const turn = call.isQueued === false ? undefined : shared.turns.join(keys)
+    const turn = shared.turns.join(keys)
     const first = keys.reduce((least, key) => (key < least ? key : least))
-    this.line = turn && shared.ports.lineOf(first)
+    this.line = shared.ports.lineOf(first)
     shared.running++
     try {
-      if (turn?.ready !== undefined) await this.wait(turn.ready, 'earlier transactions on its keys')
+      if (turn.ready !== undefined) await this.wait(turn.ready, 'earlier transactions on its keys')
       return await this.tryUntilDone()
     } finally {
       shared.running--
       void Promise.resolve(this.attempt?.finish()).then(() => {
         this.line?.leave()
-        turn?.leave()
+        turn.leave()
       })
     }
   }

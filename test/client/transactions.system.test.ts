@@ -1,16 +1,13 @@
-// `cluster.update` on real threads: its results and errors, and what every other request does with a key that a
-// transaction has locked. The simulator checks the protocol itself (test/lab/sim/transactions.test.ts).
+// `cluster.update` on real threads: its results and errors, and what every other request does with a key that
+// a transaction has locked. The simulator checks the protocol itself (test/lab/sim/transactions.test.ts).
 
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { describe, expect, it, onTestFinished } from 'vitest'
-import type { Key } from '../../src/base/units.js'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { LocalCluster } from '../../src/client/cluster.js'
-import { transactionsOf } from '../../src/client/transactions/ports.js'
-import { encodeValue } from '../../src/client/values/codec.js'
-import type { Bucket, Cluster } from '../../src/index.js'
-import { Attempt } from '../../src/transactions/attempt.js'
+import type { Bucket } from '../../src/index.js'
+import { abandon } from './abandoned-transaction.js'
 import { errorOf, expectRefused, openShared, openSmall } from './helpers.js'
 
 const cluster = await openShared()
@@ -23,22 +20,6 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
   const found: T[] = []
   for await (const item of items) found.push(item)
   return found
-}
-
-/** Does what a client does that dies before or just after its commit. `undefined` deletes a key. */
-async function abandon(own: Cluster, bucket: string, changes: Record<string, unknown>, commits: boolean) {
-  const { keys, resolver, ports } = transactionsOf((own as LocalCluster).core)
-  await ports.declare(bucket)
-  const deadline = ports.now() + 30_000
-  const attempt = new Attempt(keys, resolver, 1_000, deadline)
-  const writes = new Map(
-    Object.entries(changes).map(([key, value]) => [
-      (ports.prefixOf(bucket) + key) as Key,
-      value === undefined ? undefined : { ...encodeValue(value, 'auto', 1_000), expires: 0 },
-    ]),
-  )
-  for (const key of writes.keys()) expect(await attempt.lock(key, await keys.read(key, deadline))).toBe(true)
-  if (commits) expect(await attempt.commit(writes, () => true)).toBe(true)
 }
 
 describe('a transaction', () => {
@@ -115,6 +96,64 @@ describe('a transaction', () => {
     ])
     expect((await bucket.get('b')).value).toBe(30)
   }, 120_000)
+
+  it('is seen whole by a batch of any size, which leaves the contexts valid beside a busy key', async () => {
+    const bucket = fresh<number>()
+    const names = Array.from({ length: 600 }, (_, at) => `key ${at}`)
+    const ends = keysOf(bucket, 'key 0', 'key 599')
+    await cluster.update(ends, () => [0, 0], patient)
+    await bucket.put('still', 1)
+    let isOver = false
+    const repeat = async (step: () => Promise<unknown>) => {
+      while (!isOver) await step()
+    }
+    const writers = [
+      repeat(() => cluster.update(ends, ([a = 0, b = 0]) => [a - 1, b + 1], patient)),
+      repeat(() => bucket.counter('counter').add(1, patient)),
+      repeat(() => bucket.put('busy', 1, patient)),
+    ]
+    try {
+      for (let time = 0; time < 3; time++) {
+        const [still, , , ...results] = await bucket.getMany(['still', 'counter', 'busy', ...names], patient)
+        expect(results.reduce((total, { value = 0 }) => total + value, 0)).toBe(0)
+        await bucket.put('still', 1, { ...patient, context: still.context, condition: 'unchanged' })
+      }
+    } finally {
+      isOver = true
+      await Promise.all(writers)
+    }
+  }, 120_000)
+
+  it('fails a listing that was in progress at the first transaction of its bucket', async () => {
+    const bucket = fresh<number>()
+    const names = Array.from({ length: 40 }, (_, at) => `key ${at}`)
+    await bucket.putMany(names.map((key) => [key, 1]))
+    const listing = bucket.entries({ keyType: 'text' })
+    const { value: first } = await listing.next()
+    const other = names.find((key) => key !== first.key) as string
+    await cluster.update(keysOf(bucket, first.key, other), () => [0, 2], patient)
+    await expectRefused(() => all(listing), 'unavailable')
+    expect(await all(bucket.keys())).toHaveLength(40)
+  })
+
+  it('is seen whole by a page of a range that takes several steps to fill', async () => {
+    const bucket = fresh<number>()
+    await cluster.update(keysOf(bucket, 'a', 'c', 'd'), () => [0, 0, 0], patient)
+    // The nodes propose the locked key b, which has no value, so the page needs a second step for c.
+    await abandon(cluster, bucket.name, { b: 1 }, false, 60_000)
+    const { requests } = (cluster as LocalCluster).core
+    const { send } = requests
+    let steps = 0
+    const spy = vi.spyOn(requests, 'send').mockImplementation(async (message, ...rest) => {
+      if (message.type === 'range' && ++steps === 2)
+        await cluster.update(keysOf(bucket, 'a', 'c'), () => [-1, 1], patient)
+      return send.call(requests, message, ...rest)
+    })
+    onTestFinished(() => spy.mockRestore())
+    const { entries } = await bucket.range({ ...patient, limit: 2 })
+    expect(steps).toBeGreaterThanOrEqual(2)
+    expect(entries.map(({ value }) => value)).toEqual([-1, 1])
+  })
 
   it('handles the largest number of keys', async () => {
     const keys = keysOf(fresh<number>(), ...Array.from({ length: 256 }, (_, at) => `key ${at}`))

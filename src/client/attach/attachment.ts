@@ -80,6 +80,7 @@ export class Attachment {
   private isEnded = false
   private isHeld = false
   /** Whether the data directory is known to be marked as containing data types. */
+  private readonly transactionalBuckets = new Set<string>()
   private hasTypes = false
   private declaring: Promise<void> | undefined
   /** The attachment that has taken over from this one. */
@@ -121,10 +122,7 @@ export class Attachment {
       propertiesOf: (bucket) => this.buckets.get(bucket),
       beginGeneration: (bucket) => this.askOwningThread<boolean>({ type: 'clear', bucket }, { bucket }),
       declareTypes: () => this.declareTypes(),
-      declareTransactional: (bucket) =>
-        this.client.core.transactional.has(bucket)
-          ? undefined
-          : this.askOwningThread({ type: 'declare-transactional', bucket }),
+      declareTransactional: (bucket) => this.declareTransactional(bucket),
       home: this.homeOf(welcome),
       intercept: (envelope) => this.unstored.intercept(envelope),
       relay,
@@ -287,6 +285,13 @@ export class Attachment {
       this.declaring = undefined
     })
     return this.declaring
+  }
+
+  /** Shared memory lists a bucket before all clients know of it, so only the owning thread can confirm it. */
+  private declareTransactional(bucket: string): Promise<void> | undefined {
+    if (this.transactionalBuckets.has(bucket)) return undefined
+    const declared = this.askOwningThread({ type: 'declare-transactional', bucket })
+    return declared.then(() => void this.transactionalBuckets.add(bucket))
   }
 
   private async askToDeclareTypes(): Promise<void> {

@@ -48,10 +48,20 @@ class Sum {
   }
 }
 
-export async function countKeys(bucket: Scanned, core: ClusterCore, options: PrefixOptions): Promise<number> {
-  let keys = 0
-  for await (const count of countsOf(bucket, core, options)) keys += count
-  return keys
+export function countKeys(bucket: Scanned, core: ClusterCore, options: PrefixOptions): Promise<number> {
+  return withWholeTransactions(bucket, core, async () => {
+    let keys = 0
+    for await (const count of countsOf(bucket, core, options)) keys += count
+    return keys
+  })
+}
+
+/** Counts again, from a snapshot, if the bucket's first transaction has started during the count. */
+async function withWholeTransactions<R>({ name }: Scanned, core: ClusterCore, count: () => Promise<R>) {
+  const wasTransactional = core.transactional.has(name)
+  const counted = count()
+  await counted.catch(() => {})
+  return !wasTransactional && core.transactional.has(name) ? count() : counted
 }
 
 /**
@@ -79,11 +89,11 @@ async function* countsOf(bucket: Scanned, core: ClusterCore, options: PrefixOpti
   for await (const { count } of pagesOf({ ...walk, partitions })) yield count
 }
 
-export async function countExpiring(
-  bucket: Scanned,
-  core: ClusterCore,
-  options: PrefixOptions,
-): Promise<KeyCount> {
+export function countExpiring(bucket: Scanned, core: ClusterCore, options: PrefixOptions): Promise<KeyCount> {
+  return withWholeTransactions(bucket, core, () => sumExpiring(bucket, core, options))
+}
+
+async function sumExpiring(bucket: Scanned, core: ClusterCore, options: PrefixOptions): Promise<KeyCount> {
   const walk = walkOf(bucket, core, options, 'objects', 'count')
   const { sum, partitions } = await sumOf(walk)
   for await (const { rows } of pagesOf({ ...walk, partitions })) {

@@ -21,7 +21,7 @@ import type { ClusterCore } from '../core.js'
 import { explainPage } from '../explain.js'
 import { checkOptions, timeoutOf } from '../option-checks.js'
 import { groupMax } from '../requests/read-group.js'
-import { completeCommitted, mayReadTogether, readTogether } from '../transactions/run.js'
+import { completeCommitted, readTogether } from '../transactions/run.js'
 import { checkBoundTypes } from './bound-types.js'
 import { BucketKeys } from './bucket-keys.js'
 import { countKeys } from './count.js'
@@ -184,12 +184,12 @@ async function readPage<T, K extends keyof KeyTypes>(
 ): Promise<ScanPage<T, K>> {
   const { limit, isReverse, waits } = query
   const until = now() + timeoutOf(waits)
-  const entries: ListedEntry<T, K>[] = []
-  if (query.fields.length > 0 && core.transactional.has(bucket.name))
-    await completeCommitted(core, bucket.prefix, waits)
+  const isTransactional = core.transactional.has(bucket.name)
+  if (isTransactional && query.fields.length > 0) await completeCommitted(core, bucket.prefix, waits)
+  let confirmed: Confirmed<T, K>[] = []
   for (let bounds: Bounds = query; ; ) {
     const left = { ...waits, timeout: Math.max(1, Math.ceil(until - now())) }
-    const missing = limit - entries.length
+    const missing = limit - confirmed.length
     const { proposed, isCut } = await fetchEntries(
       bucket,
       core,
@@ -199,10 +199,20 @@ async function readPage<T, K extends keyof KeyTypes>(
       left,
     )
     const last = proposed.at(-1)
-    const span = isCut && last !== undefined ? spanTo(bounds, last, isReverse) : bounds
-    for (const entry of await confirm<T, K>(bucket, core, query, proposed, span, left)) entries.push(entry)
-    if (!isCut || last === undefined) return { entries, cursor: undefined }
-    if (entries.length >= limit) return { entries, cursor: cursorOf(last) }
+    const isLast = !isCut || last === undefined
+    const spanOf = (start: Bounds) => (isLast ? start : spanTo(start, last, isReverse))
+    if (isTransactional && limit <= limits.transactionKeysMax) {
+      // The earlier entries are read again, so that the whole page shows one moment.
+      const all = [...confirmed.map(({ entry }) => entry), ...proposed]
+      confirmed = await confirm<T, K>(bucket, core, query, all, spanOf(query), left, readKeysTogether)
+    } else {
+      const more = await confirm<T, K>(bucket, core, query, proposed, spanOf(bounds), left, readKeys)
+      confirmed = confirmed.concat(more)
+    }
+    // The bucket's first transaction may have run in the meantime.
+    if (!isTransactional && core.transactional.has(bucket.name)) return readPage(bucket, core, query)
+    if (isLast || confirmed.length >= limit)
+      return { entries: confirmed.map(({ listed }) => listed), cursor: isLast ? undefined : cursorOf(last) }
     // The page is not full, because some of the proposed keys were deleted or have changed.
     bounds = boundsAfter(bounds, last, isReverse)
   }
@@ -301,11 +311,12 @@ async function confirm<T, K extends keyof KeyTypes>(
   proposed: readonly string[],
   { from, to }: Bounds,
   waits: RequestOptions,
-): Promise<ListedEntry<T, K>[]> {
+  read: typeof readKeys,
+): Promise<Confirmed<T, K>[]> {
   const keys = proposed.map((entry) => entry.slice(keyAt(entry, fields.length)))
   const found = new Map<string, Confirmed<T, K>>()
   let hasMoved = false
-  await readKeys(bucket, core, keys, waits, (at, object) => {
+  await read(bucket, core, keys, waits, (at, object) => {
     const key = keys[at] as string
     const live = liveSiblings(object, wall())
     if (live.length === 0) return
@@ -320,9 +331,21 @@ async function confirm<T, K extends keyof KeyTypes>(
     const named = (isText ? bytes.toString() : bytes) as KeyTypes[K]
     found.set(key, { entry, listed: listedEntry(named, hasValues ? bucket.valuesOf(object, true) : []) })
   })
-  if (!hasMoved) return keys.flatMap((key) => found.get(key)?.listed ?? [])
-  const all = [...found.values()].sort((a, b) => (a.entry < b.entry === isReverse ? 1 : -1))
-  return all.map(({ listed }) => listed)
+  if (!hasMoved && read === readKeys) return keys.flatMap((key) => found.get(key) ?? [])
+  return [...found.values()].sort((a, b) => (a.entry < b.entry === isReverse ? 1 : -1))
+}
+
+/** Like `readKeys`, but it sees each transaction whole or not at all, and visits a repeated key once. */
+async function readKeysTogether(
+  bucket: Scanned,
+  core: ClusterCore,
+  keys: readonly string[],
+  waits: RequestOptions,
+  visit: (at: number, object: StoredObject) => void,
+): Promise<void> {
+  if (keys.length === 0) return
+  for (const [at, object] of (await readTogether(core, bucket, keys, waits)).entries())
+    if (object !== undefined && keys.indexOf(keys[at] as string) === at) visit(at, object)
 }
 
 /**
@@ -340,13 +363,6 @@ async function readKeys(
   const internalKeys = new BucketKeys(core, name)
   // A listing treats an exact bucket like any other.
   const plain = { ...properties, exact: false }
-  if (mayReadTogether(core, name, keys.length)) {
-    const versions = await readTogether(core, internalKeys, keys, waits)
-    // A page takes over the bytes of its values, so a key that was proposed twice is visited once.
-    for (const [at, object] of versions.entries())
-      if (object !== undefined && keys.indexOf(keys[at] as string) === at) visit(at, object)
-    return
-  }
   const requested: Promise<void>[] = []
   for (let start = 0; start < keys.length; start += groupMax) {
     const group = keys.slice(start, start + groupMax).map((key) => Buffer.from(key, 'latin1'))

@@ -17,7 +17,7 @@ import { timeoutOf } from '../option-checks.js'
 import { checkPr, getManyShape, getShape, readQuorum } from '../options.js'
 import { type GroupedGet, groupMax } from '../requests/read-group.js'
 import type { Answer } from '../requests/requests.js'
-import { mayReadTogether, readTogether } from '../transactions/run.js'
+import { readTogether } from '../transactions/run.js'
 import { decodeBytes, isRaw } from '../values/codec.js'
 import { checkBatch, windowMax } from './batch.js'
 import type { BucketKeys } from './bucket-keys.js'
@@ -219,7 +219,8 @@ export class BucketReads<T> {
       const home = new HomeWaits(this.core, this.name, own, options)
       return home.refresh((left) => this.getMany(own, { r, pr, signal, timeout: left }))
     }
-    const isAtomic = () => properties.exact === true && mayReadTogether(this.core, this.name, own.length)
+    const isAtomic = () =>
+      properties.exact === true && own.length > 1 && this.core.transactional.has(this.name)
     if (isAtomic()) return this.getAtomically(own, { timeout, signal })
     const wanted = { properties, r, pr, timeout, signal }
     const results = new Array<GetResult<T>>(own.length)
@@ -242,7 +243,7 @@ export class BucketReads<T> {
     return isAtomic() ? this.getAtomically(own, { timeout, signal }) : results
   }
 
-  /** Reads the keys as a transaction, so that the results cannot show half of another one. */
+  /** Reads the keys so that the results cannot show half of a transaction. */
   private async getAtomically(keys: readonly KeyInput[], waits: ReadOptions): Promise<GetResult<T>[]> {
     const { core, internalKeys } = this
     const versions = await readTogether(core, internalKeys, keys.map(keyText), waits)

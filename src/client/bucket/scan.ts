@@ -201,7 +201,9 @@ function nextCursors(
   return cursors
 }
 
-/** Reads a page without pending versions. Nodes take those for live values, so their key lists cannot be used. */
+/**
+ * Reads a page without pending versions. Nodes take those for live values, so their key lists cannot be used.
+ */
 export async function readPartition(
   bucket: Scanned,
   core: ClusterCore,

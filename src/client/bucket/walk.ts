@@ -54,7 +54,24 @@ export interface Walk {
 export function pagesOf(walk: Walk): AsyncGenerator<ScanAnswered> {
   const { bucket, core, from, partitions } = walk
   const isWhole = partitions === undefined && from.partition === 0 && from.after === ''
-  return isWhole && core.transactional.has(bucket.name) ? snapshotPages(walk) : currentPages(walk)
+  if (isWhole && core.transactional.has(bucket.name)) return snapshotPages(walk)
+  return isWhole && bucket.properties.exact === true ? pagesBeforeTransactions(walk) : currentPages(walk)
+}
+
+/** Fails if the bucket's first transaction starts during the walk, because the walk could show half of it. */
+async function* pagesBeforeTransactions(walk: Walk): AsyncGenerator<ScanAnswered> {
+  const { name } = walk.bucket
+  const { core } = walk
+  let hasYielded = false
+  for await (const page of currentPages(walk)) {
+    if (core.transactional.has(name)) break
+    hasYielded = true
+    yield page
+  }
+  if (!core.transactional.has(name)) return
+  if (!hasYielded) return yield* snapshotPages(walk)
+  const reason = `bucket ${name} had its first transaction during the listing: start the listing again`
+  throw new RingspunError('unavailable', reason, { bucket: name })
 }
 
 /** Reads from a snapshot, which contains each transaction whole or not at all. */
@@ -266,7 +283,7 @@ export async function clearBucket(
     cleared += deletes.length
   }
   try {
-    for await (const page of pagesOf(walk)) {
+    for await (const page of currentPages(walk)) {
       for (const key of keysIn(page.keys)) {
         due.push(key)
         if (due.length >= limits.walkRowsMax) await deleteDue()

@@ -135,6 +135,7 @@ async function* bucketFrames(
     const rows = new Rows()
     let isWhole = true
     for await (const page of pagesOf(cluster, name, generation, snapshot)) {
+      snapshot?.keepAlive()
       // The nodes drop cleared keys immediately, so after a clear this page may be incomplete.
       isWhole = isSame()
       if (!isWhole) break

@@ -264,7 +264,9 @@ export class Requests {
     if (!meetsLock(message) || !this.waitForLock(envelope.request)) this.complete(envelope.request, message)
   }
 
-  /** The request stays open meanwhile, so it keeps its deadline, its signal and its place in the key's queue. */
+  /**
+   * The request stays open meanwhile, so it keeps its deadline, its signal and its place in the key's queue.
+   */
   private waitForLock(request: RequestId): boolean {
     const open = this.open.get(request)
     if (open === undefined || open.read === raw || open.isAbandoned || this.passLock === undefined)

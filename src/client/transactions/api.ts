@@ -1,8 +1,8 @@
 // The public types of `cluster.update`.
 
 import type { Millis } from '../../base/units.js'
-import type { Explanation } from '../api-reports.js'
 import type { KeyInput, RequestOptions } from '../api-listings.js'
+import type { Explanation } from '../api-reports.js'
 
 /** A key of a transaction: an exact bucket of the cluster, and a key in it. */
 export type TransactionKey<T = unknown> = readonly [
@@ -68,10 +68,9 @@ export interface TransactionResult<Values> {
 export interface Transacting {
   /**
    * Changes up to 256 keys of exact buckets in one strictly serializable transaction. `change` receives their
-   * values, and returns an array of new ones, or `undefined` to write nothing. It runs again after a conflict,
-   * so it must have no side effects.
-   * @example
-   * await cluster.update([[accounts, 'ann'], [accounts, 'bob']], ([ann = 0, bob = 0]) =>
+   * values, and returns an array of new ones, or `undefined` to write nothing. It runs again after a
+   * conflict, so it must have no side effects.
+   * @example await cluster.update([[accounts, 'ann'], [accounts, 'bob']], ([ann = 0, bob = 0]) =>
    *   ann < 10 ? undefined : [ann - 10, bob + 10])
    */
   update<const Keys extends readonly TransactionKey[]>(

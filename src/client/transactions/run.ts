@@ -1,11 +1,12 @@
-// Runs the transaction protocol for a call of the application, with this thread's admission limit and the call's
-// timeout and signal.
+// Runs the transaction protocol for a call of the application, with this thread's admission limit and the
+// call's timeout and signal.
 
 import { isTemporary, RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Key } from '../../base/units.js'
 import { now } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
+import { readBatch } from '../../transactions/batch-read.js'
 import type { Snapshot } from '../../transactions/snapshots.js'
 import {
   Transaction,
@@ -43,28 +44,29 @@ export async function runTransaction(
   return outcome.result === 'committed' ? outcome : core.pace.resolve(outcome)
 }
 
-/** Whether `readTogether` applies to a read of this many keys. Other reads cannot meet a transaction. */
-export function mayReadTogether(core: ClusterCore, bucket: string, keys: number): boolean {
-  return keys > 1 && keys <= limits.transactionKeysMax && core.transactional.has(bucket)
-}
-
-/** Returns the versions that keys of one bucket held at one moment. `texts` may repeat a key. */
+/**
+ * Reads keys of one bucket, and sees each transaction whole or not at all. `texts` must not be empty, and may
+ * repeat a key.
+ */
 export async function readTogether(
   core: ClusterCore,
-  bucket: { readonly prefix: string },
+  { prefix }: { readonly prefix: string },
   texts: readonly string[],
   waits: RequestOptions,
 ): Promise<Versions> {
+  core.requests.check(waits.signal)
   const distinct = [...new Set(texts)]
-  const call: TransactionCall = {
-    keys: () => distinct.map((text) => (bucket.prefix + text) as Key),
-    change: () => undefined,
-    deadline: now() + timeoutOf(waits),
-    isQueued: false,
-  }
-  const { versions } = await runTransaction(core, call, waits.signal)
+  const keys = distinct.map((text) => (prefix + text) as Key)
+  const reading = readBatch(transactionsOf(core), keys, timeoutOf(waits)).catch(asReadFailure)
+  const versions = await within(reading, { signal: waits.signal, aborted: abortedRead })
   const byText = new Map(distinct.map((text, at) => [text, versions[at]]))
-  return texts.map((text) => byText.get(text))
+  return core.pace.resolve(texts.map((text) => byText.get(text)))
+}
+
+/** A read may write to unlock a key or to register a snapshot, but it never has an effect on the values. */
+function asReadFailure(error: unknown): never {
+  if (!(error instanceof RingspunError) || error.outcome === 'refused') throw error
+  throw new RingspunError('expired', `the keys could not be read together: ${error.message}`, {}, error)
 }
 
 /** Opens a snapshot for a listing or a backup. The caller must close it. */

@@ -135,8 +135,8 @@ export const fieldsOf = {
    */
   cache: ['hits', 'staleHits', 'misses', 'joined', 'loads', 'loadFailures', 'loadMs', 'loadTimeouts'],
   /**
-   * Transactions by outcome, their total time, the attempts that met a conflict, and the transactions of other
-   * clients that were aborted. The only group has the empty name.
+   * Transactions by outcome, their total time, the attempts that met a conflict, and the transactions of
+   * other clients that were aborted. The only group has the empty name.
    */
   transaction: [
     'committed',

@@ -1,5 +1,5 @@
-// Runs seeds of the transaction simulation in a copy of the build, with one planted bug at a time, until a check
-// detects the bug. It runs in a worker thread, so the planted modules end with it.
+// Runs seeds of the transaction simulation in a copy of the build, with one planted bug at a time, until a
+// check detects the bug. It runs in a worker thread, so the planted modules end with it.
 
 import { join } from 'node:path'
 import { setImmediate as settle } from 'node:timers/promises'

@@ -1,4 +1,5 @@
-// Tests the checks of the transaction simulation: each planted bug must be detected by a check that is meant for it.
+// Tests the checks of the transaction simulation: each planted bug must be detected by a check that is meant
+// for it.
 
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'

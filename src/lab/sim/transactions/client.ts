@@ -1,5 +1,5 @@
-// One incarnation of a client that runs transactions in the simulated world. It provides the ports of the real
-// protocol code, and injects the faults of clients: it stalls, loses responses, and dies between any two
+// One incarnation of a client that runs transactions in the simulated world. It provides the ports of the
+// real protocol code, and injects the faults of clients: it stalls, loses responses, and dies between any two
 // requests.
 
 import { onlyMalformed } from '../../../base/bytes.js'

@@ -1,5 +1,5 @@
-// Runs the transaction protocol (src/transactions) in a simulated world, under the faults of an ordinary plan,
-// and returns the violations. The same seed produces the same run.
+// Runs the transaction protocol (src/transactions) in a simulated world, under the faults of an ordinary
+// plan, and returns the violations. The same seed produces the same run.
 //
 //     client.ts     the ports of the protocol, and the faults of clients
 //     workload.ts   the bank, the lists and the snapshots (start here to add an operation)

@@ -11,6 +11,7 @@ import type { Key, Millis, Partition } from '../../../base/units.js'
 import type { ScanAnswered } from '../../../core/protocol/pages.js'
 import { ClientPut } from '../../../core/protocol/write.js'
 import type { StoredObject } from '../../../core/versions/object.js'
+import { readBatch } from '../../../transactions/batch-read.js'
 import { type Value, valueIn } from '../../../transactions/exact-keys.js'
 import type { Row } from '../../../transactions/snapshots.js'
 import { Transaction, type TransactionCall, type Versions } from '../../../transactions/transaction.js'
@@ -21,6 +22,7 @@ export type TransactionCheck =
   | HistoryCheck
   | 'the total is wrong'
   | 'a snapshot is wrong'
+  | 'a batch is wrong'
   | 'transactions leave something behind'
   | 'an invariant is broken'
 
@@ -79,7 +81,8 @@ export class TransactionWorkload {
     const list = lists[randomBelow(random, lists.length)] as Key
     const kind = random()
     if (kind < 0.22) await this.transfer(some(accounts), random(), timeoutMs)
-    else if (kind < 0.28) await this.audit(timeoutMs)
+    else if (kind < 0.25) await this.audit(timeoutMs)
+    else if (kind < 0.28) await this.auditBatch(timeoutMs)
     else if (kind < 0.5) await this.appendAndGet(some(lists), 1 + randomBelow(random, 3), timeoutMs)
     else if (kind < 0.58) await this.appendOnce(some(lists), timeoutMs)
     else if (kind < 0.66) await this.append(some(lists), 0, timeoutMs)
@@ -134,6 +137,21 @@ export class TransactionWorkload {
         accounts.map((key, at) => balanceOf(key, versions[at])),
       )
     return typeof (await this.run(accounts, change, timeoutMs)) === 'object'
+  }
+
+  /** Reads the accounts as `getMany` does, and then as it does when they keep changing. */
+  private async auditBatch(timeoutMs: Millis): Promise<void> {
+    const client = this.nextClient()
+    const fromSnapshot = async () => {
+      const snapshot = await client.transactions.snapshots.open(timeoutMs)
+      return snapshot.readKeys(accounts).finally(() => snapshot.close())
+    }
+    for (const read of [() => readBatch(client.transactions, accounts, timeoutMs), fromSnapshot]) {
+      const versions = await this.outcomeOf<Versions>(client, read())
+      if (typeof versions === 'string') return
+      const balances = accounts.map((key, at) => balanceOf(key, versions[at]))
+      this.checkTotal('a batch', balances, 'a batch is wrong')
+    }
   }
 
   private checkTotal(

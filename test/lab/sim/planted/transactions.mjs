@@ -184,6 +184,22 @@ export const transactionBugs = [
     found: snapshot,
     plant: () => () => [],
   },
+  {
+    name: 'a batch read accepts keys that changed between its passes',
+    faults: slow(300, 'read'),
+    file: 'transactions/batch-read.js',
+    of: 'areUnchanged',
+    found: ['a batch is wrong'],
+    plant: () => () => true,
+  },
+  {
+    name: 'a batch read from a snapshot ignores the images',
+    faults: slow(300, 'read'),
+    file: snapshots,
+    of: 'Snapshot.imageOr',
+    found: ['a batch is wrong'],
+    plant: () => async (_, stored) => stored,
+  },
 ].map((bug) => ({ found: atomicity, near: 1, ...bug }))
 
 let active

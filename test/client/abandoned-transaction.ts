@@ -1,0 +1,31 @@
+// Leaves the locks of a transaction behind, for tests of the requests that meet them.
+
+import { expect } from 'vitest'
+import type { Key } from '../../src/base/units.js'
+import type { LocalCluster } from '../../src/client/cluster.js'
+import { transactionsOf } from '../../src/client/transactions/ports.js'
+import { encodeValue } from '../../src/client/values/codec.js'
+import type { Cluster } from '../../src/index.js'
+import { Attempt } from '../../src/transactions/attempt.js'
+
+/** Does what a client does that dies before or just after its commit. `undefined` deletes a key. */
+export async function abandon(
+  own: Cluster,
+  bucket: string,
+  changes: Record<string, unknown>,
+  commits: boolean,
+  holdMs = 1_000,
+) {
+  const { keys, resolver, ports } = transactionsOf((own as LocalCluster).core)
+  await ports.declare(bucket)
+  const deadline = ports.now() + 30_000
+  const attempt = new Attempt(keys, resolver, holdMs, deadline)
+  const writes = new Map(
+    Object.entries(changes).map(([key, value]) => [
+      (ports.prefixOf(bucket) + key) as Key,
+      value === undefined ? undefined : { ...encodeValue(value, 'auto', 1_000), expires: 0 },
+    ]),
+  )
+  for (const key of writes.keys()) expect(await attempt.lock(key, await keys.read(key, deadline))).toBe(true)
+  if (commits) expect(await attempt.commit(writes, () => true)).toBe(true)
+}
