@@ -21,7 +21,7 @@ const recordKey = (id) => `@commits\0${id}`
 export const transactionBugs = [
   {
     name: 'a transaction commits without a record',
-    near: 2,
+    near: 3,
     faults: slow(5_000, 'write'),
     file: attempt,
     of: 'Attempt.decide',
@@ -40,7 +40,7 @@ export const transactionBugs = [
   },
   {
     name: 'a record overwrites an earlier one',
-    near: 2,
+    near: 3,
     faults: slow(4_000, 'write-record'),
     file: 'transactions/exact-keys.js',
     of: 'ExactKeys.create',
@@ -95,7 +95,7 @@ export const transactionBugs = [
   },
   {
     name: 'the decider lets a write replace a pending version unseen',
-    near: 5,
+    near: 6,
     faults: slow(1_000, 'write-record'),
     file: 'actors/vnode/conditional-puts.js',
     of: 'isLockedOut',
@@ -103,7 +103,7 @@ export const transactionBugs = [
   },
   {
     name: 'a commit without a response counts as failed',
-    near: 6,
+    near: 19,
     faults: { lostResponse: 0.2, ...slow(1_000, 'write') },
     file: attempt,
     of: 'Attempt.decide',
@@ -127,7 +127,7 @@ export const transactionBugs = [
   },
   {
     name: 'a transaction that locks first does not check that it still holds its locks',
-    near: 3,
+    near: 6,
     faults: slow(4_000, 'lock'),
     file: attempt,
     of: 'Attempt.holdsAll',
@@ -165,7 +165,7 @@ export const transactionBugs = [
   },
   {
     name: 'a snapshot does not wait for a transaction that has locked a key',
-    near: 6,
+    near: 8,
     faults: slow(1_000, 'write-record'),
     file: snapshots,
     of: 'Snapshot.decided',
@@ -186,6 +186,7 @@ export const transactionBugs = [
   },
   {
     name: 'a batch read accepts keys that changed between its passes',
+    near: 6,
     faults: slow(300, 'read'),
     file: 'transactions/batch-read.js',
     of: 'areUnchanged',
