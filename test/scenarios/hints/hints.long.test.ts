@@ -102,10 +102,10 @@ describe.each(['in a directory', 'in memory only'])('%s', (where) => {
     }
     // Only a put whose coordinator died is indeterminate, and none is refused for lack of replicas. The
     // exception is a busy machine, where the surviving nodes may also be blocked, so that a quorum really is
-    // missing.
+    // missing. A blocked node does not serve as a fallback.
     const { decisions = [] } = cluster.status({ verbose: true })
     const wasBlocked = decisions.some(({ text }) => / is slow, and was |^suspects /.test(text))
-    const allowed = wasBlocked ? ['coordinator-lost', 'quorum-lost'] : ['coordinator-lost']
+    const allowed = wasBlocked ? ['coordinator-lost', 'quorum-lost', 'unavailable'] : ['coordinator-lost']
     expect([...failures.keys()].filter((code) => !allowed.includes(code))).toEqual([])
     await until('all are whole', () => cluster.status().nodes.every(({ complete }) => complete))
     await until('no hint is left', () => hints(cluster) === 0)
