@@ -120,12 +120,14 @@ function writeVersion(state: VnodeState, envelope: Envelope, message: Put, store
 
 /**
  * Returns the preference list for a put that this node coordinates. During a ring change, a node that has
- * taken over from this one replaces it in the list. If this node is a primary only in the next ring, the
- * gateway has learned of that ring first, so its list is used.
+ * taken over from this one replaces it in the list. If this node has taken over a position, the gateway may
+ * have learned of the next ring first, so that ring's list is used. Before that, readers ask only the old
+ * replicas, and this node's copy must not count toward a quorum.
  */
 function listFor(state: VnodeState, { n, fallbackFor }: Put): readonly NodeId[] {
   const { ring, preference, transfers, self } = state
-  if (ring?.change !== undefined && fallbackFor === 0 && !isAmong(preference, n, self.node)) {
+  const hasTakenOver = ring?.change !== undefined && state.hasReceived
+  if (hasTakenOver && fallbackFor === 0 && !isAmong(preference, n, self.node)) {
     const after = preferenceAfter(ring, self.partition)
     if (isAmong(after, n, self.node)) return after
   }
