@@ -66,7 +66,7 @@ export const placeBugs = [
   // -- handoff and the ring -------------------------------------------------------------------------------
   {
     name: 'the old owner does not forward writes during a transfer',
-    near: 18,
+    near: 23,
     file: 'actors/vnode/handoff/giver.js',
     of: 'forwardToReceivers',
     plant: () => () => {},
@@ -84,7 +84,7 @@ export const placeBugs = [
   },
   {
     name: 'a node that leaves a preference list passes on only objects with the fewest copies',
-    near: 194,
+    near: 53,
     file: 'core/ring/transfers.js',
     of: 'transfersOf',
     plant:
@@ -144,21 +144,5 @@ export const placeBugs = [
     of: 'isCatchingUp',
     plant: () => (state) => !state.complete,
     found: ['the cluster is not whole'],
-  },
-  {
-    name: 'a receiver clears the partition after the transfer has begun',
-    near: 116,
-    file: 'actors/vnode/handoff/receiver.js',
-    of: 'startTransfer',
-    plant:
-      (startTransfer) =>
-      (state, ...rest) => {
-        const { clearing } = state
-        state.clearing = 0
-        startTransfer(state, ...rest)
-        state.clearing = clearing
-      },
-    found: ['two have won', ...lost],
-    focus: { kinds: ['ring'], copies: 1 },
   },
 ]

@@ -68,7 +68,7 @@ export const readBugs = [
   },
   {
     name: 'a read from memory takes replicas that differ for the same',
-    near: 19,
+    near: 33,
     file: 'storage/buffer/reader.js',
     of: 'ObjectReader.matches',
     plant: (matches) =>

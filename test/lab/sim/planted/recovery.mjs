@@ -21,7 +21,7 @@ export const recoveryBugs = [
   },
   {
     name: 'a sync sends no objects',
-    near: 13,
+    near: 19,
     file: 'actors/vnode/sync/compare-listings.js',
     of: 'pushObject',
     plant: (pushObject) => (state, envelope, message, turn) =>
@@ -97,7 +97,7 @@ export const recoveryBugs = [
   },
   {
     name: 'the journal releases answers before their batch',
-    near: 52,
+    near: 118,
     file: 'runtime/commit/journal.js',
     of: 'Journal.gate',
     plant: () =>

@@ -6,6 +6,7 @@ import { back, differ, lost } from './checks.mjs'
 export const writeBugs = [
   {
     name: 'acknowledged before it is durable',
+    near: 118,
     file: 'runtime/turn.js',
     of: 'DispatcherTurn.sendDurable',
     plant: (sendDurable) =>
@@ -13,7 +14,6 @@ export const writeBugs = [
         sendDurable.call(this, 'memory', ...rest)
       },
     found: lost,
-    near: 52,
   },
   {
     name: 'written without fsync',
