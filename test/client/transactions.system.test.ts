@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { LocalCluster } from '../../src/client/cluster.js'
+import { transactionsOf } from '../../src/client/transactions/ports.js'
 import type { Bucket } from '../../src/index.js'
 import { abandon } from './abandoned-transaction.js'
 import { errorOf, expectRefused, openShared, openSmall } from './helpers.js'
@@ -152,6 +153,27 @@ describe('a transaction', () => {
     onTestFinished(() => spy.mockRestore())
     const { entries } = await bucket.range({ ...patient, limit: 2 })
     expect(steps).toBeGreaterThanOrEqual(2)
+    expect(entries.map(({ value }) => value)).toEqual([-1, 1])
+  })
+
+  it('is seen whole by a short page of a range, however large the limit is', async () => {
+    const bucket = fresh<number>()
+    await cluster.update(keysOf(bucket, 'a', 'b'), () => [0, 0], patient)
+    // The range reads a at once, and must ask the nodes for the locked key b.
+    await expect.poll(() => bucket.getSync('a')?.value, patient).toBe(0)
+    await abandon(cluster, bucket.name, { b: 5 }, false)
+    const { resolver } = transactionsOf((cluster as LocalCluster).core)
+    const { read } = resolver
+    let moved: Promise<unknown> | undefined
+    const spy = vi.spyOn(resolver, 'read').mockImplementation(async (key, deadline) => {
+      if (key.endsWith('\0b')) {
+        moved ??= cluster.update(keysOf(bucket, 'a', 'b'), () => [-1, 1], patient)
+        await moved
+      }
+      return read.call(resolver, key, deadline)
+    })
+    onTestFinished(() => spy.mockRestore())
+    const { entries } = await bucket.range({ ...patient, limit: 512 })
     expect(entries.map(({ value }) => value)).toEqual([-1, 1])
   })
 

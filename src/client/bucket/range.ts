@@ -201,7 +201,7 @@ async function readPage<T, K extends keyof KeyTypes>(
     const last = proposed.at(-1)
     const isLast = !isCut || last === undefined
     const spanOf = (start: Bounds) => (isLast ? start : spanTo(start, last, isReverse))
-    if (isTransactional && limit <= limits.transactionKeysMax) {
+    if (isTransactional && confirmed.length + proposed.length <= limits.transactionKeysMax) {
       // The earlier entries are read again, so that the whole page shows one moment.
       const all = [...confirmed.map(({ entry }) => entry), ...proposed]
       confirmed = await confirm<T, K>(bucket, core, query, all, spanOf(query), left, readKeysTogether)
