@@ -5,8 +5,7 @@
 // Invariant: the read takes a bounded number of steps, however often the keys change.
 
 import type { Key, Millis } from '../base/units.js'
-import type { StoredObject } from '../core/versions/object.js'
-import { isSameVersion } from './exact-keys.js'
+import { isDataType, isSameVersion } from './exact-keys.js'
 import type { Versions } from './transaction.js'
 import type { Transactions } from './transactions.js'
 
@@ -41,8 +40,4 @@ function areUnchanged(first: Versions, second: Versions): boolean {
   return first.every(
     (object, at) => isSameVersion(object, second[at]) || (isDataType(object) && isDataType(second[at])),
   )
-}
-
-function isDataType(object: StoredObject | undefined): boolean {
-  return object?.siblings[0]?.type !== undefined
 }

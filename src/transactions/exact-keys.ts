@@ -37,9 +37,14 @@ export function isLive(value: Value | undefined, wall: Millis): value is Value {
   return value !== undefined && (value.expires === 0 || value.expires > wall)
 }
 
+/** Whether the object is a counter, map or set, even a deleted or expired one. */
+export function isDataType(object: StoredObject | undefined): boolean {
+  return object?.siblings[0]?.type !== undefined
+}
+
 /** A counter, map or set cannot be locked, because a put could not restore it. */
 export function holdsDataType(object: StoredObject | undefined, wall: Millis): boolean {
-  return object?.siblings[0]?.type !== undefined && isLive(valueIn(object), wall)
+  return isDataType(object) && isLive(valueIn(object), wall)
 }
 
 /** Compares dots, because a decider may store a version again with a new timestamp. */

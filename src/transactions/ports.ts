@@ -34,7 +34,6 @@ export interface Quorums {
 
 /** A first-come, first-served queue of the threads that write one key. It affects only fairness. */
 export interface Line {
-  readonly isJoined: boolean
   readonly isContested: boolean
   waitForTurn(isWanted: () => boolean): Promise<void>
   leave(): void

@@ -79,8 +79,9 @@ export class Attachment {
   private lastCall = 0
   private isEnded = false
   private isHeld = false
-  /** Whether the data directory is known to be marked as containing data types. */
+  /** The buckets whose declaration for transactions the owning thread has confirmed. */
   private readonly transactionalBuckets = new Set<string>()
+  /** Whether the data directory is known to be marked as containing data types. */
   private hasTypes = false
   private declaring: Promise<void> | undefined
   /** The attachment that has taken over from this one. */

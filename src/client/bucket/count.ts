@@ -115,14 +115,15 @@ async function sumOf({
   waits,
 }: Walk): Promise<{ readonly sum: Sum; readonly partitions: readonly Partition[] | undefined }> {
   const sum = new Sum()
-  if (prefix !== bucket.prefix) return { sum, partitions: undefined }
+  // The nodes count every key that a transaction has locked, even if it has no value.
+  if (prefix !== bucket.prefix || core.transactional.has(bucket.name)) return { sum, partitions: undefined }
   let partitions: readonly Partition[] = partitionsFrom(0, core.partitions)
   for (let tries = 0; tries < triesMax && partitions.length > 0; tries++) {
     const counts = await countPartitions(bucket, core, partitions, waits)
     sum.add(counts)
     partitions = counts.unknown
   }
-  // The nodes count every key that a transaction has locked, even if it has no value.
+  // The bucket's first transaction may have started in the meantime.
   if (core.transactional.has(bucket.name)) return { sum: new Sum(), partitions: undefined }
   return { sum, partitions }
 }

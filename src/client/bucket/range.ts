@@ -331,6 +331,7 @@ async function confirm<T, K extends keyof KeyTypes>(
     const named = (isText ? bytes.toString() : bytes) as KeyTypes[K]
     found.set(key, { entry, listed: listedEntry(named, hasValues ? bucket.valuesOf(object, true) : []) })
   })
+  // `readKeysTogether` visits a repeated key only once, so `hasMoved` would not reveal it.
   if (!hasMoved && read === readKeys) return keys.flatMap((key) => found.get(key) ?? [])
   return [...found.values()].sort((a, b) => (a.entry < b.entry === isReverse ? 1 : -1))
 }
