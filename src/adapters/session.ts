@@ -5,6 +5,7 @@ import { EventEmitter } from 'node:events'
 import type { Millis } from '../base/units.js'
 import { expiresMax } from '../client/bucket/change.js'
 import { threadWall } from '../runtime/threads/clock.js'
+import type { AdapterBucket } from './awaited-bucket.js'
 import { type BucketSource, checkedBucket } from './checked-bucket.js'
 import { checkPeerVersion } from './peer-versions.js'
 
@@ -135,6 +136,11 @@ export interface SessionStore extends EventEmitter {
   all(callback: (error: Any, sessions?: Record<string, Any> | null) => void): void
   length(callback: (error: Any, length?: number) => void): void
   clear(callback?: (error?: Any) => void): void
+  /**
+   * For `@fastify/session`. Replaces a session atomically if it still has this generation. Fails with the
+   * code `ENOENT` if it was destroyed or regenerated.
+   */
+  compareAndSet(id: string, generation: string, session: Any, callback: (error?: Any) => void): void
   // For express-session only.
   createSession(request: Any, session: Any): Any
   regenerate(request: Any, callback: (error?: Any) => Any): void
@@ -151,6 +157,31 @@ const browserSessionMs: Millis = 86_400_000
 function expiryOf({ cookie }: Any, idleMs: Millis): Millis {
   const ttl = cookie?.expires ? new Date(cookie.expires).getTime() - Date.now() : idleMs
   return Math.min(threadWall() + (Number.isNaN(ttl) ? idleMs : ttl), expiresMax)
+}
+
+async function readAll(bucket: AdapterBucket<string>): Promise<Record<string, Any>> {
+  const all: [string, Any][] = []
+  for await (const { key, values } of bucket.entries({ keyType: 'text' }))
+    all.push([key, JSON.parse(values.at(-1) as string)])
+  return Object.fromEntries(all)
+}
+
+/** Implements `compareAndSet`. If a session has no generation in its metadata, its id serves as one. */
+async function replaceSession(
+  bucket: AdapterBucket<string>,
+  id: string,
+  generation: string,
+  session: Any,
+  idleMs: Millis,
+): Promise<void> {
+  const text = JSON.stringify(session)
+  const generationOf = (stored: string) => JSON.parse(stored).__fastifySessionMetadata?.generation ?? id
+  const replace = (stored?: string) =>
+    stored !== undefined && generationOf(stored) === generation ? text : undefined
+  // A session whose cookie has expired is stored as expired, because a delete would skip the comparison.
+  const expiresAt = Math.max(expiryOf(session, idleMs), threadWall() - 1)
+  const { written } = await bucket.update(id, replace, { expiresAt })
+  if (!written) throw Object.assign(new Error('the session was destroyed or regenerated'), { code: 'ENOENT' })
 }
 
 /**
@@ -179,12 +210,6 @@ export function sessionStore(of: BucketSource): SessionStore {
       await bucket.expire(id, expiryOf(session, idleMs)).catch(() => {})
     return session
   }
-  const readAll = async () => {
-    const all: [string, Any][] = []
-    for await (const { key, values } of bucket.entries({ keyType: 'text' }))
-      all.push([key, JSON.parse(values.at(-1) as string)])
-    return Object.fromEntries(all)
-  }
   const methods: Omit<SessionStore, keyof EventEmitter> & ThisType<SessionStore> = {
     get: (id, callback) =>
       callBack(
@@ -194,6 +219,11 @@ export function sessionStore(of: BucketSource): SessionStore {
     set: (id, session, callback) =>
       callBack(
         write(id, session, (expiry) => bucket.put(id, JSON.stringify(session), expiry)),
+        callback,
+      ),
+    compareAndSet: (id, generation, session, callback) =>
+      callBack(
+        withIdleMs((idleMs) => replaceSession(bucket, id, generation, session, idleMs)),
         callback,
       ),
     // Also store the cookie, because it holds the session's expiry and the request may have changed it.
@@ -206,7 +236,7 @@ export function sessionStore(of: BucketSource): SessionStore {
       )
     },
     destroy: (id, callback) => callBack(bucket.delete(id), callback),
-    all: (callback) => callBack(readAll(), callback),
+    all: (callback) => callBack(readAll(bucket), callback),
     length: (callback) => callBack(bucket.count(), callback),
     clear: (callback) => callBack(bucket.clear(), callback),
     createSession(request, session) {

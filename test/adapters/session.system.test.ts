@@ -186,3 +186,24 @@ test('a loaded session has all the members that express-session provides', async
     expect(missing).toEqual([])
   }
 })
+
+test('compareAndSet replaces only an existing session of the expected generation', async () => {
+  const store = sessionStore(cluster.bucket('generations'))
+  const call = (method, ...given) =>
+    new Promise((resolve) => store[method](...given, (error, result) => resolve(error?.code ?? result)))
+  const of = (generation: string, cookie = {}) => ({ cookie, __fastifySessionMetadata: { generation } })
+  const expired = { expires: new Date(0) }
+
+  expect(await call('compareAndSet', 'id', 'id', of('first'))).toBe('ENOENT')
+  expect(await call('get', 'id')).toBeNull()
+
+  await call('set', 'id', { cookie: {} })
+  const outcomes = await Promise.all(['a', 'b'].map((next) => call('compareAndSet', 'id', 'id', of(next))))
+  expect(outcomes).toEqual([undefined, 'ENOENT'])
+  expect(await call('compareAndSet', 'id', 'b', of('b', expired))).toBe('ENOENT')
+  expect(await call('get', 'id')).toEqual(of('a'))
+
+  expect(await call('compareAndSet', 'id', 'a', of('a', expired))).toBeUndefined()
+  expect(await call('get', 'id')).toBeNull()
+  expect(await call('compareAndSet', 'id', 'a', of('a'))).toBe('ENOENT')
+})
