@@ -103,7 +103,9 @@ async function openAfterIdleHolder(options?: ClusterOptions): Promise<LocalClust
   } catch (error) {
     const isLocked = error instanceof RingspunError && error.code === 'data-dir-locked'
     const dir = options?.dir
-    if (!isLocked || dir === undefined || !(await endUnusedHolder(dir).catch(() => false))) throw error
+    if (!isLocked || dir === undefined) throw error
+    // The holder may exit by itself at any moment, so only a second attempt shows whether it is gone.
+    await endUnusedHolder(dir).catch(() => {})
     return openCluster(options)
   }
 }

@@ -37,6 +37,9 @@ const lockedMsMax: Millis = 2_000
 /** How many holders may exit during startup without a report before the call fails. */
 const silentExitsMax = 3
 
+/** How often a holder must refuse to yield the directory before it counts as being in use. */
+const refusalsMax = 5
+
 /** How often this process tries to map the holder's memory before it falls back to messages. */
 const memoryTriesMax = 2
 
@@ -208,16 +211,23 @@ export async function stopHolder(dir: string): Promise<number | undefined> {
   return undefined
 }
 
-/** Shuts down a holder that has no clients. Returns true if it has released the directory. */
-export async function endUnusedHolder(dir: string): Promise<boolean> {
-  const folder = join(dir, 'processes')
-  const socket = await connectToHolder(folder)
-  if (socket === undefined) return false
-  const response = await greet(folder, socket, { wants: 'unused' })
-  const hasEnded = response?.state === 'closing'
-  if (hasEnded) await unlessHolderHangs(folder, closed(socket)).finally(() => socket.destroy())
-  socket.destroy()
-  return hasEnded
+/**
+ * Shuts down a holder that has no clients, and waits until it has released the directory. A holder that
+ * refuses is asked again, because it may not have noticed yet that its last client has left.
+ */
+export async function endUnusedHolder(dir: string): Promise<void> {
+  const folder = processesDirectory(dir)
+  for (let refusals = 0; refusals < refusalsMax; refusals++) {
+    const socket = await connectToHolder(folder)
+    if (socket === undefined) return
+    try {
+      const response = await greet(folder, socket, { wants: 'unused' })
+      if (response?.state === 'closing') return await unlessHolderHangs(folder, closed(socket))
+    } finally {
+      socket.destroy()
+    }
+    await pause(pollMs)
+  }
 }
 
 async function connectToHolder(folder: string): Promise<Socket | undefined> {
