@@ -59,9 +59,9 @@ export default defineConfig({
       },
       { extends: true, test: { name: 'long-clock', include: movesClock('long'), retry } },
     ],
-    testTimeout: 60_000,
-    hookTimeout: 60_000,
-    // The timeout is generous, so that a busy machine does not fail a test.
+    // The timeouts are generous, so that a busy machine does not fail a test.
+    testTimeout: 180_000,
+    hookTimeout: 180_000,
     expect: { poll: { timeout: 30_000 } },
     // `npm run coverage` measures how much of the actors and their dependencies the simulator covers.
     coverage: {

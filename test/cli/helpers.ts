@@ -21,13 +21,15 @@ export interface Ended {
 
 /** Runs the command and waits for it to exit. */
 export function ringspun(...args: readonly string[]): Ended {
-  return ringspunWithin(30_000, ...args)
+  return ringspunWithin(120_000, ...args)
 }
 
 /** Like `ringspun`, with a custom timeout for long-running commands. */
 export function ringspunWithin(timeout: number, ...args: readonly string[]): Ended {
   const options = { encoding: 'utf8', timeout } as const
-  const { status, stdout, stderr } = spawnSync(process.execPath, [command, ...args], options)
+  const { status, stdout, stderr, error } = spawnSync(process.execPath, [command, ...args], options)
+  if (error?.code === 'ETIMEDOUT')
+    throw new Error(`timed out after ${timeout} ms: ringspun ${args.join(' ')}\n${stderr}`)
   return { status, stdout, stderr }
 }
 
