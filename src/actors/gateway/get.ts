@@ -52,7 +52,7 @@ export const readKind: RequestKind<PendingRead> = {
     return pending.answered
   },
 
-  /** A put that is still reading the replicas has written nothing. */
+  /** A put that is still reading the replicas has written nothing, so it is refused (`expired`). */
   code: ({ envelope }) => (envelope.message.type === 'put' ? 'expired' : 'deadline'),
   details: ({ tally: { r, complete, incomplete } }) => ({
     needed: r,
@@ -64,7 +64,8 @@ function waitsForLost(state: GatewayState, pending: PendingRead): boolean {
   const { replicas, generations, tally, hintReads } = pending
   for (let slot = 0; slot < replicas.length; slot++) {
     if ((((tally.complete | tally.incomplete) >>> slot) & 1) === 1) continue
-    const wasAsked = ((tally.primariesLost >>> slot) & 1) === 0
+    // A suspected primary counts as lost, but it is still asked.
+    const wasAsked = (((tally.primariesLost & pending.refused) >>> slot) & 1) === 0
     if (wasAsked && hasDiedOrRestarted(state, replicas[slot] as NodeId, generations[slot] as number))
       return true
     if (hintReads.some((read) => read.slot === slot && !isAlive(state, read.node))) return true

@@ -28,8 +28,8 @@ import type { DeciderChoice, GatewayState, PendingRead } from './state.js'
  */
 const hintedWaitMs = 50
 /**
- * How long an exact get that finds nothing waits for the last healthy replica. Without that replica's
- * response, the decider has to write.
+ * How long an exact get that finds nothing waits for the last healthy replica. The decider can respond
+ * without a write only if all n replicas report that the key is absent.
  */
 const absentWaitMs = 400
 

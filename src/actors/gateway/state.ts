@@ -74,9 +74,7 @@ export interface PendingRead extends QueriedReplicas {
   answered: boolean
   /** When the gateway stops waiting for the remaining replicas. */
   restDue: Millis
-  /**
-   * Each replica's response, indexed by slot. It is undefined if there is no object or the copy is corrupt.
-   */
+  /** Each replica's copy, indexed by slot, or undefined if it sent none. `damaged` marks corrupt copies. */
   readonly answers: (Uint8Array | undefined)[]
   differ: boolean
   /** A bitmask of the slots whose copy has a bad checksum. */

@@ -50,6 +50,22 @@ describe('when a link between two nodes is cut', () => {
     expect([...world.nodes.values()].map(({ generation }) => generation)).toEqual([1, 1, 1, 1, 1])
   })
 
+  it('a get that waits for a suspected replica responds as soon as that replica dies', () => {
+    const world = startLedWorld({ seed: 1, nodes: 3 })
+    const key = keyLedBy(world, 1)
+    const [first, second] = preference(world, key) as [NodeId, NodeId]
+    separate(world, first, second)
+    mustPut(world, key, 'v', { w: 2 })
+    world.pass(1_000)
+    expect(stateSeen(world, first, second)).toBe('suspected')
+    const request = world.client.get(key, { r: 3, via: first, timeoutMs: 5_000 })
+    world.pass(100)
+    expect(request.answer).toBeUndefined()
+    world.kill(second)
+    world.pass(500)
+    expect(request.answer).toMatchObject({ type: 'get-failed', code: 'unavailable' })
+  })
+
   it('permanently in one direction, keys stay available and no node is restarted', () => {
     for (const [from, to] of [
       [1, 2],
