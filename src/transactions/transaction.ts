@@ -5,7 +5,7 @@
 // Invariants: the function sees only values that the keys held at one moment. A transaction that holds locks
 // waits only for keys that sort after them, so transactions cannot deadlock.
 
-import { isTemporary, RingspunError } from '../base/errors.js'
+import { isTemporary, RingspunError, withRemedy } from '../base/errors.js'
 import { bucketOf, bucketPrefix } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
 import type { Key, Millis } from '../base/units.js'
@@ -57,6 +57,7 @@ export class Transaction {
   private attempt: Attempt | undefined
   private line: Line | undefined
   private tries = 0
+  private conflicts = 0
   /** The time that the failed attempts have taken. */
   private lostMs: Millis = 0
   /** False if the function is too slow to run under locks, or a key holds a CRDT, which cannot be locked. */
@@ -111,6 +112,7 @@ export class Transaction {
         if (outcome !== undefined) return outcome
         call.note?.('a key has changed, so the transaction starts again')
         shared.ports.count('conflicts')
+        this.conflicts++
         failure = undefined
       } catch (error) {
         if (error instanceof Thrown) throw error.cause
@@ -277,7 +279,10 @@ export class Transaction {
 
   private failure(when: string, cause: RingspunError | undefined): RingspunError {
     const reason = `the transaction timed out ${when}${cause ? `: ${cause.message}` : ''} (no effect)`
-    return new RingspunError('expired', reason, { tries: this.tries }, cause)
+    const error = new RingspunError('expired', reason, { tries: this.tries }, cause)
+    if (this.conflicts < optimisticTries) return error
+    const remedy = `other writes changed the keys during ${this.conflicts} tries: check that the function does not write these keys itself, or raise the \`timeout\``
+    return withRemedy(error, remedy)
   }
 }
 

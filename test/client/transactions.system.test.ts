@@ -24,6 +24,25 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
 }
 
 describe('a transaction', () => {
+  it('that times out because its function writes one of its keys says so in the remedy', async () => {
+    const bucket = fresh<number>()
+    let calls = 0
+    const change = async () => {
+      await bucket.put('a', ++calls, patient)
+      return [0]
+    }
+    // A busy machine needs more time to get through two conflicts.
+    let error: unknown
+    for (let timeout = 500; calls < 3 && timeout < 60_000; timeout *= 2) {
+      calls = 0
+      error = await errorOf(() => cluster.update(keysOf(bucket, 'a'), change, { timeout }))
+    }
+    expect(error).toMatchObject({
+      code: 'expired',
+      remedy: expect.stringContaining('write these keys itself'),
+    })
+  })
+
   it('writes, deletes, sets an expiry and leaves a key unchanged, across buckets', async () => {
     const [numbers, texts] = [fresh<number>(), fresh<string>()]
     await numbers.putMany([
@@ -226,6 +245,10 @@ describe('a transaction', () => {
     await expectRefused(update(keysOf(bucket, 'a'), undefined, { ttl: 7 }), 'option-unknown')
     await expectRefused(
       update(keysOf(bucket, 'a', 'b'), () => [1]),
+      'value-invalid',
+    )
+    await expectRefused(
+      update(keysOf(bucket, 'a'), (_, { expiring }) => [{ hold: expiring('ann', { ttl: 100 }) }]),
       'value-invalid',
     )
     await expectRefused(update(keysOf(bucket, 'a', 'counter')), 'type-mismatch')

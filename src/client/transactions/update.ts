@@ -55,6 +55,11 @@ class SpecialWrite<T> implements TransactionWrite<T> {
     this.value = value
     this.expiry = expiry
   }
+
+  /** The encoder calls this if the write is nested in a value, where it would be stored as plain data. */
+  toJSON(): never {
+    throw new TypeError('remove() and expiring() apply to a whole key, and cannot be part of a value')
+  }
 }
 
 const specialWrites: TransactionWrites = Object.freeze({
