@@ -123,8 +123,8 @@ export interface BucketProperties {
   /**
    * Makes the requests for each key linearizable, even while nodes crash, stall or join. Use it for locks,
    * stock and bookings. An exact bucket keeps the last write, and waits for the disks of w replicas. In a
-   * cluster without `dir`, it is kept in memory but never evicted. `getSync`, `getMany` and listings behave
-   * as in other buckets. This property, n and w are fixed at the bucket's first use.
+   * cluster without `dir`, it is kept in memory but never evicted. `getSync`, `getMany` and listings are
+   * not linearizable. This property, n and w are fixed at the bucket's first use.
    * @defaultValue false
    */
   readonly exact?: boolean
@@ -267,7 +267,7 @@ export interface Bucket<T, Index extends string = string> extends DataTypes, Ran
   entries<K extends keyof KeyTypes = 'bytes'>(options?: ScanOptions<K>): AsyncIterable<ListedEntry<T, K>>
   /**
    * Counts the keys in the bucket or in a range. Counting the whole bucket does not read the keys, but
-   * counting with only a `prefix` visits all of them.
+   * counting with only a `prefix` visits all of them. So does counting a bucket that transactions have used.
    */
   count(options?: RangeBounds<Index>): Promise<number>
   /**
@@ -285,8 +285,8 @@ export interface Bucket<T, Index extends string = string> extends DataTypes, Ran
  */
 export interface ClusterOptions extends Partial<Omit<BucketProperties, 'exact' | 'home' | 'indexes'>> {
   /**
-   * How concurrent writes are resolved in newly created buckets. The bucket named `default` always uses
-   * `'last-write-wins'`.
+   * How concurrent writes are resolved in newly created buckets. This option does not affect the bucket
+   * named `default`, whose default is `'last-write-wins'`.
    * @defaultValue 'siblings'
    */
   readonly conflicts?: Conflicts

@@ -92,7 +92,7 @@ export interface RowAccounts {
 
 /** The accounts of one bucket. */
 export class BucketAccounts {
-  /** The bucket's name followed by NUL, which is the prefix of all its keys. */
+  /** The bucket's name and generation followed by NUL, which is the prefix of all its keys. */
   readonly prefix: string
   readonly byPartition: (Account | undefined)[]
   /** The number of objects in the bucket. */

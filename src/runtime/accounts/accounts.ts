@@ -1,5 +1,5 @@
 // A node's key statistics for each bucket and partition: how many keys are live, how many of them expire, and
-// the sum of their signatures. They allow a bucket to be counted without reading it, and replicas to be
+// the XOR of their signatures. They allow a bucket to be counted without reading it, and replicas to be
 // compared without listing them.
 //
 // Invariant: each account is either unknown or the sum over all objects in its bucket and partition
@@ -55,8 +55,8 @@ const hashesPerKeyMax = 4
 const refillSlots = 1024
 
 /**
- * A partition with keys that expire only in the store is recounted after this long, if a client asks for the
- * count.
+ * A partition with expiring keys that are not in memory is recounted after this long, if a client asks for
+ * the count.
  */
 const recountAfterMs: Millis = 600_000
 /** The most memory-only objects that are subtracted at shutdown, which takes about a tenth of a second. */
@@ -129,8 +129,8 @@ export class Accounts {
   }
 
   /**
-   * Called when warming has finished. If all rows fit in memory, the census can add their expiry times to the
-   * wheel.
+   * Called when the node has finished loading rows into memory. If all of them fit, the background recount
+   * (census.ts) can add their expiry times to the timing wheel.
    */
   warmed(): void {
     if (!this.lacksExpiries) return

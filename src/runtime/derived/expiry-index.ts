@@ -1,9 +1,9 @@
-// An index of the rows that are deleted or expire, ordered by partition and time of death. The reaper reads
-// the entries that are due instead of the objects (background/dead-objects.ts).
+// An index of the rows that are deleted or expire, ordered by partition and by deletion or expiry time. The
+// reaper reads the entries that are due instead of the objects (background/dead-objects.ts).
 //
 // Invariant: every such row has one entry, which is written and deleted in the same batch as the row.
-// `earliest` is never later than the first entry of a partition, so a partition with nothing due costs no
-// read.
+// Except during a search, `earliest` is never later than the first entry of a partition, so a partition with
+// nothing due costs no read.
 
 import type { Key, Millis, Partition } from '../../base/units.js'
 import { encodeSize, expiryRow, timeOfExpiryRow } from '../../storage/derived-rows.js'

@@ -2,8 +2,8 @@
 // so a sync compares these keys before it reads a whole partition (actors/vnode/sync/compare-recent.ts). The
 // keys are stored, because the redo log is deleted soon after a start and does not survive a second crash.
 //
-// The keys are only a hint: the hash trees prove whether they explain a difference. A missing or outdated row
-// costs time, never correctness.
+// The keys are only an optimization: the hash trees prove whether they explain a difference. A missing or
+// outdated row costs time, never correctness.
 
 import type { Key } from '../../base/units.js'
 import {

@@ -31,7 +31,7 @@ const keysIn = (bucket: string, count: number) =>
 
 export const accounts = keysIn('bank', 4)
 export const lists = keysIn('list', 4)
-/** The first account starts with all the money, which it has while it is not stored. */
+/** An account without a key has its initial balance: this total for the first one, and 0 for the others. */
 const total = 100
 const pageTimeoutMs: Millis = 30_000
 
@@ -113,7 +113,10 @@ export class TransactionWorkload {
 
   // -- the bank -------------------------------------------------------------------------------------------
 
-  /** Moves money to the first account from the richest other one. An account at its start is deleted. */
+  /**
+   * Moves money to the first account from the richest other one. An account that returns to its initial
+   * balance is deleted.
+   */
   private transfer(keys: readonly Key[], share: number, timeoutMs: Millis) {
     const change = (versions: Versions) => {
       const balances = keys.map((key, at) => balanceOf(key, versions[at]))
@@ -139,7 +142,7 @@ export class TransactionWorkload {
     return typeof (await this.run(accounts, change, timeoutMs)) === 'object'
   }
 
-  /** Reads the accounts as `getMany` does, and then as it does when they keep changing. */
+  /** Reads the accounts as `getMany` does, and then from a snapshot, its fallback under contention. */
   private async auditBatch(timeoutMs: Millis): Promise<void> {
     const client = this.nextClient()
     const fromSnapshot = async () => {
