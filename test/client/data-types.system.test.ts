@@ -18,7 +18,9 @@ test('a counter adds, continues from a put, enforces its bounds, and applies an 
   await bucket.put('n', 10)
   expect(await counter.add(-1, { min: 9 })).toBe(9)
   const refusal = await expectRefused(() => counter.add(-1, { min: 9 }), 'condition-failed')
-  expect(refusal.message).toMatch(/: the number is 9, and would leave its bounds \(min, max\) \(no effect\)$/)
+  expect(refusal.message).toMatch(
+    /: the number is 9, and the result would be below min or above max \(no effect\)$/,
+  )
   expect(refusal.details['number']).toBe('9')
   expect([await counter.add(5, { id: 'order 17' }), await counter.add(5, { id: 'order 17' })]).toEqual([
     14, 14,

@@ -83,7 +83,8 @@ const refusals: Readonly<Record<string, (number: unknown) => string>> = {
   'not-a-decimal': () => 'its value is not a number',
   overflow: (number) => `the number is ${String(number)}, and would not fit in 64 bits`,
   'too-long': (number) => `the value would have ${String(number)} bytes, more than \`valueBytesMax\``,
-  'out-of-bounds': (number) => `the number is ${String(number)}, and would leave its bounds (min, max)`,
+  'out-of-bounds': (number) =>
+    `the number is ${String(number)}, and the result would be below min or above max`,
 }
 
 function reasonOf(code: ErrorCode, { exists, changed, cleared, refused, number }: ErrorDetails): string {
