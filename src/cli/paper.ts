@@ -15,6 +15,7 @@ import {
 } from 'node:fs'
 import { availableParallelism, cpus, tmpdir, totalmem } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
+import { withJsonNames } from '../lab/paper/json-names.js'
 import { amount, type Lesson, paperAmount } from '../lab/paper/lesson.js'
 import { lessons } from '../lab/paper/lessons.js'
 import { describeRun, type PaperReport, pictures, renderPage, runLessons } from '../lab/paper/page.js'
@@ -136,7 +137,7 @@ async function run(args: readonly string[]): Promise<number> {
     const report = { version, date, machine: describeMachine(dir), isQuick, seed, missing, lessons: done }
     const isJson = given['json'] === true
     // The report is printed before any file is written, in case the disk has filled up.
-    if (isJson) printJson(report)
+    if (isJson) printJson(withJsonNames(report))
     else print(render(report))
     writeFileSync(out, renderPage(report))
     if (figures !== undefined) writePictures(report, figures)

@@ -51,6 +51,14 @@ describe('ringspun paper', () => {
     expectRefused(ringspun('paper', '--out', '/dev/null/page.html'), 64, 'cannot write the output: ')
   })
 
+  test('prints JSON with the names that were released', () => {
+    const dir = temporary()
+    const given = ['--quick', '--only', 'fig-8', '--out', join(dir, 'page.html'), '--dir', dir, '--json']
+    const [{ finding }] = JSON.parse(ringspun('paper', ...given).stdout).lessons
+    expect(finding.compared[0]).toMatchObject({ name: '1: random tokens, 128 a node' })
+    expect(finding.table.titles).toEqual(['tokens a node', 'strategy 1', 'strategy 2'])
+  })
+
   test('leaves no files behind when a second signal stops it', async () => {
     const dir = temporary()
     const given = ['--quick', '--only', 'section-6.3', '--out', join(dir, 'page.html'), '--dir', dir]
