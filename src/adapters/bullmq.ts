@@ -29,22 +29,24 @@ export type JobCluster = Pick<Cluster, 'bucket' | 'publish' | 'subscribe' | 'opt
 
 /**
  * Creates a backend factory for `withBackend` or `setDefaultBackendFactory` of BullMQ 6. Call it once in each
- * thread. If the cluster has no `dir`, the queues are kept in memory and are lost when it closes.
+ * thread, with a cluster or a promise of one. If the cluster has no `dir`, the queues are kept in memory and
+ * are lost when it closes.
  *
  * @example const { Queue, Worker, QueueEvents } = withBackend(await bullmq(cluster))
  */
 export async function bullmq(
-  cluster: JobCluster,
+  given: JobCluster | PromiseLike<JobCluster>,
   { bucket = 'bullmq' }: BullmqOptions = {},
 ): Promise<BackendFactory<RingspunBackend, NoConnection>> {
   checkPeerVersion('bullmq')
+  warnOfDefaultRedis()
+  const cluster = await given
   if (typeof cluster?.subscribe !== 'function')
     throw new RingspunError('option-invalid', 'bullmq takes a cluster: pass what Cluster.open returns')
   const store = new JobStore(cluster, bucket)
   const wire = new Wire(cluster, store.tag)
   await wire.open()
   const queues = new SharedQueues(store, wire)
-  warnOfDefaultRedis()
   return markAsGuarded<BackendFactory<RingspunBackend, NoConnection>>(
     (name, options, { blocking = false, withBlockingConnection = false } = {}) => {
       const subscription = withBlockingConnection ? 'work' : blocking ? 'events' : 'nothing'

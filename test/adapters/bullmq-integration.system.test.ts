@@ -51,6 +51,14 @@ test('the plain classes use the default backend, in a cluster without a director
   expect((await completed)[1]).toBe('sent to ann')
 })
 
+test('the backend accepts a promise of a cluster', async () => {
+  const classes = withBackend(await bullmq(Promise.resolve(cluster)))
+  const queue = new classes.Queue('mail', { connection })
+  closeAtEnd(queue)
+  await queue.add('welcome', {})
+  expect(await queue.getWaitingCount()).toBe(1)
+})
+
 describe('a class that is bound to Redis by mistake', () => {
   test('throws if it is given the exported connection', () => {
     closeAtEnd()
