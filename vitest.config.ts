@@ -17,10 +17,9 @@ const alias = process.argv.includes('--coverage') ? [] : [{ find: /^(\.\.\/)+src
  * Finds the tests that move the clock of ringspun/testing. That clock is process-wide, so each of these files
  * gets its own process.
  */
-const movesClock = (kind: string): string[] =>
-  readdirSync('test', { recursive: true, encoding: 'utf8' })
-    .map((file) => `test/${file.replaceAll('\\', '/')}`)
-    .filter((file) => file.endsWith(`.${kind}.test.ts`) && readFileSync(file, 'utf8').includes('/testing.js'))
+const movesClock = readdirSync('test', { recursive: true, encoding: 'utf8' })
+  .map((file) => `test/${file.replaceAll('\\', '/')}`)
+  .filter((file) => file.endsWith('.system.test.ts') && readFileSync(file, 'utf8').includes('/testing.js'))
 const simulated = ['test/scenarios/**/*.test.ts', 'test/lab/sim/**/*.test.ts']
 
 // The folder and name of a test file determine when it runs (see CONTRIBUTING.md).
@@ -50,14 +49,11 @@ export default defineConfig({
       },
       {
         extends: true,
-        test: { name: 'system', include: [system], exclude: movesClock('system'), retry, isolate: false },
+        test: { name: 'system', include: [system], exclude: movesClock, retry, isolate: false },
       },
-      { extends: true, test: { name: 'clock', include: movesClock('system'), retry } },
-      {
-        extends: true,
-        test: { name: 'long', include: [long], exclude: movesClock('long'), retry, isolate: false },
-      },
-      { extends: true, test: { name: 'long-clock', include: movesClock('long'), retry } },
+      { extends: true, test: { name: 'clock', include: movesClock, retry } },
+      // Each file gets its own process, because a test that times out can leave its load running.
+      { extends: true, test: { name: 'long', include: [long], retry } },
     ],
     // The timeouts are generous, so that a busy machine does not fail a test.
     testTimeout: 180_000,

@@ -19,7 +19,8 @@ function seededFiles() {
 }
 
 const suites = {
-  long: { env: {}, args: () => ['.long.test', ...seededFiles()] },
+  // Most long tests keep several threads busy. With more files at once, requests time out on two cores.
+  long: { env: {}, args: () => ['--maxWorkers=3', '.long.test', ...seededFiles()] },
   coverage: {
     env: { RINGSPUN_SEEDS: '300' },
     args: () => ['--coverage', 'test/scenarios', 'test/lab/sim/simulate.test.ts', 'test/lab/paper'],

@@ -49,8 +49,12 @@ describe('binary values', () => {
   test('that are large and written concurrently are queued instead of refused', async () => {
     const bucket = (await openCluster({ memory: 128 * 1024 * 1024 })).bucket<Uint8Array>('files', lastWins)
     const file = Buffer.alloc(1024 * 1024, 'x')
-    await Promise.all(Array.from({ length: 40 }, (_, i) => bucket.put(`f${i}`, file)))
-    await bucket.putMany(Array.from({ length: 200 }, (_, i) => [`g${i}`, file.subarray(0, 100_000)]))
+    const patient = { timeout: 60_000 }
+    await Promise.all(Array.from({ length: 40 }, (_, i) => bucket.put(`f${i}`, file, patient)))
+    await bucket.putMany(
+      Array.from({ length: 200 }, (_, i) => [`g${i}`, file.subarray(0, 100_000)]),
+      patient,
+    )
     expect(await bucket.count()).toBe(240)
   })
 })

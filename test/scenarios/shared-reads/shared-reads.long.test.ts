@@ -118,7 +118,6 @@ test('an acknowledged write is never missed, while memory evicts and nodes die',
   const last = new Array<number>(keys).fill(0)
   const filler = 'x'.repeat(2_000)
   let glances = 0
-  let kills = 0
   let isOver = false
   const writer = async (from: number) => {
     for (let i = from; !isOver; i = (i + 4) % keys) {
@@ -144,15 +143,22 @@ test('an acknowledged write is never missed, while memory evicts and nodes die',
     }
   }
   const killer = async () => {
-    // A busy machine performs fewer reads, so continue until there have been enough.
-    while (kills < 4 || glances <= 1_000) {
+    // At a fixed rate, the kills would outpace the restarts on a busy machine, and no read would succeed.
+    const awaitReads = async () => {
       await new Promise((resolve) => setTimeout(resolve, 700))
-      cluster.faults.kill(1 + (kills++ % 4))
+      const before = glances
+      await until('250 more reads have succeeded', () => glances > before + 250)
     }
-    await new Promise((resolve) => setTimeout(resolve, 500))
-    isOver = true
+    for (const node of [1, 2, 3, 4]) {
+      await awaitReads()
+      cluster.faults.kill(node)
+    }
+    await awaitReads()
   }
-  await Promise.all([writer(0), writer(1), writer(2), writer(3), killer()])
+  const killing = killer().finally(() => {
+    isOver = true
+  })
+  await Promise.all([writer(0), writer(1), writer(2), writer(3), killing])
 })
 
 test.each(some([1, 2], 1))('reads find every key while the indexes of the nodes grow (r = %i)', async (r) => {
