@@ -6,7 +6,7 @@
 
 import type { JobJson } from 'bullmq'
 import type { Millis } from '../../base/units.js'
-import { isInForce, type Marker, markerKey, namesJob } from './markers.js'
+import { isInForce, type Marker, markerKey, namesJob, wasHeldBack, writeReceipt } from './markers.js'
 import { newJob } from './new-job.js'
 import type { JobQueue } from './queue.js'
 import { delayed, isFinished, type JobFields, numberOf, type StoredJob } from './records.js'
@@ -49,6 +49,9 @@ export async function currentMarker(queue: JobQueue, id: string): Promise<Curren
       found && namesJob(marker, found) && String(found.job.opts.deduplication?.id).toWellFormed() === id
     const holder = isNamed ? found : undefined
     if (holder !== undefined && !isFinished(holder)) return { marker, version, holder }
+    // The job may have finished since the marker was read. Staging its copy would then overwrite its
+    // tombstone, from which a slow producer learns that the job was added.
+    if (marker.copy !== undefined && (await queue.store.inspect(key)).version !== version) continue
     // Earlier versions did not record the end of a job in a marker with a `ttl`.
     const hasRun = holder !== undefined || (marker.holder === undefined && marker.until > 0)
     await retire(queue, id, marker, version, hasRun)
@@ -73,6 +76,7 @@ async function retire(
   version: string,
   hasRun: boolean,
 ): Promise<void> {
+  await writeReceipt(queue, marker)
   const heir = marker.next ? { ...marker.next, timestamp: Date.now() } : hasRun ? undefined : marker.copy
   if (heir !== undefined && (await addHeir(queue, id, heir, marker.next ? 0 : marker.until, version))) return
   const remains = hasRun && marker.until > Date.now()
@@ -149,18 +153,30 @@ async function drop(
 ): Promise<boolean> {
   const options = job.opts.deduplication as Options
   const isKept = options.keepLastIfActive && holder?.list === 'active'
-  let next: Marker | undefined
-  if (isKept) next = { ...marker, until: 0, next: job, copy: undefined }
-  else if (options.extend && numberOf(options.ttl) > 0 && !options.replace && !marker.next) {
+  if (isKept && !(await holdBack(queue, id, job, marker, version))) return false
+  if (!isKept && options.extend && numberOf(options.ttl) > 0 && !options.replace && !marker.next) {
     const until = expiryOf(options)
-    if (until > 0 || !marker.isEnded) next = { ...marker, until }
+    if ((until > 0 || !marker.isEnded) && !(await write(queue, id, version, { ...marker, until })))
+      return false
   }
-  if (next !== undefined && !(await write(queue, id, version, next))) return false
   if (isKept || !options.replace)
     queue.emit('deduplicated', { jobId: marker.jobId, deduplicationId: id, deduplicatedJobId: job.id })
   if (options.reschedule && !options.replace && holder?.list === 'delayed')
     await reschedule(queue, holder, job)
   return true
+}
+
+/** Stores a job in the marker until the active job finishes. Returns false if the caller must start again. */
+async function holdBack(
+  queue: JobQueue,
+  id: string,
+  next: JobFields,
+  marker: Marker,
+  version: string,
+): Promise<boolean> {
+  const nextToken = queue.store.token()
+  const holding = { ...marker, until: 0, next, nextToken, copy: undefined }
+  return (await write(queue, id, version, holding)) || wasHeldBack(queue, id, nextToken)
 }
 
 async function reschedule(

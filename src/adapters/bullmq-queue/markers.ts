@@ -19,6 +19,8 @@ export interface Marker {
   readonly isEnded?: boolean
   /** The job to add when the current one finishes (`keepLastIfActive`). */
   readonly next?: JobFields | undefined
+  /** Identifies the write that stored `next`, and names its receipt. Absent in older records. */
+  readonly nextToken?: string | undefined
   /**
    * A copy of a job that took over from an accepted job. A backup can miss both the old job and the new one,
    * but it always contains the marker.
@@ -34,6 +36,26 @@ export function isInForce(marker: Marker | undefined): marker is Marker {
 
 export function namesJob({ jobId, holder }: Marker, { job, born }: StoredJob): boolean {
   return jobId === job.id && (holder ?? born) === born
+}
+
+const receiptKey = (queue: JobQueue, token: string) => keyOf('receipt', queue.name, token)
+
+/**
+ * Records that the marker has held its `next` job. This must precede adding that job, because its producer
+ * may have missed the acknowledgement. The receipt is a tombstone, so it expires after a minute.
+ */
+export async function writeReceipt(queue: JobQueue, { nextToken }: Marker): Promise<void> {
+  if (nextToken !== undefined) await queue.store.swap(receiptKey(queue, nextToken), '', undefined)
+}
+
+/**
+ * Whether a write of `next` took effect although its retry found another version. If this returns false, the
+ * job was never stored or has been discarded, so adding it again cannot make it run twice.
+ */
+export async function wasHeldBack(queue: JobQueue, id: string, token: string): Promise<boolean> {
+  // The marker is read first, because the receipt is written before the job leaves the marker.
+  const { value: marker } = await queue.store.inspect<Marker>(markerKey(queue, id))
+  return marker?.nextToken === token || (await queue.store.inspect(receiptKey(queue, token))).version !== ''
 }
 
 /** Removes the marker of a job that is being removed. */

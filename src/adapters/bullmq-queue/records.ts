@@ -124,6 +124,7 @@ export type Kind =
   | 'flow'
   | 'scheduler'
   | 'once'
+  | 'receipt'
   | 'meta'
   | 'id'
   | 'rate'

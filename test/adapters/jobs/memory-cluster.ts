@@ -17,6 +17,7 @@ export interface Stored {
   readonly earlier?: { readonly state: string }
   readonly job?: {
     id: string
+    name: string
     data: string
     repeatJobKey?: string
     attemptsStarted?: number

@@ -3,15 +3,19 @@
 import { type Job, withBackend } from 'bullmq'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { bullmq } from '../../../src/adapters/bullmq.js'
-import { MemoryStore, memoryCluster, noFaults } from './memory-cluster.js'
+import { type Faults, MemoryStore, memoryCluster, noFaults } from './memory-cluster.js'
 
 /** `intercept` runs before and after each request of the process, and can hold it up. */
-async function startProcess(store: MemoryStore, intercept: () => unknown = () => {}) {
+async function startProcess(
+  store: MemoryStore,
+  intercept: () => unknown = () => {},
+  happens = noFaults.happens,
+) {
   const point = async () => {
     await noFaults.point()
     await intercept()
   }
-  const backend = withBackend(await bullmq(memoryCluster(store, { ...noFaults, point })))
+  const backend = withBackend(await bullmq(memoryCluster(store, { point, happens })))
   const options = { connection: {} }
   const queue = new backend.Queue('q', options)
   const flows = new backend.FlowProducer(options)
@@ -140,4 +144,128 @@ test('a restored parent fails if a result is missing, although it gained a child
   for (const { storedKey, child } of store.live())
     if (child?.id === 'second') store.write(storedKey, undefined)
   expect((await take())?.deferredFailure).toBe('a child job is missing from the restored backup')
+})
+
+type Process = Awaited<ReturnType<typeof startProcess>>
+type Fault = Parameters<Faults['happens']>[0]
+
+/** Starts a process that suffers `fault` in its first write after `isDue`, and retries after `meanwhile`. */
+async function startWithFault(
+  store: MemoryStore,
+  fault: Fault,
+  isDue: () => boolean,
+  meanwhile: () => Promise<void>,
+) {
+  let hasHappened = false
+  let waiting: Promise<void> | undefined
+  const intercept = () => {
+    if (hasHappened) waiting ??= meanwhile()
+    return waiting
+  }
+  const started = await startProcess(store, intercept, (possible) => {
+    if (hasHappened || possible !== fault || !isDue()) return false
+    hasHappened = true
+    return true
+  })
+  return { ...started, hasHappened: () => hasHappened }
+}
+
+/** Records the name of every job that a worker takes. */
+function recordStarts(store: MemoryStore): string[] {
+  const names: string[] = []
+  store.onWrite = (before, after) => {
+    if (before?.list === 'wait' && after?.list === 'active') names.push(`${after.job?.name}`)
+  }
+  return names
+}
+
+const keepLast = { deduplication: { id: 'once', keepLastIfActive: true } }
+const complete = (job: Job | undefined) => job?.moveToCompleted('done', 'token', false)
+
+/**
+ * Adds the job `held` while `first` is active. The write of the marker suffers `fault`, and `meanwhile` runs
+ * before the retry. It returns the job that it leaves active. The result names all jobs that ever start.
+ */
+async function holdBack(
+  fault: Fault,
+  removeOnComplete: boolean,
+  meanwhile: (other: Process, first: Job | undefined) => Promise<Job | undefined>,
+): Promise<string[]> {
+  const store = new MemoryStore()
+  const starts = recordStarts(store)
+  const other = await startProcess(store)
+  await other.queue.add('first', {}, keepLast)
+  let active = await other.take()
+  let isDue = false
+  const producer = await startWithFault(
+    store,
+    fault,
+    () => isDue,
+    async () => {
+      active = await meanwhile(other, active)
+    },
+  )
+  // The first addition reserves ids, so that the next one writes only the marker.
+  await producer.queue.add('superseded', {}, keepLast)
+  isDue = true
+  await producer.queue.add('held', {}, { ...keepLast, removeOnComplete })
+  expect(producer.hasHappened()).toBe(true)
+  await complete(active)
+  while (inList(store, 'wait').length > 0) await complete(await other.take())
+  return starts
+}
+
+test.each([
+  ['has started', false, false],
+  ['has finished', true, false],
+  ['has finished and been removed', true, true],
+])('a held-back job runs once if it %s before its producer retries', async (_, finishes, isRemoved) => {
+  const starts = await holdBack('lost acknowledgement', isRemoved, async (other, first) => {
+    await complete(first)
+    if (finishes) await other.completeNext('done')
+    return other.take()
+  })
+  expect(starts).toEqual(['first', 'held'])
+})
+
+test('a held-back job is added after a lost request, although an earlier one has started', async () => {
+  const starts = await holdBack('lost request', true, async (other, first) => {
+    await complete(first)
+    return other.take()
+  })
+  expect(starts).toEqual(['first', 'superseded', 'held'])
+})
+
+test('a producer recognizes its held-back job in a marker that was lifted before the retry', async () => {
+  const store = new MemoryStore()
+  const other = await startProcess(store)
+  const { id } = await other.queue.add('first', {}, keepLast)
+  await other.take()
+  const isHeld = () => inList(store, 'markers')[0]?.rank === 1
+  const producer = await startWithFault(store, 'lost acknowledgement', isHeld, async () => {
+    await other.queue.removeDeduplicationKey('once')
+  })
+  expect((await producer.queue.add('held', {}, keepLast)).id).toBe(id)
+  expect(producer.hasHappened()).toBe(true)
+})
+
+test('a stale read of a marker does not make a producer add its finished job again', async () => {
+  const store = new MemoryStore()
+  const starts = recordStarts(store)
+  const other = await startProcess(store)
+  let left = Number.POSITIVE_INFINITY
+  const reader = await startProcess(store, () => --left === 0 && other.completeNext('done'))
+  const isPublished = () => inList(store, 'wait').length > 0
+  const producer = await startWithFault(store, 'lost acknowledgement', isPublished, async () => {
+    // The job runs after the reader has read the marker, and before it reads the job.
+    left = 2
+    await reader.queue.getDeduplicationJobId('once')
+  })
+  await producer.queue.add(
+    'job',
+    {},
+    { deduplication: { id: 'once', replace: true }, removeOnComplete: true },
+  )
+  expect(starts).toEqual(['job'])
+  expect(inList(store, 'wait')).toEqual([])
 })
