@@ -25,25 +25,22 @@ export function sendPut<R>(
   reader: WriteReader<R>,
   isOrdered: boolean,
 ): Promise<R> {
-  const { requests } = core
+  const { requests, flow } = core
   const { writes } = requests
   const { key, hash } = put
   // Gets that were called before this write must not see it.
   core.group?.read()
-  if (put.value.length >= countedBytes || (isOrdered && writes.find(key, hash) !== undefined))
+  const { length } = put.value
+  const isLarge = length >= countedBytes
+  if ((isLarge && flow.wouldDelay(length)) || (isOrdered && writes.find(key, hash) !== undefined))
     return new QueuedPut(core, put, waits, reader).reserve(isOrdered).begin()
   const timeoutMs = timeoutOf(waits)
   const { signal } = waits
-  return (
-    requests.admit(put, signal) ??
-    requests.sendWrite(
-      put,
-      timeoutMs,
-      signal,
-      reader,
-      isOrdered ? writes.create(key, hash).occupy() : undefined,
-    )
-  )
+  const refusal = requests.admit(put, signal)
+  if (refusal !== undefined) return refusal
+  const queue = isOrdered ? writes.create(key, hash).occupy() : undefined
+  const sent = requests.sendWrite(put, timeoutMs, signal, reader, queue)
+  return isLarge ? flow.track(length, sent) : sent
 }
 
 const outcomeReader: WriteReader<PutAnswered | PutFailed> = {

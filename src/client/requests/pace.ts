@@ -62,10 +62,14 @@ export class Flow {
   private bytes = 0
   private readonly waiting: Waiting[] = []
 
+  wouldDelay(bytes: number): boolean {
+    return this.waiting.length > 0 || !this.fits(bytes)
+  }
+
   /** Calls `send` with the remaining timeout as soon as there is room. */
   async pass<R>(bytes: number, timeoutMs: Millis, send: (timeoutMs: Millis) => Promise<R>): Promise<R> {
     let leftMs = timeoutMs
-    if (this.waiting.length > 0 || !this.fits(bytes)) {
+    if (this.wouldDelay(bytes)) {
       const since = now()
       await new Promise<void>((start) => this.waiting.push({ bytes, start }))
       leftMs = Math.floor(timeoutMs - (now() - since))
@@ -78,8 +82,17 @@ export class Flow {
         )
       return await send(leftMs)
     } finally {
-      this.bytes -= bytes
-      this.startWaiting()
+      this.release(bytes)
+    }
+  }
+
+  /** Counts a request that was sent without `pass`, because `wouldDelay` returned false. */
+  async track<R>(bytes: number, sent: Promise<R>): Promise<R> {
+    this.bytes += bytes
+    try {
+      return await sent
+    } finally {
+      this.release(bytes)
     }
   }
 
@@ -87,7 +100,8 @@ export class Flow {
     return this.bytes === 0 || this.bytes + bytes <= bytesMax
   }
 
-  private startWaiting(): void {
+  private release(bytes: number): void {
+    this.bytes -= bytes
     for (
       let first = this.waiting[0];
       first !== undefined && this.fits(first.bytes);
