@@ -49,30 +49,42 @@ async function retrying(call) {
   }
 }
 
-const sum = (balances) => balances.reduce((all, balance = 0) => all + balance, 0)
+const balanceOf = (account) => account?.balance ?? 0
+const sum = (values) => values.reduce((all, account) => all + balanceOf(account), 0)
 const openShared = (dir, shared) => retrying(() => Cluster.open({ ...small, dir, shared }))
 
-/** Checks the total in three ways: as a transaction, as a batch and as a listing. */
+const bankOf = (cluster) => cluster.bucket('bank', { exact: true, indexes: { balance: ['balance'] } })
+
+async function valuesIn(entries) {
+  const values = []
+  for await (const { value } of entries) values.push(value)
+  return values
+}
+
+/** Checks the total with every kind of read. */
 async function audit(cluster, where) {
-  const bank = cluster.bucket('bank', { exact: true })
+  const bank = bankOf(cluster)
   const keys = accounts.map((key) => [bank, key])
-  const { values } = await retrying(() => cluster.update(keys, () => undefined, patient))
-  assert.equal(sum(values), total, `the total of a transaction ${where}`)
-  const batch = await retrying(() => bank.getMany(accounts, patient))
-  assert.equal(sum(batch.map(({ value }) => value)), total, `the total of a batch ${where}`)
-  const listed = await retrying(async () => {
-    let found = 0
-    for await (const { value } of bank.entries(patient)) found += value
-    return found
-  })
-  assert.equal(listed, total, `the total of a listing ${where}`)
+  const byBalance = { ...patient, index: 'balance' }
+  const reads = {
+    'a transaction': async () => (await cluster.update(keys, () => undefined, patient)).values,
+    'a batch': async () => valuesIn(await bank.getMany(accounts, patient)),
+    'a listing': () => valuesIn(bank.entries(patient)),
+    'a scan': async () => valuesIn((await bank.scan(patient)).entries),
+    'a page of an index': async () => valuesIn((await bank.range(byBalance)).entries),
+    'an iteration by index': () => valuesIn(bank.range({ ...byBalance, limit: 6 })),
+    'an iteration by key': () => valuesIn(bank.range({ ...patient, limit: 6 })),
+  }
+  const check = async ([name, read]) =>
+    assert.equal(sum(await retrying(read)), total, `the total of ${name} ${where}`)
+  await Promise.all(Object.entries(reads).map(check))
 }
 
 /** Runs in a child process until it is killed. The last teller works without shared memory. */
 async function teller(number, dir) {
   process.on('disconnect', () => process.exit())
   const cluster = await openShared(dir, { lingerMs: 0, ...(number === 3 && { memory: 'socket' }) })
-  const [bank, counts] = ['bank', 'counts'].map((name) => cluster.bucket(name, { exact: true }))
+  const [bank, counts] = [bankOf(cluster), cluster.bucket('counts', { exact: true })]
   const random = seededRandom(process.pid)
   const name = `teller ${number}`
   const { value: before = 0 } = await retrying(() => counts.update(name, (count = 0) => count, patient))
@@ -86,9 +98,10 @@ async function teller(number, dir) {
       [counts, name],
     ]
     // An empty account is deleted, so that snapshots also meet keys that come and go.
-    const transfer = ([source = 0, target = 0, made], { remove }) => {
-      const amount = Math.min(source, wanted)
-      return [source - amount || remove(), target + amount || remove(), made + 1]
+    const transfer = ([source, target, made], { remove }) => {
+      const amount = Math.min(balanceOf(source), wanted)
+      const balances = [balanceOf(source) - amount, balanceOf(target) + amount]
+      return [...balances.map((balance) => (balance > 0 ? { balance } : remove())), made + 1]
     }
     const id = randomUUID()
     const { values, replayed } = await retrying(() => cluster.update(keys, transfer, { ...patient, id }))
@@ -168,8 +181,8 @@ async function main() {
   const done = { rounds: 0, holdersKilled: 0, backups: 0 }
   const cluster = await openShared(dir, { lingerMs: 0 })
   try {
-    const entries = accounts.map((key) => [key, opening])
-    await retrying(() => cluster.bucket('bank', { exact: true }).putMany(entries, patient))
+    const entries = accounts.map((key) => [key, { balance: opening }])
+    await retrying(() => bankOf(cluster).putMany(entries, patient))
     for (const number of everyone) tellers.start(number)
     for (let round = 1; round <= Number(options.rounds); round++) {
       await tellers.progress()

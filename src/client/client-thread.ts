@@ -116,7 +116,7 @@ export class ClientThread {
       decoded: reads && new DecodedMemory(reads, generations, caches.invalidations, settings.decodedBytesMax),
       generations,
       homes: new Homes(shared.homes),
-      transactional: new TransactionalBuckets(shared.transactional),
+      transactional: relay?.transactional ?? new TransactionalBuckets(shared.transactional),
       meter,
       caches,
       events: this.events,

@@ -9,7 +9,7 @@ import type { Key, Millis } from '../base/units.js'
 import type { Context, StoredObject } from '../core/versions/object.js'
 import { encodeObject } from '../core/versions/object-codec.js'
 import { encodePending, pendingCodec, pendingIn } from '../core/versions/pending.js'
-import { type ExactKeys, valueIn } from './exact-keys.js'
+import type { ExactKeys } from './exact-keys.js'
 import {
   aborted,
   type CommitRecord,
@@ -20,6 +20,7 @@ import {
   type Writes,
 } from './records.js'
 import type { Resolver } from './resolver.js'
+import { markerTag, snapshotKey } from './snapshot-keys.js'
 
 /** How long the owner tries to unlock its keys. After that, other clients and the sweeper do it. */
 const unlockMsMax: Millis = 5_000
@@ -53,6 +54,11 @@ export class Attempt {
     this.windowEnd = now + commitWindowMs
     this.deadline = Math.min(callDeadline, this.windowEnd)
     this.yieldsAt = ports.wall() + Math.min(holdMs, this.deadline - now)
+  }
+
+  /** A key that only this attempt locks. Readers of an index list the markers to find attempts in flight. */
+  get marker(): Key {
+    return snapshotKey(markerTag + this.id)
   }
 
   /** Locks a key if it still has this version, which must not be a pending one. */
@@ -135,7 +141,7 @@ export class Attempt {
   private async unlock(key: Key, { before, context }: Lock, deadline: Millis): Promise<void> {
     const { record } = this
     if (context !== undefined) {
-      const value = record.writes.has(key) ? record.writes.get(key) : valueIn(before)
+      const value = this.resolver.beginUnlock(key, before, record)
       try {
         // If the condition fails, another client has unlocked the key.
         return void (await this.keys.write(key, value, 'unchanged', context, deadline))

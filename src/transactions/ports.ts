@@ -7,7 +7,8 @@
 //     records.ts       the commit records
 //     resolver.ts      what a reader or writer does when it meets a pending version
 //     batch-read.ts    consistent reads of several keys, without locks
-//     snapshots.ts     consistent views of whole buckets, for backups and listings
+//     isolated-read.ts consistent pages and counts, which need a snapshot only if the bucket is busy
+//     snapshots.ts     consistent views of whole buckets; the other snapshot*.ts files are its parts
 //     sweeper.ts       removes what dead clients have left behind
 
 import type { Key, Millis, Partition } from '../base/units.js'
@@ -65,6 +66,11 @@ export interface TransactionPorts {
   /** Marks a bucket as one that may contain pending versions. Returns undefined if it is marked already. */
   declare(bucket: string): Promise<void> | undefined
   isDeclared(bucket: string): boolean
+  hasIndexes(bucket: string): boolean
+  /** Announces to all clients that a key of the bucket is about to get the value of a transaction. */
+  countUnlock(bucket: string): void
+  /** Returns a function that tells whether any client has counted an unlock in the bucket since this call. */
+  watchUnlocks(bucket: string): () => boolean
   lineOf(key: Key): Line | undefined
   count(event: TransactionEvent): void
 }

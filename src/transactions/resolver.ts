@@ -5,10 +5,11 @@
 // Invariant: a key is unlocked only by a write that is conditional on its pending version. A client that acts
 // on an outdated record therefore changes nothing.
 
+import { bucketOf } from '../base/internal-key.js'
 import type { Key, Millis } from '../base/units.js'
 import type { StoredObject } from '../core/versions/object.js'
 import { isPending, type Pending, pendingIn } from '../core/versions/pending.js'
-import { type ExactKeys, valueIn } from './exact-keys.js'
+import { type ExactKeys, type Value, valueIn } from './exact-keys.js'
 import { recordsBucket } from './ports.js'
 import { aborted, type CommitRecord, commitWindowMs, createRecord, readRecord } from './records.js'
 
@@ -106,10 +107,17 @@ export class Resolver {
     key: Key,
     object: StoredObject | undefined,
     { before }: Pending,
-    { writes }: CommitRecord,
+    record: CommitRecord,
     deadline: Millis,
   ): Promise<void> {
-    await this.keys.replace(key, object, writes.has(key) ? writes.get(key) : valueIn(before), deadline)
+    await this.keys.replace(key, object, this.beginUnlock(key, before, record), deadline)
+  }
+
+  /** Returns the value with which to unlock a key, and counts the unlock if it is new (isolated-read.ts). */
+  beginUnlock(key: Key, before: StoredObject | undefined, { writes }: CommitRecord): Value | undefined {
+    if (!writes.has(key)) return valueIn(before)
+    this.keys.ports.countUnlock(bucketOf(key))
+    return writes.get(key)
   }
 
   /** Ensures that a key is not locked by this transaction, whose outcome is known. */

@@ -150,7 +150,7 @@ export class Transaction {
     const outcome = { result: decision.result, versions: read, tries }
     if (decision.result !== 'committed')
       return locksFirst || (await this.areCurrent(keys, versions)) ? outcome : undefined
-    if (!locksFirst && !(await (await this.begin(keys)).lockAll(keys, versions))) return undefined
+    if (!(await this.lockRest(keys, versions, decision.writes))) return undefined
     call.note?.('all keys are locked')
     if (!(await this.commit(keys, versions, decision.writes, readAt))) return undefined
     call.note?.(`the commit record is stored, with ${decision.writes.size} writes`)
@@ -223,6 +223,16 @@ export class Transaction {
     return (await attempt.holdsAll()) && !this.isAnyCleared(keys)
       ? keys.map((key) => versions.get(key))
       : undefined
+  }
+
+  /** Locks the keys unless the attempt holds them already, and its marker if it may change an index. */
+  private async lockRest(keys: readonly Key[], versions: Versions, writes: Writes): Promise<boolean> {
+    const [rest, before] = this.attempt === undefined ? [keys, versions] : [[], []]
+    const attempt = this.attempt ?? (await this.begin(keys))
+    const isIndexed = [...writes.keys()].some((key) => this.shared.ports.hasIndexes(bucketOf(key)))
+    return isIndexed
+      ? attempt.lockAll([...rest, attempt.marker], [...before, undefined])
+      : attempt.lockAll(rest, before)
   }
 
   private async begin(keys: readonly Key[]): Promise<Attempt> {

@@ -363,6 +363,10 @@ class FakeBucket implements Bucket<Uint8Array> {
     return Promise.all(keys.map((key) => this.get(key, options)))
   }
 
+  inBatches(read) {
+    return read(this)
+  }
+
   putMany(
     entries: readonly (readonly [KeyInput, Uint8Array])[],
     options?: PutOptions,

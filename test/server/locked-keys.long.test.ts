@@ -1,9 +1,12 @@
-// The Redis port and the export, for keys that a dead client's transaction has left locked.
+// The Redis port and the export, beside transactions that are running or whose client has died.
 
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { BucketReads } from '../../src/client/bucket/reads.js'
 import { Cluster } from '../../src/index.js'
 import { Connection, ringspun, serve, temporary } from '../cli/helpers.js'
 import { abandon } from '../client/abandoned-transaction.js'
+import { openSmall } from '../client/helpers.js'
+import { startServer } from './harness.js'
 
 test.each([
   { commits: true, expected: { changed: 'new', created: 'new' } },
@@ -31,4 +34,30 @@ test.each([
   expect(await connection.say('APPEND', 'changed', '!')).toBe(4)
   expect(await connection.say('GET', 'changed')).toBe(`${expected.changed}!`)
   expect((await serving.end('SIGTERM')).status).toBe(0)
+})
+
+test('MGET and EXISTS of many keys see a transaction whole, although one runs after each batch', async () => {
+  const cluster = await openSmall()
+  await cluster.setBucket('default', { exact: true })
+  const bucket = cluster.bucket('default')
+  const keys = Array.from({ length: 700 }, (_, at) => `key ${at}`)
+  const ends = [keys[0], keys[300]].map((key) => [bucket, key])
+  const token = Buffer.from('token')
+  const move = () =>
+    cluster.update(ends, ([first], { remove }) => (first ? [remove(), token] : [token, remove()]), {
+      timeout: 60_000,
+    })
+  await move()
+  const { getAtomically } = BucketReads.prototype
+  const spy = vi.spyOn(BucketReads.prototype, 'getAtomically').mockImplementation(function (...given) {
+    return getAtomically.apply(this, given).finally(move)
+  })
+  onTestFinished(() => spy.mockRestore())
+  const { server } = await startServer({ cluster })
+  const connection = await Connection.open(server.port)
+  const values = await connection.say('MGET', ...keys)
+  expect(values).toHaveLength(keys.length)
+  expect(values.filter((value) => value !== null)).toEqual(['token'])
+  expect(await connection.say('EXISTS', ...keys)).toBe(1)
+  expect(spy.mock.calls.length).toBeGreaterThan(6)
 })

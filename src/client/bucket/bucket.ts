@@ -34,6 +34,7 @@ import { traced } from '../diagnostics.js'
 import { HomedSource } from '../home/homed-requests.js'
 import { checkIndexes, type Indexes } from '../indexes.js'
 import { noOptions } from '../option-checks.js'
+import { withIsolation } from '../transactions/reads.js'
 import type { Counter, DataMap, DataSet } from '../types/api.js'
 import { CounterHandle, MapHandle, plainValues, SetHandle } from '../types/handles.js'
 import { TypedKeys } from '../types/typed-keys.js'
@@ -47,6 +48,12 @@ import { scanPage } from './scan.js'
 import type { Updater } from './update.js'
 import { walkEntries, walkKeys } from './walk.js'
 import { BucketWrites, type DeleteManyOptions, type ExpireOptions } from './writes.js'
+
+export interface Batches<T> {
+  getMany(keys: readonly KeyInput[]): Promise<GetResult<T>[]>
+  /** Whether the result will be discarded, so that the read can stop early. */
+  isOutdated?(): boolean
+}
 
 export class ClusterBucket<T> implements Bucket<T> {
   readonly name: string
@@ -120,6 +127,20 @@ export class ClusterBucket<T> implements Bucket<T> {
 
   getMany(keys: readonly KeyInput[], options: ReadOptions = noOptions): Promise<GetResult<T>[]> {
     return traced('bucket', this.reads, 'getMany', this.reads.getMany, keys, options)
+  }
+
+  /**
+   * Runs a read that consists of several batches, and lets it see each transaction whole or not at all.
+   * `read` may run more than once.
+   */
+  inBatches<R>(read: (batches: Batches<T>) => Promise<R>): Promise<R> {
+    return withIsolation(this.core, this, noOptions, ({ snapshot, isOutdated }) =>
+      read({
+        isOutdated,
+        getMany: (keys) =>
+          snapshot ? this.reads.getAtomically(keys, noOptions, snapshot) : this.getMany(keys),
+      }),
+    )
   }
 
   put(key: KeyInput, value: T, options: PutOptions = noOptions): Promise<WriteResult<T>> {

@@ -4,7 +4,7 @@
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
-import { type Bounds, end } from '../../core/indexing/pages.js'
+import { type Bounds, boundsAfter, end } from '../../core/indexing/pages.js'
 import { type Field, fieldOf, firstOrdered, prefixTermOf, termsOf } from '../../core/indexing/terms.js'
 import type { KeyInput, KeyTypes, RequestOptions } from '../api.js'
 import type { RangeBounds, RangeOptions } from '../api-listings.js'
@@ -166,8 +166,4 @@ export function boundsAfterCursor({ from, to, isReverse }: PageQuery, cursor: st
   if (last === '' || last < from || last >= to)
     throw new RingspunError('cursor-invalid', 'the cursor was not returned by this range')
   return boundsAfter({ from, to }, last, isReverse)
-}
-
-export function boundsAfter({ from, to }: Bounds, last: string, isReverse: boolean): Bounds {
-  return isReverse ? { from, to: last } : { from: `${last}\0`, to }
 }

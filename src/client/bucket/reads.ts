@@ -7,6 +7,7 @@ import { findOnly, ValuePlace } from '../../core/versions/encoded-object.js'
 import { codecOf } from '../../core/versions/mode.js'
 import { isPending, pendingCodec } from '../../core/versions/pending.js'
 import { absent } from '../../storage/buffer/reader.js'
+import type { Snapshot } from '../../transactions/snapshot.js'
 import type { BucketProperties, GetResult, KeyInput, ReadOptions } from '../api.js'
 import { copyKey, copyKeys } from '../call-arguments.js'
 import type { ClusterCore } from '../core.js'
@@ -17,7 +18,7 @@ import { timeoutOf } from '../option-checks.js'
 import { checkPr, getManyShape, getShape, readQuorum } from '../options.js'
 import { type GroupedGet, groupMax } from '../requests/read-group.js'
 import type { Answer } from '../requests/requests.js'
-import { readTogether } from '../transactions/run.js'
+import { readTogether } from '../transactions/reads.js'
 import { decodeBytes, isRaw } from '../values/codec.js'
 import { checkBatch, windowMax } from './batch.js'
 import type { BucketKeys } from './bucket-keys.js'
@@ -244,9 +245,13 @@ export class BucketReads<T> {
   }
 
   /** Reads the keys so that the results cannot show half of a transaction. */
-  private async getAtomically(keys: readonly KeyInput[], waits: ReadOptions): Promise<GetResult<T>[]> {
+  async getAtomically(
+    keys: readonly KeyInput[],
+    waits: ReadOptions,
+    snapshot?: Snapshot,
+  ): Promise<GetResult<T>[]> {
     const { core, internalKeys } = this
-    const versions = await readTogether(core, internalKeys, keys.map(keyText), waits)
+    const versions = await readTogether(core, internalKeys, keys.map(keyText), waits, snapshot)
     return versions.map((object, at) => {
       internalKeys.prepare(keys[at] as KeyInput)
       core.meter.countValues(internalKeys.counts, valuesIn(object))

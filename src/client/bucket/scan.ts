@@ -9,6 +9,8 @@ import { keysIn } from '../../core/protocol/key-list.js'
 import type { PageForm, Scan, ScanAnswered } from '../../core/protocol/pages.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { now } from '../../runtime/threads/clock.js'
+import type { ReadView } from '../../transactions/isolated-read.js'
+import type { Row, Snapshot } from '../../transactions/snapshot.js'
 import type {
   Bucket,
   KeyInput,
@@ -32,6 +34,7 @@ import {
   timeoutOf,
 } from '../option-checks.js'
 import { committedRows, pageOf } from '../transactions/locked-keys.js'
+import { withIsolation } from '../transactions/reads.js'
 import type { Timing } from '../watch/event-queue.js'
 import { countPartitions, isTransient, partitionsFrom } from './partition-counts.js'
 import { listedEntry } from './results.js'
@@ -55,6 +58,16 @@ export interface Scanned {
   readonly name: string
   readonly prefix: string
   readonly properties: Bucket<unknown>['properties']
+}
+
+/** What all requests of a scan or a walk have in common. */
+export interface Listing {
+  readonly bucket: Scanned
+  readonly core: ClusterCore
+  readonly prefix: string
+  readonly limit: number
+  readonly form: PageForm
+  readonly waits: RequestOptions
 }
 
 export async function scanPage<T, K extends keyof KeyTypes>(
@@ -115,22 +128,35 @@ async function readPage<T, K extends keyof KeyTypes>(
   const limitMax = form === 'keys' ? limits.listedKeysMax : limits.walkRowsMax
   const limit = checkInteger('limit', options.limit ?? limitDefault, 1, limitMax)
   const prefix = internalPrefix(bucket, options.prefix)
-  let at = readCursor(options.cursor, bucket.prefix, core.partitions)
-  const { begunAt } = at
+  const from = readCursor(options.cursor, bucket.prefix, core.partitions)
+  const listing = { bucket, core, prefix, limit, form, waits }
+  const isFirst = (options.cursor ?? undefined) === undefined
+  return withIsolation(core, bucket, waits, (view) => fillPage(listing, from, isFirst, view, entriesOf))
+}
+
+async function fillPage<T, K extends keyof KeyTypes>(
+  listing: Listing,
+  from: PartitionCursor,
+  isFirst: boolean,
+  { snapshot, isOutdated }: ReadView,
+  entriesOf: (answer: ScanAnswered) => Iterable<ListedEntry<T, K>>,
+): Promise<ScanPage<T, K>> {
+  const { bucket, core, limit, form } = listing
+  // Nodes may omit writes that are later than `begunAt`, which could be some of a transaction's.
+  const begunAt = core.transactional.has(bucket.name) ? now() : from.begunAt
+  let at: PartitionCursor = { ...from, begunAt }
   const entries: ListedEntry<T, K>[] = []
   const widthMax = form === 'keys' ? keyPartitionsMax : parallelMax
   // Most partitions of a small bucket are empty, so a first page asks which ones have keys. Later pages
   // rarely run into an empty one.
-  let live = (options.cursor ?? undefined) === undefined ? await liveFrom(bucket, core, 0, waits) : undefined
+  let live = isFirst ? await liveFrom(listing, 0, snapshot) : undefined
   // The number of partitions per round.
   let width = Math.min(widthMax, partitionsFor(limit, live?.density ?? at.density))
   let partitionsRead = 0
   for (;;) {
     const cursors = nextCursors(at, core.partitions, width, live?.partitions)
-    if (cursors.length === 0) return { entries, cursor: undefined }
-    const answers = await Promise.all(
-      cursors.map((cursor) => readPartition(bucket, core, prefix, cursor, limit, form, waits)),
-    )
+    if (cursors.length === 0 || isOutdated()) return { entries, cursor: undefined }
+    const answers = await Promise.all(cursors.map((cursor) => readPartition(listing, cursor, snapshot)))
     for (const [index, answer] of answers.entries()) {
       for (const entry of entriesOf(answer)) entries.push(entry)
       const { partition } = cursors[index] as PartitionCursor
@@ -149,7 +175,7 @@ async function readPage<T, K extends keyof KeyTypes>(
     }
     const missing = Math.ceil(((limit - entries.length) * partitionsRead) / entries.length)
     width = Math.min(widthMax, width * 2, missing)
-    if (answers.some(({ count }) => count === 0)) live ??= await liveFrom(bucket, core, at.partition, waits)
+    if (answers.some(({ count }) => count === 0)) live ??= await liveFrom(listing, at.partition, snapshot)
   }
 }
 
@@ -166,10 +192,9 @@ interface LivePartitions {
 }
 
 async function liveFrom(
-  bucket: Scanned,
-  core: ClusterCore,
+  { bucket, core, prefix, waits }: Listing,
   first: Partition,
-  waits: RequestOptions,
+  snapshot: Snapshot | undefined,
 ): Promise<LivePartitions> {
   const { live, unknown, keys } = await countPartitions(
     bucket,
@@ -177,8 +202,9 @@ async function liveFrom(
     partitionsFrom(first, core.partitions),
     waits,
   )
+  const current = [...live, ...unknown]
   return {
-    partitions: new Set([...live, ...unknown]),
+    partitions: new Set(snapshot === undefined ? current : await snapshot.partitions(prefix, current)),
     density: live.length === 0 ? undefined : Math.max(1, keys / live.length),
   }
 }
@@ -205,31 +231,26 @@ function nextCursors(
  * Reads a page without pending versions. Nodes take those for live values, so their key lists cannot be used.
  */
 export async function readPartition(
-  bucket: Scanned,
-  core: ClusterCore,
-  prefix: string,
+  listing: Listing,
   cursor: PartitionCursor,
-  limit: number,
-  form: PageForm,
-  options: RequestOptions,
+  snapshot?: Snapshot,
 ): Promise<ScanAnswered> {
+  const { bucket, core, prefix, form, waits } = listing
   if (!core.transactional.has(bucket.name)) {
-    const page = await readStoredPage(bucket, core, prefix, cursor, limit, form, options)
+    const page = await readStoredPage(listing, cursor)
     if (!core.transactional.has(bucket.name)) return page
   }
-  const most = Math.min(limit, limits.walkRowsMax)
-  const { rows, next } = await readStoredPage(bucket, core, prefix, cursor, most, 'objects', options)
-  return pageOf(await committedRows(core, rows, timeoutOf(options)), form, next)
+  const limit = Math.min(listing.limit, limits.walkRowsMax)
+  const { rows, next } = await readStoredPage({ ...listing, limit, form: 'objects' }, cursor)
+  if (snapshot === undefined) return pageOf(await committedRows(core, rows, timeoutOf(waits)), form, next)
+  const found: Row[] = []
+  for await (const some of snapshot.readSpan({ ...cursor, prefix, last: next }, [rows])) found.push(...some)
+  return pageOf(found, form, next)
 }
 
 export async function readStoredPage(
-  bucket: Scanned,
-  core: ClusterCore,
-  prefix: string,
+  { bucket, core, prefix, limit, form, waits }: Listing,
   cursor: PartitionCursor,
-  limit: number,
-  form: PageForm,
-  options: RequestOptions,
 ): Promise<ScanAnswered> {
   const { n, r, conflicts } = bucket.properties
   const { partition, after, begunAt } = cursor
@@ -250,8 +271,8 @@ export async function readStoredPage(
       n,
       r,
     },
-    timeoutOf(options),
-    options.signal,
+    timeoutOf(waits),
+    waits.signal,
   )
   return answer as ScanAnswered
 }

@@ -10,15 +10,16 @@ import { keysIn } from '../../core/protocol/key-list.js'
 import type { PageForm, ScanAnswered } from '../../core/protocol/pages.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { now } from '../../runtime/threads/clock.js'
-import type { Bucket, KeyTypes, ListedEntry, PrefixOptions, RequestOptions, ScanOptions } from '../api.js'
+import type { Bucket, KeyTypes, ListedEntry, PrefixOptions, ScanOptions } from '../api.js'
 import type { ClusterCore, PartitionCursor } from '../core.js'
 import { checkInteger, checkOptions, copyWaitOptions } from '../option-checks.js'
 import { pageOf } from '../transactions/locked-keys.js'
-import { openSnapshot } from '../transactions/run.js'
+import { firstTransactionError, openSnapshot } from '../transactions/reads.js'
 import { countPartitions, partitionsFrom } from './partition-counts.js'
 import {
   entryMaker,
   internalPrefix,
+  type Listing,
   pageShape,
   parallelMax,
   prefixShape,
@@ -38,22 +39,16 @@ type Rows = ScanAnswered['rows']
  */
 const keysPerYieldMax = 1024
 
-export interface Walk {
-  readonly bucket: Scanned
-  readonly core: ClusterCore
-  readonly prefix: string
+export interface Walk extends Listing {
   readonly from: PartitionCursor
   /** The partitions to read, in ascending order. By default, all partitions that have keys are read. */
   readonly partitions?: readonly Partition[] | undefined
-  readonly limit: number
-  readonly form: PageForm
-  readonly waits: RequestOptions
 }
 
 /** Yields all non-empty pages of the walk, in no particular order. */
 export function pagesOf(walk: Walk): AsyncGenerator<ScanAnswered> {
-  const { bucket, core, from, partitions } = walk
-  const isWhole = partitions === undefined && from.partition === 0 && from.after === ''
+  const { bucket, core, partitions } = walk
+  const isWhole = partitions === undefined
   if (isWhole && core.transactional.has(bucket.name)) return snapshotPages(walk)
   return isWhole && bucket.properties.exact === true ? pagesBeforeTransactions(walk) : currentPages(walk)
 }
@@ -70,29 +65,35 @@ async function* pagesBeforeTransactions(walk: Walk): AsyncGenerator<ScanAnswered
   }
   if (!core.transactional.has(name)) return
   if (!hasYielded) return yield* snapshotPages(walk)
-  const reason = `bucket ${name} had its first transaction during the listing: start the listing again`
-  throw new RingspunError('unavailable', reason, { bucket: name })
+  throw firstTransactionError(name)
 }
 
 /** Reads from a snapshot, which contains each transaction whole or not at all. */
 async function* snapshotPages(walk: Walk): AsyncGenerator<ScanAnswered> {
-  const { bucket, core, prefix, form, waits } = walk
+  const { bucket, core, prefix, from, form, waits } = walk
   const snapshot = await openSnapshot(core, waits)
   const begunAt = now()
   const limit = Math.min(walk.limit, limits.walkRowsMax)
-  const storedRows = async function* (partition: Partition): AsyncGenerator<Rows> {
-    for (let after: string | undefined = ''; after !== undefined; ) {
+  const storedRows = async function* (partition: Partition, start: string): AsyncGenerator<Rows> {
+    for (let after: string | undefined = start; after !== undefined; ) {
       const cursor = { partition, after, begunAt }
-      const page = await readStoredPage(bucket, core, prefix, cursor, limit, 'objects', waits)
+      const page = await readStoredPage({ ...walk, limit, form: 'objects' }, cursor)
       yield page.rows
       after = page.next
     }
   }
   try {
-    for await (const rows of snapshot.read(prefix, await livePartitions(walk), storedRows)) {
-      // The snapshot may still have images of keys that were cleared since.
-      const current = rows.filter(({ key }) => key.startsWith(bucket.prefix))
-      if (current.length > 0) yield pageOf(current, form, undefined)
+    for (const partition of await snapshot.partitions(prefix, await livePartitions(walk))) {
+      if (partition < from.partition) continue
+      const after = partition === from.partition ? from.after : ''
+      for await (const rows of snapshot.readSpan(
+        { prefix, partition, after },
+        storedRows(partition, after),
+      )) {
+        // The snapshot may still have images of keys that were cleared since.
+        const current = rows.filter(({ key }) => key.startsWith(bucket.prefix))
+        if (current.length > 0) yield pageOf(current, form, undefined)
+      }
     }
   } finally {
     await snapshot.close()
@@ -100,11 +101,11 @@ async function* snapshotPages(walk: Walk): AsyncGenerator<ScanAnswered> {
 }
 
 async function* currentPages(walk: Walk): AsyncGenerator<ScanAnswered> {
-  const { bucket, core, prefix, from, limit, form, waits } = walk
+  const { core, from } = walk
   const partitions = await livePartitions(walk)
   const inFlight: { readonly cursor: PartitionCursor; readonly answer: Promise<ScanAnswered> }[] = []
   const read = (cursor: PartitionCursor): void => {
-    const answer = readPartition(bucket, core, prefix, cursor, limit, form, waits)
+    const answer = readPartition(walk, cursor)
     // A failure surfaces when this page is awaited, or never if the application has left the loop.
     answer.catch(() => {})
     inFlight.push({ cursor, answer })

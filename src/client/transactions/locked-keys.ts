@@ -12,7 +12,7 @@ import type { Put, PutFailed } from '../../core/protocol/write.js'
 import { isPending } from '../../core/versions/pending.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import { isLive, valueIn } from '../../transactions/exact-keys.js'
-import type { Row } from '../../transactions/snapshots.js'
+import type { Row } from '../../transactions/snapshot.js'
 import type { ClusterCore } from '../core.js'
 import { transactionsOf } from './ports.js'
 

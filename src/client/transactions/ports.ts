@@ -116,6 +116,21 @@ class ClientPorts implements TransactionPorts {
     return this.core.transactional.has(bucket)
   }
 
+  hasIndexes(bucket: string): boolean {
+    return this.core.propertiesOf(bucket).indexes !== undefined
+  }
+
+  countUnlock(bucket: string): void {
+    this.core.transactional.countUnlock(bucket)
+  }
+
+  watchUnlocks(bucket: string): () => boolean {
+    const { transactional } = this.core
+    const number = transactional.numberOf(bucket)
+    // The table is replaced when another process takes over the nodes.
+    return () => this.core.transactional !== transactional || transactional.numberOf(bucket) !== number
+  }
+
   lineOf(key: Key): Line {
     return new UpdateLine(this.core.caches, this.hash(key))
   }

@@ -15,6 +15,16 @@ export interface Bounds {
 /** Greater than every character of an entry. */
 export const end = '\u0100'
 
+/** Returns the part of the bounds that follows this entry. */
+export function boundsAfter({ from, to }: Bounds, last: string, isReverse: boolean): Bounds {
+  return isReverse ? { from, to: last } : { from: `${last}\0`, to }
+}
+
+/** Returns the part of the bounds that a page covers if it ends with this entry. */
+export function boundsThrough({ from, to }: Bounds, last: string, isReverse: boolean): Bounds {
+  return isReverse ? { from: last, to } : { from, to: `${last}\0` }
+}
+
 /**
  * Merges pages with the same bounds. The result ends where the first of them is truncated, because nothing is
  * known beyond that point.

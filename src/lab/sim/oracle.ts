@@ -149,6 +149,11 @@ const placedHead = [0x82, 0xa1, placeField.charCodeAt(0)]
 /** The length of the header, including the place, the field name `t` and the string's length. */
 const placedBytes = placedHead.length + 6
 
+/** Returns the place of a value that `placedValue` has encoded. */
+export function placeIn(value: Uint8Array): number {
+  return value[placedHead.length] as number
+}
+
 /** Encodes a value with a place below 128, which determines its order in range queries. */
 export function placedValue(place: number, text: string): Buffer {
   const bytes = Buffer.from(text)

@@ -9,7 +9,7 @@ import { limits } from '../../base/limits.js'
 import type { NodeId } from '../../base/units.js'
 import type { PoolUse } from '../../storage/buffer/pools.js'
 import { DeciderTable } from '../shared/decider-table.js'
-import { Generations, TransactionalBuckets } from '../shared/generations.js'
+import { Generations } from '../shared/generations.js'
 import { createMailbox } from '../shared/mailbox.js'
 import { ServingTable } from '../shared/serving-table.js'
 import { StatusTable } from '../shared/status-table.js'
@@ -25,6 +25,7 @@ import {
   RelayedCacheOptions,
   RelayedInvalidations,
   RelayedLeases,
+  RelayedTransactional,
   takeParts,
 } from './relayed-tables.js'
 
@@ -44,6 +45,7 @@ export class ClientRelay {
   readonly leases: RelayedLeases
   readonly invalidations: RelayedInvalidations
   readonly cacheOptions: RelayedCacheOptions
+  readonly transactional: RelayedTransactional
   /** Called when frames have arrived. */
   arrived: () => void = () => {}
   /** Called when a node has joined. */
@@ -51,7 +53,6 @@ export class ClientRelay {
   private readonly options: ClientRelayOptions
   private readonly status: StatusTable
   private readonly generations: Generations
-  private readonly transactional: TransactionalBuckets
   private readonly deciders: DeciderTable
   private readonly clock: Float64Array
   private clockMovedMs: number
@@ -69,7 +70,7 @@ export class ClientRelay {
     this.shared = createCopy(partitions)
     this.status = new StatusTable(this.shared.status, this.shared.counters)
     this.generations = new Generations(this.shared.generations)
-    this.transactional = new TransactionalBuckets(this.shared.transactional)
+    this.transactional = new RelayedTransactional(this.shared.transactional, post)
     this.deciders = new DeciderTable(this.shared.deciders)
     this.clock = new Float64Array(this.shared.clock, 0, 1)
     this.clockMovedMs = this.clock[0] as number
@@ -149,7 +150,7 @@ export class ClientRelay {
     const { status, generations = [], lastInvalidation, invalidations = [], cacheOptions = [] } = news
     if (status !== undefined) this.status.adopt(status)
     for (const [bucket, generation] of generations) this.generations.set(bucket, generation)
-    for (const bucket of news.transactional ?? []) this.transactional.add(bucket)
+    for (const [bucket, number] of news.transactional ?? []) this.transactional.add(bucket, number)
     for (const [slot, row] of invalidations) this.invalidations.restore(slot, row)
     if (lastInvalidation !== undefined) this.invalidations.adoptLast(lastInvalidation)
     for (const row of cacheOptions) this.cacheOptions.adopt(row)

@@ -7,6 +7,7 @@
 import type { Millis, NodeId } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
 import { CacheOptionsTable } from '../shared/cache-options.js'
+import { TransactionalBuckets } from '../shared/generations.js'
 import { Invalidations } from '../shared/invalidations.js'
 import type { StatusTable } from '../shared/status-table.js'
 import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from '../threads/clock.js'
@@ -48,6 +49,7 @@ export class HolderRelay {
   private readonly leases: Leases
   private readonly invalidations: Invalidations
   private readonly cacheOptions: CacheOptionsTable
+  private readonly transactional: TransactionalBuckets
   private readonly watch: TableWatch
   /** Stops accepting wake ports from the nodes. */
   private readonly unlisten: () => void
@@ -66,6 +68,7 @@ export class HolderRelay {
     )
     this.invalidations = new Invalidations(shared.invalidations)
     this.cacheOptions = new CacheOptionsTable(shared.cacheOptions)
+    this.transactional = new TransactionalBuckets(shared.transactional)
     this.watch = new TableWatch(shared, status, thread, this.leases)
     this.bell = new Doorbell(shared.bells, thread, generation, this.rung, () => setImmediate(this.rung))
     this.unlisten = options.switchboard.listenFor(thread, (port) => this.bell.listen(port))
@@ -172,6 +175,9 @@ export class HolderRelay {
       }
       case 'relay-cache-option':
         this.cacheOptions.set(this.cacheOptions.entryOfHash(message.cache), message.field, message.value)
+        return
+      case 'relay-unlock':
+        this.transactional.countUnlock(message.bucket)
         return
       case 'relay-clock':
         new Float64Array(shared.clock, 0, 1)[0] = message.movedMs

@@ -28,8 +28,8 @@ export interface CountersPart {
 export interface TableChanges {
   readonly status?: Int32Array
   readonly generations?: readonly (readonly [bucket: string, generation: number])[]
-  /** All buckets that have taken part in a transaction. */
-  readonly transactional?: readonly string[]
+  /** The buckets that have had their first transaction, or whose keys were unlocked. */
+  readonly transactional?: readonly (readonly [bucket: string, number: number])[]
   /** The number of the last invalidation. */
   readonly lastInvalidation?: number
   readonly invalidations?: readonly (readonly [slot: number, row: Uint8Array])[]
@@ -101,6 +101,7 @@ export type RelayToHolder =
       readonly field: CacheField
       readonly value: number
     }
+  | { readonly type: 'relay-unlock'; readonly bucket: string }
   | { readonly type: 'relay-clock'; readonly movedMs: Millis }
   | { readonly type: 'relay-counters'; readonly counters: readonly CountersPart[] }
 

@@ -20,7 +20,8 @@ export class TableWatch {
   private readonly status: StatusTable
   private readonly generations: Generations
   private readonly transactional: TransactionalBuckets
-  private knownTransactional = 0
+  private transactionalChanges = 0
+  private readonly knownTransactional = new Map<string, number>()
   private readonly invalidations: Invalidations
   private readonly cacheOptions: CacheOptionsTable
   private readonly deciders: DeciderTable
@@ -88,21 +89,17 @@ export class TableWatch {
     const { changes } = generations
     if (changes === this.generationChanges) return undefined
     this.generationChanges = changes
-    const changed: (readonly [string, number])[] = []
-    for (const bucket of generations.names()) {
-      const generation = generations.of(bucket)
-      if (knownGenerations.get(bucket) === generation) continue
-      knownGenerations.set(bucket, generation)
-      changed.push([bucket, generation])
+    return {
+      generations: changedNumbers(knownGenerations, generations.names(), (name) => generations.of(name)),
     }
-    return { generations: changed }
   }
 
   private changedTransactional(): TableChanges | undefined {
-    if (this.transactional.size === this.knownTransactional) return undefined
-    const transactional = this.transactional.names()
-    this.knownTransactional = transactional.length
-    return { transactional }
+    const { transactional: table, knownTransactional: known } = this
+    const { changes } = table
+    if (changes === this.transactionalChanges) return undefined
+    this.transactionalChanges = changes
+    return { transactional: changedNumbers(known, table.names(), (name) => table.numberOf(name)) }
   }
 
   private changedInvalidations(): TableChanges | undefined {
@@ -162,4 +159,20 @@ export class TableWatch {
     }
     return parts
   }
+}
+
+/** Returns the buckets whose number differs from the known one, and updates `known`. */
+function changedNumbers(
+  known: Map<string, number>,
+  buckets: Iterable<string>,
+  numberOf: (bucket: string) => number,
+): (readonly [string, number])[] {
+  const changed: (readonly [string, number])[] = []
+  for (const bucket of buckets) {
+    const number = numberOf(bucket)
+    if (known.get(bucket) === number) continue
+    known.set(bucket, number)
+    changed.push([bucket, number])
+  }
+  return changed
 }

@@ -142,7 +142,10 @@ export class Homes {
 // Records in shared memory which buckets have taken part in a transaction. Only those can contain pending
 // versions, so the readers of all other buckets skip the steps that handle them.
 //
-// Invariant: only the owning thread writes, and it adds a bucket before its first pending version is written.
+// A bucket's number changes whenever a client unlocks one of its keys (transactions/isolated-read.ts). It is
+// always odd, so it never wraps around to 0, which stands for a bucket without transactions.
+//
+// Invariant: only the owning thread adds a bucket, and it does so before the first pending version.
 
 export function createTransactionalBuckets(): SharedArrayBuffer {
   return createSharedMemory('transactional buckets', tableBytes(limits.transactionalBucketsMax))
@@ -150,18 +153,31 @@ export function createTransactionalBuckets(): SharedArrayBuffer {
 
 /** A view of the buckets that have taken part in a transaction, usable from any thread. */
 export class TransactionalBuckets {
+  private readonly words: Int32Array
   private readonly entries: NameTable
 
   constructor(memory: SharedArrayBuffer) {
+    this.words = new Int32Array(memory, 0, headerWords)
     this.entries = new NameTable(memory, limits.transactionalBucketsMax)
   }
 
-  get size(): number {
-    return limits.transactionalBucketsMax - this.entries.room
+  /** Changes after the number of any bucket has changed. */
+  get changes(): number {
+    return Atomics.load(this.words, changesWord)
   }
 
   get isEmpty(): boolean {
-    return this.size === 0
+    return this.entries.room === limits.transactionalBucketsMax
+  }
+
+  numberOf(bucket: string): number {
+    return this.entries.numberOf(bucket)
+  }
+
+  /** Any thread may call this. */
+  countUnlock(bucket: string): void {
+    this.entries.add(bucket, 2)
+    Atomics.add(this.words, changesWord, 1)
   }
 
   has(bucket: string): boolean {
@@ -173,8 +189,9 @@ export class TransactionalBuckets {
   }
 
   /** Only the owning thread may call this, and there must be room for the bucket. */
-  add(bucket: string): void {
-    this.entries.set(bucket, 1)
+  add(bucket: string, number = 1): void {
+    this.entries.set(bucket, number)
+    Atomics.add(this.words, changesWord, 1)
   }
 }
 
@@ -182,7 +199,7 @@ export class TransactionalBuckets {
 //
 //     header, whose second word is the number of entries | per entry: number, length of the name, name
 //
-// Invariants: only the owning thread writes. An entry is never removed or moved.
+// Invariants: only the owning thread creates entries. An entry is never removed or moved.
 
 const countWord = 1
 /** The header's other words belong to the table that contains these entries. */
@@ -217,6 +234,13 @@ class NameTable {
     this.read()
     const entry = this.entries.get(name)
     return entry === undefined ? 0 : Atomics.load(this.words, wordOf(entry) + numberAt) >>> 0
+  }
+
+  /** Adds to the number of a name, if it has an entry. */
+  add(name: string, amount: number): void {
+    this.read()
+    const entry = this.entries.get(name)
+    if (entry !== undefined) Atomics.add(this.words, wordOf(entry) + numberAt, amount)
   }
 
   names(): Iterable<string> {

@@ -41,9 +41,12 @@ async function remove({ bucket }: Session, args: Arguments): Promise<Reply> {
 async function exists(session: Session, args: Arguments): Promise<Reply> {
   if (args.length === 2) return (await session.bucket.get(args[1] as Buffer)).values.length > 0 ? 1 : 0
   let count = 0
-  await readMany(session, args, ({ values }) => {
-    if (values.length > 0) count++
-    return 0
+  await readMany(session, args, () => {
+    count = 0
+    return ({ values }) => {
+      if (values.length > 0) count++
+      return 0
+    }
   })
   return count
 }

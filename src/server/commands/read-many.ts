@@ -3,7 +3,7 @@
 
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises'
 import type { GetResult } from '../../client/api.js'
-import type { ClusterBucket } from '../../client/bucket/bucket.js'
+import type { Batches, ClusterBucket } from '../../client/bucket/bucket.js'
 import type { Arguments, Session } from './command.js'
 import { CommandError } from './errors.js'
 
@@ -14,21 +14,32 @@ import { CommandError } from './errors.js'
 const pageKeysMax = 256
 const pageBytes = 4 * 1024 * 1024
 
+/** Receives the result of each key in order, and returns how many bytes it retains for the reply. */
+type Keep = (result: GetResult<Uint8Array>) => number
+
 /**
- * Calls `keep` for each key of the command, in order. `keep` returns how many bytes it retains for the reply.
+ * Reads the keys of the command, and sees each transaction whole or not at all. A concurrent transaction can
+ * make the read start over, so `start` is called before each pass.
  */
-export async function readMany(
+export function readMany(session: Session, args: Arguments, start: () => Keep): Promise<void> {
+  const bucket = session.bucket as ClusterBucket<Uint8Array>
+  const read = (batches: Batches<Uint8Array>) => readPages(session, args, batches, start())
+  // A single batch is atomic by itself, and is not disturbed by transactions on other keys.
+  return bucket.isTransactional && args.length - 1 <= pageKeysMax ? read(bucket) : bucket.inBatches(read)
+}
+
+async function readPages(
   session: Session,
   args: Arguments,
-  keep: (result: GetResult<Uint8Array>) => number,
+  batches: Batches<Uint8Array>,
+  keep: Keep,
 ): Promise<void> {
   const { bucket, server } = session
   const draft = session.draftReply(args)
   let keptBytes = 0
   try {
-    for (let at = 1; at < args.length; ) {
+    for (let at = 1; at < args.length && !batches.isOutdated?.(); ) {
       if (draft.isAbandoned()) throw new CommandError('ERR the connection is closed')
-      // `getMany` reads the keys of a bucket with transactions at one moment.
       const isAtomic = (bucket as ClusterBucket<Uint8Array>).isTransactional
       const inMemory = isAtomic ? undefined : bucket.getSync(args[at] as Buffer)
       if (inMemory !== undefined) {
@@ -44,7 +55,7 @@ export async function readMany(
       const memory = draft.reserve(keptBytes + keys.length * expected)
       if (memory !== undefined) await memory
       let largest = 1
-      for (const result of await bucket.getMany(keys)) {
+      for (const result of await batches.getMany(keys)) {
         largest = Math.max(largest, result.values[0]?.length ?? 0)
         keptBytes += keep(result)
       }

@@ -170,7 +170,7 @@ function getExpire(session: Session, args: Arguments): Promise<Reply> {
 async function getSeveral(session: Session, args: Arguments): Promise<Reply> {
   const replies: Reply[] = []
   let total = 0
-  await readMany(session, args, (result) => {
+  const keep = (result: GetResult<Uint8Array>) => {
     const value = session.server.valueReply(result)
     const reply = value === wrongType ? null : value
     const bytes = replyBytes(reply)
@@ -181,6 +181,11 @@ async function getSeveral(session: Session, args: Arguments): Promise<Reply> {
     }
     replies.push(reply)
     return bytes
+  }
+  await readMany(session, args, () => {
+    replies.length = 0
+    total = 0
+    return keep
   })
   return replies
 }

@@ -7,6 +7,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { AttachedCluster } from '../../../dist/client/attach/attached-cluster.js'
 import type { AttachedThreads } from '../../../dist/client/attach/attached-threads.js'
 import { attachOver } from '../../../dist/client/attach/attachment.js'
+import { transactionsOf } from '../../../dist/client/transactions/ports.js'
 import type { Cluster } from '../../../dist/index.js'
 import { noPortRouter } from '../../../dist/runtime/threads/port-router.js'
 import { errorOf, openShared, openSmall } from '../../client/helpers.js'
@@ -69,6 +70,25 @@ describe('a client without shared memory', () => {
     await pages.set('/', 'home')
     expect(pages.peek('/')).toBeUndefined()
     expect(await pages.get('/')).toBe('home')
+  })
+
+  test("notices the transactions of other clients during a read, and they notice this client's", async () => {
+    const { client } = await attachRelayed(cluster)
+    const bankOf = (each) => each.bucket('bank', { exact: true })
+    const add = (each) => each.update([[bankOf(each), 'a']], ([a = 0]) => [a + 1], { timeout: 60_000 })
+    await add(cluster)
+    for (const [reader, writer] of [
+      [client, cluster],
+      [cluster, client],
+    ]) {
+      await bankOf(reader).get('a')
+      const hasUnlocked = transactionsOf(reader.core).ports.watchUnlocks('bank')
+      await add(writer)
+      // The reader must not unlock the key itself.
+      await bankOf(writer).get('a')
+      await bankOf(reader).get('a')
+      expect(hasUnlocked()).toBe(true)
+    }
   })
 
   test('receives the same errors as other clients', async () => {

@@ -27,6 +27,9 @@ import { Transactions } from '../../../transactions/transactions.js'
 import type { WaitingTimeline } from '../hosts/waiting-timeline.js'
 import type { World } from '../world.js'
 
+/** The bucket of the accounts, which has an index on their balances. */
+export const bankBucket = 'bank'
+
 /** The kinds of requests in the protocol. */
 export const steps = ['read', 'lock', 'write', 'read-record', 'write-record', 'registry', 'listing'] as const
 type Step = (typeof steps)[number]
@@ -49,6 +52,8 @@ export interface Surroundings {
   readonly readsMemory: boolean
   readonly random: Random
   readonly events: Record<TransactionEvent | 'deaths', number>
+  /** The number of unlocks in each bucket. */
+  readonly unlocks: Map<string, number>
   faults: ClientFaults | undefined
   ids: number
 }
@@ -193,6 +198,21 @@ export class TransactionClient implements TransactionPorts {
 
   isDeclared(): boolean {
     return true
+  }
+
+  hasIndexes(bucket: string): boolean {
+    return bucket === bankBucket
+  }
+
+  countUnlock(bucket: string): void {
+    const { unlocks } = this.around
+    unlocks.set(bucket, (unlocks.get(bucket) ?? 0) + 1)
+  }
+
+  watchUnlocks(bucket: string): () => boolean {
+    const { unlocks } = this.around
+    const count = unlocks.get(bucket)
+    return () => unlocks.get(bucket) !== count
   }
 
   /** Without a line, the clients conflict as often as possible. */

@@ -3,11 +3,13 @@
 //
 //     client.ts     the ports of the protocol, and the faults of clients
 //     workload.ts   the bank, the lists and the snapshots (start here to add an operation)
+//     ranges.ts     reads the accounts as a range
 //     history.ts    the serializability checker
 
 import { randomBelow, seededRandom } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
 import { recordsBucket, snapshotsBucket } from '../../../transactions/ports.js'
+import { imageTag, markerTag } from '../../../transactions/snapshot-keys.js'
 import { Sweeper } from '../../../transactions/sweeper.js'
 import { WaitingTimeline } from '../hosts/waiting-timeline.js'
 import { type ExactPlan, type FaultKind, type PlanOptions, planOf, type SimPlan } from '../plan.js'
@@ -78,7 +80,7 @@ class Run {
     this.plan = plan
     this.nemesis = nemesis
     this.around = {
-      ...{ world, timeline, random, readsMemory, ids: 0 },
+      ...{ world, timeline, random, readsMemory, ids: 0, unlocks: new Map() },
       quorums: { n: plan.copies, r: plan.copies - w + 1, w, durability: level },
       events: { conflicts: 0, abortedOthers: 0, deaths: 0 },
       faults: {
@@ -181,8 +183,9 @@ class Run {
   private async areLeftovers(): Promise<boolean> {
     const { keys } = this.client(0).transactions
     const records = await keys.list(recordsBucket, '', 5_000).next()
-    const images = await keys.list(snapshotsBucket, 'i', 5_000).next()
-    return records.done !== true || images.done !== true
+    const images = await keys.list(snapshotsBucket, imageTag, 5_000).next()
+    const markers = await keys.list(snapshotsBucket, markerTag, 5_000).next()
+    return [records, images, markers].some(({ done }) => done !== true)
   }
 
   outcome(): TransactionsOutcome {

@@ -8,28 +8,32 @@ import { bucketPrefix } from '../../../base/internal-key.js'
 import { limits } from '../../../base/limits.js'
 import { type Random, randomBelow } from '../../../base/random.js'
 import type { Key, Millis, Partition } from '../../../base/units.js'
+import { codecs } from '../../../core/crdt/numbers.js'
 import type { ScanAnswered } from '../../../core/protocol/pages.js'
 import { ClientPut } from '../../../core/protocol/write.js'
 import type { StoredObject } from '../../../core/versions/object.js'
 import { readBatch } from '../../../transactions/batch-read.js'
 import { type Value, valueIn } from '../../../transactions/exact-keys.js'
-import type { Row } from '../../../transactions/snapshots.js'
+import type { Row } from '../../../transactions/snapshot.js'
 import { Transaction, type TransactionCall, type Versions } from '../../../transactions/transaction.js'
-import type { TransactionClient } from './client.js'
+import { placedValue, placeIn } from '../oracle.js'
+import { bankBucket, type TransactionClient } from './client.js'
 import type { Call, HistoryCheck, Lists } from './history.js'
+import { readAccounts } from './ranges.js'
 
 export type TransactionCheck =
   | HistoryCheck
   | 'the total is wrong'
   | 'a snapshot is wrong'
   | 'a batch is wrong'
+  | 'a range is wrong'
   | 'transactions leave something behind'
   | 'an invariant is broken'
 
 const keysIn = (bucket: string, count: number) =>
   Array.from({ length: count }, (_, at) => `${bucketPrefix(bucket)}${bucket}${at}` as Key)
 
-export const accounts = keysIn('bank', 4)
+export const accounts = keysIn(bankBucket, 4)
 export const lists = keysIn('list', 4)
 /** An account without a key has its initial balance: this total for the first one, and 0 for the others. */
 const total = 100
@@ -48,7 +52,16 @@ function decode<T>(object: StoredObject | undefined, absent: T): T {
 }
 
 const startOf = (key: Key) => (key === accounts[0] ? total : 0)
-const balanceOf = (key: Key, object: StoredObject | undefined) => decode<number>(object, startOf(key))
+const encodeBalance = (balance: number): Value => ({
+  encoding: codecs.messagePack,
+  bytes: placedValue(balance, ''),
+  expires: 0,
+})
+
+function balanceOf(key: Key, object: StoredObject | undefined): number {
+  const value = valueIn(object)
+  return value === undefined ? startOf(key) : placeIn(value.bytes)
+}
 
 export function listsOf(keys: readonly Key[], versions: Versions): Lists {
   return new Map(keys.map((key, at) => [nameOf(key), decode<string[]>(versions[at], [])]))
@@ -56,7 +69,7 @@ export function listsOf(keys: readonly Key[], versions: Versions): Lists {
 
 export class TransactionWorkload {
   readonly calls: Call[] = []
-  readonly outcomes = { ok: 0, refused: 0, unknown: 0, replayed: 0, snapshots: 0 }
+  readonly outcomes = { ok: 0, refused: 0, unknown: 0, replayed: 0, snapshots: 0, ranges: 0 }
   /** The calls that share each ID, and whether one was told that the ID had taken effect. */
   private readonly retried: { readonly calls: Call[]; isConfirmed: boolean }[] = []
   private readonly snapshots: { readonly begunAt: Millis; readonly lists: Lists }[] = []
@@ -80,7 +93,9 @@ export class TransactionWorkload {
     }
     const list = lists[randomBelow(random, lists.length)] as Key
     const kind = random()
-    if (kind < 0.22) await this.transfer(some(accounts), random(), timeoutMs)
+    const transfer = () => this.transfer(some(accounts), random(), timeoutMs)
+    if (kind < 0.1) await transfer()
+    else if (kind < 0.22) await Promise.all([transfer(), this.auditRange(random)])
     else if (kind < 0.25) await this.audit(timeoutMs)
     else if (kind < 0.28) await this.auditBatch(timeoutMs)
     else if (kind < 0.5) await this.appendAndGet(some(lists), 1 + randomBelow(random, 3), timeoutMs)
@@ -125,7 +140,7 @@ export class TransactionWorkload {
       const amount = Math.min(most, Math.ceil(2 * share * most))
       const write = (at: number, by: number) => {
         const [key, balance] = [keys[at] as Key, (balances[at] as number) + by]
-        return [key, balance === startOf(key) ? undefined : encode(balance)] as const
+        return [key, balance === startOf(key) ? undefined : encodeBalance(balance)] as const
       }
       return new Map([write(0, amount), write(balances.indexOf(most, 1), -amount)])
     }
@@ -155,6 +170,26 @@ export class TransactionWorkload {
       const balances = accounts.map((key, at) => balanceOf(key, versions[at]))
       this.checkTotal('a batch', balances, 'a batch is wrong')
     }
+  }
+
+  /** The read starts after a pause, so that it meets a concurrent transfer at any of its steps. */
+  private async auditRange(random: Random): Promise<void> {
+    const client = this.nextClient()
+    const range = {
+      isByBalance: random() < 0.7,
+      isReverse: random() < 0.5,
+      isIteration: random() < 0.5,
+      limit: 1 + Math.floor(random() ** 2 * accounts.length),
+      pauseMs: random() ** 2 * 200,
+    }
+    const read = client.transactions.keys.sleep(random() ** 2 * 200).then(() => readAccounts(client, range))
+    const rows = await this.outcomeOf(client, read)
+    if (typeof rows === 'string') return
+    this.outcomes.ranges++
+    const found = new Map(rows.map(({ key, object }) => [key, object]))
+    if (found.size < rows.length) this.fail('a range is wrong', 'it has an account twice')
+    const balances = accounts.map((key) => balanceOf(key, found.get(key)))
+    this.checkTotal(`the range ${JSON.stringify(range)}`, balances, 'a range is wrong')
   }
 
   private checkTotal(
@@ -273,7 +308,7 @@ export class TransactionWorkload {
       const snapshot = await client.transactions.snapshots.open(pageTimeoutMs)
       const found = new Map<Key, StoredObject>()
       try {
-        for (const prefix of [bucketPrefix('bank'), bucketPrefix('list')]) {
+        for (const prefix of [bucketPrefix(bankBucket), bucketPrefix('list')]) {
           const pages = (partition: Partition) => pagesOf(client, prefix, partition, pauseMs)
           for await (const rows of snapshot.read(prefix, partitions, pages)) {
             for (const { key, object } of rows) {

@@ -4,6 +4,7 @@
 const resolver = 'transactions/resolver.js'
 const attempt = 'transactions/attempt.js'
 const snapshots = 'transactions/snapshots.js'
+const reader = 'transactions/snapshot.js'
 const transaction = 'transactions/transaction.js'
 
 const atomicity = [
@@ -15,6 +16,7 @@ const atomicity = [
   'the total is wrong',
 ]
 const snapshot = ['a snapshot is wrong']
+const range = ['a range is wrong']
 const slow = (slowMsMax, ...slowSteps) => ({ slowMsMax, slowSteps })
 const recordKey = (id) => `@commits\0${id}`
 
@@ -167,19 +169,19 @@ export const transactionBugs = [
     name: 'a snapshot does not wait for a transaction that has locked a key',
     near: 8,
     faults: slow(1_000, 'write-record'),
-    file: snapshots,
+    file: reader,
     of: 'Snapshot.decided',
     found: snapshot,
     plant: () =>
-      async function ({ key }) {
-        return { key, object: await this.snapshots.resolver.read(key, this.deadline()) }
+      function (key) {
+        return this.resolver.read(key, this.deadline())
       },
   },
   {
     name: 'a snapshot omits the keys that were deleted after it was opened',
     near: 3,
     faults: slow(1_000, 'listing'),
-    file: snapshots,
+    file: reader,
     of: 'Snapshot.deletedKeys',
     found: snapshot,
     plant: () => () => [],
@@ -195,11 +197,60 @@ export const transactionBugs = [
   },
   {
     name: 'a batch read from a snapshot ignores the images',
+    near: 5,
     faults: slow(300, 'read'),
-    file: snapshots,
+    file: reader,
     of: 'Snapshot.imageOr',
     found: ['a batch is wrong'],
     plant: () => async (_, stored) => stored,
+  },
+  {
+    name: 'a range keeps its result although a key was unlocked',
+    near: 5,
+    faults: slow(300, 'listing'),
+    file: 'transactions/isolated-read.js',
+    of: 'currentView',
+    found: range,
+    plant: () => () => ({ snapshot: undefined, isOutdated: () => false }),
+  },
+  {
+    name: 'an index is read before the committed transactions are completed',
+    near: 6,
+    faults: slow(2_000, 'write'),
+    file: resolver,
+    of: 'Resolver.completeCommitted',
+    found: range,
+    plant: () => async () => {},
+  },
+  {
+    name: 'a snapshot of an index does not wait for the transactions in flight',
+    near: 4,
+    faults: slow(1_000, 'write-record'),
+    file: reader,
+    of: 'Snapshot.outwaitMarkers',
+    found: range,
+    plant: () => async () => {},
+  },
+  {
+    name: 'a range omits the keys that have moved since its snapshot was opened',
+    near: 6,
+    faults: slow(300, 'listing'),
+    file: 'transactions/snapshot-range.js',
+    of: 'SnapshotRange.readImages',
+    found: range,
+    plant: () => async () => {},
+  },
+  {
+    name: 'a reader joins a snapshot that is already registered',
+    near: 3,
+    faults: slow(1_000, 'listing'),
+    file: 'transactions/snapshot-registry.js',
+    of: 'Registration.admits',
+    found: snapshot,
+    plant: () =>
+      function (deadline) {
+        return !this.isClosed && deadline >= this.deadline
+      },
   },
 ].map((bug) => ({ found: atomicity, near: 1, ...bug }))
 

@@ -1,0 +1,220 @@
+// Reads a range page by page. The nodes propose keys in order (core/protocol/range.ts), and the client reads
+// each key as a get would. Entries that the read does not confirm are left out.
+//
+// Invariant: each entry is placed by the value that was read, so a page is in order despite concurrent
+// writes.
+
+import { limits } from '../../base/limits.js'
+import type { Key } from '../../base/units.js'
+import { type Bounds, boundsAfter, boundsThrough, type Page } from '../../core/indexing/pages.js'
+import { keyAt, siblingsEntry } from '../../core/indexing/terms.js'
+import { textsIn } from '../../core/protocol/key-list.js'
+import type { RangeAnswered } from '../../core/protocol/range.js'
+import type { StoredObject } from '../../core/versions/object.js'
+import { liveSiblings } from '../../core/versions/read.js'
+import { now, wall } from '../../runtime/threads/clock.js'
+import type { ReadView } from '../../transactions/isolated-read.js'
+import type { Snapshot } from '../../transactions/snapshot.js'
+import { SnapshotRange } from '../../transactions/snapshot-range.js'
+import type { KeyTypes, ListedEntry, RequestOptions, ScanPage } from '../api.js'
+import type { ClusterCore } from '../core.js'
+import { timeoutOf } from '../option-checks.js'
+import { groupMax } from '../requests/read-group.js'
+import { completeCommitted, unlessAborted } from '../transactions/reads.js'
+import { BucketKeys } from './bucket-keys.js'
+import { cursorOf, type Indexed, type PageQuery, type Query } from './range-query.js'
+import { readObject, readShared } from './read-object.js'
+import { listedEntry } from './results.js'
+import type { Scanned } from './scan.js'
+
+export interface Ranged<T> extends Indexed {
+  valuesOf(object: StoredObject, owned: boolean): readonly T[]
+}
+
+export class RangeReader<T, K extends keyof KeyTypes> {
+  private readonly bucket: Ranged<T>
+  private readonly core: ClusterCore
+  private readonly query: PageQuery
+  private readonly view: ReadView
+  private readonly inSnapshot: SnapshotRange | undefined
+  /** The part of the range that has not been read. */
+  private rest: Bounds
+  /** Whether the index may still lack the values of transactions that have committed. */
+  private mayLag: boolean
+
+  constructor(bucket: Ranged<T>, core: ClusterCore, query: PageQuery, view: ReadView) {
+    this.bucket = bucket
+    this.core = core
+    this.query = query
+    this.view = view
+    this.rest = { from: query.from, to: query.to }
+    this.mayLag = query.fields.length > 0 && core.transactional.has(bucket.name)
+    this.inSnapshot =
+      view.snapshot &&
+      new SnapshotRange(view.snapshot, {
+        ...query,
+        prefix: () => bucket.prefix,
+        fetch: (bounds, limit) => this.fetch(bounds, limit, query.waits),
+      })
+  }
+
+  /** Skips entries. Returns false if no entry can follow them. */
+  async skip(count: number): Promise<boolean> {
+    const { query } = this
+    // Nodes do not propose deleted or expired keys, but they do propose locked keys that have no value.
+    const mustRead = this.core.transactional.has(this.bucket.name)
+    for (let left = count; left > 0; ) {
+      const limit = Math.min(left, limits.listedKeysMax)
+      if (mustRead) {
+        const { entries, cursor } = await this.nextPage({ ...query, limit, hasValues: false })
+        if (cursor === undefined) return false
+        left -= entries.length
+        continue
+      }
+      const { entries, isCut } = await this.propose(limit, query.waits)
+      const last = entries.at(-1)
+      if (last === undefined || !isCut) return false
+      left -= entries.length
+      this.rest = boundsAfter(this.rest, last, query.isReverse)
+    }
+    return true
+  }
+
+  /** Reads the next page. The range ends early if the view is outdated. */
+  async nextPage(query = this.query): Promise<ScanPage<T, K>> {
+    const { bucket, core, view } = this
+    const { limit, isReverse, waits } = query
+    const until = now() + timeoutOf(waits)
+    const entries: ListedEntry<T, K>[] = []
+    // A step does not fill the page if some of the proposed keys were deleted or have changed.
+    for (;;) {
+      const left = { ...waits, timeout: Math.max(1, Math.ceil(until - now())) }
+      const { entries: proposed, isCut } = await this.propose(limit - entries.length, left)
+      if (view.isOutdated()) return { entries, cursor: undefined }
+      const last = isCut ? proposed.at(-1) : undefined
+      const span = last === undefined ? this.rest : boundsThrough(this.rest, last, isReverse)
+      for (const { listed } of await confirm<T, K>(bucket, core, query, proposed, span, left, view.snapshot))
+        entries.push(listed)
+      if (last === undefined) return { entries, cursor: undefined }
+      this.rest = boundsAfter(this.rest, last, isReverse)
+      if (entries.length >= limit) return { entries, cursor: cursorOf(last) }
+    }
+  }
+
+  private async propose(limit: number, waits: RequestOptions): Promise<Page> {
+    if (this.inSnapshot !== undefined) return unlessAborted(this.inSnapshot.take(limit), waits)
+    if (this.mayLag) await completeCommitted(this.core, this.bucket.prefix, waits)
+    this.mayLag = false
+    return this.fetch(this.rest, limit, waits)
+  }
+
+  private fetch(bounds: Bounds, limit: number, waits: RequestOptions): Promise<Page> {
+    const { query } = this
+    return fetchEntries(this.bucket, this.core, { ...query, ...bounds }, limit, query.isReverse, waits)
+  }
+}
+
+/** Fetches the next entries from r replicas. With a limit of 0, it counts them instead. */
+export async function fetchEntries(
+  { prefix, properties }: Scanned,
+  { requests }: ClusterCore,
+  { names, from, to }: Query,
+  limit: number,
+  isReverse: boolean,
+  waits: RequestOptions,
+): Promise<Page & { readonly count: number }> {
+  const { n, r } = properties
+  const message = { type: 'range', prefix, fields: names, from, to, limit, isReverse, n, r } as const
+  const answer = await requests.send(message, timeoutOf(waits), waits.signal)
+  const { entries, isCut, count } = answer as RangeAnswered
+  return { entries: textsIn(entries), isCut, count }
+}
+
+interface Confirmed<T, K extends keyof KeyTypes> {
+  readonly entry: string
+  readonly listed: ListedEntry<T, K>
+}
+
+/** Reads the proposed keys, and returns in order those whose current value lies within the span. */
+async function confirm<T, K extends keyof KeyTypes>(
+  bucket: Ranged<T>,
+  core: ClusterCore,
+  { fields, hasValues, isText, isReverse }: PageQuery,
+  proposed: readonly string[],
+  { from, to }: Bounds,
+  waits: RequestOptions,
+  snapshot: Snapshot | undefined,
+): Promise<Confirmed<T, K>[]> {
+  const keys = proposed.map((entry) => entry.slice(keyAt(entry, fields.length)))
+  const found = new Map<string, Confirmed<T, K>>()
+  let hasMoved = false
+  const visit: Visitor = (at, object) => {
+    const key = keys[at] as string
+    const live = liveSiblings(object, wall())
+    if (live.length === 0) return
+    let entry = proposed[at] as string
+    if (fields.length > 0) {
+      const present = siblingsEntry(live, fields, key)
+      if (present === undefined || present < from || present >= to) return
+      if (present !== entry) hasMoved = true
+      entry = present
+    }
+    const bytes = Buffer.from(key, 'latin1')
+    const named = (isText ? bytes.toString() : bytes) as KeyTypes[K]
+    found.set(key, { entry, listed: listedEntry(named, hasValues ? bucket.valuesOf(object, true) : []) })
+  }
+  if (snapshot === undefined) await readKeys(bucket, core, keys, waits, visit)
+  else await readSnapshotKeys(bucket, snapshot, keys, waits, visit)
+  if (!hasMoved) return keys.flatMap((key) => found.get(key) ?? [])
+  return [...found.values()].sort((a, b) => (a.entry < b.entry === isReverse ? 1 : -1))
+}
+
+/** Receives each existing object with the position of its key. It must not retain the object. */
+type Visitor = (at: number, object: StoredObject) => void
+
+async function readSnapshotKeys(
+  bucket: Scanned,
+  snapshot: Snapshot,
+  keys: readonly string[],
+  waits: RequestOptions,
+  visit: Visitor,
+): Promise<void> {
+  for (let start = 0; start < keys.length; start += limits.walkRowsMax) {
+    const group = keys.slice(start, start + limits.walkRowsMax).map((key) => (bucket.prefix + key) as Key)
+    const objects = await unlessAborted(snapshot.readKeys(group, true), waits)
+    for (const [at, object] of objects.entries()) if (object !== undefined) visit(start + at, object)
+  }
+}
+
+/** Reads keys in the same way as `getMany`. */
+async function readKeys(
+  { name, properties }: Scanned,
+  core: ClusterCore,
+  keys: readonly string[],
+  waits: RequestOptions,
+  visit: Visitor,
+): Promise<void> {
+  const { shared } = core
+  const internalKeys = new BucketKeys(core, name)
+  // A listing treats an exact bucket like any other.
+  const plain = { ...properties, exact: false }
+  const requested: Promise<void>[] = []
+  for (let start = 0; start < keys.length; start += groupMax) {
+    const group = keys.slice(start, start + groupMax).map((key) => Buffer.from(key, 'latin1'))
+    for (const key of group) {
+      internalKeys.prepare(key)
+      shared?.expect(internalKeys.words.hash, plain.r)
+    }
+    shared?.load()
+    for (const [place, key] of group.entries()) {
+      const text = internalKeys.prepare(key)
+      const { words } = internalKeys
+      const found = readShared(core, plain, words, true)
+      if (found === undefined) {
+        const request = readObject(core, plain, words.hash, internalKeys.internal(text), waits)
+        requested.push(request.then(({ object }) => object && visit(start + place, object)))
+      } else if (found.object !== undefined) visit(start + place, found.object)
+    }
+  }
+  await Promise.all(requested)
+}
