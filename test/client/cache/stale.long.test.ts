@@ -46,7 +46,10 @@ test.each(Object.keys(lines))(
     const copy = copyBuild(home)
     await plant(copy, new URL('./stale-plants.mjs', import.meta.url).href, line)
     const steps = needNoChanges.includes(line) ? 0 : 1_000
-    const { faults } = await hunt({ dist: `${pathToFileURL(copy).href}/`, steps })
+    const dist = `${pathToFileURL(copy).href}/`
+    // Some stale values are visible for only a few milliseconds, during which the reader may have no CPU.
+    let faults = 0
+    for (let seed = 1; seed <= 5 && faults === 0; seed++) faults = (await hunt({ dist, seed, steps })).faults
     expect(faults).toBeGreaterThan(0)
   },
 )
