@@ -69,6 +69,8 @@ describe('a cache', () => {
         load.keep({ tags: ['news'] })
         return 'B'
       })
+      // On a busy machine, the value may be stored shortly after the call returns.
+      await expect.poll(() => cache.get('b')).toBeDefined()
       await cache.set('c', 'C')
     }
     const found = async () => [await cache.get('a'), await cache.get('b'), await cache.get('c')]

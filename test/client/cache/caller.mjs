@@ -1,8 +1,8 @@
 // An application thread for tests. It attaches to the cluster and calls cache methods in response to `{ id,
 // action, args }` messages.
 //
-// Shared memory layout: word 0 counts loads, word 1 is the origin's version, which loaders read, and word 2
-// is set when a loader starts.
+// Shared memory layout: word 0 counts loads, word 1 is the origin's version, which loaders read, word 2 is
+// set when a loader starts, and word 3 is set when the test releases the loaders that it holds.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
@@ -22,8 +22,9 @@ function cacheOf({ name = cacheName, options = {} }) {
 /**
  * Creates a loader that reads the origin and sleeps for `ms`. Loads numbered below `exitsBefore` then exit
  * the thread, and those below `throwsBefore` throw. With `hangs`, the loader waits until it is aborted.
+ * With `isHeld`, it does not finish before the test releases it.
  */
-function loaderOf({ ms = 20, exitsBefore = 0, throwsBefore = 0, hangs = false, keep = {} }) {
+function loaderOf({ ms = 20, exitsBefore = 0, throwsBefore = 0, hangs = false, isHeld = false, keep = {} }) {
   return async (load) => {
     const number = Atomics.add(words, 0, 1)
     const version = Atomics.load(words, 1)
@@ -31,6 +32,7 @@ function loaderOf({ ms = 20, exitsBefore = 0, throwsBefore = 0, hangs = false, k
     Atomics.notify(words, 2)
     load.keep(keep)
     await sleep(ms)
+    while (isHeld && Atomics.load(words, 3) === 0) await sleep(5)
     if (number < exitsBefore) process.exit(1)
     if (number < throwsBefore)
       throw Object.assign(new TypeError(`load ${number} failed`), { code: 'E_ORIGIN' })

@@ -10,6 +10,7 @@ export interface Plan {
   readonly exitsBefore?: number
   readonly throwsBefore?: number
   readonly hangs?: boolean
+  readonly isHeld?: boolean
   readonly keep?: object
 }
 
@@ -74,6 +75,8 @@ export interface Origin {
   version: number
   /** Resolves when a loader has read the origin. */
   loading(): Promise<void>
+  /** Lets the loaders whose plan has `isHeld` finish. */
+  release(): void
 }
 
 let opened = 0
@@ -107,6 +110,9 @@ export async function openCallers(
     async loading() {
       await Atomics.waitAsync(words, 2, 0).value
       Atomics.store(words, 2, 0)
+    },
+    release() {
+      Atomics.store(words, 3, 1)
     },
   }
   return { callers, origin }

@@ -13,6 +13,8 @@ test('an invalidation affects its own namespace and nested ones, but no others',
     for (const each of parts) {
       await each.set('set', 'value', { tags: ['news'] })
       await each.getOrSet('loaded', () => 'value', { tags: ['news'] })
+      // On a busy machine, the value may be stored shortly after the call returns.
+      await expect.poll(() => each.get('loaded')).toBeDefined()
     }
     await part.invalidate('news')
     const found = await Promise.all(

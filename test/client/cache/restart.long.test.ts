@@ -31,7 +31,10 @@ test('a persistent cache and its invalidations survive a restart', async () => {
   const second = await openSmall({ dir })
   const again = second.cache<string>('kept', options)
   expect([await again.get('a'), await again.get('b'), await again.get('c')]).toEqual(['A', undefined, 'C'])
-  expect([again.peek('a')?.state, again.peek('c')?.state]).toEqual(['stale', 'fresh'])
+  // `peek` reads only shared memory, which receives the entries a moment later.
+  const states = () => [again.peek('a')?.state, again.peek('c')?.state]
+  await expect.poll(states).not.toContain(undefined)
+  expect(states()).toEqual(['stale', 'fresh'])
   expect(await second.cache<string>('lost').get('a')).toBeUndefined()
   // Invalidation numbers must continue above those in the entries from before the restart.
   await again.clear()

@@ -14,6 +14,11 @@ const waits = { timeout: 10_000 }
 const askAll = async (callers: readonly Caller[], args: Arguments) =>
   totals(await Promise.all(callers.map((caller) => caller.ask(args))))
 
+/** Waits until this many calls, in all threads together, have joined a load that another call started. */
+async function untilJoined([caller]: readonly Caller[], joined: number): Promise<void> {
+  await expect.poll(() => caller?.do('stats'), waits).toMatchObject({ joined })
+}
+
 describe('four threads that request the same key', () => {
   test('share the result of one load', async () => {
     const { callers, origin } = await openCallers(cluster, 4)
@@ -25,8 +30,10 @@ describe('four threads that request the same key', () => {
 
   test('share one load even if its value is not stored', async () => {
     const { callers, origin } = await openCallers(cluster, 4)
-    const plan = { ms: 1_000, keep: { store: false } }
-    expect(await askAll(callers, { calls: 10, plan })).toEqual({ 'version 0': 40 })
+    const answers = askAll(callers, { calls: 10, plan: { isHeld: true, keep: { store: false } } })
+    await untilJoined(callers, 39)
+    origin.release()
+    expect(await answers).toEqual({ 'version 0': 40 })
     expect(origin.loads).toBe(1)
     expect(await callers[0]?.do('peek')).toBeUndefined()
   })
@@ -35,10 +42,14 @@ describe('four threads that request the same key', () => {
     const { callers, origin } = await openCallers(cluster, 4)
     const options = { ttl: 60_000, stale: 60_000, jitter: 0 }
     await callers[0]?.ask({ options })
+    // On a busy machine, the value may be stored shortly after the call returns.
+    await expect.poll(() => callers[0]?.do('peek', { options }), waits).toBeDefined()
     origin.version = 1
     await callers[0]?.do('invalidate', { tags: 'none', options })
     await callers[0]?.do('clear', { how: 'stale', options })
-    expect(await askAll(callers, { options, calls: 100, plan: { ms: 1_000 } })).toEqual({ 'version 0': 400 })
+    const plan = { isHeld: true }
+    expect(await askAll(callers, { options, calls: 100, plan })).toEqual({ 'version 0': 400 })
+    origin.release()
     await expect.poll(() => callers[0]?.do('peek', { options }), waits).toMatchObject({ state: 'fresh' })
     expect(await askAll(callers, { options, calls: 100 })).toEqual({ 'version 1': 400 })
     expect(origin.loads).toBe(2)
@@ -47,11 +58,12 @@ describe('four threads that request the same key', () => {
   test.each(some(['terminate', 'exit'], 1))('get a value when the loading thread stops (%s)', async (how) => {
     const { callers, origin } = await openCallers(cluster, 4)
     const [first, ...others] = callers as [Caller, ...Caller[]]
-    const lost = first.ask({ calls: 1000, plan: { ms: 200, exitsBefore: how === 'exit' ? 1 : 0 } })
+    const lost = first.ask({ calls: 1000, plan: { isHeld: true, exitsBefore: how === 'exit' ? 1 : 0 } })
     await origin.loading()
     const answers = askAll(others, { calls: 1000 })
-    await sleep(50)
+    await untilJoined(others, 3999)
     if (how === 'terminate') await first.worker.terminate()
+    else origin.release()
     expect(await answers).toEqual({ 'version 0': 3000 })
     expect(await lost).toBe('ended')
     expect(origin.loads).toBe(2)
@@ -71,7 +83,9 @@ describe('four threads that request the same key', () => {
 
   test('get a timeout when the loader hangs', async () => {
     const { callers, origin } = await openCallers(cluster, 4)
-    const answers = await askAll(callers, { plan: { hangs: true }, options: { timeout: 1_000 } })
+    // A thread that starts late gets the stored error instead of loading again.
+    const options = { timeout: 1_000, retryAfter: 60_000 }
+    const answers = await askAll(callers, { plan: { hangs: true }, options })
     expect(answers).toEqual({ 'loader-timeout: the loader of "key" took longer than 1000 ms': 4 })
     expect(origin.loads).toBe(1)
   })
@@ -99,6 +113,8 @@ describe('a value whose origin changes while it is loaded', () => {
     expect(Object.keys(totals(await late))).toEqual(['version 1'])
     const before = Object.keys(totals(await early))
     expect(['version 0', 'version 1']).toEqual(expect.arrayContaining(before))
+    // On a busy machine, the value may be stored shortly after the call returns.
+    await expect.poll(() => second.do('peek'), waits).toBeDefined()
     expect(await second.do('peek')).toMatchObject({ value: { version: 1 } })
   })
 

@@ -1,6 +1,6 @@
 // Tests what a cache's methods return in each state of an entry.
 
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { clock } from '../../../dist/client/testing/testing.js'
 import { openShared } from '../helpers.js'
 
@@ -31,6 +31,8 @@ describe('an entry', () => {
       const cache = cluster.cache<string>(`windows-${passes}`, options)
       await cache.set('a', 'old')
       await cache.set('b', 'old')
+      // Right after startup, shared-memory reads may not be available yet.
+      await expect.poll(() => cache.peek('a')).toBeDefined()
       clock.advance(passes)
       expect(cache.peek('a')?.state).toBe(peek)
       expect(await cache.get('a')).toBe(get)
@@ -60,7 +62,7 @@ describe('an entry', () => {
         set: () => cache.set('set', 'newest'),
         clear: () => cache.clear(),
       }
-      for (const [key, remove] of Object.entries(removals)) {
+      const removeDuringLoad = async (key: string, remove: () => Promise<unknown>): Promise<string> => {
         await cache.set(key, 'old', { tags: ['tag'] })
         clock.advance(150_000)
         const [begun, ended] = [later<void>(), later<string>()]
@@ -68,14 +70,24 @@ describe('an entry', () => {
           begun.resolve()
           return ended.promise
         }
+        const calledAt = performance.now()
         const call = cache.getOrSet(key, load).catch(({ message }: Error) => message)
         await begun.promise
         await remove()
+        const isInTime = performance.now() - calledAt < patience - 50
         if (end === 'fails') ended.resolve(Promise.reject(new Error('the origin is down')) as never)
         // The patience must run out before the load finishes.
         else setTimeout(() => ended.resolve('new'), 600)
+        const result = await call
+        if (isInTime) return result
+        // The patience may have run out before the removal, when the old value was still a valid result.
+        await ended.promise
+        return removeDuringLoad(key, remove)
+      }
+      for (const [key, remove] of Object.entries(removals)) {
+        const result = await removeDuringLoad(key, remove)
         const expected = end === 'slow' ? 'new' : 'the origin is down'
-        expect([key, await call]).toEqual([key, key === 'set' ? 'newest' : expected])
+        expect([key, result]).toEqual([key, key === 'set' ? 'newest' : expected])
       }
     },
   )
@@ -114,7 +126,9 @@ describe('a loader', () => {
       return load.previous ?? { etag: 'none' }
     })
     expect(value).toEqual({ etag: 'one' })
-    expect(cache.peek('a')).toMatchObject({ state: 'fresh', value })
+    // On a busy machine, the value may be stored shortly after the call returns.
+    await expect.poll(() => cache.peek('a')?.state).toBe('fresh')
+    expect(cache.peek('a')?.value).toEqual(value)
     clock.advance(5_001)
     expect(cache.peek('a')).toBeUndefined()
   })
@@ -142,7 +156,11 @@ describe('a loader', () => {
   })
 
   test('that was slow is called again before the entry expires, by only one call', async () => {
-    const cache = cluster.cache<number>('early', { ttl: 60_000, jitter: 0 })
+    // This thread's clock is frozen, so the entry stays fresh however slow the machine is. The nodes follow
+    // the real clock, and `grace` keeps them from dropping the entry.
+    vi.useFakeTimers({ toFake: ['Date'] })
+    onTestFinished(() => void vi.useRealTimers())
+    const cache = cluster.cache<number>('early', { ttl: 60_000, grace: 600_000, jitter: 0 })
     let loads = 0
     const load = async () => {
       await new Promise((resolve) => setTimeout(resolve, 200))
@@ -150,8 +168,8 @@ describe('a loader', () => {
     }
     await cache.getOrSet('a', load)
     clock.advance(59_000)
-    const ends = Date.now() + 900
-    while (loads < 2 && Date.now() < ends) await cache.getOrSet('a', load)
+    const ends = performance.now() + 30_000
+    while (loads < 2 && performance.now() < ends) await cache.getOrSet('a', load)
     expect(loads).toBe(2)
     await expect.poll(() => cache.peek('a')?.freshForMs).toBeGreaterThan(50_000)
   })
