@@ -129,7 +129,8 @@ describe('a context is accepted', () => {
 
 describe('siblings', () => {
   test('the 101st concurrent value is refused, but a put that merges them all succeeds', async () => {
-    for (let i = 0; i < 100; i++) await bucket.put('crowd', `v${i}`)
+    // Any replica may coordinate the 101st put, so all of them need all the siblings.
+    for (let i = 0; i < 100; i++) await bucket.put('crowd', `v${i}`, { w: 3 })
     await expectRefused(() => bucket.put('crowd', 'one too many'), 'too-many-siblings')
     const crowd = await bucket.get('crowd', { r: 3 })
     expect(crowd.values).toHaveLength(100)

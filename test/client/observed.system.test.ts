@@ -78,7 +78,8 @@ describe('the channel ringspun:request', () => {
 describe('a request with explain', () => {
   test('reports which nodes were queried, and their responses', async () => {
     const orders = cluster.bucket<number>('explained')
-    const put = await orders.put('o-1', 1, { explain: true })
+    // Any replica may be the first to respond to the get, so all of them need the value.
+    const put = await orders.put('o-1', 1, { explain: true, w: 3 })
     expect(put.explanation?.exchanges.map(({ message }) => message)).toContain(
       'replicate explained/o-1 memory',
     )
@@ -105,7 +106,11 @@ describe('a request with explain', () => {
     const users = cluster.cache<number>('explained', { ttl: 60_000 })
     const told: string[] = []
     const explain = (explanation: Explanation) => void told.push(explanation.remarks.join('; '))
-    for (let call = 0; call < 2; call++) expect(await users.getOrSet('ann', () => 7, { explain })).toBe(7)
+    for (let call = 0; call < 2; call++) {
+      expect(await users.getOrSet('ann', () => 7, { explain })).toBe(7)
+      // On a busy machine, the value may be stored shortly after the call returns.
+      await expect.poll(() => users.peek('ann')).toBeDefined()
+    }
     expect(told[0]).toMatch(/^the cache had no value: .*; the loader of this call took [\d.]+ ms$/)
     expect(told[1]).toMatch(/^the cache had a fresh value, \d+ ms old; no loader ran$/)
   })
@@ -116,7 +121,7 @@ describe('a request with explain', () => {
       indexes: { byCity: ['city'] },
     })
     await orders.put('o-1', { city: 'Oslo' })
-    await orders.put('o-2', { city: 'Rome' })
+    await orders.put('o-2', { city: 'Rome' }, { w: 3 })
     const range = orders.range({ index: 'byCity', from: 'P', explain: true, keyType: 'text' })
     const { entries, explanation } = await range
     expect(entries.map(({ key }) => key)).toEqual(['o-2'])

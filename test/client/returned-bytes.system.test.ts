@@ -54,7 +54,7 @@ const reads: readonly (readonly [string, Read])[] = [
   [
     'previous',
     async (bucket, key) =>
-      (await bucket.expire(key, Date.now() + 600_000, { returnPrevious: true })).previous,
+      (await bucket.expire(key, Date.now() + 600_000, { returnPrevious: true, w: 3 })).previous,
   ],
 ]
 

@@ -88,18 +88,28 @@ test('an update that throws or returns an invalid value fails alone', async () =
 })
 
 test('the change of an update that is aborted before the shared write is not stored', async () => {
-  const controller = new AbortController()
-  const first = numbers.update('aborted', increment)
-  const second = errorOf(() =>
-    numbers.update('aborted', (value = 0) => value + 100, { signal: controller.signal }),
-  )
-  const third = numbers.update('aborted', (value = 0) => {
-    controller.abort()
-    return value + 10
-  })
-  expect(await second).toMatchObject({ code: 'aborted', outcome: 'refused' })
-  expect([(await first).value, (await third).value]).toEqual([1, 11])
-  expect((await numbers.get('aborted')).value).toBe(11)
+  // Updates share a write only if their functions run within 20 ms, which a stall of this thread prevents.
+  for (let round = 0; round < 100; round++) {
+    const key = `aborted ${round}`
+    const controller = new AbortController()
+    const calledAt = performance.now()
+    let isShared = false
+    const [first, second, third] = await Promise.all([
+      numbers.update(key, increment),
+      errorOf(() => numbers.update(key, (value = 0) => value + 100, { signal: controller.signal })),
+      numbers.update(key, (value = 0) => {
+        isShared ||= performance.now() - calledAt < 20
+        controller.abort()
+        return value + 10
+      }),
+    ])
+    if (!isShared) continue
+    expect(second).toMatchObject({ code: 'aborted', outcome: 'refused' })
+    expect([first.value, third.value]).toEqual([1, 11])
+    expect((await numbers.get(key)).value).toBe(11)
+    return
+  }
+  expect.fail('the three functions never ran within 20 ms')
 })
 
 test('a function that hangs delays neither earlier updates nor, after its timeout, later ones', async () => {

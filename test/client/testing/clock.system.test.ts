@@ -20,7 +20,7 @@ test('a value expires in every thread as soon as the clock reaches its expiry ti
   expect(await users.has('k')).toBe(false)
   expect(await users.count()).toBe(0)
   // This condition is evaluated by the coordinator, on a node's thread.
-  expect((await users.put('k', 'two', { condition: 'absent', ttl: 1_000 })).existed).toBe(false)
+  expect((await users.put('k', 'two', { condition: 'absent', ttl: 60_000 })).existed).toBe(false)
   expect(await other.do('get', { key: 'k' })).toBe('two')
 })
 
