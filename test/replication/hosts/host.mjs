@@ -11,6 +11,8 @@ const { name, host, dir, servers, aheadMs } = JSON.parse(process.argv[2])
 const writersCount = 4
 const pauseMs = 4
 const lookMs = 500
+/** The timeout is generous, since the machine may be busy. */
+const homed = { home: true, timeout: 60_000 }
 const cartKeys = Array.from({ length: 20 }, (_, at) => `cart-${at}`)
 
 if (aheadMs > 0) clock.advance(aheadMs)
@@ -129,8 +131,8 @@ const requests = {
   contents,
   status: () => cluster.status().home,
   /** A put that waits for the home. */
-  putHomed: async (key) => void (await once.notes.put(key, key, { home: true })),
-  getHomed: async (key) => (await once.notes.get(key, { home: true })).value,
+  putHomed: async (key) => void (await once.notes.put(key, key, homed)),
+  getHomed: async (key) => (await once.notes.get(key, homed)).value,
   close: () => cluster.close(),
 }
 

@@ -128,6 +128,7 @@ export class Host {
   private last = 0
   /** The number of outcomes that the host has reported, including failures. */
   private told = 0
+  private hasDeleted = false
 
   constructor(hosts: Hosts, options: HostOptions & { readonly dir: string; readonly name: string }) {
     this.hosts = hosts
@@ -153,6 +154,7 @@ export class Host {
     const { id, answer, error, news = [], log } = message
     this.hosts.news.push(...news)
     this.told += news.length
+    this.hasDeleted ||= news.some(([what]) => what === 'deleted')
     if (log !== undefined) this.hosts.logged.push(log)
     if (id === undefined) return
     const asked = this.open.get(id)
@@ -169,10 +171,13 @@ export class Host {
     })
   }
 
-  /** Resolves when the host's clients have reported `count` more outcomes. */
+  /**
+   * Resolves when the host's clients have reported `count` more outcomes, and have deleted at least one key.
+   * They list the keys to delete only twice a second, so a fast host can reach `count` without a delete.
+   */
   async writes(count: number): Promise<void> {
     const until = this.told + count
-    while (this.told < until) await sleep(10)
+    while (this.told < until || !this.hasDeleted) await sleep(10)
   }
 
   /** Kills the host with SIGKILL. */
