@@ -17,6 +17,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { checkBackup } from '../../../dist/cli/backup-file.js'
+import { copyBuild, plant } from '../../../scripts/copy-build.mjs'
 import { Connection, expectRefused, ringspun, serve } from '../../cli/helpers.js'
 import { contexts, unpackFormat3 } from '../../fixtures/format-3.js'
 import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
@@ -61,20 +62,30 @@ test('a killed command leaves no partial result that looks complete', async () =
   const begunAt = performance.now()
   expect(ringspun('backup', at('whole.rsb'), '--dir', at('data')).status).toBe(0)
   const wholeMs = performance.now() - begunAt
-  let killed = 0
-  for (let run = 0; run < runs(12); run++) {
+  const planted = copyBuild(temporary())
+  await plant(planted, new URL('./kill-plants.mjs', import.meta.url).href)
+  // The first backup and the first restore kill themselves while they write. The others are killed at a
+  // random time, and may finish before it.
+  for (let run = 0; run < Math.max(4, runs(14)); run++) {
+    const killsItself = run < 2
     const isRestore = run % 2 === 1
     const target = at(isRestore ? 'new' : 'new.rsb')
     const words = isRestore
       ? ['restore', at('whole.rsb'), '--dir', target]
       : ['backup', target, '--dir', at('data')]
-    const child = spawn(process.execPath, [command, ...words], { stdio: 'ignore' })
+    const program = killsItself ? join(planted, 'cli/main.js') : command
+    const child = spawn(process.execPath, [program, ...words], { stdio: 'ignore' })
     const exit = once(child, 'exit')
-    const timer = setTimeout(() => child.kill('SIGKILL'), 1.5 * wholeMs * Math.random())
-    const [status] = (await exit) as [number | null]
+    const timer = killsItself
+      ? undefined
+      : setTimeout(() => child.kill('SIGKILL'), 1.5 * wholeMs * Math.random())
+    const [status, signal] = await exit
     clearTimeout(timer)
-    if (status === null) killed++
-    else expect(status).toBe(0)
+    if (killsItself) {
+      expect(signal).toBe('SIGKILL')
+      expect([target, `${target}.part`].filter(existsSync)).toEqual([`${target}.part`])
+      if (!isRestore) await expect(checkBackup(`${target}.part`)).rejects.toThrow('the backup is truncated')
+    } else expect([0, 'SIGKILL']).toContain(signal ?? status)
     if (existsSync(target)) {
       if (!isRestore) expect(await checkBackup(target)).toMatchObject({ keys: 5_000 })
       else {
@@ -88,7 +99,6 @@ test('a killed command leaves no partial result that looks complete', async () =
     for (const path of [target, isRestore ? `${target}.part` : ''])
       rmSync(path || target, { recursive: true, force: true })
   }
-  expect(killed).toBeGreaterThan(0)
 }, 600_000)
 
 test('the command line backs up a server by port or by directory, and refuses incomplete input', async () => {
