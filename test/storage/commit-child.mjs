@@ -3,8 +3,9 @@
 // commit.
 //
 // Arguments: the URL of the compiled module, and the JSON of { dir, count, writes, bytes, level, every,
-// options, redo }. Every `every`-th commit is at `level`, and the others are silent and at level 'os'.
-// Without `count`, it runs until it is killed. With `redo`, it writes only rows of the redo log.
+// options, redo, staysOpen }. Every `every`-th commit is at `level`, and the others are silent and at 'os'.
+// Without `count`, it runs until it is killed. With `redo`, it writes only rows of the redo log. With
+// `staysOpen`, it waits to be killed after its last commit, and does not close the store.
 
 import { writeSync } from 'node:fs'
 
@@ -18,6 +19,7 @@ const {
   every = 1,
   options = {},
   redo = false,
+  staysOpen = false,
 } = JSON.parse(process.argv[3])
 
 const promised = (call) =>
@@ -51,5 +53,6 @@ for (let number = 1; number <= count; number++) {
   }
   if (loud) writeSync(1, `DONE ${number}\n`)
 }
+if (staysOpen) await new Promise((resolve) => setTimeout(resolve, 600_000))
 await promised((done) => store.close(done))
 writeSync(1, 'CLOSED\n')

@@ -8,10 +8,14 @@ import { openRocksStore } from '../../../dist/storage/rocksdb/rocksdb-store.js'
 
 const { shared, counts, callMs, dir } = workerData
 const gate = new NativeGate(shared)
+const word = new Int32Array(shared, 0, 1)
 
 function call() {
   gate.enter()
+  const beforeShut = Atomics.load(word, 0)
   Atomics.add(counts, 0, 1)
+  // A long call lasts until `callMs` after the test has started to shut the gate, however late that is.
+  while (callMs > 0 && Atomics.load(word, 0) === beforeShut) Atomics.wait(word, 0, beforeShut, 1)
   for (const until = performance.now() + callMs; performance.now() < until; );
   Atomics.add(counts, 1, 1)
   gate.leave()

@@ -45,6 +45,7 @@ interface ChildPlan {
   readonly every?: number
   readonly options?: object
   readonly redo?: boolean
+  readonly staysOpen?: boolean
 }
 
 function childArguments(plan: ChildPlan): string[] {
@@ -151,7 +152,8 @@ describe('kill -9', () => {
 
 describe('a log', () => {
   async function hundredCommits(): Promise<string> {
-    const child = new Child(process.execPath, childArguments({ writes: 1, bytes: 300, level: 'os' }))
+    const plan = { count: 100, staysOpen: true, writes: 1, bytes: 300, level: 'os' } as const
+    const child = new Child(process.execPath, childArguments(plan))
     await child.line('DONE 100')
     await child.kill()
     return newestLog()
