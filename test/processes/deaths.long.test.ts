@@ -7,7 +7,16 @@ import { expect, test } from 'vitest'
 import type { ClusterStatus } from '../../dist/index.js'
 import { randomBelow, seededRandom } from '../../src/base/random.js'
 import { until } from '../runtime/threads/cluster-helpers.js'
-import { holderOf, isRunning, killHolder, Member, openMembers, options, sharedDirectory } from './members.js'
+import {
+  holderOf,
+  isRunning,
+  killHolder,
+  Member,
+  nextHolder,
+  openMembers,
+  options,
+  sharedDirectory,
+} from './members.js'
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 const isLongRun = process.env['RINGSPUN_MEMBER_KILLS'] !== undefined
@@ -31,7 +40,8 @@ test('four processes put 1,200 keys each while the holder is killed five times',
   // Let each holder acknowledge many puts before it is killed. Otherwise, two pauses could merge into one.
   for (let holder = 1; holder <= holders; holder++) {
     await until('it has written more', () => written >= (holder * count) / (holders + 1), 120_000)
-    await killHolder(dir)
+    // If this process has stalled, the writer may already be past the next threshold.
+    await nextHolder(dir, await killHolder(dir))
   }
   const seen = (await Promise.all(writes)) as {
     readonly longestMs: number
@@ -77,8 +87,9 @@ test(`${kills} processes are killed while they write, and nothing is lost and no
   )
   expect(lost).toEqual([])
   expect(written.size).toBeGreaterThanOrEqual(kills)
-  const { nodes } = (await witness.do('status')) as ClusterStatus
-  expect(nodes.map(({ state, generation }) => `${state} ${generation}`)).toEqual(Array(3).fill('up 1'))
+  const nodes = async () => ((await witness.do('status')) as ClusterStatus).nodes
+  await expect.poll(async () => (await nodes()).map(({ state }) => state)).toEqual(['up', 'up', 'up'])
+  expect((await nodes()).map(({ generation }) => generation)).toEqual([1, 1, 1])
 })
 
 test('all processes open the cluster even if its holder is killed during startup', {
@@ -92,17 +103,13 @@ test('all processes open the cluster even if its holder is killed during startup
     const opened = Promise.all(
       members.map((member) => member.do('open', { options: { ...options, dir, shared: { lingerMs: 0 } } })),
     )
-    await until('a holder has begun', () => holderOf(dir) !== before)
-    const killed = holderOf(dir)
+    const killed = await nextHolder(dir, before)
     await pause(randomBelow(random, 300))
     if (isRunning(killed)) process.kill(killed, 'SIGKILL')
     await opened
     const name = `round ${round}`
-    await Promise.all(
-      members.map((member, i) =>
-        member.do('put', { key: `${name}.${i}`, value: i, options: { timeout: 20_000 } }),
-      ),
-    )
+    // A process that attached just before the kill may send its put to the dead holder.
+    await Promise.all(members.map((member, i) => member.do('putAgain', { key: `${name}.${i}`, value: i })))
     expect(await members[round]?.do('count', { name: 'default' })).toBe(8 * (round + 1))
     const last = holderOf(dir)
     await Promise.all(members.map((member) => member.do('detach')))

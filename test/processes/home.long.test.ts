@@ -13,6 +13,7 @@ test("processes write to their cluster's home, before and after the holder is re
   const { dir, members } = await openMembers(2, { home: module })
   const [one, two] = members as [Member, Member]
   await one.do('setBucket', { name: 'carts', properties: { home: 'all' } })
+  await expect.poll(() => two.do('properties', { name: 'carts' })).toMatchObject({ home: 'all' })
   await two.do('put', { name: 'carts', key: 'k', value: 1, options: { home: true, timeout: 60_000 } })
   const isConnected = async () => ((await one.do('status')) as ClusterStatus).home?.connected
   await vi.waitFor(async () => expect(await isConnected()).toBe(true), { timeout: 20_000 })

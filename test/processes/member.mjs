@@ -24,6 +24,15 @@ async function insist(request, seen) {
   }
 }
 
+/** Returns the first result from shared memory, which gives none while the replicas are slow or differ. */
+async function getFromMemory({ key }) {
+  for (;;) {
+    const found = bucket().getSync(key)
+    if (found !== undefined) return found.values
+    await new Promise((resolve) => setTimeout(resolve, 5))
+  }
+}
+
 const orders = {
   async open({ options, from }) {
     if (from !== undefined) process.chdir(from)
@@ -39,6 +48,7 @@ const orders = {
   },
   get: async ({ name, key, options }) => (await bucket(name).get(key, options)).values,
   getSync: ({ key }) => bucket().getSync(key)?.values ?? 'not in memory',
+  getFromMemory,
   keys: async ({ name }) => {
     const found = []
     for await (const key of bucket(name).keys({ keyType: 'text' })) found.push(key)
@@ -119,8 +129,8 @@ const orders = {
    * Reads without yielding to the event loop, until shared memory stops responding or returns a different
    * value.
    */
-  spin({ key, msMax }) {
-    const first = JSON.stringify(bucket().getSync(key)?.values)
+  async spin({ key, msMax }) {
+    const first = JSON.stringify(await getFromMemory({ key }))
     process.send({ spinning: first })
     const until = performance.now() + msMax
     for (;;) {

@@ -77,6 +77,16 @@ export function holderOf(dir: string): number {
   return existsSync(path) ? Number(readFileSync(path, 'latin1')) : 0
 }
 
+/** Waits for a holder other than `previous`, and returns its pid. The pid file may be briefly empty. */
+export async function nextHolder(dir: string, previous: number): Promise<number> {
+  let pid = 0
+  await until('another holder has started', () => {
+    pid = holderOf(dir)
+    return pid !== 0 && pid !== previous
+  })
+  return pid
+}
+
 /** Kills the holder process, and resolves when it has exited. */
 export async function killHolder(dir: string, signal: NodeJS.Signals = 'SIGKILL'): Promise<number> {
   const pid = holderOf(dir)
@@ -92,7 +102,14 @@ export function sharedDirectory(): string {
   const dir = temporary()
   onTestFinished(async () => {
     const pid = holderOf(dir)
-    if (pid > 0 && isRunning(pid)) await killHolder(dir)
+    if (pid === 0 || !isRunning(pid)) return
+    try {
+      process.kill(pid, 'SIGKILL')
+    } catch (error) {
+      // A holder without clients may exit by itself at any moment.
+      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
+    }
+    await until('the holder has ended', () => !isRunning(pid))
   })
   return dir
 }

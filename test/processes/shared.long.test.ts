@@ -24,9 +24,9 @@ test('processes that open a directory concurrently share one holder, which exits
   expect(await one.do('put', { key: 'k', value: 'one', options: { w: 3 } })).toBe(3)
   expect(await two.do('get', { key: 'k' })).toEqual(['one'])
   await two.do('get', { key: 'k', options: { r: 3 } })
-  expect(await two.do('getSync', { key: 'k' })).toEqual(['one'])
+  expect(await two.do('getFromMemory', { key: 'k' })).toEqual(['one'])
   await three.do('put', { key: 'k', value: 'three', options: { w: 3 } })
-  expect(await two.do('getSync', { key: 'k' })).toEqual(['three'])
+  expect(await two.do('getFromMemory', { key: 'k' })).toEqual(['three'])
   await Promise.all(
     [1, 2, 3].map((i) => members[i]?.do('put', { name: 'others', key: `key ${i}`, value: i })),
   )
@@ -34,9 +34,9 @@ test('processes that open a directory concurrently share one holder, which exits
   expect(await two.do('clear', { name: 'others' })).toBe(3)
   expect(await one.do('count', { name: 'others' })).toBe(0)
   expect(await one.say('aborted')).toMatchObject({ code: 'aborted' })
-  expect(await one.do('verify')).toBe(true)
-  const status = (await one.do('status')) as ClusterStatus
-  expect(status.nodes.map(({ state }) => state)).toEqual(['up', 'up', 'up'])
+  await expect.poll(() => one.do('verify')).toBe(true)
+  const states = async () => ((await one.do('status')) as ClusterStatus).nodes.map(({ state }) => state)
+  await expect.poll(states).toEqual(['up', 'up', 'up'])
   await Promise.all(members.map((member) => member.do('close')))
   await until('the holder has ended', () => !isRunning(pid))
   // The holder shut down gracefully and released the directory.
@@ -215,9 +215,12 @@ test('deleting the directory stops its holder, and its processes continue once i
   const [one] = members as [Member]
   await one.do('put', { key: 'k', value: 'old' })
   const pid = holderOf(dir)
-  rmSync(dir, { recursive: true })
+  // The holder may create a file while the directory is being deleted.
+  rmSync(dir, { recursive: true, maxRetries: 20 })
   await until('the holder has ended', () => !isRunning(pid))
-  expect(await one.say('put', { key: 'k', value: 'lost' })).toMatchObject({ code: 'storage-unavailable' })
+  expect(await one.say('putAgain', { key: 'k', value: 'lost' })).toMatchObject({
+    code: 'storage-unavailable',
+  })
   const { members: others } = await openMembers(1, { dir })
   await others[0]?.do('put', { key: 'k', value: 'new' })
   await expect

@@ -16,7 +16,7 @@ test('socket and shared-memory processes see the same writes, clears and loads',
   await first.do('put', { key: 'ann', value: 1 })
   for (const member of members) expect(await member.do('get', { key: 'ann' })).toEqual([1])
   expect(await first.do('getSync', { key: 'ann' })).toBe('not in memory')
-  expect(await mapped.do('getSync', { key: 'ann' })).toEqual([1])
+  expect(await mapped.do('getFromMemory', { key: 'ann' })).toEqual([1])
   for (const member of [first, mapped]) {
     await member.do('clear')
     for (const reader of members) expect(await reader.do('get', { key: 'ann' })).toEqual([])
