@@ -39,10 +39,11 @@ test.skipIf(!hasOpenssl)(
     const password = fileWith('secret\n', 0o644)
     const open = ['--password-file', password, '--tls-cert', cert, '--tls-key', key, '--http', '0']
     const serving = await serve('--dir', temporary(), ...few, ...open)
-    expect(serving.stderr()).toContain(
-      `every user of this machine can read ${password}: chmod 600 ${password}`,
-    )
-    expect(serving.stderr()).toContain('the dashboard is at https://127.0.0.1:')
+    // The log has its own pipe, so it may arrive after the ready line.
+    await expect
+      .poll(serving.stderr)
+      .toContain(`every user of this machine can read ${password}: chmod 600 ${password}`)
+    await expect.poll(serving.stderr).toContain('the dashboard is at https://127.0.0.1:')
     const at = ['--port', String(serving.port), '--json']
 
     expect(ringspunAs('secret', 'nodes', ...at, '--tls-ca', ca)).toMatchObject({ status: 0, stderr: '' })

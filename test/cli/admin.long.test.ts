@@ -9,6 +9,10 @@ describe('the operator commands', () => {
     const connection = await Connection.open(serving.port)
     await Promise.all(Array.from({ length: 100 }, (_, i) => connection.say('SET', `k${i}`, 'v')))
     const ask = (...args: string[]) => ringspun(...args, '--port', String(serving.port))
+    // A node that was slow receives its writes later, from hints.
+    const report = async (command: string) => JSON.parse(String(await connection.say(command)))
+    await expect.poll(() => report('RS.VERIFY')).toMatchObject({ equal: true })
+    await expect.poll(() => report('RS.HINTS')).toEqual([])
 
     const ring = ask('ring', '--partitions')
     expect(ring).toMatchObject({ status: 0, stderr: '' })
@@ -23,8 +27,10 @@ describe('the operator commands', () => {
 
     const nodes = ask('nodes')
     expect(nodes.stdout.trimEnd().split('\n')).toHaveLength(5)
-    const states = JSON.parse(ask('nodes', '--json').stdout) as { node: number; state: string }[]
-    expect(states.map(({ node, state }) => [node, state])).toEqual([1, 2, 3, 4].map((node) => [node, 'up']))
+    const states = () => JSON.parse(ask('nodes', '--json').stdout) as { node: number; state: string }[]
+    await expect
+      .poll(() => states().map(({ node, state }) => [node, state]))
+      .toEqual([1, 2, 3, 4].map((node) => [node, 'up']))
 
     expect(ask('hints').stdout).toBe('there are no hints\n')
     expect(ask('hints', '--pause', '2').stdout).toMatch(/^ *1 +2 +0 +0 B +0 ms +yes$/m)

@@ -42,7 +42,12 @@ test("the metrics and the dashboard reflect the server's activity", async () => 
   const connection = await Connection.open(serving.port)
   for (let i = 0; i < 10; i++) await connection.say('SET', `k${i}`, 'v')
   for (let i = 0; i < 20; i++) await connection.say('GET', `k${i}`)
-  const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
+  // On a busy machine, a node may be reported as slow for a moment.
+  const text = await vi.waitFor(async () => {
+    const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
+    expect(metrics).not.toContain('ringspun_node_state{node="2",state="slow"} 1')
+    return metrics
+  }, 30_000)
   const value = (name: string) =>
     Number(
       text

@@ -93,7 +93,7 @@ describe('ringspun serve', () => {
 
       const second = await serve('--dir', dir)
       expect(second.nodes).toBe(3)
-      expect(second.stderr().match(/: was shut down gracefully/g)).toHaveLength(3)
+      await expect.poll(() => second.stderr().match(/: was shut down gracefully/g)).toHaveLength(3)
       expect(await missing(acknowledged, second.port)).toEqual([])
       expect((await second.end(signal)).status).toBe(0)
     },
@@ -146,7 +146,7 @@ describe('ringspun serve exits with', () => {
     const server = await serve('--dir', dir, ...few)
     const connection = await Connection.open(server.port)
     expect(await connection.say('SET', 'k', 'v')).toBe('OK')
-    const exit = once(server.child, 'exit')
+    const exit = once(server.child, 'close')
     renameSync(dir, `${dir}-moved`)
     await expect.poll(() => connection.say('SET', 'k', 'w').catch(String)).toContain('storage-unavailable')
     expect((await exit)[0]).toBe(74)

@@ -15,6 +15,10 @@ describe('status', () => {
     const serving = await serve('--dir', temporary(), '--nodes', '3', '--partitions', '16', '--memory', '32')
     const connection = await Connection.open(serving.port)
     await Promise.all(Array.from({ length: 100 }, (_, i) => connection.say('SET', `k${i}`, 'v')))
+    // A write is acknowledged before its third replica has it.
+    await expect
+      .poll(async () => JSON.parse(String(await connection.say('RS.STATUS'))).nodes)
+      .toMatchObject(Array(3).fill({ complete: true, objects: 100 }))
 
     const table = ringspun('status', '--port', String(serving.port))
     expect(table).toMatchObject({ status: 0, stderr: '' })

@@ -3,7 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { AttachedCluster } from '../../../dist/client/attach/attached-cluster.js'
 import type { AttachedThreads } from '../../../dist/client/attach/attached-threads.js'
 import { attachOver } from '../../../dist/client/attach/attachment.js'
@@ -32,6 +32,15 @@ async function attachRelayed(cluster: Cluster): Promise<Relayed> {
   const client = new AttachedCluster().use(attachment)
   onTestFinished(() => client.close())
   return { client, port: port2 }
+}
+
+/** Repeats the read until it returns a value, so that the caller can check the first value that appears. */
+function firstDefined<T>(read: () => T | Promise<T>): Promise<T> {
+  return vi.waitFor(async () => {
+    const value = await read()
+    expect(value).toBeDefined()
+    return value
+  }, 30_000)
 }
 
 describe('a client without shared memory', () => {
@@ -194,7 +203,8 @@ describe('a cache used by clients with and without shared memory', () => {
       await deleting.delete('/')
       expect(await loading.getOrSet('/', load)).toBe(2)
       expect(await early).toBeLessThanOrEqual(2)
-      expect(await deleting.get('/')).toBe(2)
+      // If the node is slow, a load returns before its value is stored.
+      expect(await firstDefined(() => deleting.get('/'))).toBe(2)
       await deleting.delete('/')
     }
   })
@@ -224,10 +234,11 @@ describe('a cache used by clients with and without shared memory', () => {
     const { client } = await attachRelayed(cluster)
     const own = client.cache('options', { ttl: 5_000 })
     await own.set('/', 1)
-    expect(cluster.cache('options').peek('/')?.freshForMs).toBeLessThanOrEqual(5_000)
+    const freshForMs = () => firstDefined(() => cluster.cache('options').peek('/')?.freshForMs)
+    expect(await freshForMs()).toBeLessThanOrEqual(5_000)
     cluster.cache('options', { ttl: 900_000 })
     await own.get('/')
     await own.set('/', 2)
-    expect(cluster.cache('options').peek('/')?.freshForMs).toBeGreaterThan(5_000)
+    expect(await freshForMs()).toBeGreaterThan(5_000)
   })
 })

@@ -65,7 +65,8 @@ test('any storable value survives export and import, whatever its key held befor
     expect([b.values, b.expiresAt]).toStrictEqual([a.values, a.expiresAt])
   }
   expect((await exported(cluster, 'to')).map(String)).toEqual(original.map(String))
-  expect(await cluster.verify()).toMatchObject({ equal: true })
+  // A write is acknowledged before its third replica has it.
+  await expect.poll(() => cluster.verify()).toMatchObject({ equal: true })
 }, 300_000)
 
 test.each([{ conflicts: 'siblings' }, { conflicts: 'last-write-wins' }, { exact: true }] as const)(

@@ -44,7 +44,8 @@ test('a format 1 backup of three nodes restores every kind of data onto five nod
   expect(await cluster.cache('pages', { keep: 'restart' }).get('home')).toBe('<p>')
   expect(cluster.bucket('memory').properties.durability).toBe('memory')
   expect((await cluster.bucket('memory').get('k')).value).toBeUndefined()
-  expect(await cluster.verify()).toMatchObject({ equal: true })
+  // A write is acknowledged before its third replica has it.
+  await expect.poll(() => cluster.verify()).toMatchObject({ equal: true })
   await expectSameBehindExport(cluster, ['carts', 'cleared', 'types', 'stock', '@3'])
 })
 
