@@ -188,7 +188,10 @@ test('a parent starts when its children complete in any process, and receives th
   })
   await completed(sums, 1)
   expect((await here.queue('sums').getJob(job.id as string))?.returnvalue).toBe(7)
-  expect(await here.queue('parts').getJobCountByTypes('completed')).toBe(3)
+  // A child notifies its parent before it counts as completed.
+  const parts = here.queue('parts')
+  await expect.poll(() => parts.getActiveCount()).toBe(0)
+  expect(await parts.getJobCountByTypes('completed')).toBe(3)
 })
 
 test('a parent starts even if a process exits just before notifying it of its child', async () => {

@@ -42,18 +42,21 @@ test.skipIf(!hasNats)(
       Bucket<string>,
       Bucket<string>,
     ]
-    await one.put('ann', 'tea', { home: true })
-    expect((await two.get('ann', { home: true })).value).toBe('tea')
+    await one.put('ann', 'tea', { home: true, timeout: soon.timeout })
+    expect((await two.get('ann', { home: true, timeout: soon.timeout })).value).toBe('tea')
     await two.put('bob', 'jam')
     await expectEqual([one, two], { ann: 'tea', bob: 'jam' })
 
     await nats.kill(0)
     await one.put('ann', 'milk')
     await two.delete('bob')
-    expect(await errorOf(() => two.put('cem', 'figs', { home: true, timeout: 500 }))).toMatchObject({
-      code: 'home-pending',
-      outcome: 'indeterminate',
-    })
+    // The timeout also covers the local write, which must finish before the put waits for the home.
+    const putWithin = async (timeout: number): Promise<unknown> => {
+      const error = await errorOf(() => two.put('cem', 'figs', { home: true, timeout }))
+      const { code } = (error ?? {}) as { code?: string }
+      return code === 'deadline' || code === 'expired' ? putWithin(2 * timeout) : error
+    }
+    expect(await putWithin(500)).toMatchObject({ code: 'home-pending', outcome: 'indeterminate' })
     await vi.waitFor(
       () => expect(hosts[1]?.status().home).toMatchObject({ connected: false, owedKeys: 2 }),
       soon,

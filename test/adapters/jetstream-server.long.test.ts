@@ -171,8 +171,8 @@ describe.skipIf(!hasNats)('one server', () => {
       return wait
     })
     onTestFinished(() => watch.close())
+    await vi.waitFor(() => expect(told).toBeGreaterThan(0), soon)
     await new Promise((resolve) => setTimeout(resolve, 500))
-    expect(told).toBeGreaterThan(0)
     expect(told).toBeLessThan(count / 2)
     goOn()
     await vi.waitFor(() => expect(told).toBe(count), soon)
@@ -221,8 +221,9 @@ describe.skipIf(!hasNats)('one server', () => {
     expect(await home.join('new text')).toBe('text')
     // Entries stored before the watch is re-established are detected through heartbeats, so retry until one
     // is delivered.
+    let written = 0
     await vi.waitFor(async () => {
-      await home.put(key(`new-${told.length}`), Uint8Array.of(3), 0)
+      await home.put(key(`new-${written++}`), Uint8Array.of(3), 0)
       expect(told.at(-1)).toMatch(/ 3$/)
     }, soon)
   })

@@ -1,6 +1,6 @@
 // Tests the contract of the Next.js cache handlers. scripts/package/check-next.mjs runs a real application.
 
-import { afterAll, expect, test, vi } from 'vitest'
+import { afterAll, expect, onTestFinished, test, vi } from 'vitest'
 import { nextCacheHandler, nextIncrementalCacheHandler } from '../../dist/adapters/next.js'
 import { nextTime, RevalidatedTags } from '../../dist/adapters/revalidated-tags.js'
 import { Cluster } from '../../dist/index.js'
@@ -80,11 +80,14 @@ test('an expired entry stays expired, whichever thread revalidates its tag after
 test("an entry expires at its tag's deadline, but an entry created later does not", async () => {
   const tags = new RevalidatedTags(newBucket() as never)
   const old = nextTime()
-  await tags.revalidate(['tag'], { expire: 0.3 })
+  await tags.revalidate(['tag'], { expire: 600 })
   const later = nextTime()
   expect(await tags.stateOf(['tag'], old)).toBe('stale')
   await tags.revalidate(['tag'], { expire: 3600 })
-  await vi.waitUntil(async () => (await tags.stateOf(['tag'], old)) === 'expired', 10_000)
+  const now = performance.now.bind(performance)
+  const ahead = vi.spyOn(performance, 'now').mockImplementation(() => now() + 600_000)
+  onTestFinished(() => ahead.mockRestore())
+  expect(await tags.stateOf(['tag'], old)).toBe('expired')
   expect(await tags.stateOf(['tag'], later)).toBe('stale')
   expect(await tags.stateOf(['tag'], nextTime())).toBe('fresh')
 })

@@ -6,9 +6,9 @@ import { Redis } from 'ioredis'
 import { redisTier } from '../../dist/adapters/redis.js'
 import { Cluster } from '../../dist/ringspun.js'
 
-const { handle, path, prefix } = workerData
+const { handle, path, options } = workerData
 const cluster = await Cluster.attach(handle)
-const cache = cluster.cache('users', { tier: redisTier(new Redis(path), { prefix }) })
+const cache = cluster.cache('users', { tier: redisTier(new Redis(path), options) })
 parentPort.on('message', async ([key, value]) => {
   await cache.set(key, value)
   parentPort.postMessage('done')

@@ -14,6 +14,8 @@ import { openSmall } from '../client/helpers.js'
 import { hasRedis, startRedis, startRedisCluster } from './redis-servers.js'
 
 const prefix = 'users:'
+/** A busy machine can exceed the default timeout of one second, after which loads bypass the tier. */
+const patient = { prefix, timeout: 30_000 }
 type Make = () => Promise<RedisClient>
 
 const ioredis =
@@ -35,7 +37,7 @@ const nodeRedis = (path: string) => async () => {
 
 async function openHost(make: Make, options: CacheOptions<string> = {}): Promise<Cache<string>> {
   const cluster = await openSmall()
-  const tier = redisTier<string>(await make(), { prefix })
+  const tier = redisTier<string>(await make(), patient)
   return cluster.cache<string>('users', { tier, jitter: 0, ...options })
 }
 
@@ -129,9 +131,9 @@ describe.skipIf(!hasRedis)('caches on several hosts', () => {
   test('recognize the writes of all their threads as their own', async () => {
     const { path } = await startRedis()
     const cluster = await openSmall()
-    const tier = redisTier<string>(await ioredis(path)(), { prefix })
+    const tier = redisTier<string>(await ioredis(path)(), patient)
     const [one, other] = [cluster.cache<string>('users', { tier }), await openHost(ioredis(path))]
-    const workerData = { handle: cluster.handle(), path, prefix }
+    const workerData = { handle: cluster.handle(), path, options: patient }
     const thread = new Worker(new URL('redis-thread.mjs', import.meta.url), { workerData })
     onTestFinished(async () => {
       await thread.terminate()
@@ -160,8 +162,8 @@ describe.skipIf(!hasRedis)('caches on several hosts', () => {
   test('never overwrite a value in Redis with one that was loaded earlier', async () => {
     const { path } = await startRedis()
     const [one, other] = [
-      redisTier(await ioredis(path)(), { prefix }),
-      redisTier(await ioredis(path)(), { prefix }),
+      redisTier(await ioredis(path)(), patient),
+      redisTier(await ioredis(path)(), patient),
     ]
     const { signal } = new AbortController()
     const loaded = { expiresAt: Date.now() + 60_000, tags: [], isLoaded: true }

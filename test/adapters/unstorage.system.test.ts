@@ -53,9 +53,10 @@ test('listing or clearing a base affects only the keys under it', async () => {
 
 test('a ttl is in seconds', async () => {
   const { storage } = open()
-  await storage.setItem('key', 'x', { ttl: 60 })
-  clock.advance(59_000)
+  await storage.setItem('key', 'x', { ttl: 3_600 })
+  // Real time passes too, so leave a minute for it.
+  clock.advance(3_540_000)
   expect(await storage.hasItem('key')).toBe(true)
-  clock.advance(1_000)
+  clock.advance(60_000)
   expect(await storage.getItem('key')).toBe(null)
 })
