@@ -90,16 +90,19 @@ test('the same seed draws the same operations in the same order', async () => {
   const drawnWith = async (seed) => {
     const { workloads } = await import('../../../dist/lab/load/workload-source.js')
     const drawn = []
+    const enough = new AbortController()
     const make = async (settings) => {
       const inner = await workloads['ycsb-b'].make(settings)
       const draw = (moment) => {
         const operation = inner.draw(moment)
         if (drawn.length < 1000) drawn.push(`${operation.type} ${operation.key}`)
+        else queueMicrotask(() => enough.abort())
         return operation
       }
       return { ...inner, draw }
     }
-    await runLoad({ ...short, target: 'empty:', seconds: 0.1, workload: { about: 'recorded', make }, seed })
+    const workload = { about: 'recorded', make }
+    await runLoad({ ...short, target: 'empty:', seconds: 60, workload, seed, signal: enough.signal })
     return drawn
   }
   const first = await drawnWith(5)
@@ -151,8 +154,14 @@ describe('a server on loopback', () => {
     }
     onTestFinished(end)
     const target = `redis://127.0.0.1:${server.address().port}`
-    const options = { target, workload: 'cart', seconds: 1.2, warmUpSeconds: 0, keys: 50 }
-    const report = await runLoad({ ...options, onRow: end })
+    const options = { target, workload: 'cart', seconds: 60, warmUpSeconds: 0, keys: 50 }
+    // The server exits once operations have succeeded, and the run stops once others have failed.
+    const enough = new AbortController()
+    const onRow = ({ failed, latencies }) => {
+      if (failed > 0) enough.abort()
+      else if (latencies.count > 0) end()
+    }
+    const report = await runLoad({ ...options, onRow, signal: enough.signal })
     expect(report.latencies.all.count).toBeGreaterThan(0)
     expect(report.errors['connection-lost']).toBeGreaterThan(0)
     expect(report.check).toMatchObject({ keys: 0, lost: 0, overwritten: 0 })
@@ -244,6 +253,7 @@ describe('the command', () => {
       '200',
     ])
     onTestFinished(() => child.kill('SIGKILL'))
+    const closed = once(child, 'close')
     let output = ''
     child.stdout.on('data', (text) => {
       output += text
@@ -253,9 +263,10 @@ describe('the command', () => {
       progress += text
       if (!child.killed && /left/.test(progress)) child.kill('SIGINT')
     }
+    const [status] = await closed
     expect(output).toMatch(/none is missing/)
     expect(progress).toMatch(/stopping early/)
-    expect(child.exitCode ?? (await once(child, 'exit'))[0]).toBe(0)
+    expect(status).toBe(0)
     const connection = await Connection.open(serving.port)
     expect(await connection.say('DBSIZE')).toBe(0)
     await serving.end('SIGTERM')

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { runLoad } from '../../../dist/lab/load/index.js'
 import { keysLeft, openCluster } from '../../runtime/threads/cluster-helpers.js'
+import { runShort } from './short-run.js'
 
 const short = { seconds: 0.3, warmUpSeconds: 0, keys: 100, inFlight: 8 }
 const json = (data) => Buffer.from(JSON.stringify(data))
@@ -20,7 +21,7 @@ test('JSON values are stored unchanged', async () => {
     draw: () => ({ type: 'update', key: `page${Math.floor(Math.random() * 100)}`, change: next }),
     check: ({ key }, [value]) => (JSON.parse(value).count >= 0 ? undefined : `${key} has no count`),
   }
-  expect(await runLoad({ ...short, target, workload })).toMatchObject({ problems: [], check: { lost: 0 } })
+  expect(await runShort({ ...short, target, workload })).toMatchObject({ problems: [], check: { lost: 0 } })
 })
 
 test('the example of the documentation runs', async () => {
@@ -30,7 +31,7 @@ test('the example of the documentation runs', async () => {
   const [example] = /^ {4}const bytes = [\s\S]*?\n {4}}\n/m.exec(page)
   const file = join(dir, 'visits.mjs')
   writeFileSync(file, example)
-  const report = await runLoad({ ...short, target: await openCluster(), workload: file })
+  const report = await runShort({ ...short, target: await openCluster(), workload: file })
   expect(report).toMatchObject({ problems: [], check: { lost: 0 } })
 })
 
@@ -39,8 +40,9 @@ describe('an invalid workload fails the run', () => {
   const initial = (index) => ({ key: `page${index}`, value: Buffer.from('0') })
   const drawing = (operation) => ({ initial, draw: () => operation })
   const broken = () => JSON.parse('{')
+  // The failure stops the run, so its duration only limits the wait for the first operation.
   const expectRefused = (target, workload, reason) =>
-    expect(runLoad({ ...short, target, workload })).rejects.toMatchObject({
+    expect(runLoad({ ...short, seconds: 60, target, workload })).rejects.toMatchObject({
       code: 'load-failed',
       message: expect.stringMatching(reason),
     })

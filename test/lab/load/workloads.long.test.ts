@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Cluster } from '../../../dist/index.js'
 import { runLoad } from '../../../dist/lab/load/index.js'
 import { workloads } from '../../../dist/lab/load/workload-source.js'
+import { runShort } from './short-run.js'
 
 let cluster: Awaited<ReturnType<typeof Cluster.open>>
 beforeAll(async () => {
@@ -15,7 +16,7 @@ afterAll(() => cluster.close())
 const short = { seconds: 0.25, warmUpSeconds: 0, keys: 300, inFlight: 16 }
 
 test.each(Object.keys(workloads))('%s runs without losing a write', async (workload) => {
-  const report = await runLoad({ ...short, target: cluster, workload })
+  const report = await runShort({ ...short, target: cluster, workload })
   expect(report).toMatchObject({ problems: [], wrong: 0, failed: 0 })
   expect(report.operations).toBeGreaterThan(0)
 })

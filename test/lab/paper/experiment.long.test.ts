@@ -20,16 +20,18 @@ test('a durable put waits for the slow disk', async () => {
 })
 
 test('background work is throttled during requests, unless the experiment disables yielding', async () => {
-  const slicesWith = async (experiment?: Experiment) => {
+  let puts = 0
+  const slicesWith = async (putsMax: number, experiment?: Experiment) => {
     const cluster = await opened(experiment)
     const bucket = cluster.bucket('default')
-    for (let tries = 0; tries < 500; tries++) {
+    for (puts = 0; puts < putsMax; puts++) {
       await bucket.put('a', 1)
       const { slices } = cluster.status().nodes[0] as { readonly slices: number | undefined }
       if (slices !== undefined) return slices
     }
     return undefined
   }
-  expect(await slicesWith()).toBeGreaterThan(0)
-  expect(await slicesWith({ yields: false })).toBeUndefined()
+  // A node adjusts and reports its limit on timers, so a faster disk needs more puts.
+  expect(await slicesWith(Number.POSITIVE_INFINITY)).toBeGreaterThan(0)
+  expect(await slicesWith(Math.max(500, puts), { yields: false })).toBeUndefined()
 })

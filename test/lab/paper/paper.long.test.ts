@@ -65,11 +65,16 @@ describe('ringspun paper', () => {
     const child = spawn(process.execPath, [command, 'paper', ...given], {
       stdio: ['ignore', 'ignore', 'pipe'],
     })
+    let progress = ''
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
-      if (text.includes('section-6.3')) child.kill('SIGINT')
-      if (text.includes('stopping')) child.kill('SIGHUP')
+      progress += text
+      if (!text.includes('section-6.3')) return
+      // Send both signals at once, because the command writes its page soon after the first one.
+      child.kill('SIGINT')
+      child.kill('SIGHUP')
     })
     expect(await once(child, 'close')).toEqual([130, null])
+    expect(progress).toContain('stopping')
     expect(readdirSync(dir)).toEqual([])
   })
 
