@@ -38,7 +38,8 @@ describe('options are checked before anything is created', () => {
       /warn listening on ::ffff:127\.0\.0\.1 without a password: every client/,
     )
     const closed = await serve('--dir', temporary(), ...few, '--quiet')
-    expect((await closed.end('SIGTERM')).stderr).toBe('')
+    // On a busy machine, the server may warn about a slow node.
+    expect((await closed.end('SIGTERM')).stderr.replaceAll(/^.* is slow: .*\n/gm, '')).toBe('')
   })
 })
 

@@ -28,7 +28,9 @@ function copyWith(packages: readonly string[]): string {
 async function run(home: string, ...args: readonly string[]): Promise<string> {
   // This directory holds the JavaScript dependencies of the RocksDB package.
   const env = { ...process.env, NODE_PATH: join(home, 'needed') }
-  return (await promisify(execFile)(process.execPath, args, { cwd: home, env })).stdout.trim()
+  const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: home, env })
+  // Some programs print their warnings, which include those about slow nodes on a busy machine.
+  return stdout.replaceAll(/^.* is slow: .*\n/gm, '').trim()
 }
 
 /** Makes Node.js behave like a version without `node:sqlite`. */

@@ -40,9 +40,15 @@ else if (way === 'threads') {
   })
   printLoads(await Promise.all(threads.map(answerOf)))
   await cluster.close()
-} else if (workers.isPrimary)
-  printLoads(await Promise.all(Array.from({ length: count }, () => answerOf(workers.fork()))))
-else {
+} else if (workers.isPrimary) {
+  // The cache is lost when its last process closes it, so no worker starts until all have opened it.
+  const forked = Array.from({ length: count }, () => workers.fork())
+  await Promise.all(forked.map(answerOf))
+  for (const worker of forked) worker.send('start')
+  printLoads(await Promise.all(forked.map(answerOf)))
+} else {
   const cluster = await Cluster.open({ dir, durability: 'memory', shared: { lingerMs: 0 }, partitions: 16 })
+  process.send('open')
+  await answerOf(process)
   process.send(await use(cluster), () => process.exit())
 }
