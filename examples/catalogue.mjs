@@ -9,7 +9,10 @@ const products = cluster.bucket('products', { conflicts: 'last-write-wins', n: 3
 const count = 20_000
 const edition = (price) => Array.from({ length: count }, (_, i) => [`product ${i}`, { price }])
 
-await products.putMany(edition(10))
+// A large batch can exceed the default timeout on a busy machine.
+const bulk = { timeout: 60_000 }
+
+await products.putMany(edition(10), bulk)
 console.log(`${count} products cost 10 each. While customers read, all of them get a new price.`)
 
 let reads = 0
@@ -27,7 +30,7 @@ async function customer() {
 }
 const customers = [customer(), customer()]
 const started = performance.now()
-await products.putMany(edition(12))
+await products.putMany(edition(12), bulk)
 const seconds = (performance.now() - started) / 1000
 isRefreshing = false
 await Promise.all(customers)
@@ -35,14 +38,16 @@ console.log(
   `Look: the refresh took ${seconds.toFixed(2)} s, during ${reads} reads, of which ${missing} found nothing.`,
 )
 
-const prices = (await products.getMany(edition().map(([key]) => key))).map(({ value }) => value.price)
+const allKeys = edition().map(([key]) => key)
+const prices = (await products.getMany(allKeys, bulk)).map(({ value }) => value.price)
 console.log(`After it, ${prices.filter((price) => price !== 12).length} products have an old price.`)
 
 console.log('\nThe trade-off: while one node is isolated, reads continue, but no write is acknowledged.')
 cluster.faults.isolate(2)
 console.log('Read:', (await products.get('product 1')).value)
-const change = () => products.put('product 1', { price: 15 }, { timeout: 1000 })
-await change().catch(({ outcome }) => console.log(`Write: ${outcome}, because one replica did not respond.`))
+const change = (options) => products.put('product 1', { price: 15 }, options)
+const { outcome } = await change({ timeout: 1000 }).catch((error) => error)
+console.log(`Write: ${outcome}, because one replica did not respond.`)
 cluster.faults.heal()
 await change()
 console.log('The node is back, and the retried write succeeds:', (await products.get('product 1')).value)

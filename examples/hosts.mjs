@@ -43,8 +43,9 @@ const hosts = await Promise.all(['oslo', 'rome'].map(openHost))
 const merge = (a, b) => [...new Set([...a, ...b])].sort()
 const [oslo, rome] = hosts.map((cluster) => cluster.bucket('carts', { home: 'all', merge }))
 
-await oslo.put('ann', ['milk'], { home: true })
-console.log('Ann adds milk in Oslo. Rome has:', (await rome.get('ann', { home: true })).value)
+const viaHome = { home: true, timeout: 30_000 }
+await oslo.put('ann', ['milk'], viaHome)
+console.log('Ann adds milk in Oslo. Rome has:', (await rome.get('ann', viaHome)).value)
 
 server.kill()
 await once(server, 'exit')
