@@ -18,6 +18,7 @@ const usual = [
   'quorum-lost',
   'unavailable',
   'deadline',
+  'expired',
   'overloaded',
   'recovering',
   'too-many-siblings',

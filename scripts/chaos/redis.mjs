@@ -55,7 +55,9 @@ function bucketOf(clients) {
       return await Promise.all(commands.map((command) => client.call(...command)))
     } catch (error) {
       const code = /^[A-Z]+ ([a-z-]+):/.exec(error.message)?.[1]
-      throw Object.assign(error, { code: code ?? (client.status === 'ready' ? error.message : 'closed') })
+      // After a failed write, ioredis refuses commands but stays 'ready' until the socket emits 'close'.
+      const isOpen = client.status === 'ready' && client.stream.writable
+      throw Object.assign(error, { code: code ?? (isOpen ? error.message : 'closed') })
     }
   }
   const write = async (key, value, ...command) => {

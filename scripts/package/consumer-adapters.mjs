@@ -61,11 +61,15 @@ async function nextCaches() {
 async function withServer(command, argsFor, use) {
   if (spawnSync(command, ['--version']).status !== 0) return undefined
   const port = await freePort()
-  const server = spawn(command, argsFor(port), { stdio: 'ignore' })
+  const server = spawn(command, argsFor(port), { stdio: ['ignore', 'pipe', 'pipe'] })
+  let log = ''
+  for (const stream of [server.stdout, server.stderr]) stream.on('data', (chunk) => (log += chunk))
   const ended = once(server, 'exit')
   try {
-    await sleep(2_000)
-    if (server.exitCode !== null) throw new Error(`${command} exited with ${server.exitCode}`)
+    for (let tries = 0; !/Ready to accept connections|Listening for client connections/.test(log); tries++) {
+      if (server.exitCode !== null || tries === 1_200) throw new Error(`${command} did not start: ${log}`)
+      await sleep(50)
+    }
     return await use(port)
   } finally {
     server.kill()
