@@ -173,6 +173,15 @@ function connectionTo(store, drops = () => false) {
   }
 }
 
+/** Runs the client until it has done enough. A run of fixed length could end before its first operation. */
+async function runUntil(client, isDone) {
+  const startAt = Number(process.hrtime.bigint() / 1_000_000n)
+  const timer = setInterval(() => isDone() && client.end(), 5)
+  await client
+    .run({ startAt, fromMs: 0, untilMs: 60_000, warmUpMs: 0 }, async () => {})
+    .finally(() => clearInterval(timer))
+}
+
 async function lostBy(drops, connect = connectionTo) {
   const settings = {
     seed: 3,
@@ -185,7 +194,7 @@ async function lostBy(drops, connect = connectionTo) {
   }
   const store = new Map()
   const value = Buffer.alloc(40, 'x')
-  let isDrawn = false
+  const drawn = [0, 0]
   const clients = [0, 1].map(
     (client) =>
       new Client({
@@ -195,11 +204,7 @@ async function lostBy(drops, connect = connectionTo) {
           marks: true,
           initial: (index) => ({ key: `key${index}`, value }),
           draw: () => {
-            // On a slow machine there may be few operations, and key42 must be among them.
-            if (client === 0 && !isDrawn) {
-              isDrawn = true
-              return { type: 'put', key: 'key42', value }
-            }
+            drawn[client]++
             const key = `key${randomBelow(random, keys)}`
             const type = random()
             if (type < 0.4) return { type: 'get', key }
@@ -212,9 +217,7 @@ async function lostBy(drops, connect = connectionTo) {
       }),
   )
   for (const client of clients) await client.prepare()
-  const startAt = Number(process.hrtime.bigint() / 1_000_000n)
-  const part = { startAt, fromMs: 0, untilMs: 100, warmUpMs: 0 }
-  await Promise.all(clients.map((client) => client.run(part, async () => {})))
+  await Promise.all(clients.map((client, at) => runUntil(client, () => drawn[at] >= 10_000)))
   return checkLedgers(clients, { evictions: 0, wallShiftMs: 0 })
 }
 
@@ -276,8 +279,7 @@ describe('a run', () => {
       connect: async () => connectionTo(store),
     })
     await client.prepare()
-    const startAt = Number(process.hrtime.bigint() / 1_000_000n)
-    await client.run({ startAt, fromMs: 0, untilMs: 200, warmUpMs: 0 }, async () => {})
+    await runUntil(client, () => number === 200)
     const found = await checkLedgers([client], { evictions: 0, wallShiftMs: 0 })
     expect(found).toMatchObject({ lost: 0, uncertain: 0, overwritten: 1, examples: [] })
   })

@@ -177,7 +177,8 @@ describe('an operator', () => {
     expect(await hintsForTwo(cluster)).toBeGreaterThanOrEqual(kept)
     await cluster.admin.resumeHints(2)
     await until('they are delivered', () => cluster.status().nodes.every(({ hints }) => hints === 0))
-    expect(await cluster.admin.hints()).toEqual([])
+    // A node removes its record of the owner at the next delivery, when it finds no hints.
+    await expect.poll(() => cluster.admin.hints()).toEqual([])
     expect(await cluster.verify()).toMatchObject({ equal: true })
   })
 

@@ -29,12 +29,9 @@ test('three threads read and write the same keys, each over its own connection',
   // Reads from shared memory a write that another thread has just made.
   await three.do('get', { key: 'k', options: { r: 3 } })
   expect(await three.do('getSync', { key: 'k' })).toBe('two')
-  const status = (await two.do('status')) as ClusterStatus
-  expect([status.id, status.nodes.length, status.nodes.every(({ state }) => state === 'up')]).toEqual([
-    cluster.status().id,
-    3,
-    true,
-  ])
+  const status = async () => (await two.do('status')) as ClusterStatus
+  expect((await status()).id).toBe(cluster.status().id)
+  await expect.poll(async () => (await status()).nodes.map(({ state }) => state)).toEqual(['up', 'up', 'up'])
 })
 
 /**

@@ -40,11 +40,13 @@ describe('a module that the application preloads', () => {
     const env = { NODE_OPTIONS: `--require "${agent}" --max-old-space-size=500` }
     const args = ['--import', agent, '--no-warnings', program, 'preloaded', join(dir, 'data')]
     const child = begin(process.execPath, args, env)
-    const [said, errors, [status]] = await Promise.all([
+    const [said, logged, [status]] = await Promise.all([
       textOf(child, 'stdout'),
       textOf(child, 'stderr'),
       once(child, 'exit'),
     ])
+    // On a busy machine, any node may be reported as slow.
+    const errors = logged.replace(/^.*node \d+ is slow: .*\n/gm, '')
     expect({ status, said, errors }).toEqual({ status: 0, said: '{"value":1}\n', errors: 'loaded 0\n' })
   })
 

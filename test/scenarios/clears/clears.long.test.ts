@@ -82,17 +82,21 @@ interface Recorded {
 
 test('while all threads write and read, no read sees a value from before the last clear', async () => {
   const { cluster, hands } = await attachedWorkers(3, { dir: temporary() })
-  const until = Date.now() + 4_000
-  const recording = hands.map((hand, at) => hand.do('record', { name: `t${at}`, until }))
+  const all: Recorded[] = []
   const clears: Span[] = []
   const clock = () => Number(process.hrtime.bigint())
-  while (Date.now() < until) {
-    const begun = clock()
-    await cluster.bucket('default').clear()
-    clears.push({ begun, ended: clock() })
-    await new Promise((resolve) => setTimeout(resolve, 20))
+  // A busy machine may need more than one round for four clears.
+  for (let round = 0; clears.length < 4; round++) {
+    const until = Date.now() + 4_000
+    const recording = hands.map((hand, at) => hand.do('record', { name: `t${at}.${round}`, until }))
+    while (Date.now() < until) {
+      const begun = clock()
+      await cluster.bucket('default').clear()
+      clears.push({ begun, ended: clock() })
+      await new Promise((resolve) => setTimeout(resolve, 20))
+    }
+    all.push(...((await Promise.all(recording)) as Recorded[]))
   }
-  const all = (await Promise.all(recording)) as Recorded[]
   const putOf = new Map(all.flatMap(({ puts }) => puts).map((put) => [put.value, put]))
   for (const read of all.flatMap(({ reads }) => reads)) {
     for (const value of read.values) {
@@ -104,7 +108,6 @@ test('while all threads write and read, no read sees a value from before the las
     const mayBeGone = clears.some(({ begun, ended }) => ended > read.put.begun && begun < read.ended)
     if (!mayBeGone) expect(read.values).toContain(read.put.value)
   }
-  expect(clears.length).toBeGreaterThan(3)
 })
 
 test('a listing that is open while its bucket is cleared continues with the new keys', async () => {

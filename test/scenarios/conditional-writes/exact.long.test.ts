@@ -1,6 +1,7 @@
 // Locks and stock in exact buckets, on real threads under faults. `RINGSPUN_RUNS=100` races for 100,000
 // locks, and `RINGSPUN_RUNS=3` sells 1,200 items.
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { expect, it, onTestFinished } from 'vitest'
 import { startRedisServer } from '../../../dist/server/redis-server.js'
@@ -46,6 +47,8 @@ it('four Redis clients sell a stock of 1,000, and no more, while nodes die and s
       } catch (error) {
         if (String(error).includes('INDETERMINATE')) unknown++
         failures++
+        // Without a pause, refusals could use up all attempts while two nodes are restarting.
+        await sleep(20)
       }
     }
     throw new Error('the stock is never sold out')

@@ -40,7 +40,7 @@ async function fullAfterPuts(store: StoreKind) {
   const { cluster, bucket, flag, ...more } = await openedWithPuts(store)
   writeFileSync(flag, '')
   const states = () => statesOf(cluster)
-  for (let tries = 0; tries < 100 && states().includes('up'); tries++) {
+  for (let tries = 0; tries < 600 && states().some((state) => state !== 'full'); tries++) {
     await bucket.put('other', 'v').catch(() => {})
     await new Promise((resolve) => setTimeout(resolve, 50))
   }

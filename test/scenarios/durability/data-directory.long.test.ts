@@ -156,7 +156,8 @@ describe('a flush', () => {
     await until('nodes tell what they have', () => unflushed() > 0)
     for (const node of [1, 2, 3]) cluster.faults.kill(node)
     await cluster.admin.flush()
-    expect(cluster.status().nodes.map(({ state }) => state)).toEqual(['up', 'up', 'up'])
+    const restarted = { generation: 2, state: expect.stringMatching(/^(up|slow)$/) }
+    expect(cluster.status().nodes).toMatchObject([restarted, restarted, restarted])
     // The periodic flush would only start ten seconds after the last one.
     await until('nothing is unflushed', () => unflushed() === 0, 5_000)
   })

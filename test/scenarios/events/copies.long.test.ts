@@ -33,11 +33,12 @@ test('a copy maintained by a watch equals its bucket after nodes were killed', a
       else copy.set(event.key, await read(bucket, event.key))
     }
   })()
+  const ttl = 200
   const until = Date.now() + 15_000
   const write = async () => {
     for (let i = 0; Date.now() < until; i++) {
       const key = keys[Math.floor(Math.random() * keys.length)] as string
-      const written = i % 7 === 0 ? bucket.delete(key) : bucket.put(key, i, i % 5 === 0 ? { ttl: 200 } : {})
+      const written = i % 7 === 0 ? bucket.delete(key) : bucket.put(key, i, i % 5 === 0 ? { ttl } : {})
       await written.catch(() => sleep(10))
     }
   }
@@ -53,7 +54,9 @@ test('a copy maintained by a watch equals its bucket after nodes were killed', a
     for (const key of keys) if (copy.get(key) !== (await read(bucket, key))) wrong.push(key)
     return wrong
   }
-  for (let tries = 0; tries < 100 && (await differing()).length > 0; tries++) await sleep(50)
+  // The last values must expire first. Otherwise one could expire after the copy was found to be equal.
+  await sleep(ttl + 10)
+  for (let tries = 0; tries < 600 && (await differing()).length > 0; tries++) await sleep(50)
   expect(await differing()).toEqual([])
   expect(told).toBeGreaterThan(100)
   control.abort()

@@ -40,17 +40,16 @@ test('a watch reports the puts, deletes, expiries and clears of all threads, onc
   const { next } = await watch(cluster, { prefix: 'a' })
   const bucket = cluster.bucket('watched')
   const write = await writer(cluster)
+  // Events are ordered only per key, and a later write may replace an event that is still on its way.
   await bucket.put('a1', 1)
+  expect(await next()).toBe('put a1')
   await write('put', 'a2', 2)
+  expect(await next()).toBe('put a2')
   await bucket.put('b', 0)
   await write('delete', 'a1')
+  expect(await next()).toBe('delete a1')
   await bucket.put('a3', 3, { ttl: 50 })
-  expect([await next(), await next(), await next(), await next()]).toEqual([
-    'put a1',
-    'put a2',
-    'delete a1',
-    'put a3',
-  ])
+  expect(await next()).toBe('put a3')
   expect(await next()).toBe('expire a3')
   await write('clear')
   expect(await next()).toBe('clear')

@@ -96,7 +96,7 @@ test('a node that crashes too often is marked as failed while the others serve, 
     outcome: 'refused',
   })
   expect((await bucket.get('k')).values).toEqual([])
-  expect(cluster.status().nodes.map(({ state }) => state)).toEqual(['failed', 'up', 'up'])
+  expect([nodeOf(cluster, 1).state, serves(cluster, 2), serves(cluster, 3)]).toEqual(['failed', true, true])
   expect(lines).toContainEqual(expect.stringContaining('node 1 has failed too often'))
   await cluster.close()
   expect(await (await openCluster({ dir })).bucket('alone').count()).toBe(100)

@@ -40,14 +40,21 @@ test('an in-memory cluster closes while a killed node is still exiting', async (
 test('a node that is unresponsive for less than a second is not logged as slow', async () => {
   const lines: string[] = []
   const cluster = await openCluster({ log: (_level, text) => lines.push(text) })
-  const told = () => lines.filter((line) => line.includes('is slow'))
-  await cluster.faults.stall(1, 500)
-  await until('node 1 is slow', () => nodeOf(cluster, 1).state === 'slow')
-  await until('node 1 is up', () => nodeOf(cluster, 1).state === 'up')
-  expect(told()).toEqual([])
+  const told = (node: number) => lines.filter((line) => line.includes(`node ${node} is slow`))
+  // A busy machine can stretch the stall beyond a second, so the test needs one that really was shorter.
+  let lastBeat: number
+  do {
+    lines.length = 0
+    lastBeat = cluster.machine.status.lastBeat(1)
+    await cluster.faults.stall(1, 500)
+    await until('node 1 is slow', () => nodeOf(cluster, 1).state === 'slow')
+    await until('node 1 is up', () => nodeOf(cluster, 1).state === 'up')
+  } while (now() - lastBeat >= 1_000)
+  expect(told(1)).toEqual([])
+  lines.length = 0
   await cluster.faults.stall(2, 1_500)
-  await until('the log names node 2', () => told().length > 0)
-  expect(told()).toEqual([expect.stringMatching(/^node 2 is slow: .* for 1\d{3} ms$/)])
+  await until('the log names node 2', () => told(2).length > 0)
+  expect(told(2)).toEqual([expect.stringMatching(/^node 2 is slow: .* for 1\d{3} ms$/)])
 })
 
 test('no node counts as slow at the moment when a request wakes an idle cluster', async () => {

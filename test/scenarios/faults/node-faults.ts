@@ -109,7 +109,8 @@ function isolateNodes(open: Open): void {
     await until('it is suspected by this thread', () => statesSeen(cluster)[1] === 'suspected')
     await fill(cluster, count, { w: 3, dw: 0 })
     // The node is up, and the supervisor has not acted.
-    expect(nodeOf(cluster, 1)).toMatchObject({ state: 'up', generation: 1 })
+    await until('node 1 is up', () => nodeOf(cluster, 1).state === 'up')
+    expect(nodeOf(cluster, 1).generation).toBe(1)
     cluster.faults.heal()
     await until('it is heard again', () => statesSeen(cluster)[1] === 'up')
     await healed(cluster)

@@ -18,7 +18,9 @@ test('hints for a node that has left the cluster can be paused, resumed and drop
   await admin.commit()
   await until('it has left', () => !admin.ring().nodes.some(({ node }) => node === 2), 30_000)
   const owners = async () => new Set((await admin.hints()).map(({ owner }) => owner))
-  expect(await owners()).toEqual(new Set([2]))
+  // On a busy machine, hints for other nodes may still await delivery.
+  await expect.poll(async () => [...(await owners())].filter((owner) => owner !== 2)).toEqual([])
+  expect(await owners()).toContain(2)
 
   await admin.pauseHints(2)
   await admin.dropHints(2)

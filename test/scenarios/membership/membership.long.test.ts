@@ -145,7 +145,7 @@ describe('membership changes on real threads', () => {
     expect(plan).toMatchObject({ changes: [{ kind: 'replace', node: 3, successor: 4 }] })
     await cluster.admin.commit()
     expect(() => cluster.admin.plan({ join: 1 })).toThrow(/earlier membership change is still in progress/)
-    await untilSettled(cluster)
+    await untilSettled(cluster, [1, 2, 4])
     expect(cluster.admin.ring().nodes.map(({ node }) => node)).toEqual([1, 2, 4])
     for (const [i, key] of keys.entries()) expect((await bucket.get(key, { r: 3 })).values).toEqual([i])
     expect(await cluster.verify()).toMatchObject({ equal: true })
@@ -212,7 +212,7 @@ describe('gossip between nodes', () => {
     await cluster.faults.stall(3, 2_000)
     cluster.admin.plan({ join: 1 })
     await cluster.admin.commit()
-    await untilSettled(cluster)
+    await untilSettled(cluster, [1, 2, 3, 4, 5])
     expect(members(cluster, 0)).toEqual([1, 2, 3, 4, 5])
     const { epoch } = cluster.admin.ring()
     await until('all nodes have the ring', () =>

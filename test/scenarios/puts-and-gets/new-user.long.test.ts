@@ -82,9 +82,11 @@ test('a merge function that would never be called is refused', async () => {
 
 test('a write that is acknowledged while the thread is blocked does not time out', async () => {
   const bucket = (await openCluster()).bucket<number>('busy', lastWins)
-  const put = bucket.put('k', 1, { timeout: 100 })
+  // The nodes must meet the deadline, and their first put is by far the slowest.
+  await bucket.put('k', 0, { w: 3 })
+  const put = bucket.put('k', 1, { timeout: 1_000 })
   await new Promise((resolve) => setImmediate(resolve))
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 700)
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_600)
   expect((await put).w).toBeGreaterThan(1)
 })
 

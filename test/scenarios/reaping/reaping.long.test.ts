@@ -38,7 +38,7 @@ test('deleted and expired objects are removed from all nodes, and do not come ba
   await Promise.all(keys.slice(0, 50).map((key) => sessions.put(key, 'short', { ttl: 500 })))
   for (const key of keys.slice(1)) await bucket.delete(key)
   await until('all but one are forgotten', () => sum(cluster, 'objects') === 3, 60_000)
-  expect(sum(cluster, 'reaped')).toBeGreaterThanOrEqual(keys.length - 1 + 50)
+  await expect.poll(() => sum(cluster, 'reaped')).toBeGreaterThanOrEqual(keys.length - 1 + 50)
   await bucket.put('k1', 'new')
   await cluster.close()
 

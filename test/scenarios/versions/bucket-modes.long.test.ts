@@ -28,7 +28,8 @@ async function life(options: ClusterOptions, use: (cluster: Cluster) => Promise<
   const log = (level: string, text: string) => (level === 'info' ? undefined : said.push(text))
   const cluster = await Cluster.open({ ...quick, ...options, log })
   await use(cluster).finally(() => cluster.close())
-  return said
+  // On a busy machine, any node may be reported as slow.
+  return said.filter((text) => !/^node \d+ is slow: /.test(text))
 }
 
 test('two blind puts leave one value in a last-write-wins cluster, and two otherwise', async () => {
