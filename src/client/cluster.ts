@@ -350,8 +350,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       // A later version may place partitions differently, so the placement is stored.
       if (isNewRing) this.membership.write()
       await this.machine.openAll()
-      // Sleep between polls, because the nodes need the CPUs.
-      while (!this.allThreadsKnowAllNodes()) await new Promise((resolve) => setTimeout(resolve, 1))
+      await this.untilAllUp()
       if (this.buckets_.needsModes) this.keepModes()
       for (const repair of this.directory?.repair() ?? []) this.settings.log('warn', repair)
       this.declarations.startSweeping()
@@ -366,6 +365,20 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   private keepModes(): void {
     const others = this.buckets_.takeFound(latestModes(this.modes.splice(0)))
     if (others.length > 0) this.settings.log('warn', keptModesText(this.settings, others))
+  }
+
+  /** A node may exit after it has started. This waits for its restart, unless that cannot succeed. */
+  private async untilAllUp(): Promise<void> {
+    while (!this.allThreadsKnowAllNodes()) {
+      const exited = this.dispatcher.view?.nodes.filter(({ state }) => state === 'down' || state === 'failed')
+      const loss = exited?.length ? await this.directory?.loss() : undefined
+      if (loss !== undefined) throw loss
+      const node = exited?.find(({ state }) => state === 'failed')?.node
+      if (node !== undefined)
+        throw new RingspunError('node-failed', `node ${node} exited repeatedly during startup`, { node })
+      // Sleep between polls, because the nodes need the CPUs.
+      await new Promise((resolve) => setTimeout(resolve, 1))
+    }
   }
 
   /** Until every thread knows that all nodes are up, requests could be refused unnecessarily. */
