@@ -20,7 +20,8 @@ function seededFiles() {
 
 const suites = {
   // Most long tests keep several threads busy. With more files at once, requests time out on two cores.
-  long: { env: {}, args: () => ['--maxWorkers=3', '.long.test', ...seededFiles()] },
+  // The flag --maxWorkers would not override the value that the projects inherit from the configuration.
+  long: { env: { VITEST_MAX_WORKERS: '3' }, args: () => ['.long.test', ...seededFiles()] },
   coverage: {
     env: { RINGSPUN_SEEDS: '300' },
     args: () => ['--coverage', 'test/scenarios', 'test/lab/sim/simulate.test.ts', 'test/lab/paper'],
