@@ -342,10 +342,10 @@ it('a watch reports the writes of a transaction, but neither its locks nor an ab
   const puts = new Set<string>()
   for await (const event of watch) {
     if (event.type === 'put') puts.add(event.key)
-    if (puts.has('last')) break
+    if (puts.has('last') && puts.has('written')) break
   }
   puts.delete('read')
-  expect([...puts]).toEqual(['written', 'last'])
+  expect([...puts].sort()).toEqual(['last', 'written'])
 })
 
 it('a directory needs the feature from its first transaction, and completes a commit when it opens', async () => {

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { expect, onTestFinished } from 'vitest'
+import { onTestFinished } from 'vitest'
 import type { SharedClusterOptions } from '../../dist/index.js'
 import { temporary, until } from '../runtime/threads/cluster-helpers.js'
 
@@ -50,7 +50,8 @@ export class Member {
 
   async do(order: string, what: object = {}): Promise<unknown> {
     const { result, code, text } = await this.say(order, what)
-    expect(code, `${order} in the process: ${text}`).toBeUndefined()
+    if (code !== undefined)
+      throw new Error(`${order} failed in the process with ${code}: ${text}`, { cause: { code } })
     return result
   }
 

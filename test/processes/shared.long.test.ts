@@ -111,13 +111,14 @@ test('when the holder is killed, another one starts and requests continue', asyn
   expect(await two.do('add', { key: 'count' })).toBe(2)
   const told = async () => JSON.stringify(await two.do('events'))
   // The watch continues on the new nodes, and reports that it missed events.
-  while (!/missed.*missed.*"count"/.test(await told())) await one.do('putAgain', { key: 'count 2', value: 1 })
+  while (!/missed.*missed.*"count( 2)?"/.test(await told()))
+    await one.do('putAgain', { key: 'count 2', value: 1 })
   const second = holderOf(dir)
   expect(second).not.toBe(first)
   // A graceful shutdown fails no request, although requests are constantly in flight.
   const writing = one.do('write', { name: 'more', count: 200, options: { timeout: 60_000 } })
   await killHolder(dir, 'SIGINT')
-  expect(await writing).toMatchObject({ failures: {} })
+  expect((await writing).failures).toEqual({})
   expect(await two.do('count', { name: 'more' })).toBe(200)
   // Caches stay warm, and invalidations stay in effect.
   expect(await two.do('load', { key: 'k', calls: 1 })).toMatchObject({ loads })

@@ -2,7 +2,7 @@
 
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
-import { expect, onTestFinished } from 'vitest'
+import { onTestFinished } from 'vitest'
 import type { ClusterHandle, ClusterOptions } from '../../../dist/index.js'
 import { openCluster } from '../../runtime/threads/cluster-helpers.js'
 
@@ -33,7 +33,7 @@ export class CommandWorker {
 
   async do(order: string, what: object = {}): Promise<unknown> {
     const { result, code } = await this.say(order, what)
-    expect(code, `${order} in the worker`).toBeUndefined()
+    if (code !== undefined) throw new Error(`${order} failed in the worker with ${code}`, { cause: { code } })
     return result
   }
 }
