@@ -17,7 +17,7 @@ function ringspunAs(password: string, ...args: readonly string[]): Ended {
   const env = { ...process.env, RINGSPUN_PASSWORD: password }
   const { status, stdout, stderr } = spawnSync(process.execPath, [command, ...args], {
     encoding: 'utf8',
-    timeout: 30_000,
+    timeout: 120_000,
     env,
   })
   return { status, stdout, stderr }

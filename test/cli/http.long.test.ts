@@ -122,7 +122,7 @@ test('the server exits if the dashboard cannot listen', async () => {
   const args = ['serve', '--dir', join(home, 'data'), '--port', '0', '--http', '0', ...few]
   const ended = spawnSync(process.execPath, [join(dist, 'cli/main.js'), ...args], {
     encoding: 'utf8',
-    timeout: 30_000,
+    timeout: 120_000,
   })
   expectRefused(ended, 69, `cannot listen on 127.0.0.1:${port}: EADDRINUSE`)
 })

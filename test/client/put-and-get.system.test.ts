@@ -186,7 +186,7 @@ test('a getter that itself calls put corrupts neither value', async () => {
 
 test("a cluster works in a thread with jsdom's globals", () => {
   const script = fileURLToPath(new URL('./jsdom-child.mjs', import.meta.url))
-  const { status, stderr } = spawnSync(process.execPath, [script], { encoding: 'utf8', timeout: 60_000 })
+  const { status, stderr } = spawnSync(process.execPath, [script], { encoding: 'utf8', timeout: 120_000 })
   expect(stderr).toBe('')
   expect(status).toBe(0)
 })

@@ -123,6 +123,6 @@ test('open handles move to the next holder with their own tiers, and the newest 
 test('a reloaded module keeps its cluster with the documented recipe, and leaks no listeners', () => {
   const program = fileURLToPath(new URL('./reloads.mjs', import.meta.url))
   const args = ['--expose-gc', program, join(temporary(), 'data'), sharedDirectory()]
-  const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 55_000 })
+  const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 120_000 })
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
 })

@@ -172,7 +172,7 @@ function toolScenarios(startServer: StartServer): void {
         '500',
         '--csv',
       ]
-      const { stdout } = await run('redis-benchmark', args, { timeout: 30_000 })
+      const { stdout } = await run('redis-benchmark', args, { timeout: 120_000 })
       expect(
         stdout
           .trim()

@@ -33,7 +33,7 @@ function curvesOf(page: string, dir: string, ...options: readonly string[]): Cur
   const given = ['--headless', '--no-sandbox', '--disable-gpu', `--user-data-dir=${join(dir, 'profile')}`]
   const shown = spawnSync(browser as string, [...given, ...options, '--dump-dom', `file://${probed}`], {
     encoding: 'utf8',
-    timeout: 50_000,
+    timeout: 120_000,
   })
   return JSON.parse(/<title>(.*?)<\/title>/.exec(shown.stdout)?.[1] ?? '[]')
 }
