@@ -55,11 +55,23 @@ async function ringspunStores(cluster) {
   const [pairs, singles] = ['pairs', 'singles'].map((name) => cluster.bucket(name, { exact: true }))
   const entries = Array.from({ length: keyCount }, (_, i) => [keyOf(i), 0])
   for (const bucket of [pairs, singles]) await retrying(() => bucket.putMany(entries, patient))
-  const keysOf = (i) => pairOf(i).map((key) => [pairs, key])
+  const indexed = cluster.bucket('indexed', { exact: true, indexes: { balance: ['balance'] } })
+  await retrying(() =>
+    indexed.putMany(
+      entries.map(([key, balance]) => [key, { balance }]),
+      patient,
+    ),
+  )
+  const transfer = ([a, b]) => [{ balance: a.balance - 1 }, { balance: b.balance + 1 }]
+  const keysOf = (i, bucket = pairs) => pairOf(i).map((key) => [bucket, key])
   return [
     {
       name: 'ringspun transaction',
       move: (i) => retrying(() => cluster.update(keysOf(i), ([a, b]) => [a - 1, b + 1], patient)),
+    },
+    {
+      name: 'ringspun transaction with an index',
+      move: (i) => retrying(() => cluster.update(keysOf(i, indexed), transfer, patient)),
     },
     {
       name: 'ringspun update of one key',
