@@ -8,7 +8,7 @@
 //     resolver.ts      what a reader or writer does when it meets a pending version
 //     batch-read.ts    consistent reads of several keys, without locks
 //     isolated-read.ts consistent pages and counts, which need a snapshot only if the bucket is busy
-//     snapshots.ts     consistent views of whole buckets; the other snapshot*.ts files are its parts
+//     snapshots.ts     consistent views of whole buckets; the other *snapshot*.ts files belong to it
 //     sweeper.ts       removes what dead clients have left behind
 
 import type { Key, Millis, Partition } from '../base/units.js'

@@ -113,7 +113,7 @@ export class Resolver {
     await this.keys.replace(key, object, this.beginUnlock(key, before, record), deadline)
   }
 
-  /** Returns the value with which to unlock a key, and counts the unlock if it is new (isolated-read.ts). */
+  /** Returns the value with which to unlock a key. A new value counts as an unlock (isolated-read.ts). */
   beginUnlock(key: Key, before: StoredObject | undefined, { writes }: CommitRecord): Value | undefined {
     if (!writes.has(key)) return valueIn(before)
     this.keys.ports.countUnlock(bucketOf(key))

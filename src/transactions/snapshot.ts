@@ -32,6 +32,7 @@ export interface Span {
 
 export class Snapshot {
   readonly keys: ExactKeys
+  onClose = () => {}
   private readonly resolver: Resolver
   private readonly registration: Registration
   private readonly timeoutMs: Millis
@@ -108,7 +109,9 @@ export class Snapshot {
         return object !== undefined && isLive(valueIn(object), wall) ? { key, object } : []
       })
     }
-    for await (const page of pages) {
+    for await (const rows of pages) {
+      // After a clear, the pages have the keys of a later generation, which the snapshot does not include.
+      const page = rows.filter(({ key }) => key.startsWith(prefix))
       const stored = await Promise.all(
         page.map(({ key, object }) => (isPending(object) ? this.decided(key) : object)),
       )
@@ -188,6 +191,7 @@ export class Snapshot {
 
   /** Never rejects. */
   close(): Promise<void> {
+    this.onClose()
     this.closing ??= this.registration.leave(this.timeoutMs)
     return this.closing
   }

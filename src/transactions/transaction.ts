@@ -246,6 +246,8 @@ export class Transaction {
 
   private async declare(keys: readonly Key[]): Promise<void> {
     for (const key of keys) {
+      const prepared = this.shared.earlySnapshots.prepare(bucketOf(key))
+      if (prepared !== undefined) await this.wait(prepared, 'a snapshot for the running loops')
       const declared = this.shared.ports.declare(bucketOf(key))
       if (declared !== undefined) await this.wait(declared, 'the data directory')
     }

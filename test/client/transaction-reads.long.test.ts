@@ -1,7 +1,7 @@
 // Ranges, counts and scans while transactions create, move and delete their entries. A transaction runs
 // between the requests of each read, whose result must match one state of a model.
 
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { limits } from '../../src/base/limits.js'
 import { randomBelow, seededRandom } from '../../src/base/random.js'
 import { readCursor } from '../../src/client/bucket/scan.js'
@@ -9,6 +9,7 @@ import type { LocalCluster } from '../../src/client/cluster.js'
 import { transactionsOf } from '../../src/client/transactions/ports.js'
 import { Attempt } from '../../src/transactions/attempt.js'
 import { seeds } from '../support/runs.js'
+import { abandon } from './abandoned-transaction.js'
 import { expectRefused, openShared } from './helpers.js'
 
 type Entry = [key: string, rank: number]
@@ -21,6 +22,7 @@ const text = { ...patient, keyType: 'text' } as const
 const keyOf = (at: number) => `key ${String(at).padStart(4, '0')}`
 const byKey = (a: Entry, b: Entry) => (a[0] < b[0] ? -1 : 1)
 const byRank = (a: Entry, b: Entry) => a[1] - b[1] || byKey(a, b)
+const openSnapshots = async () => (await snapshots.registry.read(ports.now() + patient.timeout)).size
 let buckets = 0
 
 async function entriesIn(items): Promise<Entry[]> {
@@ -158,23 +160,58 @@ it('an iteration over an index includes a transaction that was about to commit w
   expect([before, [...model].sort(byRank)]).toContainEqual(found)
 })
 
-it('an iteration that moves each entry ahead of itself visits it once', async () => {
-  const { bucket, model, write } = await filled(30)
-  await write([keyOf(0), 0])
-  const visited: string[] = []
-  for await (const { key, value } of bucket.range({ ...text, index: 'rank', limit: 4 })) {
-    await write([key, value.rank + 100])
-    expect(visited.push(key)).toBeLessThanOrEqual(30)
-  }
-  expect(visited).toEqual([...model.keys()])
-})
+const loops = {
+  'an index': (bucket, options) => bucket.range({ ...text, ...options, index: 'rank', limit: 4 }),
+  'the key order': (bucket, options) => bucket.range({ ...text, ...options, limit: 4 }),
+  'a listing': (bucket, options) => bucket.entries({ ...text, ...options, limit: 2 }),
+}
 
-it("an iteration fails if the bucket's first transaction runs during it", async () => {
-  const { bucket, write } = await filled(3)
-  const entries = bucket.range({ ...text, limit: 1 })[Symbol.asyncIterator]()
-  await entries.next()
-  await write([keyOf(0), 5], [keyOf(2), 5])
-  await expectRefused(() => entriesIn(entries), 'unavailable')
+describe.each(Object.entries(loops))('a loop over %s', (_, loop) => {
+  it.each([true, false])(
+    'sees none of the transactions of its body (the first ones: %s)',
+    async (areFirst) => {
+      const { bucket, model, write } = await filled(30)
+      if (!areFirst) await write([keyOf(0), 0])
+      const before = [...model]
+      const visited: Entry[] = []
+      for await (const { key, value } of loop(bucket)) {
+        await write([key, value.rank + 100], [keyOf(29 - value.rank), undefined], [`new ${key}`, 50])
+        expect(visited.push([key, value.rank])).toBeLessThanOrEqual(30)
+      }
+      expect(visited.sort(byKey)).toEqual(before)
+      await expect.poll(openSnapshots).toBe(0)
+    },
+  )
+
+  it("fails if another client runs the bucket's first transaction", async () => {
+    const { bucket } = await filled(30)
+    const entries = loop(bucket)[Symbol.asyncIterator]()
+    await entries.next()
+    await abandon(cluster, bucket.name, { [keyOf(0)]: undefined }, true, 60_000)
+    await expectRefused(() => entriesIn(entries), 'unavailable')
+  })
+
+  it('sees nothing of a transaction that follows a clear', async () => {
+    const { bucket, model, write } = await filled(30)
+    await write([keyOf(0), 0])
+    const entries = loop(bucket)[Symbol.asyncIterator]()
+    await entries.next()
+    await bucket.clear(patient)
+    await write(...[...model.keys()].map((key) => [key, 100]))
+    expect((await entriesIn(entries)).filter(([, rank]) => rank === 100)).toEqual([])
+  })
+
+  it('releases its snapshot when it is aborted', async () => {
+    const { bucket, write } = await filled(30)
+    await write([keyOf(0), 0])
+    const controller = new AbortController()
+    const entries = loop(bucket, { signal: controller.signal })[Symbol.asyncIterator]()
+    await entries.next()
+    expect(await openSnapshots()).toBeGreaterThan(0)
+    controller.abort()
+    await expect.poll(openSnapshots).toBe(0)
+    await expectRefused(() => entriesIn(entries), 'aborted')
+  })
 })
 
 it('a page of a quiet bucket needs no snapshot, and concurrent iterations share one', async () => {

@@ -144,14 +144,14 @@ describe('a transaction', () => {
     }
   }, 120_000)
 
-  it('fails a listing that was in progress at the first transaction of its bucket', async () => {
+  it('fails a listing that was in progress when another client ran the first transaction', async () => {
     const bucket = fresh<number>()
     const names = Array.from({ length: 40 }, (_, at) => `key ${at}`)
     await bucket.putMany(names.map((key) => [key, 1]))
     const listing = bucket.entries({ keyType: 'text' })
     const { value: first } = await listing.next()
     const other = names.find((key) => key !== first.key) as string
-    await cluster.update(keysOf(bucket, first.key, other), () => [0, 2], patient)
+    await abandon(cluster, bucket.name, { [first.key]: 0, [other]: 2 }, true, 60_000)
     await expectRefused(() => all(listing), 'unavailable')
     expect(await all(bucket.keys())).toHaveLength(40)
   })

@@ -60,4 +60,12 @@ test('MGET and EXISTS of many keys see a transaction whole, although one runs af
   expect(values.filter((value) => value !== null)).toEqual(['token'])
   expect(await connection.say('EXISTS', ...keys)).toBe(1)
   expect(spy.mock.calls.length).toBeGreaterThan(6)
+
+  await connection.say('HSET', 'hash', 'field', '1')
+  await connection.say('SADD', 'emptied', 'member')
+  await connection.say('SREM', 'emptied', 'member')
+  const ofType = async (type) => (await connection.say('SCAN', '0', 'COUNT', '5000', 'TYPE', type))[1]
+  expect([await ofType('hash'), await ofType('set')]).toEqual([['hash'], []])
+  expect(await ofType('string')).toHaveLength(1)
+  expect(await connection.say('DBSIZE')).toBe(2)
 })

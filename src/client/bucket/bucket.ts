@@ -5,7 +5,7 @@ import { RingspunError } from '../../base/errors.js'
 import type { Key, Millis, NodeId } from '../../base/units.js'
 import { encodeContext } from '../../core/versions/context-codec.js'
 import { mergeAll } from '../../core/versions/merge-function.js'
-import type { Context, StoredObject } from '../../core/versions/object.js'
+import type { Context, Sibling, StoredObject } from '../../core/versions/object.js'
 import type {
   Bucket,
   BucketOptions,
@@ -183,6 +183,11 @@ export class ClusterBucket<T> implements Bucket<T> {
   scan<K extends keyof KeyTypes = 'bytes'>(options: PageOptions<K> = {}): Promise<ScanPage<T, K>> {
     const scan = () => scanPage(this, this.core, options, (object) => this.valuesOf(object))
     return traced('bucket', this, 'scan', scan)
+  }
+
+  /** Like `scan`, but each entry has the stored sibling instead of its value. The bucket must be exact. */
+  scanStored(options: PageOptions<'bytes'>): Promise<ScanPage<Sibling, 'bytes'>> {
+    return scanPage(this, this.core, options, ({ siblings }) => siblings)
   }
 
   keys<K extends keyof KeyTypes = 'bytes'>(options: ScanOptions<K> = {}): AsyncIterable<KeyTypes[K]> {

@@ -38,7 +38,7 @@ export class RangeReader<T, K extends keyof KeyTypes> {
   private readonly view: ReadView
   private readonly inSnapshot: SnapshotRange | undefined
   /** The part of the range that has not been read. */
-  private rest: Bounds
+  rest: Bounds
   /** Whether the index may still lack the values of transactions that have committed. */
   private mayLag: boolean
 
@@ -80,7 +80,15 @@ export class RangeReader<T, K extends keyof KeyTypes> {
     return true
   }
 
-  /** Reads the next page. The range ends early if the view is outdated. */
+  async *pages(): AsyncGenerator<ScanPage<T, K>> {
+    for (let hasMore = true; hasMore; ) {
+      const page = await this.nextPage()
+      hasMore = page.cursor !== undefined
+      yield page
+    }
+  }
+
+  /** Reads the next page. If the view is outdated, the page is incomplete, and the caller must discard it. */
   async nextPage(query = this.query): Promise<ScanPage<T, K>> {
     const { bucket, core, view } = this
     const { limit, isReverse, waits } = query

@@ -5,15 +5,22 @@
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
+import type { Bounds } from '../../core/indexing/pages.js'
 import { now } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
-import { snapshotView } from '../../transactions/isolated-read.js'
+import { type ReadView, snapshotView } from '../../transactions/isolated-read.js'
 import type { KeyTypes, ListedEntry, ScanPage } from '../api.js'
 import type { RangeBounds, RangeOptions, RangeResult } from '../api-listings.js'
 import type { ClusterCore } from '../core.js'
 import { explainPage } from '../explain.js'
 import { checkOptions, timeoutOf } from '../option-checks.js'
-import { firstTransactionError, openSnapshot, plainView, withIsolation } from '../transactions/reads.js'
+import {
+  firstTransactionError,
+  openSnapshot,
+  plainView,
+  startPlainLoop,
+  withIsolation,
+} from '../transactions/reads.js'
 import { checkBoundTypes } from './bound-types.js'
 import { countKeys } from './count.js'
 import { isTransient } from './partition-counts.js'
@@ -55,17 +62,16 @@ async function firstPage<T, K extends keyof KeyTypes>(
   core: ClusterCore,
   query: FirstQuery,
 ): Promise<ScanPage<T, K>> {
-  let isPastEnd = false
-  const read = () =>
+  const read = (bounds: Bounds, offset: number) =>
     withIsolation(core, bucket, query.waits, async (view) => {
-      const reader = new RangeReader<T, K>(bucket, core, query, view)
-      isPastEnd = !(await reader.skip(query.offset))
-      return isPastEnd ? { entries: [], cursor: undefined } : reader.nextPage()
+      const reader = new RangeReader<T, K>(bucket, core, { ...query, ...bounds }, view)
+      const start = (await reader.skip(offset)) ? reader.rest : undefined
+      return { start, page: start ? await reader.nextPage() : { entries: [], cursor: undefined } }
     })
-  const page = await read()
+  const { start, page } = await read(query, query.offset)
   await checkTypes(bucket, core, query)
-  if (page.entries.length > 0 || isPastEnd || query.waitMs === 0) return page
-  return (await untilEntry(bucket, core, query, read)) ?? page
+  if (page.entries.length > 0 || start === undefined || query.waitMs === 0) return page
+  return (await untilEntry(bucket, core, query, async () => (await read(start, 0)).page)) ?? page
 }
 
 /** Yields the pages of an iteration. `first` was read before it was known that the caller iterates. */
@@ -75,16 +81,25 @@ async function* allPages<T, K extends keyof KeyTypes>(
   query: FirstQuery,
   first: ScanPage<T, K>,
 ): AsyncGenerator<ScanPage<T, K>> {
-  if (first.cursor !== undefined && core.transactional.has(bucket.name))
-    return yield* snapshotPages<T, K>(bucket, core, query)
-  yield first
-  if (first.cursor === undefined) return
-  const rest = { ...query, ...boundsAfterCursor(query, first.cursor) }
-  const reader = new RangeReader<T, K>(bucket, core, rest, plainView)
-  for (let page = first; page.cursor !== undefined; ) {
-    page = await reader.nextPage()
-    if (core.transactional.has(bucket.name)) throw firstTransactionError(bucket.name)
-    yield page
+  if (first.cursor === undefined) return yield first
+  if (core.transactional.has(bucket.name)) return yield* snapshotPages<T, K>(bucket, core, query)
+  const readerAfter = (cursor: string, view: ReadView) =>
+    new RangeReader<T, K>(bucket, core, { ...query, ...boundsAfterCursor(query, cursor) }, view)
+  const loop = startPlainLoop(core, bucket.name)
+  try {
+    yield first
+    for (let cursor: string | undefined = first.cursor; cursor !== undefined; ) {
+      const page: ScanPage<T, K> = await readerAfter(cursor, plainView).nextPage()
+      if (core.transactional.has(bucket.name)) {
+        const snapshot = loop.snapshot()
+        if (snapshot === undefined) throw firstTransactionError(bucket.name)
+        return yield* readerAfter(cursor, snapshotView(snapshot)).pages()
+      }
+      cursor = page.cursor
+      yield page
+    }
+  } finally {
+    await loop.end()
   }
 }
 
@@ -97,11 +112,7 @@ async function* snapshotPages<T, K extends keyof KeyTypes>(
   const snapshot = await openSnapshot(core, query.waits)
   try {
     const reader = new RangeReader<T, K>(bucket, core, query, snapshotView(snapshot))
-    for (let hasMore = await reader.skip(query.offset); hasMore; ) {
-      const page = await reader.nextPage()
-      hasMore = page.cursor !== undefined
-      yield page
-    }
+    if (await reader.skip(query.offset)) yield* reader.pages()
   } finally {
     await snapshot.close()
   }
@@ -177,7 +188,7 @@ async function countRange<T>(bucket: Ranged<T>, core: ClusterCore, options: Rang
   const { timeout = countMsDefault } = options
   const query = queryOf(bucket, { ...options, timeout })
   const until = now() + timeout
-  // The lists show a key that a transaction has locked whatever the outcome is.
+  // The lists include locked keys, even if their transaction aborts.
   const mayHaveLocks = () => core.transactional.has(bucket.name)
   const counted = mayHaveLocks() ? -1 : await countFromLists(bucket, core, query, until - timeout / 2)
   await checkTypes(bucket, core, query)
@@ -190,6 +201,9 @@ async function countRange<T>(bucket: Ranged<T>, core: ClusterCore, options: Rang
       const { entries, cursor } = await reader.nextPage({ ...page, waits })
       count += entries.length
       if (cursor === undefined) return count
+      // The steps of a snapshot have timeouts of their own.
+      if (view.snapshot !== undefined && now() >= until)
+        throw new RingspunError('expired', `the timeout passed after ${count} keys were counted`)
     }
   })
 }

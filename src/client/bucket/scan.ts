@@ -156,7 +156,7 @@ async function fillPage<T, K extends keyof KeyTypes>(
   for (;;) {
     const cursors = nextCursors(at, core.partitions, width, live?.partitions)
     if (cursors.length === 0 || isOutdated()) return { entries, cursor: undefined }
-    const answers = await Promise.all(cursors.map((cursor) => readPartition(listing, cursor, snapshot)))
+    const answers = await Promise.all(cursors.map((cursor) => readPartition(listing, cursor, () => snapshot)))
     for (const [index, answer] of answers.entries()) {
       for (const entry of entriesOf(answer)) entries.push(entry)
       const { partition } = cursors[index] as PartitionCursor
@@ -233,7 +233,7 @@ function nextCursors(
 export async function readPartition(
   listing: Listing,
   cursor: PartitionCursor,
-  snapshot?: Snapshot,
+  snapshotOf: () => Snapshot | undefined,
 ): Promise<ScanAnswered> {
   const { bucket, core, prefix, form, waits } = listing
   if (!core.transactional.has(bucket.name)) {
@@ -242,10 +242,12 @@ export async function readPartition(
   }
   const limit = Math.min(listing.limit, limits.walkRowsMax)
   const { rows, next } = await readStoredPage({ ...listing, limit, form: 'objects' }, cursor)
+  const snapshot = snapshotOf()
   if (snapshot === undefined) return pageOf(await committedRows(core, rows, timeoutOf(waits)), form, next)
   const found: Row[] = []
   for await (const some of snapshot.readSpan({ ...cursor, prefix, last: next }, [rows])) found.push(...some)
-  return pageOf(found, form, next)
+  // The snapshot may still have images of keys that were cleared since.
+  return pageOf(prefix.startsWith(bucket.prefix) ? found : [], form, next)
 }
 
 export async function readStoredPage(

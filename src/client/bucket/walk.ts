@@ -10,11 +10,12 @@ import { keysIn } from '../../core/protocol/key-list.js'
 import type { PageForm, ScanAnswered } from '../../core/protocol/pages.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { now } from '../../runtime/threads/clock.js'
+import type { Snapshot } from '../../transactions/snapshot.js'
 import type { Bucket, KeyTypes, ListedEntry, PrefixOptions, ScanOptions } from '../api.js'
 import type { ClusterCore, PartitionCursor } from '../core.js'
 import { checkInteger, checkOptions, copyWaitOptions } from '../option-checks.js'
 import { pageOf } from '../transactions/locked-keys.js'
-import { firstTransactionError, openSnapshot } from '../transactions/reads.js'
+import { firstTransactionError, openSnapshot, startPlainLoop } from '../transactions/reads.js'
 import { countPartitions, partitionsFrom } from './partition-counts.js'
 import {
   entryMaker,
@@ -53,19 +54,26 @@ export function pagesOf(walk: Walk): AsyncGenerator<ScanAnswered> {
   return isWhole && bucket.properties.exact === true ? pagesBeforeTransactions(walk) : currentPages(walk)
 }
 
-/** Fails if the bucket's first transaction starts during the walk, because the walk could show half of it. */
+/** Fails if another thread starts the bucket's first transaction, because the walk could show half of it. */
 async function* pagesBeforeTransactions(walk: Walk): AsyncGenerator<ScanAnswered> {
   const { name } = walk.bucket
   const { core } = walk
+  const loop = startPlainLoop(core, name)
   let hasYielded = false
-  for await (const page of currentPages(walk)) {
-    if (core.transactional.has(name)) break
-    hasYielded = true
-    yield page
+  // Before the first page, the walk starts over instead, because its choice of partitions may be outdated.
+  const mustStop = () => core.transactional.has(name) && !(hasYielded && loop.snapshot() !== undefined)
+  try {
+    for await (const page of currentPages(walk, loop.snapshot)) {
+      if (mustStop()) break
+      hasYielded = true
+      yield page
+    }
+    if (!mustStop()) return
+  } finally {
+    await loop.end()
   }
-  if (!core.transactional.has(name)) return
-  if (!hasYielded) return yield* snapshotPages(walk)
-  throw firstTransactionError(name)
+  if (hasYielded) throw firstTransactionError(name)
+  yield* snapshotPages(walk)
 }
 
 /** Reads from a snapshot, which contains each transaction whole or not at all. */
@@ -86,26 +94,31 @@ async function* snapshotPages(walk: Walk): AsyncGenerator<ScanAnswered> {
     for (const partition of await snapshot.partitions(prefix, await livePartitions(walk))) {
       if (partition < from.partition) continue
       const after = partition === from.partition ? from.after : ''
-      for await (const rows of snapshot.readSpan(
-        { prefix, partition, after },
-        storedRows(partition, after),
-      )) {
-        // The snapshot may still have images of keys that were cleared since.
-        const current = rows.filter(({ key }) => key.startsWith(bucket.prefix))
-        if (current.length > 0) yield pageOf(current, form, undefined)
+      const pages = storedRows(partition, after)
+      for await (const rows of snapshot.readSpan({ prefix, partition, after }, pages)) {
+        // A clear has removed all the keys of the snapshot.
+        if (!prefix.startsWith(bucket.prefix)) return
+        if (rows.length > 0) yield pageOf(rows, form, undefined)
       }
     }
+  } catch (error) {
+    // An abort closes the snapshot, which would otherwise be reported as the cause.
+    core.requests.check(waits.signal)
+    throw error
   } finally {
     await snapshot.close()
   }
 }
 
-async function* currentPages(walk: Walk): AsyncGenerator<ScanAnswered> {
+async function* currentPages(
+  walk: Walk,
+  snapshotOf: () => Snapshot | undefined = () => undefined,
+): AsyncGenerator<ScanAnswered> {
   const { core, from } = walk
   const partitions = await livePartitions(walk)
   const inFlight: { readonly cursor: PartitionCursor; readonly answer: Promise<ScanAnswered> }[] = []
   const read = (cursor: PartitionCursor): void => {
-    const answer = readPartition(walk, cursor)
+    const answer = readPartition(walk, cursor, snapshotOf)
     // A failure surfaces when this page is awaited, or never if the application has left the loop.
     answer.catch(() => {})
     inFlight.push({ cursor, answer })

@@ -1,10 +1,12 @@
 // Runs the reads that must see each transaction whole or not at all, with the call's timeout and signal.
 
+import { onAbort } from '../../base/abort.js'
 import { isTemporary, RingspunError } from '../../base/errors.js'
 import type { Key } from '../../base/units.js'
 import { now } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
 import { readBatch } from '../../transactions/batch-read.js'
+import type { PlainLoop } from '../../transactions/early-snapshots.js'
 import { type ReadView, readIsolated } from '../../transactions/isolated-read.js'
 import type { Snapshot } from '../../transactions/snapshot.js'
 import type { Versions } from '../../transactions/transaction.js'
@@ -24,12 +26,18 @@ export function withIsolation<R>(
   read: (view: ReadView) => Promise<R>,
 ): Promise<R> {
   if (properties.exact !== true) return read(plainView)
-  return readIsolated(transactionsOf(core).ports, name, () => openSnapshot(core, waits), read)
+  const reading = readIsolated(transactionsOf(core).ports, name, () => openSnapshot(core, waits), read)
+  return core.transactional.has(name) ? unlessAborted(reading, waits) : reading
 }
 
-/** An iteration that started without a snapshot cannot continue, because it could show half a transaction. */
+/** Registers a loop over a bucket that has not had a transaction (transactions/early-snapshots.ts). */
+export function startPlainLoop(core: ClusterCore, bucket: string): PlainLoop {
+  return transactionsOf(core).earlySnapshots.startLoop(bucket)
+}
+
+/** A loop without a snapshot cannot continue, because it could show half a transaction. */
 export function firstTransactionError(bucket: string): RingspunError {
-  const reason = `bucket ${bucket} had its first transaction during the listing: start the listing again`
+  const reason = `bucket ${bucket} had its first transaction during the iteration: start the iteration again`
   return new RingspunError('unavailable', reason, { bucket })
 }
 
@@ -59,12 +67,14 @@ function asReadFailure(error: unknown): never {
   throw new RingspunError('expired', `the keys could not be read together: ${error.message}`, {}, error)
 }
 
-/** Opens a snapshot. The caller must close it. */
+/** Opens a snapshot. The caller must close it. The signal closes it too, even while a loop is suspended. */
 export async function openSnapshot(core: ClusterCore, waits: RequestOptions): Promise<Snapshot> {
   core.requests.check(waits.signal)
   const opening = transactionsOf(core).snapshots.open(timeoutOf(waits))
   try {
-    return await unlessAborted(opening, waits)
+    const snapshot = await unlessAborted(opening, waits)
+    snapshot.onClose = onAbort(waits.signal, () => void snapshot.close())
+    return snapshot
   } catch (error) {
     opening.then((snapshot) => snapshot.close()).catch(() => {})
     if (!isTemporary(error)) throw error

@@ -5,8 +5,10 @@
 // buckets.
 
 import { globMatches, literalPrefix, patternBytesMax } from '../../base/glob.js'
+import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import { writeAll } from '../../client/bucket/batch.js'
+import type { ClusterBucket } from '../../client/bucket/bucket.js'
 import { databasesInUse } from '../../client/databases.js'
 import type { Held } from '../../client/types/typed-keys.js'
 import { fieldsOf, namesOf } from '../../core/crdt/read.js'
@@ -104,10 +106,17 @@ async function scan({ server, bucket }: Session, args: Arguments): Promise<Reply
   if (number !== 0 && cursor === undefined) return error('ERR invalid cursor')
   const prefix = pattern && literalPrefix(pattern)
   const limit = Math.min(scanKeysMax, Math.max(scanKeysMin, count))
-  const page = await bucket.scan({ limit, cursor, prefix, values: false })
-  let keys = page.entries.map(({ key }) => key)
+  const own = bucket as ClusterBucket<Uint8Array>
+  // Reading the types separately could show half of a transaction.
+  const typed =
+    wanted !== undefined && own.isTransactional
+      ? await own.scanStored({ limit: Math.min(limit, limits.walkRowsMax), cursor, prefix })
+      : undefined
+  const page = typed ?? (await bucket.scan({ limit, cursor, prefix, values: false }))
+  const entries = typed?.entries.filter(({ value }) => typeName(value) === wanted) ?? page.entries
+  let keys = entries.map(({ key }) => key)
   if (pattern !== undefined) keys = keys.filter((key) => globMatches(pattern, key))
-  if (wanted !== undefined) {
+  if (wanted !== undefined && typed === undefined) {
     const names = await Promise.all(keys.map(async (key) => typeName(await heldAt(bucket, key))))
     keys = keys.filter((_, at) => names[at] === wanted)
   }
