@@ -8,6 +8,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { LocalCluster } from '../../src/client/cluster.js'
 import { transactionsOf } from '../../src/client/transactions/ports.js'
 import type { Bucket } from '../../src/index.js'
+import { createTransactionalBuckets, TransactionalBuckets } from '../../src/runtime/shared/generations.js'
 import { abandon } from './abandoned-transaction.js'
 import { errorOf, expectRefused, openShared, openSmall } from './helpers.js'
 
@@ -364,3 +365,15 @@ it('a directory needs the feature from its first transaction, and completes a co
   expect(second.buckets().map(({ name }) => name)).not.toContain('@commits')
   await second.close()
 }, 120_000)
+
+it('a takeover of the nodes repeats a read only if its bucket has had a transaction', () => {
+  const newTable = () => {
+    const table = new TransactionalBuckets(createTransactionalBuckets())
+    table.add('bank')
+    return table
+  }
+  const core = { transactional: newTable() }
+  const watches = ['bank', 'jobs'].map((bucket) => transactionsOf(core).ports.watchUnlocks(bucket))
+  core.transactional = newTable()
+  expect(watches.map((isOutdated) => isOutdated())).toEqual([true, false])
+})

@@ -127,8 +127,11 @@ class ClientPorts implements TransactionPorts {
   watchUnlocks(bucket: string): () => boolean {
     const { transactional } = this.core
     const number = transactional.numberOf(bucket)
-    // The table is replaced when another process takes over the nodes.
-    return () => this.core.transactional !== transactional || transactional.numberOf(bucket) !== number
+    // The table is replaced when another process takes over the nodes, and its counts start over.
+    return () =>
+      this.core.transactional === transactional
+        ? transactional.numberOf(bucket) !== number
+        : this.isDeclared(bucket)
   }
 
   lineOf(key: Key): Line {
