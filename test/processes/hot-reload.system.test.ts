@@ -92,7 +92,9 @@ test('closing a handle stops everything that was created through it, and leaves 
 
 test('open handles move to the next holder with their own tiers, and the newest one receives the log', async () => {
   const dir = sharedDirectory()
-  const watching = new Set<string>()
+  // A tier's new watch starts before its old one stops, so each watch is tracked separately.
+  const watches: { name: string; isActive: boolean }[] = []
+  const watching = () => watches.filter(({ isActive }) => isActive).map(({ name }) => name)
   const logged = new Set<string>()
   const openAs = async (name: string) => {
     const tier: Tier<number> = {
@@ -100,8 +102,11 @@ test('open handles move to the next holder with their own tiers, and the newest 
       set: async () => {},
       delete: async () => {},
       watch: () => {
-        watching.add(name)
-        return () => watching.delete(name)
+        const watch = { name, isActive: true }
+        watches.push(watch)
+        return () => {
+          watch.isActive = false
+        }
       },
     }
     const cluster = await open(dir, { log: () => logged.add(name) })
@@ -110,13 +115,15 @@ test('open handles move to the next holder with their own tiers, and the newest 
   const [oldest, newer, closed] = [await openAs('oldest'), await openAs('newer'), await openAs('closed')]
   await oldest.bucket.put('k', 1)
   await closed.cluster.close()
-  expect([...watching]).toEqual(['oldest', 'newer'])
+  expect(watching()).toEqual(['oldest', 'newer'])
 
   logged.clear()
   await killHolder(dir)
   for (const { bucket } of [oldest, newer]) expect((await bucket.get('k', patient)).value).toBe(1)
+  // Shared memory can serve those gets before the handles have moved.
+  await expect.poll(() => watches.length, patient).toBe(5)
   await expectRefused(() => closed.bucket.get('k'), 'closed')
-  expect([...watching]).toEqual(['oldest', 'newer'])
+  expect(watching()).toEqual(['oldest', 'newer'])
   await expect.poll(() => [...logged]).toEqual(['newer'])
 })
 
