@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { Connection, expectRefused, ringspun, serve, temporary } from '../cli/helpers.js'
 import { replaceFile } from '../storage/replace-file.js'
+import { withoutSlowWarnings } from '../support/slow-warnings.js'
 
 const few = ['--nodes', '3', '--partitions', '16', '--memory', '16']
 
@@ -39,7 +40,7 @@ describe('options are checked before anything is created', () => {
     )
     const closed = await serve('--dir', temporary(), ...few, '--quiet')
     // On a busy machine, the server may warn about a slow node.
-    expect((await closed.end('SIGTERM')).stderr.replaceAll(/^.* is slow: .*\n/gm, '')).toBe('')
+    expect(withoutSlowWarnings((await closed.end('SIGTERM')).stderr)).toBe('')
   })
 })
 

@@ -7,6 +7,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { some } from '../support/runs.js'
+import { withoutSlowWarnings } from '../support/slow-warnings.js'
 import { Connection, expectRefused, ringspun, serve, temporary } from './helpers.js'
 
 const few = ['--nodes', '3', '--partitions', '16', '--memory', '32'] as const
@@ -88,7 +89,7 @@ describe('ringspun serve', () => {
       const ended = await first.end(signal)
       expect(ended.status).toBe(0)
       // A busy machine slows the nodes down, and the server logs that.
-      expect(ended.stderr.replaceAll(/^.* is slow: .*\n/gm, '')).toBe('')
+      expect(withoutSlowWarnings(ended.stderr)).toBe('')
       await Promise.all(writers)
 
       const second = await serve('--dir', dir)

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { withoutSlowWarnings } from '../support/slow-warnings.js'
 import { blocksOf, manual, promisedOutput, root, textOf } from './pages.js'
 
 const node = promisify(execFile)
@@ -74,7 +75,7 @@ describe('the programs in the manual', () => {
       expect(promised.length).toBe(text.split('console.log(').length - 1)
       writeFileSync(join(dir, 'program.mjs'), text)
       const { stdout, stderr } = await node(process.execPath, ['program.mjs'], { cwd: dir })
-      expect(stderr.replaceAll(/^.* is slow: .*\n/gm, '')).toBe('')
+      expect(withoutSlowWarnings(stderr)).toBe('')
       expect(stdout.trimEnd().split('\n')).toEqual(promised)
     },
     300_000,

@@ -10,6 +10,7 @@ import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
 import { lockFile, unlockFile } from '../../dist/storage/file-lock.js'
 import { openCluster, temporary } from '../runtime/threads/cluster-helpers.js'
+import { withoutSlowWarnings } from '../support/slow-warnings.js'
 import { hasSqlite } from '../support/stores.js'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -30,7 +31,7 @@ async function run(home: string, ...args: readonly string[]): Promise<string> {
   const env = { ...process.env, NODE_PATH: join(home, 'needed') }
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: home, env })
   // Some programs print their warnings, which include those about slow nodes on a busy machine.
-  return stdout.replaceAll(/^.* is slow: .*\n/gm, '').trim()
+  return withoutSlowWarnings(stdout).trim()
 }
 
 /** Makes Node.js behave like a version without `node:sqlite`. */

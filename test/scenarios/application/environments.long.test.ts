@@ -10,6 +10,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { memoryDefault, nodesDefault } from '../../../src/client/default-sizes.js'
 import { threadFlags } from '../../../src/runtime/threads/thread-flags.js'
 import { temporary } from '../../runtime/threads/cluster-helpers.js'
+import { withoutSlowWarnings } from '../../support/slow-warnings.js'
 
 const program = fileURLToPath(new URL('./environments.mjs', import.meta.url))
 const command = fileURLToPath(new URL('../../../dist/cli/main.cjs', import.meta.url))
@@ -46,7 +47,7 @@ describe('a module that the application preloads', () => {
       once(child, 'exit'),
     ])
     // On a busy machine, any node may be reported as slow.
-    const errors = logged.replace(/^.*node \d+ is slow: .*\n/gm, '')
+    const errors = withoutSlowWarnings(logged)
     expect({ status, said, errors }).toEqual({ status: 0, said: '{"value":1}\n', errors: 'loaded 0\n' })
   })
 
