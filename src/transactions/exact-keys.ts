@@ -2,9 +2,10 @@
 // pending version.
 
 import { crc32 } from '../base/crc.js'
-import { isTemporary, RingspunError } from '../base/errors.js'
+import { RingspunError } from '../base/errors.js'
 import { bucketOf, bucketPrefix } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
+import { retry, sleep } from '../base/retry.js'
 import type { Key, Millis } from '../base/units.js'
 import { end } from '../core/indexing/pages.js'
 import { textsIn } from '../core/protocol/key-list.js'
@@ -24,7 +25,6 @@ export interface Value {
 }
 
 const noBytes = Buffer.alloc(0)
-const pauseMsMax: Millis = 200
 
 /** Returns the value of an object, even if it has expired. */
 export function valueIn(object: StoredObject | undefined): Value | undefined {
@@ -144,19 +144,12 @@ export class ExactKeys {
   }
 
   /** Repeats an idempotent step after temporary failures. At the deadline, it throws the last failure. */
-  async retry<R>(deadline: Millis, step: () => Promise<R>): Promise<R> {
-    for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
-      try {
-        return await step()
-      } catch (error) {
-        if (!isTemporary(error) || this.ports.now() + pauseMs >= deadline) throw error
-      }
-      await this.sleep(pauseMs)
-    }
+  retry<R>(deadline: Millis, step: () => Promise<R>): Promise<R> {
+    return retry(this.ports, { deadline }, step)
   }
 
   sleep(ms: Millis): Promise<void> {
-    return new Promise((resolve) => this.ports.after(ms, resolve))
+    return sleep(this.ports, ms)
   }
 
   /** Throws `expired` once the deadline has passed. */

@@ -97,7 +97,11 @@ const waitingLayers: readonly Layer[] = [
   'src/lab/sim/transactions',
 ]
 
+/** The retry policy, which those folders share with the client. It waits only on an injected clock. */
+const retryFile = 'src/base/retry.ts'
+
 export function mayWait(path: string): boolean {
+  if (path === retryFile) return true
   const layer = layerOf(path)
   return layer !== undefined && waitingLayers.includes(layer)
 }

@@ -2,14 +2,16 @@
 //
 // Invariant: notifications from other threads may be late or lost, so workers also poll.
 
+import { sleep } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
+import { threadClock } from '../../runtime/threads/clock.js'
 import { Alarm, type EventFields, QueueEvents } from './events.js'
 import { Front } from './front.js'
 import { JobIds } from './ids.js'
 import { Lists, quietMs } from './lists.js'
 import { idOf, isInTransition, keyOf, type Place, type StoredJob, waiting } from './records.js'
 import { Semaphore } from './semaphore.js'
-import { inChunks, type JobStore, pause } from './store.js'
+import { inChunks, type JobStore } from './store.js'
 import type { Wire } from './wire.js'
 
 /** Strings by name, as in BullMQ's own backends. */
@@ -80,7 +82,7 @@ export class JobQueue {
     for (;;) {
       const { value } = await this.store.inspect<StoredJob>(this.jobKey(id))
       if (value === undefined || !isInTransition(value) || accepts?.(value)) return value
-      if (!(await this.ports.complete(this, value))) await pause(pollMs)
+      if (!(await this.ports.complete(this, value))) await sleep(threadClock, pollMs)
     }
   }
 

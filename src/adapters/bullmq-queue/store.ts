@@ -6,29 +6,19 @@
 
 import { randomUUID } from 'node:crypto'
 import type { RingspunError } from '../../base/errors.js'
+import { retry } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import type { Bucket, Cluster } from '../../client/api.js'
+import { now, threadClock } from '../../runtime/threads/clock.js'
 import { indexes } from './records.js'
 
-/** Refusals that end when a node is back or less busy. */
-const transient: ReadonlySet<string> = new Set([
-  'unavailable',
-  'recovering',
-  'decider-changed',
-  'overloaded',
-  'expired',
-])
-const pauseMs: Millis = 50
+const pauseMsMax: Millis = 50
 
 /** How long an operation is retried. A worker retries the result of a job without limit (`endless`). */
 const patienceMs: Millis = 30_000
 export const endless: Millis = Number.POSITIVE_INFINITY
 /** Longer than `patienceMs`, because a retried insert may look for the tombstone. */
 const tombstoneMs: Millis = 60_000
-
-export function pause(ms: Millis): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms))
-}
 
 /** Application tests often fake `Date`, while the bucket expires keys by the real clock. */
 function expiryAfter(ms: Millis): Millis {
@@ -95,20 +85,9 @@ export class JobStore {
     return `${this.tag}${this.turn().toString(36)}`
   }
 
-  /** Retries transient failures. `isRepeated` is true when an earlier attempt may have taken effect. */
-  async persist<T>(attempt: (isRepeated: boolean) => Promise<T>, patience = patienceMs): Promise<T> {
-    const until = Date.now() + patience
-    for (let isRepeated = false; ; ) {
-      try {
-        return await attempt(isRepeated)
-      } catch (error) {
-        const { outcome, code } = error as Partial<RingspunError>
-        const isLost = outcome === 'indeterminate'
-        if (!(isLost || transient.has(code as string)) || Date.now() > until) throw error
-        isRepeated ||= isLost
-        await pause(pauseMs)
-      }
-    }
+  /** Retries temporary failures. `isRepeated` is true when an earlier attempt may have taken effect. */
+  persist<T>(attempt: (isRepeated: boolean) => Promise<T>, patience = patienceMs): Promise<T> {
+    return retry(threadClock, { deadline: now() + patience, pauseMsMax }, attempt)
   }
 
   /** Reads shared memory if possible, which may show a write that later fails. */

@@ -4,14 +4,16 @@
 // Invariant: of all workers that try to take a job, exactly one gets it.
 
 import type { JobJson } from 'bullmq'
+import { sleep } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
+import { threadClock } from '../../runtime/threads/clock.js'
 import { auditParent, familyOf, isReleasedEarly } from './children.js'
 import { extendLock } from './finish.js'
 import type { ClaimOutcome } from './front.js'
 import { type Limit, limitOf, type RateLimiter } from './limits.js'
 import type { JobQueue, Settings } from './queue.js'
 import { jsonOf, type StoredJob } from './records.js'
-import { pause, versionOf } from './store.js'
+import { versionOf } from './store.js'
 
 /** What BullMQ's worker expects: the job, its id, the rest of a rate limit, and when a delayed job is due. */
 export type Taken = [job: JobJson | null, id: string, limitedMs: Millis, dueAt: Millis]
@@ -208,7 +210,7 @@ async function claim(
   // back.
   if ((await queue.lists.first('active', concurrency + 1)).length <= concurrency) return result
   await giveBack(queue, result)
-  await pause(Math.random() * backOffMsMax)
+  await sleep(threadClock, Math.random() * backOffMsMax)
   return undefined
 }
 

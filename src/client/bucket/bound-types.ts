@@ -4,11 +4,10 @@
 // An index has no schema, and one field may hold several types. A bound is therefore rejected only if no
 // entry has its type, and the entries hold a type that it is easily mistaken for.
 
-import { RingspunError } from '../../base/errors.js'
+import { isTemporary, RingspunError } from '../../base/errors.js'
 import { type Bounds, end } from '../../core/indexing/pages.js'
 import { firstOrdered, keyAt, type TermType, termsOfType, typeOfTerm } from '../../core/indexing/terms.js'
 import type { ClusterCore } from '../core.js'
-import { isTransient } from './partition-counts.js'
 import type { GivenTerm, Query } from './range-query.js'
 
 /** Returns the first entry within the bounds. */
@@ -53,7 +52,7 @@ export function checkBoundTypes(
   }
   // The result is already available, so a check that cannot be completed does not fail the request.
   return check().catch((error: unknown) => {
-    if (!isTransient(error)) throw error
+    if (!isTemporary(error)) throw error
   })
 }
 

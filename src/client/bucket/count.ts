@@ -2,6 +2,7 @@
 // counting ten million keys takes as long as counting none. Partitions whose replicas disagree are queried
 // again, and then scanned. Counting with a prefix always scans.
 
+import { isTemporary } from '../../base/errors.js'
 import type { Millis, Partition } from '../../base/units.js'
 import type { TallyAnswered } from '../../core/protocol/key-list.js'
 import type { StoredObject } from '../../core/versions/object.js'
@@ -9,7 +10,7 @@ import { liveSiblings } from '../../core/versions/read.js'
 import { wall } from '../../runtime/threads/clock.js'
 import type { PrefixOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
-import { countPartitions, isTransient, partitionsFrom } from './partition-counts.js'
+import { countPartitions, partitionsFrom } from './partition-counts.js'
 import type { Scanned } from './scan.js'
 import { pagesOf, type Walk, walkOf } from './walk.js'
 
@@ -76,7 +77,7 @@ export async function countReachable(
   try {
     for await (const count of countsOf(bucket, core, options)) keys += count
   } catch (error) {
-    if (!isTransient(error)) throw error
+    if (!isTemporary(error)) throw error
   }
   return keys
 }

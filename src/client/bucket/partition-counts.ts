@@ -1,7 +1,7 @@
 // Asks the nodes how many live keys a bucket has in each partition (core/protocol/key-list.ts). They know
 // this without reading any keys.
 
-import { RingspunError } from '../../base/errors.js'
+import { isTemporary } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, Partition } from '../../base/units.js'
 import type { TallyAnswered } from '../../core/protocol/key-list.js'
@@ -43,18 +43,11 @@ export async function countPartitions(
       for (const partition of answer.live) counts.live.push(partition)
       for (const partition of answer.unknown) counts.unknown.push(partition)
     } catch (error) {
-      if (!isTransient(error)) throw error
+      if (!isTemporary(error)) throw error
       for (const partition of some) counts.unknown.push(partition)
     }
   }
   return counts
-}
-
-const transientCodes: ReadonlySet<string> = new Set(['deadline', 'expired', 'overloaded', 'unavailable'])
-
-/** Returns true for a transient error, caused by nodes that are not responding at the moment. */
-export function isTransient(error: unknown): boolean {
-  return error instanceof RingspunError && transientCodes.has(error.code)
 }
 
 export function partitionsFrom(first: Partition, count: number): Partition[] {

@@ -5,6 +5,7 @@
 // writes.
 
 import { limits } from '../../base/limits.js'
+import { timeLeft } from '../../base/retry.js'
 import type { Key } from '../../base/units.js'
 import { type Bounds, boundsAfter, boundsThrough, type Page } from '../../core/indexing/pages.js'
 import { keyAt, siblingsEntry } from '../../core/indexing/terms.js'
@@ -12,7 +13,7 @@ import { textsIn } from '../../core/protocol/key-list.js'
 import type { RangeAnswered } from '../../core/protocol/range.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { liveSiblings } from '../../core/versions/read.js'
-import { now, wall } from '../../runtime/threads/clock.js'
+import { now, threadClock, wall } from '../../runtime/threads/clock.js'
 import type { ReadView } from '../../transactions/isolated-read.js'
 import type { Snapshot } from '../../transactions/snapshot.js'
 import { SnapshotRange } from '../../transactions/snapshot-range.js'
@@ -96,7 +97,7 @@ export class RangeReader<T, K extends keyof KeyTypes> {
     const entries: ListedEntry<T, K>[] = []
     // A step does not fill the page if some of the proposed keys were deleted or have changed.
     for (;;) {
-      const left = { ...waits, timeout: Math.max(1, Math.ceil(until - now())) }
+      const left = { ...waits, timeout: timeLeft(threadClock, until) }
       const { entries: proposed, isCut } = await this.propose(limit - entries.length, left)
       if (view.isOutdated()) return { entries, cursor: undefined }
       const last = isCut ? proposed.at(-1) : undefined

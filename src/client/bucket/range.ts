@@ -2,11 +2,12 @@
 //
 // Invariant: a page, a count and a whole iteration each see a transaction whole or not at all.
 
-import { RingspunError } from '../../base/errors.js'
+import { isTemporary, RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
+import { timeLeft } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import type { Bounds } from '../../core/indexing/pages.js'
-import { now } from '../../runtime/threads/clock.js'
+import { now, threadClock } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
 import { type ReadView, snapshotView } from '../../transactions/isolated-read.js'
 import type { KeyTypes, ListedEntry, ScanPage } from '../api.js'
@@ -23,7 +24,6 @@ import {
 } from '../transactions/reads.js'
 import { checkBoundTypes } from './bound-types.js'
 import { countKeys } from './count.js'
-import { isTransient } from './partition-counts.js'
 import {
   boundsAfterCursor,
   boundsShape,
@@ -197,7 +197,7 @@ async function countRange<T>(bucket: Ranged<T>, core: ClusterCore, options: Rang
   return withIsolation(core, bucket, query.waits, async (view) => {
     const reader = new RangeReader(bucket, core, page, view)
     for (let count = 0; ; ) {
-      const waits = { ...query.waits, timeout: Math.max(1, Math.ceil(until - now())) }
+      const waits = { ...query.waits, timeout: timeLeft(threadClock, until) }
       const { entries, cursor } = await reader.nextPage({ ...page, waits })
       count += entries.length
       if (cursor === undefined) return count
@@ -220,7 +220,7 @@ async function countFromLists(
     try {
       return (await fetchEntries(bucket, core, query, 0, false, waits)).count
     } catch (error) {
-      if (!isTransient(error)) throw error
+      if (!isTemporary(error)) throw error
       // Nodes that are reading a large index from disk keep their progress, so a retry helps. Do not wait for
       // a node that is still building the index.
       const { code, details } = error as RingspunError

@@ -4,6 +4,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
+import { retry } from '../../base/retry.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import { keysIn } from '../../core/protocol/key-list.js'
 import type { PageForm, Scan, ScanAnswered } from '../../core/protocol/pages.js'
@@ -36,7 +37,7 @@ import {
 import { committedRows, pageOf } from '../transactions/locked-keys.js'
 import { withIsolation } from '../transactions/reads.js'
 import type { Timing } from '../watch/event-queue.js'
-import { countPartitions, isTransient, partitionsFrom } from './partition-counts.js'
+import { countPartitions, partitionsFrom } from './partition-counts.js'
 import { listedEntry } from './results.js'
 
 export const prefixShape = { ...requestShape, prefix: onUse }
@@ -292,15 +293,9 @@ export async function readPageWithRetries(
   timing: Timing,
   question: Scan,
 ): Promise<ScanAnswered> {
-  const until = timing.now() + triesMsMax
-  for (let pauseMs = pauseMsMin; ; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
-    try {
-      return (await core.requests.send(question, pageTimeoutMs, undefined)) as ScanAnswered
-    } catch (error) {
-      if (!isTransient(error) || timing.now() > until) throw error
-    }
-    await new Promise<void>((resolve) => timing.after(pauseMs, resolve))
-  }
+  const policy = { deadline: timing.now() + triesMsMax, pauseMsMin, pauseMsMax }
+  const read = () => core.requests.send(question, pageTimeoutMs, undefined)
+  return (await retry(timing, policy, read)) as ScanAnswered
 }
 
 /** Yields the pages of one partition in order, retrying each as necessary. */

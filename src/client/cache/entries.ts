@@ -7,11 +7,12 @@
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
+import { retry } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import { ValuePlace } from '../../core/versions/encoded-object.js'
 import { type Invalidations, keySlot } from '../../runtime/shared/invalidations.js'
 import type { SharedReads } from '../../runtime/shared/shared-reads.js'
-import { cacheWall, now, setTimeout } from '../../runtime/threads/clock.js'
+import { cacheWall, now, threadClock } from '../../runtime/threads/clock.js'
 import type { KeyInput, PutOptions } from '../api.js'
 import type { ClusterBucket } from '../bucket/bucket.js'
 import { expiresMax } from '../bucket/change.js'
@@ -237,21 +238,8 @@ export class Entries {
 const atPrimary = { pw: 1 }
 
 /** Retries a write for up to `writeMsMax`, because a node that has exited restarts quickly. */
-async function withRetries<R>(write: () => Promise<R>): Promise<R> {
-  const until = now() + writeMsMax
-  for (;;) {
-    try {
-      return await write()
-    } catch (error) {
-      rethrowUnlessStoreFailure(error)
-      if (now() > until || !isTemporary(error)) throw error
-      await new Promise((resolve) => setTimeout(resolve, retryMs))
-    }
-  }
-}
-
-function isTemporary(error: RingspunError): boolean {
-  return error.outcome === 'indeterminate' || error.code === 'unavailable' || error.code === 'recovering'
+function withRetries<R>(write: () => Promise<R>): Promise<R> {
+  return retry(threadClock, { deadline: now() + writeMsMax, pauseMsMax: retryMs, isWrite: true }, write)
 }
 
 async function put(bucket: Bytes, key: KeyInput, entry: Entry, more: PutOptions = {}): Promise<boolean> {

@@ -7,17 +7,17 @@
 import { RingspunError } from '../../base/errors.js'
 import { bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
+import { retry } from '../../base/retry.js'
 import type { Key, Millis } from '../../base/units.js'
 import { copiesOf, withPlace } from '../../core/versions/mode.js'
 import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
-import { now, setTimeout } from '../../runtime/threads/clock.js'
+import { now, threadClock } from '../../runtime/threads/clock.js'
 import { type BackupBucket, type BackupHead, type BackupRow, rowsIn } from '../../storage/backup/contents.js'
 import { mergedMarginBytes, objectBytesMaxOf } from '../../storage/buffer/layout.js'
 import { openDataDirectory } from '../../storage/data-directory.js'
 import { version } from '../../version.js'
 import type { BucketOptions, ClusterOptions } from '../api.js'
 import { mergeObject } from '../bucket/make-put.js'
-import { isTransient } from '../bucket/partition-counts.js'
 import type { LocalCluster } from '../cluster.js'
 import { describe } from '../keys.js'
 import { openCluster } from '../open-cluster.js'
@@ -157,19 +157,9 @@ export class Restore {
 }
 
 const clockEntriesMax = limits.clockEntriesCeiling
-const pauseMsMax: Millis = 500
 const triesMsMax: Millis = 60_000
 
 /** Retries an idempotent write. The usual cause of a failure is input that arrives faster than the disk. */
-export async function writeWithRetries<T>(write: () => Promise<T>): Promise<T> {
-  const until = now() + triesMsMax
-  for (let pauseMs = 1; ; pauseMs = Math.min(pauseMsMax, 2 * pauseMs)) {
-    try {
-      return await write()
-    } catch (error) {
-      const mayPass = isTransient(error) || (error as Partial<RingspunError>).outcome === 'indeterminate'
-      if (!mayPass || now() > until) throw error
-    }
-    await new Promise((resolve) => setTimeout(resolve, pauseMs))
-  }
+export function writeWithRetries<T>(write: () => Promise<T>): Promise<T> {
+  return retry(threadClock, { deadline: now() + triesMsMax, isWrite: true }, () => write())
 }

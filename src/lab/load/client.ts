@@ -4,9 +4,10 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Random } from '../../base/random.js'
+import { retry } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import type { BucketProperties } from '../../client/api.js'
-import { now, setTimeout } from '../../runtime/threads/clock.js'
+import { now, threadClock } from '../../runtime/threads/clock.js'
 import type { Schedule } from './arrivals.js'
 import { ClientLoop, type PartResult, type ReportSecond } from './client-loop.js'
 import { type Fault, findFaults, findUncontained } from './ledger/check.js'
@@ -131,22 +132,26 @@ export class Client implements ClientControl {
    * load.
    */
   private async put(slot: Slot): Promise<void> {
-    for (let tries = 1; ; tries++) {
+    let tries = 0
+    // The target may be any store, so its errors do not say whether they are temporary.
+    const isRetryable = () => !this.isEnding && ++tries < triesMax
+    const attempt = async () => {
       slot.began = now()
       try {
         await this.performer.perform(slot)
         this.performer.succeeded(slot, now())
-        return
       } catch (error) {
         this.performer.failed(slot, error)
-        if (this.isEnding) return
-        if (tries === triesMax) {
-          if (error instanceof RingspunError) throw error
-          const reason = `cannot write the initial keys to the target: ${(error as Error).message}`
-          throw new RingspunError('load-failed', reason, {}, error)
-        }
-        await new Promise((resolve) => setTimeout(resolve, tries * 10))
+        throw error
       }
+    }
+    try {
+      await retry(threadClock, { deadline: Number.POSITIVE_INFINITY, pauseMsMax: 125, isRetryable }, attempt)
+    } catch (error) {
+      if (this.isEnding) return
+      if (error instanceof RingspunError) throw error
+      const reason = `cannot write the initial keys to the target: ${(error as Error).message}`
+      throw new RingspunError('load-failed', reason, {}, error)
     }
   }
 

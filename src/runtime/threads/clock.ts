@@ -4,6 +4,7 @@
 
 import * as timers from 'node:timers'
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
+import type { Clock } from '../../base/retry.js'
 import { runtime } from '../../base/system/node-process.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Millis } from '../../base/units.js'
@@ -27,6 +28,15 @@ function elapsed(): Millis {
 const origin: Millis = runtime === 'node' ? 0 : Date.now() - elapsed()
 
 export const now: () => Millis = runtime === 'node' ? elapsed : () => origin + elapsed()
+
+/** The clock for `retry`, `sleep` and `timeLeft`. Its timers keep the process alive. */
+export const threadClock: Clock = {
+  now,
+  after(ms, run) {
+    const timer = setTimeout(run, ms)
+    return () => clearTimeout(timer)
+  },
+}
 
 /** How far tests have moved the wall clock, in shared memory. */
 let movedMs: Float64Array = new Float64Array(1)
