@@ -4,7 +4,7 @@
 
 import { sleep } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
-import { threadClock } from '../../runtime/threads/clock.js'
+import { queueClock } from './clock.js'
 import { Alarm, type EventFields, QueueEvents } from './events.js'
 import { Front } from './front.js'
 import { JobIds } from './ids.js'
@@ -82,7 +82,7 @@ export class JobQueue {
     for (;;) {
       const { value } = await this.store.inspect<StoredJob>(this.jobKey(id))
       if (value === undefined || !isInTransition(value) || accepts?.(value)) return value
-      if (!(await this.ports.complete(this, value))) await sleep(threadClock, pollMs)
+      if (!(await this.ports.complete(this, value))) await sleep(queueClock, pollMs)
     }
   }
 

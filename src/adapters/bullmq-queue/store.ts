@@ -9,10 +9,10 @@ import type { RingspunError } from '../../base/errors.js'
 import { retry } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import type { Bucket, Cluster } from '../../client/api.js'
-import { now, threadClock } from '../../runtime/threads/clock.js'
+import { queueClock } from './clock.js'
 import { indexes } from './records.js'
 
-const pauseMsMax: Millis = 50
+const pauses = { pauseMsMin: 50, pauseMsMax: 50 }
 
 /** How long an operation is retried. A worker retries the result of a job without limit (`endless`). */
 const patienceMs: Millis = 30_000
@@ -87,7 +87,7 @@ export class JobStore {
 
   /** Retries temporary failures. `isRepeated` is true when an earlier attempt may have taken effect. */
   persist<T>(attempt: (isRepeated: boolean) => Promise<T>, patience = patienceMs): Promise<T> {
-    return retry(threadClock, { deadline: now() + patience, pauseMsMax }, attempt)
+    return retry(queueClock, { deadline: queueClock.now() + patience, ...pauses }, attempt)
   }
 
   /** Reads shared memory if possible, which may show a write that later fails. */

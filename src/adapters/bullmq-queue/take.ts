@@ -6,8 +6,8 @@
 import type { JobJson } from 'bullmq'
 import { sleep } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
-import { threadClock } from '../../runtime/threads/clock.js'
 import { auditParent, familyOf, isReleasedEarly } from './children.js'
+import { queueClock } from './clock.js'
 import { extendLock } from './finish.js'
 import type { ClaimOutcome } from './front.js'
 import { type Limit, limitOf, type RateLimiter } from './limits.js'
@@ -210,7 +210,7 @@ async function claim(
   // back.
   if ((await queue.lists.first('active', concurrency + 1)).length <= concurrency) return result
   await giveBack(queue, result)
-  await sleep(threadClock, Math.random() * backOffMsMax)
+  await sleep(queueClock, Math.random() * backOffMsMax)
   return undefined
 }
 
