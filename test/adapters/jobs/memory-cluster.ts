@@ -141,7 +141,7 @@ function bucketOf(store: MemoryStore, faults: Faults) {
   }
   const put = (key: string, value: unknown, options?: PutOptions) =>
     request(() => {
-      const lost = () => Object.assign(new Error('no response'), { outcome: 'indeterminate' })
+      const lost = () => new RingspunError('deadline', 'no response')
       if (faults.happens('lost request')) throw lost()
       store.write(key, value, options)
       if (faults.happens('lost acknowledgement')) throw lost()
