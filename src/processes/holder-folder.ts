@@ -22,8 +22,8 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { basename, dirname, join } from 'node:path'
-import { RingspunError } from '../base/errors.js'
+import { basename, dirname, join, resolve } from 'node:path'
+import { RingspunError, withRemedy } from '../base/errors.js'
 import { renameWithRetry } from '../base/system/rename.js'
 import type { ClusterOptions } from '../client/api.js'
 import { type ClusterSettings, checkClusterOptions } from '../client/options.js'
@@ -137,15 +137,35 @@ export async function withSocketPath<T>(
 ): Promise<T> {
   const path = join(folder, name)
   if (Buffer.byteLength(path) <= socketPathBytesMax) return use(path)
-  const link = mkdtempSync(join(tmpdir(), 'ringspun-'))
-  const short = join(link, 'd')
-  symlinkSync(folder, short)
+  const link = shortLinkTo(folder, name)
   try {
-    return await use(join(short, name))
+    return await use(join(link, name))
   } finally {
-    unlinkSync(short)
-    rmdirSync(link)
+    unlinkSync(link)
+    rmdirSync(dirname(link))
   }
+}
+
+/** Creates a symlink to the folder in a new temporary folder. TMPDIR may be missing, or too long itself. */
+function shortLinkTo(folder: string, name: string): string {
+  let cause: unknown
+  for (const parent of [tmpdir(), '/tmp']) {
+    if (Buffer.byteLength(join(parent, 'ringspun-XXXXXX', 'd', name)) > socketPathBytesMax) continue
+    let temporary: string | undefined
+    try {
+      temporary = mkdtempSync(join(parent, 'ringspun-'))
+      symlinkSync(resolve(folder), join(temporary, 'd'))
+      return join(temporary, 'd')
+    } catch (error) {
+      if (temporary !== undefined) rmdirSync(temporary)
+      cause = error
+    }
+  }
+  const reason = `${folder} is too long for a socket address, and no temporary link to it can be created: ${(cause as Error).message}`
+  throw withRemedy(
+    new RingspunError('data-dir-invalid', reason, { path: folder }, cause),
+    'use a data directory with a shorter path, or set TMPDIR to a writable folder with a short path',
+  )
 }
 
 /**
