@@ -2,6 +2,7 @@
 // whether a write may have taken effect.
 
 import { type ErrorCode, type ErrorDetails, errorTable, RingspunError } from '../../base/errors.js'
+import { bucketOf } from '../../base/internal-key.js'
 import type { Key } from '../../base/units.js'
 import type { Message } from '../../core/protocol/envelope.js'
 import type { Put } from '../../core/protocol/write.js'
@@ -31,7 +32,19 @@ export function failureOf(
 ): RingspunError {
   if (message.type === 'put') return keyFailure(verbOf(message), message.key, code, details, reason)
   if (message.type === 'get') return keyFailure('get', message.key, code, details, reason)
-  return new RingspunError(code, withNotes(reason, notesOf(details)), details)
+  return new RingspunError(code, `${subjectOf(message)}: ${withNotes(reason, notesOf(details))}`, details)
+}
+
+/** The operations whose message type would mean nothing to a user. */
+const operations: Readonly<Partial<Record<Message['type'], string>>> = {
+  tally: 'count',
+  audit: 'replica comparison',
+}
+
+/** Names a request that is not about one key, together with its bucket if it has one. */
+function subjectOf(message: Message): string {
+  const operation = operations[message.type] ?? message.type.replaceAll('-', ' ')
+  return 'prefix' in message ? `${operation} in ${bucketOf(message.prefix as Key)}` : operation
 }
 
 /** Returns the error for a call on one key. Every verb except 'get' denotes a write. */
@@ -95,5 +108,6 @@ function reasonOf(code: ErrorCode, { exists, changed, cleared, refused, number }
     if (changed === true) return 'the key has changed since the context was read'
     if (exists !== undefined) return exists ? 'the key has a value' : 'the key has no value'
   }
+  if (code === 'deadline') return 'no response before the deadline'
   return code.replaceAll('-', ' ')
 }
