@@ -22,10 +22,11 @@ import { Generations, Homes, TransactionalBuckets } from '../runtime/shared/gene
 import { ServingTable } from '../runtime/shared/serving-table.js'
 import { SharedReads } from '../runtime/shared/shared-reads.js'
 import { StatusTable } from '../runtime/shared/status-table.js'
-import { followClock, now, setTimeout, wall } from '../runtime/threads/clock.js'
+import { followClock, now, wall } from '../runtime/threads/clock.js'
 import type { HeartbeatTimer } from '../runtime/threads/heartbeat-timer.js'
 import { newIncarnation } from '../runtime/threads/incarnation.js'
 import { Loop } from '../runtime/threads/loop.js'
+import { pollUntil } from '../runtime/threads/poll-until.js'
 import type { PortRouter } from '../runtime/threads/port-router.js'
 import { Recorder } from '../runtime/threads/recorder.js'
 import { keepOnThread, Links, type SharedState } from '../runtime/threads/shared-state.js'
@@ -257,22 +258,18 @@ export class ClientThread {
   async finishRequests(msMax: number): Promise<void> {
     const { requests } = this.core
     this.events.close()
-    const until = now() + msMax
     let areTiersWritten = false
     const written = () => {
       areTiersWritten = true
     }
     void this.core.caches.close(requests.refuseNew()).then(written, written)
-    while ((requests.inFlight > 0 || !areTiersWritten) && now() < until)
-      await new Promise((resolve) => setTimeout(resolve, 5))
+    await pollUntil(() => !requests.isBusy && areTiersWritten, msMax)
     requests.close()
   }
 
   /** Waits up to `msMax` for the responses to requests that were already sent. */
-  async finishSent(msMax: number): Promise<void> {
-    const until = now() + msMax
-    while (this.core.requests.unanswered > 0 && now() < until)
-      await new Promise((resolve) => setTimeout(resolve, 5))
+  finishSent(msMax: number): Promise<void> {
+    return pollUntil(() => this.core.requests.unanswered === 0, msMax)
   }
 
   /** Drains the remaining messages from the mailboxes. */

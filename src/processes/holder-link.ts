@@ -7,14 +7,15 @@
 
 import { existsSync } from 'node:fs'
 import { RingspunError } from '../base/errors.js'
+import { sleep } from '../base/retry.js'
 import { collectSharedMemorySoon } from '../base/system/shared-memory.js'
 import type { Millis } from '../base/units.js'
 import type { Attachment } from '../client/attach/attachment.js'
 import type { ReopenedCache } from '../client/cache/cache.js'
 import { type ClusterSettings, checkClusterOptions } from '../client/options.js'
-import { setImmediate, setTimeout } from '../runtime/threads/clock.js'
+import { now, setImmediate, threadClock } from '../runtime/threads/clock.js'
+import { pollUntil } from '../runtime/threads/poll-until.js'
 import { noPortRouter } from '../runtime/threads/port-router.js'
-import { within } from '../runtime/threads/within.js'
 import type { SharedClusterOptions } from './api.js'
 import { missingMemoryWarning } from './mapped-memories.js'
 import { attachToHolder } from './reach-holder.js'
@@ -24,7 +25,7 @@ import type { HolderOptions } from './spawn-holder.js'
 /** The initial and maximum backoff between failed attempts to attach. */
 const firstPauseMs: Millis = 20
 const pauseMsMax: Millis = 1_000
-/** How long `close` waits for the next holder if requests are pending. */
+/** How long `close` waits for the calls in flight. */
 const closeMsMax: Millis = 10_000
 
 /** The checked options of one `Cluster.open` call. */
@@ -44,6 +45,8 @@ export class HolderLink implements HandleOwner {
   /** The options of the newest open handle. Its `log` receives the log, and it configures the next holder. */
   private opening: Opening
   private readonly handles = new Map<SharedCluster, Opening>()
+  /** The closed handles whose calls are still finishing. They follow a change of holder like open ones. */
+  private readonly draining = new Set<SharedCluster>()
   /** The caches that the application still references, oldest first, each with its handle. */
   private readonly caches = new Map<WeakRef<ReopenedCache>, SharedCluster>()
   private readonly dropped = new FinalizationRegistry<WeakRef<ReopenedCache>>((cache) =>
@@ -83,7 +86,8 @@ export class HolderLink implements HandleOwner {
     return handle
   }
 
-  removeHandle(handle: SharedCluster): Promise<void> | undefined {
+  removeHandle(handle: SharedCluster, drain: () => Promise<void>): Promise<void> {
+    this.draining.add(handle)
     this.handles.delete(handle)
     for (const [cache, owner] of this.caches) {
       if (owner !== handle) continue
@@ -92,7 +96,8 @@ export class HolderLink implements HandleOwner {
       this.caches.delete(cache)
     }
     this.opening = [...this.handles.values()].at(-1) ?? this.opening
-    return this.handles.size === 0 ? this.close(this.attachment as Attachment) : undefined
+    const finished = this.handles.size === 0 ? this.close(this.attachment as Attachment) : drain()
+    return finished.finally(() => this.draining.delete(handle))
   }
 
   optionsForThread(): SharedClusterOptions {
@@ -150,7 +155,7 @@ export class HolderLink implements HandleOwner {
     const next = await attaching
     if (next === undefined) return last.end()
     this.attachment = next
-    for (const handle of this.handles.keys()) handle.use(next)
+    for (const handle of [...this.handles.keys(), ...this.draining]) handle.use(next)
     this.attaching = undefined
     const { log } = this.opening.settings
     next.client.core.events.takeOver(last.client.core.events)
@@ -205,8 +210,7 @@ export class HolderLink implements HandleOwner {
           )
         if (message !== lastLogged) this.opening.settings.log('error', text)
         lastLogged = message
-        const waitMs = pauseMs
-        await new Promise((resolve) => setTimeout(resolve, waitMs))
+        await sleep(threadClock, pauseMs)
         pauseMs = Math.min(pauseMsMax, 2 * pauseMs)
       }
     }
@@ -215,10 +219,12 @@ export class HolderLink implements HandleOwner {
 
   private async close(last: Attachment): Promise<void> {
     this.onClose()
-    if (this.attaching !== undefined && last.isAwaiting) await within(this.attaching, { ms: closeMsMax })
+    // The link stays open for the calls in flight, because the holder may change before they have finished.
+    const until = now() + closeMsMax
+    await pollUntil(() => !(this.attachment ?? last).isAwaiting, closeMsMax)
     this.isClosed = true
     const attachment = this.attachment ?? last
-    if (this.attaching === undefined) await attachment.close()
+    if (this.attaching === undefined) await attachment.close(until - now())
     else attachment.client.core.caches.retire()
     attachment.end()
     dropMemory(attachment)

@@ -12,20 +12,19 @@ import type { Attachment } from '../client/attach/attachment.js'
 import type { ReopenedCache } from '../client/cache/cache.js'
 import type { ClusterCore } from '../client/core.js'
 import { firstPropertiesOf } from '../client/databases.js'
-import { now, setTimeout } from '../runtime/threads/clock.js'
+import { pollUntil } from '../runtime/threads/poll-until.js'
 import { within } from '../runtime/threads/within.js'
 import type { SharedClusterOptions } from './api.js'
 
 /** How long `close` waits for requests in flight, and for tiers to write what they have buffered. */
 const closeMsMax: Millis = 10_000
-const closePollMs: Millis = 5
 
 /** The methods that a handle needs from its link. */
 export interface HandleOwner {
   /** Registers a cache to be reopened whenever a new holder takes over. */
   cacheOpened(cache: ReopenedCache, handle: SharedCluster): void
-  /** For the last handle, returns a promise that resolves when the thread has detached. */
-  removeHandle(handle: SharedCluster): Promise<void> | undefined
+  /** Resolves when `drain` has or, for the last handle, when the thread has detached. */
+  removeHandle(handle: SharedCluster, drain: () => Promise<void>): Promise<void>
   /** Options with which another thread opens the same cluster. They can be cloned. */
   optionsForThread(): SharedClusterOptions
 }
@@ -44,7 +43,9 @@ export class SharedCluster extends AttachedCluster {
 
   override use(attachment: Attachment): this {
     super.use(attachment)
-    this.replace({ caches: this.core.caches.forHandle(), atClose: (end) => this.atClose(end) })
+    this.replace({ atClose: (end) => this.atClose(end) })
+    if (this.isClosed) this.refuseNewCalls()
+    else this.replace({ caches: this.core.caches.forHandle() })
     return this
   }
 
@@ -74,23 +75,23 @@ export class SharedCluster extends AttachedCluster {
     return this.closing
   }
 
-  private async closeHandle(): Promise<void> {
+  private refuseNewCalls(): void {
     const { core, buckets_: buckets, options } = this
-    const haveEnded = core.requests.snapshot()
-    this.isClosed = true
     this.replace({
       requests: core.requests.closedCopy(),
       // A closed handle must not create a bucket in the table that it shares with open ones.
       propertiesOf: (name) => (buckets.has(name) ? buckets.get(name) : firstPropertiesOf(options, name)),
     })
+  }
+
+  private async closeHandle(): Promise<void> {
+    const { core } = this
+    const haveEnded = core.requests.snapshot()
+    this.isClosed = true
+    this.refuseNewCalls()
     for (const end of [...this.onClose]) end()
     const released = core.caches.release(core.requests.refuseNew()).catch(() => {})
-    const finished = this.owner.removeHandle(this) ?? pollUntil(haveEnded)
+    const finished = this.owner.removeHandle(this, () => pollUntil(haveEnded, closeMsMax))
     await Promise.all([finished, within(released, { ms: closeMsMax })])
   }
-}
-
-async function pollUntil(isDone: () => boolean): Promise<void> {
-  const until = now() + closeMsMax
-  while (!isDone() && now() < until) await new Promise((resolve) => setTimeout(resolve, closePollMs))
 }

@@ -12,7 +12,8 @@ import { type Ring, ringFromJson } from '../../core/ring/ring.js'
 import { ClientRelay } from '../../runtime/relay/client-relay.js'
 import { isFromRelay } from '../../runtime/relay/messages.js'
 import type { Generations } from '../../runtime/shared/generations.js'
-import { now, setTimeout } from '../../runtime/threads/clock.js'
+import { now } from '../../runtime/threads/clock.js'
+import { pollUntil } from '../../runtime/threads/poll-until.js'
 import type { PortRouter } from '../../runtime/threads/port-router.js'
 import type { SharedState } from '../../runtime/threads/shared-state.js'
 import type { AttachedCluster, BucketProperties } from '../api.js'
@@ -59,6 +60,11 @@ interface PendingCall {
   wasSent?: boolean
   readonly resolve: (result: unknown) => void
   readonly reject: (error: RingspunError) => void
+}
+
+/** A clear that was sent is not repeated, because it would delete what others have written since. */
+function isUnrepeatable({ wanted, wasSent }: PendingCall): boolean {
+  return wanted.type === 'clear' && wasSent === true
 }
 
 export class Attachment {
@@ -129,6 +135,8 @@ export class Attachment {
       relay,
     })
     if (welcome.nodes !== undefined) this.client.notifyActors(welcome.nodes)
+    // The first request may come before the first turn, and needs the ring and the nodes to find a gateway.
+    this.client.dispatcher.step()
     this.closed = new Promise((resolve) => port.once('close', resolve))
   }
 
@@ -202,6 +210,7 @@ export class Attachment {
   end(): void {
     this.client.core.requests.close()
     this.client.stop()
+    this.relay?.retire('closed')
     this.isEnded = true
     const lost = (details: ErrorDetails) =>
       new RingspunError('coordinator-lost', 'the cluster was closed before the response arrived', details)
@@ -212,7 +221,7 @@ export class Attachment {
 
   /** Whether any request or call is waiting for a response. */
   get isAwaiting(): boolean {
-    return this.calls.size > 0 || this.client.core.requests.inFlight > 0
+    return this.calls.size > 0 || this.client.core.requests.isBusy
   }
 
   /**
@@ -230,7 +239,8 @@ export class Attachment {
    * thread is waiting.
    */
   async leave(): Promise<void> {
-    await this.client.finishSent(closeMsMax)
+    const hasNoClear = () => ![...this.calls.values()].some(isUnrepeatable)
+    await Promise.all([this.client.finishSent(closeMsMax), pollUntil(hasNoClear, closeMsMax)])
     this.port.close()
   }
 
@@ -258,8 +268,7 @@ export class Attachment {
     requests.moveTo(core.requests, (message) => renewedMessage(message, generations))
     for (const call of this.calls.values()) {
       if (call.wanted.type === 'set-bucket') continue
-      // A clear that was sent is not repeated, because it would delete what others have written since.
-      if (call.wanted.type !== 'clear' || !call.wasSent) next.pass(call)
+      if (!isUnrepeatable(call)) next.pass(call)
       else
         call.reject(
           new RingspunError(
@@ -272,6 +281,7 @@ export class Attachment {
     this.calls.clear()
     this.client.stop()
     caches.retire()
+    this.relay?.retire('replaced')
   }
 
   /** Applies the properties at once, and resolves when the owning thread has stored them. */
@@ -316,6 +326,8 @@ export class Attachment {
     call.wasSent = !this.isHeld
     const number = ++this.lastCall
     this.calls.set(number, call)
+    // The next holder will run this clear, so the one that is stopping must not run it too.
+    if (this.isHeld && call.wanted.type === 'clear') return
     this.port.postMessage({ type: 'ask', call: number, wanted: call.wanted } satisfies FromAttached)
   }
 
@@ -323,17 +335,18 @@ export class Attachment {
     return this.client.dispatcher.gateway.ring ?? this.firstRing
   }
 
-  close(): Promise<void> {
+  /** Waits up to `msMax` for the calls in flight, and detaches. */
+  close(msMax = closeMsMax): Promise<void> {
     // Gets that were called earlier are read first. Their merge functions may call `close` too.
     this.client.core.group?.read()
-    this.closing ??= this.closeAll()
+    this.closing ??= this.closeAll(msMax)
     return this.closing
   }
 
-  private async closeAll(): Promise<void> {
-    const until = now() + closeMsMax
-    await this.client.finishRequests(closeMsMax)
-    while (this.calls.size > 0 && now() < until) await new Promise((resolve) => setTimeout(resolve, 5))
+  private async closeAll(msMax: number): Promise<void> {
+    const until = now() + msMax
+    await this.client.finishRequests(msMax)
+    await pollUntil(() => this.calls.size === 0, until - now())
     this.client.stop()
     this.relay?.leave()
     this.port.close()

@@ -38,6 +38,8 @@ export class OpenRequest {
    * it.
    */
   isAbandoned = false
+  /** True while the request waits for a transaction to unlock its key. It has had no effect so far. */
+  isBlocked = false
 
   constructor(
     resolve: (result: never) => void,

@@ -77,10 +77,11 @@ export abstract class QueuedWrite<R> implements Waiter {
     return this
   }
 
-  /** Starts the timeout, and lets the write run when its turn comes. */
-  begin(): Promise<R> {
+  /** Starts the timeout, and lets the write run when its turn comes and `prerequisite` has resolved. */
+  begin(prerequisite?: Promise<unknown>): Promise<R> {
     const refusal = this.requests.admit(this.counted, this.signal)
     if (refusal !== undefined) {
+      prerequisite?.catch(ignore)
       this.cancel()
       return refusal
     }
@@ -88,8 +89,8 @@ export abstract class QueuedWrite<R> implements Waiter {
       this.settle = resolve
     })
     this.begunAt = now()
-    this.isReady = true
-    this.queue?.resume()
+    if (prerequisite === undefined) this.markReady()
+    else prerequisite.then(this.markReady.bind(this), this.failLike.bind(this))
     if (this.isSettled) return promise
     this.requests.writes.pending.add(this)
     this.timer = setTimeout(() => this.timedOut(), this.timeoutMs)
@@ -97,7 +98,13 @@ export abstract class QueuedWrite<R> implements Waiter {
     return promise
   }
 
-  /** Keeps the write's place until `ready` resolves. */
+  private markReady(): void {
+    if (this.isSettled) return
+    this.isReady = true
+    this.queue?.resume()
+  }
+
+  /** Keeps the write's place until `ready` resolves, and starts the timeout only then. */
   beginAfter(ready: Promise<unknown>): Promise<R> {
     return ready.then(
       () => this.begin(),

@@ -67,6 +67,8 @@ export class Requests {
   readonly meter: Meter
   private readonly open = new NumberMap<OpenRequest>()
   private abandoned = 0
+  /** One token for each call that has asked `close` to wait (`delayClose`). */
+  private delays = new Set<object>()
   /**
    * The last request ID. It starts at a random value, so that a late response to an earlier client with the
    * same thread number does not match a request of this one.
@@ -104,6 +106,22 @@ export class Requests {
 
   get inFlight(): number {
     return this.open.size - this.abandoned + this.writes.pending.size
+  }
+
+  /** Whether a graceful shutdown has anything to wait for. */
+  get isBusy(): boolean {
+    return this.inFlight > 0 || this.delays.size > 0
+  }
+
+  /**
+   * Makes a graceful shutdown wait until the returned function is called. A call that consists of several
+   * requests needs this, because it may have none in flight between two of them.
+   */
+  delayClose(): () => void {
+    const { delays } = this
+    const release = () => void delays.delete(release)
+    delays.add(release)
+    return release
   }
 
   send(
@@ -272,6 +290,11 @@ export class Requests {
     if (open === undefined || open.read === raw || open.isAbandoned || this.passLock === undefined)
       return false
     const { message, deadline } = open.envelope
+    open.isBlocked = true
+    if (this.held !== undefined) {
+      this.held.add(request)
+      return true
+    }
     const resume = (response: ClientMessage | undefined) => {
       if (this.open.get(request) !== open) return
       if (response !== undefined) return this.complete(request, response)
@@ -344,6 +367,12 @@ export class Requests {
     const held = new Set<RequestId>()
     this.held = held
     this.path = heldPath(this.self.node, (request) => held.add(request))
+    // Only the new nodes can unlock a key, so the requests that wait for one start over there.
+    for (const [request, open] of this.open) {
+      if (!open.isBlocked) continue
+      if (open.isAbandoned) this.remove(request)
+      else held.add(request)
+    }
   }
 
   /** The number of requests that were sent and have no response yet. */
@@ -382,6 +411,7 @@ export class Requests {
       if (open !== undefined) next.take(open, renew(open.envelope.message))
     }
     next.writes = this.writes
+    next.delays = this.delays
     this.hasMoved = true
     this.path = heldPath(this.self.node, move)
     // The set preserves the order of the calls.
@@ -394,6 +424,7 @@ export class Requests {
     const { envelope } = open
     const isForGateway = envelope.to.kind === 'gateway'
     const to = isForGateway ? singleAddress('gateway', this.path.gateway()) : envelope.to
+    open.isBlocked = false
     open.envelope = new PlainEnvelope(to, this.self, this.nextRequest(), envelope.deadline, message)
     this.deliver(open)
   }
@@ -401,19 +432,27 @@ export class Requests {
   /** Returns a function that tells whether all requests that are in flight now have ended. */
   snapshot(): () => boolean {
     const writes = [...this.writes.pending]
+    const delays = [...this.delays]
     const awaited = () => this.open.entries().flatMap(([id, open]) => (open.isAbandoned ? [] : id))
     // A queued write becomes a request when its turn comes.
     let ids = writes.length === 0 ? awaited() : undefined
     return () => {
       if (writes.some((write) => this.writes.pending.has(write))) return false
+      if (delays.some((delay) => this.delays.has(delay))) return false
       ids ??= awaited()
       return !ids.some((id) => this.open.has(id))
     }
   }
 
-  /** Returns a stand-in that refuses every request, for a closed handle whose thread is still attached. */
+  /**
+   * Returns a stand-in for a closed handle whose thread is still attached. It refuses new calls, and forwards
+   * the remaining requests of earlier calls to this table.
+   */
   closedCopy(): Requests {
     const copy = new Requests(this.self.node, this.meter, this.path)
+    copy.writes = this.writes
+    copy.delays = this.delays
+    copy.moveTo(this, (message) => message)
     copy.refuseNew()
     return copy
   }

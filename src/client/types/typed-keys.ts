@@ -90,7 +90,7 @@ export class TypedKeys {
       const put = this.putOf(key, operation, options)
       const declared = core.declareTypes()
       if (declared === undefined) return sendPut(core, put, options, reader, isOrdered)
-      return new QueuedPut(core, put, options, reader).reserve(isOrdered).beginAfter(declared)
+      return new QueuedPut(core, put, options, reader).reserve(isOrdered).begin(declared)
     } catch (error) {
       return Promise.reject(error)
     }

@@ -63,6 +63,11 @@ export class ClientRelay {
   private readonly knownCounters: Float64Array
   private readonly counting: NodeJS.Timeout
   private isClosed = false
+  /** Call this after `close`, once another holder process has taken over or the cluster is closed. */
+  retire: (how: 'replaced' | 'closed') => void = () => {}
+  private readonly retired = new Promise<'replaced' | 'closed'>((resolve) => {
+    this.retire = resolve
+  })
 
   constructor(options: ClientRelayOptions) {
     const { start, thread, partitions, post } = options
@@ -181,11 +186,13 @@ export class ClientRelay {
 
   /**
    * Resolves once the holder process has applied all of this thread's earlier messages, and this thread has
-   * received all changes made before the call.
+   * received all changes made before the call. If the holder exits first, this resolves when the next one has
+   * taken over, and the caller must repeat its changes there.
    */
   async sync(): Promise<void> {
     await this.ask({ type: 'sync' })
-    if (this.isClosed) throw new RingspunError('closed', 'the cluster was closed before it responded')
+    if (this.isClosed && (await this.retired) === 'closed')
+      throw new RingspunError('closed', 'the cluster was closed before it responded')
   }
 
   private sendCounters(): void {
