@@ -3,7 +3,7 @@
 import type { Cluster } from '../client/api.js'
 import { writeError } from '../client/standard-error.js'
 import type { LoadSource } from '../lab/load/load-source.js'
-import type { Row } from '../lab/load/scale.js'
+import type { Row } from '../lab/load/report.js'
 import type { Target } from '../lab/load/targets/connection.js'
 import type { Monitor } from '../monitor/http-server.js'
 import { type Http, openMonitor } from './http.js'

@@ -3,7 +3,7 @@
 
 import type { Latencies } from '../lab/load/measured.js'
 import type { Phase } from '../lab/load/options.js'
-import type { LoadReport, Row } from '../lab/load/scale.js'
+import type { LoadReport, Row } from '../lab/load/report.js'
 import { withoutCredentials } from '../server/redis-client/address.js'
 import { canShowProgress, clearProgress, printError, showProgress } from './output.js'
 import { duration, table } from './table.js'

@@ -5,15 +5,8 @@ import { availableParallelism } from 'node:os'
 import type { ClusterStatus } from '../client/api-reports.js'
 import { runLoad } from '../lab/load/load.js'
 import type { LoadOptions } from '../lab/load/options.js'
-import {
-  type Costs,
-  type Division,
-  divide,
-  type LoadReport,
-  type Prediction,
-  predict,
-  type Row,
-} from '../lab/load/scale.js'
+import type { LoadReport, Row } from '../lab/load/report.js'
+import { type Costs, type Division, divide, type Prediction, predict } from '../lab/load/scale.js'
 import { parseClusterUrl } from '../lab/load/targets/in-process.js'
 import { Cluster } from '../processes/open.js'
 import { UsageError } from './arguments.js'

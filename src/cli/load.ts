@@ -3,7 +3,7 @@
 
 import { writeFileSync } from 'node:fs'
 import type { LoadOptions } from '../lab/load/options.js'
-import type { LoadReport } from '../lab/load/scale.js'
+import type { LoadReport } from '../lab/load/report.js'
 import {
   type Arguments,
   integerOption,

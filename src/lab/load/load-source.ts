@@ -5,7 +5,7 @@ import type { Cluster } from '../../client/api.js'
 import { ClusterSource } from '../../monitor/cluster-source.js'
 import { count, duration, type Family } from '../../monitor/exposition.js'
 import type { MonitorSource, Panel, Sample } from '../../monitor/source.js'
-import type { Row } from './scale.js'
+import type { Row } from './report.js'
 
 /** Targets are measured in turns, so a row older than this belongs to an earlier turn. */
 const rowMsMax = 2_500

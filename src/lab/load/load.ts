@@ -2,8 +2,8 @@
 // and divergent versions, and whether any acknowledged write is missing afterwards.
 
 import { checkLoadOptions, type LoadOptions } from './options.js'
+import type { LoadReport } from './report.js'
 import { LoadRun } from './run.js'
-import type { LoadReport } from './scale.js'
 import type { Target } from './targets/connection.js'
 
 /**

@@ -7,28 +7,18 @@
 //     finish:  merges the ledgers, and each client reads back a share of the keys
 //     close:   deletes the run's keys
 
-import '../../runtime/threads/control.js'
-import { MessageChannel, type MessagePort } from 'node:worker_threads'
-import { type Endpoint, proxy, type Remote, releaseProxy, wrap } from 'comlink'
-import { Piscina } from 'piscina'
 import { RingspunError } from '../../base/errors.js'
-import type { Millis, NodeId } from '../../base/units.js'
-import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
+import type { Millis } from '../../base/units.js'
+import { now } from '../../runtime/threads/clock.js'
 import { allOrStop, Client, type ClientControl, type Prepared } from './client.js'
-import type { ClientTask } from './client-thread.js'
-import type { Action, LoadEvent } from './events.js'
+import { startClientThreads } from './client-pool.js'
+import { EventTimers } from './event-timers.js'
 import { checkLedgers } from './ledger/check-all.js'
 import { wallOffset } from './measured.js'
 import { type Metronome, startMetronome } from './metronome.js'
-import {
-  type ClientSettings,
-  checkLoadOptions,
-  type LoadOptions,
-  type Part,
-  type RunSettings,
-} from './options.js'
-import { type EventReport, type LoadReport, problemsOf } from './scale.js'
-import type { Address, Target } from './targets/connection.js'
+import { checkLoadOptions, type LoadOptions, type RunSettings } from './options.js'
+import { type LoadReport, problemsOf } from './report.js'
+import type { Target } from './targets/connection.js'
 import { openTarget } from './targets/open.js'
 import { Totals } from './totals.js'
 import { findWorkload, workloadNameOf } from './workload-source.js'
@@ -230,169 +220,4 @@ function startClients(
   })
   ports[0]?.on('message', (sentAt: Millis) => client.tick(sentAt))
   return { clients: [client], end: async () => ports[0]?.close() }
-}
-
-// Executes the events of a run when they are due, and records their outcomes.
-//
-// Invariant: nodes are isolated only while their target is being measured. If targets take turns, an
-// unfinished isolation resumes in the next turn.
-
-export class EventTimers {
-  private readonly report: EventReport[] = []
-  private readonly events: readonly LoadEvent[]
-  private readonly act: (action: Action) => Promise<void>
-  private timers: NodeJS.Timeout[] = []
-  private readonly open = new Set<Promise<void>>()
-  private lastChange: Promise<void> = Promise.resolve()
-  private isIsolated = false
-  private startAt: Millis = 0
-
-  constructor(events: readonly LoadEvent[], act: (action: Action) => Promise<void>) {
-    this.events = timelineOf(events)
-    this.act = act
-  }
-
-  start({ startAt, fromMs, untilMs }: Part): void {
-    this.startAt = startAt
-    for (const node of isolatedAt(this.events, fromMs)) {
-      const action: Action = { type: 'isolate', node, ms: undefined }
-      const again: LoadEvent = { atMs: fromMs, action, text: `isolate node ${node} again` }
-      this.after(startAt + fromMs - now(), () => this.execute(again))
-    }
-    for (const event of this.events) {
-      if (event.atMs < fromMs || event.atMs >= untilMs) continue
-      this.after(startAt + event.atMs - now(), () => this.execute(event))
-    }
-  }
-
-  /**
-   * Cancels the events that are not yet due, and reconnects all nodes so that every write can be read back.
-   */
-  async stop(): Promise<void> {
-    for (const timer of this.timers) clearTimeout(timer)
-    this.timers = []
-    if (!this.isIsolated) return
-    this.isIsolated = false
-    // An unreachable server must not prevent the report.
-    await this.act({ type: 'heal' }).catch((error: Error) => {
-      const second = Math.round(now() - this.startAt) / 1000
-      this.report.push({ second, text: 'heal', ms: 0, error: error.message })
-    })
-  }
-
-  /** Waits for all events to complete, and returns their outcomes. */
-  async finish(): Promise<readonly EventReport[]> {
-    await Promise.all(this.open)
-    return this.report.sort((a, b) => a.second - b.second)
-  }
-
-  private after(ms: Millis, what: () => void): void {
-    this.timers.push(setTimeout(what, Math.max(0, ms)))
-  }
-
-  /** Executes an action. Membership changes run one at a time. */
-  private inOrder(action: Action): Promise<void> {
-    if (action.type !== 'join' && action.type !== 'leave') return this.act(action)
-    const change = this.lastChange.then(() => this.act(action))
-    this.lastChange = change.catch(() => {})
-    return change
-  }
-
-  private execute({ atMs, action, text }: LoadEvent): void {
-    if (action.type === 'heal') this.isIsolated = false
-    if (action.type === 'isolate') this.isIsolated = true
-    const began = now()
-    const note = (error: string | undefined) =>
-      void this.report.push({ second: atMs / 1000, text, ms: now() - began, error })
-    const done = this.inOrder(action).then(
-      () => note(undefined),
-      (error: Error) => note(error.message),
-    )
-    this.open.add(done)
-    done.finally(() => this.open.delete(done))
-  }
-}
-
-/** Returns all events in time order, with a heal event added at the end of each timed isolation. */
-function timelineOf(events: readonly LoadEvent[]): readonly LoadEvent[] {
-  const heals = events.flatMap(({ atMs, action }): LoadEvent[] =>
-    action.type === 'isolate' && action.ms !== undefined
-      ? [{ atMs: atMs + action.ms, action: { type: 'heal' }, text: 'heal' }]
-      : [],
-  )
-  return [...events, ...heals].sort((a, b) => a.atMs - b.atMs)
-}
-
-/** Returns the nodes whose isolation started before `time` and has not ended. */
-function isolatedAt(timeline: readonly LoadEvent[], time: Millis): ReadonlySet<NodeId> {
-  const nodes = new Set<NodeId>()
-  for (const { atMs, action } of timeline) {
-    if (action.type === 'heal' && atMs <= time) nodes.clear()
-    if (action.type === 'isolate' && atMs < time) nodes.add(action.node)
-  }
-  return nodes
-}
-
-// Starts the client threads of a run in a Piscina pool, and calls them through Comlink. A call to a thread
-// that has died fails with the error that killed it.
-
-interface ClientThreads {
-  readonly clients: readonly ClientControl[]
-  end(): Promise<void>
-}
-
-function startClientThreads(
-  settings: ClientSettings,
-  workload: string,
-  address: Address,
-  metronomes: readonly MessagePort[],
-): ClientThreads {
-  const { clients: count } = settings
-  const pool = new Piscina({
-    filename: new URL('./client-thread.js', import.meta.url).href,
-    name: 'runClient',
-    minThreads: count,
-    maxThreads: count,
-    concurrentTasksPerWorker: 1,
-    atomics: 'disabled',
-  })
-  const remotes: Remote<ClientControl>[] = []
-  const clients = Array.from({ length: count }, (_, client) => {
-    const { port1, port2 } = new MessageChannel()
-    const metronome = metronomes[client]
-    const task: ClientTask = { client, settings, workload, address, port: port2, metronome }
-    const transferList = metronome === undefined ? [port2] : [port2, metronome]
-    // The task completes normally only after `close`.
-    const died = new Promise<never>((_, reject) => {
-      pool.run(task, { transferList }).catch((cause: Error) => {
-        const reason = `a client thread of the load generator failed: ${cause.message}`
-        reject(new RingspunError('load-failed', reason, {}, cause))
-      })
-    })
-    // Every pending call reports the error.
-    died.catch(() => {})
-    const remote = wrap<ClientControl>(port1 as unknown as Endpoint)
-    remotes.push(remote)
-    return controlOf(remote, died)
-  })
-  return {
-    clients,
-    end: async () => {
-      for (const remote of remotes) remote[releaseProxy]()
-      await pool.destroy()
-    },
-  }
-}
-
-function controlOf(remote: Remote<ClientControl>, died: Promise<never>): ClientControl {
-  const call = <T>(response: Promise<T>): Promise<T> => Promise.race([response, died])
-  const notify = (response: Promise<void>) => void response.catch(() => {})
-  return {
-    prepare: () => call(remote.prepare()),
-    run: (part, reportSecond) => call(remote.run(part, proxy(reportSecond))),
-    end: () => notify(remote.end()),
-    ledger: () => call(remote.ledger()),
-    check: (share, settles) => call(remote.check(share, settles)),
-    close: (cleaning) => call(remote.close(cleaning)),
-  }
 }

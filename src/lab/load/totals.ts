@@ -5,13 +5,8 @@ import type { Millis } from '../../base/units.js'
 import type { PartResult } from './client-loop.js'
 import { addMeasured, histogramOfAll, latenciesOf, type Measured, newMeasured } from './measured.js'
 import type { OnRow, Part } from './options.js'
-import {
-  judgeServiceLevel,
-  type LoadReport,
-  type Row,
-  type ServiceLevel,
-  type ServiceLevelResult,
-} from './scale.js'
+import type { LoadReport, Row } from './report.js'
+import { judgeServiceLevel, type ServiceLevel, type ServiceLevelResult } from './service-level.js'
 
 type MeasuredReport = Omit<
   LoadReport,

@@ -13,7 +13,7 @@ import type { Plot, Point } from '../../monitor/charts/plot.js'
 import type { Experiment } from '../../runtime/threads/node-task.js'
 import type { Fault } from '../../storage/faulty-store.js'
 import { millisAt, newHistogram } from '../load/measured.js'
-import type { LoadReport, Row } from '../load/scale.js'
+import type { LoadReport, Row } from '../load/report.js'
 import type { WorkloadKind } from '../load/workload.js'
 
 /** The unit in which a number is displayed. */

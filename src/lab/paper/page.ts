@@ -3,9 +3,8 @@
 //
 // Invariant: every string from the report goes through `escaped`.
 
-import { drawPicture, drawSvg } from '../../monitor/charts/charts.js'
-import type { Plot } from '../../monitor/charts/plot.js'
-import { chartStyle } from '../../monitor/charts/style.js'
+import { drawPicture } from '../../monitor/charts/charts.js'
+import { escaped, htmlPage, htmlTable, picture } from '../../monitor/charts/html.js'
 import {
   amount,
   busyMachineNote,
@@ -15,55 +14,16 @@ import {
   type Laboratory,
   type Lesson,
   paperAmount,
-  type Table,
 } from './lesson.js'
-
-const wide = { width: 680, height: 340 }
-/** A narrower plot for phones, on which the wide plot's text would be tiny. */
-const narrow = { width: 340, height: 300 }
-
-const style = `${chartStyle}
-*{box-sizing:border-box}
-body{margin:0 auto;max-width:748px;padding:24px 16px 64px;background:var(--chart-paper);color:var(--chart-ink);font:16px/1.55 system-ui,sans-serif}
-h1{font-size:28px;line-height:1.25;margin:0 0 8px}
-h2{font-size:21px;line-height:1.3;margin:56px 0 4px}
-p{margin:8px 0}
-.quiet{color:var(--chart-quiet);font-size:14px}
-a{color:var(--chart-1)}
-table{border-collapse:collapse;width:100%;font-size:14px;margin:12px 0}
-th,td{text-align:left;vertical-align:top;padding:6px 12px 6px 0;border-bottom:1px solid var(--chart-rule)}
-th{color:var(--chart-quiet);font-weight:600}
-td.number,th.number{text-align:right;white-space:nowrap;font-variant-numeric:tabular-nums}
-.scrolls{overflow-x:auto}
-.verdict{border-left:4px solid var(--chart-3);padding-left:12px}
-.verdict.not{border-color:var(--chart-2)}
-svg{display:block;max-width:100%;height:auto;margin:16px 0}
-.narrow{display:none}
-.narrow svg{width:100%}
-@media(max-width:560px){.wide{display:none}.narrow{display:block}}
-summary{cursor:pointer;color:var(--chart-quiet);font-size:14px}`
 
 export function renderPage(report: PaperReport): string {
   const { lessons, missing } = report
-  return `<!doctype html>
-<html lang="en">
-<head>
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width">
-<meta name="color-scheme" content="light dark">
-<title>The Dynamo paper, measured with ringspun</title>
-<style>${style}</style>
-</head>
-<body>
-<h1>The Dynamo paper, measured with ringspun</h1>
-<p>What Amazon learned from Dynamo in production (DeCandia et al., SOSP 2007, section 6), compared with the results of ringspun.</p>
+  const content = `<p>What Amazon learned from Dynamo in production (DeCandia et al., SOSP 2007, section 6), compared with the results of ringspun.</p>
 <p class="quiet">${escaped(describeRun(report))}</p>
 ${summary(lessons)}
 ${missing.length === 0 ? '' : `<p>The run was stopped early. Not run: ${escaped(missing.join(', '))}.</p>`}
-${lessons.map(section).join('\n')}
-</body>
-</html>
-`
+${lessons.map(section).join('\n')}`
+  return htmlPage('The Dynamo paper, measured with ringspun', content)
 }
 
 export function describeRun({ version, date, machine, isQuick, seed }: PaperReport): string {
@@ -91,16 +51,12 @@ function body({ compared, plots, table, settings, holds, verdict }: Finding): st
   return `<p class="verdict${holds ? '' : ' not'}">${escaped(verdict)}</p>
 ${plots.map(picture).join('\n')}
 ${comparison(compared)}
-${table === undefined ? '' : details(table)}
+${table === undefined ? '' : htmlTable(table.titles, table.rows)}
 <p class="quiet">${escaped(
     Object.entries(settings)
       .map(([name, value]) => `${name}: ${typeof value === 'number' ? value.toLocaleString('en') : value}`)
       .join(' · '),
   )}</p>`
-}
-
-function picture(plot: Plot): string {
-  return `<div class="wide">${drawSvg(plot, wide)}</div><div class="narrow">${drawSvg(plot, narrow)}</div>`
 }
 
 function comparison(compared: readonly Compared[]): string {
@@ -109,20 +65,6 @@ function comparison(compared: readonly Compared[]): string {
       `<tr><td>${escaped(one.name)}</td><td class="number">${escaped(paperAmount(one))}</td><td class="number">${escaped(amount(one.ours, one.unit))}</td></tr>`,
   )
   return `<table><thead><tr><th></th><th class="number">paper</th><th class="number">here</th></tr></thead><tbody>${rows.join('')}</tbody></table>`
-}
-
-function details({ titles, rows }: Table): string {
-  const cells = (tag: 'th' | 'td', texts: readonly string[]) =>
-    `<tr>${texts.map((text) => `<${tag}>${escaped(text)}</${tag}>`).join('')}</tr>`
-  return `<div class="scrolls"><table><thead>${cells('th', titles)}</thead><tbody>${rows.map((row) => cells('td', row)).join('')}</tbody></table></div>`
-}
-
-function escaped(text: string): string {
-  return text
-    .replaceAll('&', '&amp;')
-    .replaceAll('<', '&lt;')
-    .replaceAll('>', '&gt;')
-    .replaceAll('"', '&quot;')
 }
 
 // The following code runs the lessons in order and collects their findings. A lesson that fails does not stop

@@ -433,7 +433,7 @@ function unescaped(byte: number): number {
 }
 
 /** Returns the line's arguments (none for a blank line), or undefined if the quotes are unbalanced. */
-function splitInline(line: Buffer): Buffer[] | undefined {
+export function splitInline(line: Buffer): Buffer[] | undefined {
   const parts: Buffer[] = []
   const scratch = Buffer.allocUnsafe(line.length)
   let at = 0

@@ -3,7 +3,7 @@
 
 import type { Millis } from '../../../base/units.js'
 import type { ClientControl } from '../client.js'
-import type { Check } from '../scale.js'
+import type { Check } from '../report.js'
 import { isCheckable, type LedgerReport, mergedReport } from './ledger.js'
 
 interface Circumstances {

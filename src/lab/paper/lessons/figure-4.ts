@@ -4,7 +4,7 @@
 import type { Point } from '../../../monitor/charts/plot.js'
 import { runLoad } from '../../load/load.js'
 import type { OnRow } from '../../load/options.js'
-import type { LoadReport } from '../../load/scale.js'
+import type { LoadReport } from '../../load/report.js'
 import type { WorkloadKind } from '../../load/workload.js'
 import {
   drawable,

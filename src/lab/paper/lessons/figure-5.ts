@@ -3,7 +3,7 @@
 // waits for a seek.
 
 import { runByTurns } from '../../load/load.js'
-import type { LoadReport } from '../../load/scale.js'
+import type { LoadReport } from '../../load/report.js'
 import {
   diskOf2007,
   drawable,

@@ -4,7 +4,7 @@
 import type { LocalCluster } from '../../../client/cluster.js'
 import { runLoad } from '../../load/load.js'
 import type { Versions } from '../../load/measured.js'
-import type { LoadReport } from '../../load/scale.js'
+import type { LoadReport } from '../../load/report.js'
 import { cart } from '../../load/workloads/services.js'
 import {
   amount,

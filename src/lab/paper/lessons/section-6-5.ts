@@ -7,7 +7,7 @@ import type { Millis, NodeId } from '../../../base/units.js'
 import type { LocalCluster } from '../../../client/cluster.js'
 import { now, setTimeout } from '../../../runtime/threads/clock.js'
 import { runLoad } from '../../load/load.js'
-import type { LoadReport, Row } from '../../load/scale.js'
+import type { LoadReport, Row } from '../../load/report.js'
 import {
   drawable,
   type Finding,

@@ -2,7 +2,7 @@
 // coordinates for it. The two clusters take turns, so that other load on the machine affects both alike.
 
 import { runByTurns } from '../../load/load.js'
-import type { LoadReport } from '../../load/scale.js'
+import type { LoadReport } from '../../load/report.js'
 import {
   drawable,
   type Finding,

@@ -1,0 +1,73 @@
+// Starts the client threads of a run in a Piscina pool, and calls them through Comlink. A call to a thread
+// that has died fails with the error that killed it.
+
+import '../../runtime/threads/control.js'
+import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import { type Endpoint, proxy, type Remote, releaseProxy, wrap } from 'comlink'
+import { Piscina } from 'piscina'
+import { RingspunError } from '../../base/errors.js'
+import type { ClientControl } from './client.js'
+import type { ClientTask } from './client-thread.js'
+import type { ClientSettings } from './options.js'
+import type { Address } from './targets/connection.js'
+
+interface ClientThreads {
+  readonly clients: readonly ClientControl[]
+  end(): Promise<void>
+}
+
+export function startClientThreads(
+  settings: ClientSettings,
+  workload: string,
+  address: Address,
+  metronomes: readonly MessagePort[],
+): ClientThreads {
+  const { clients: count } = settings
+  const pool = new Piscina({
+    filename: new URL('./client-thread.js', import.meta.url).href,
+    name: 'runClient',
+    minThreads: count,
+    maxThreads: count,
+    concurrentTasksPerWorker: 1,
+    atomics: 'disabled',
+  })
+  const remotes: Remote<ClientControl>[] = []
+  const clients = Array.from({ length: count }, (_, client) => {
+    const { port1, port2 } = new MessageChannel()
+    const metronome = metronomes[client]
+    const task: ClientTask = { client, settings, workload, address, port: port2, metronome }
+    const transferList = metronome === undefined ? [port2] : [port2, metronome]
+    // The task completes normally only after `close`.
+    const died = new Promise<never>((_, reject) => {
+      pool.run(task, { transferList }).catch((cause: Error) => {
+        const reason = `a client thread of the load generator failed: ${cause.message}`
+        reject(new RingspunError('load-failed', reason, {}, cause))
+      })
+    })
+    // Every pending call reports the error.
+    died.catch(() => {})
+    const remote = wrap<ClientControl>(port1 as unknown as Endpoint)
+    remotes.push(remote)
+    return controlOf(remote, died)
+  })
+  return {
+    clients,
+    end: async () => {
+      for (const remote of remotes) remote[releaseProxy]()
+      await pool.destroy()
+    },
+  }
+}
+
+function controlOf(remote: Remote<ClientControl>, died: Promise<never>): ClientControl {
+  const call = <T>(response: Promise<T>): Promise<T> => Promise.race([response, died])
+  const notify = (response: Promise<void>) => void response.catch(() => {})
+  return {
+    prepare: () => call(remote.prepare()),
+    run: (part, reportSecond) => call(remote.run(part, proxy(reportSecond))),
+    end: () => notify(remote.end()),
+    ledger: () => call(remote.ledger()),
+    check: (share, settles) => call(remote.check(share, settles)),
+    close: (cleaning) => call(remote.close(cleaning)),
+  }
+}

@@ -1,0 +1,70 @@
+// A service level, such as "p99.9=20ms@5000rps", is a maximum latency at a percentile, and the throughput at
+// which it must be met. A request that failed or was never sent counts as infinitely slow.
+
+import type { RecordableHistogram } from 'node:perf_hooks'
+import { closest } from '../../base/closest.js'
+import { RingspunError } from '../../base/errors.js'
+import type { Millis } from '../../base/units.js'
+import { parseDuration } from './events.js'
+import { type Kind, kinds, millisAt } from './measured.js'
+
+export interface ServiceLevel {
+  /** The operation type. Undefined means all types together. */
+  readonly kind: Kind | undefined
+  /** The percentile, with 0 < percentile <= 100. */
+  readonly percentile: number
+  readonly msMax: Millis
+  readonly perSecondMin: number | undefined
+  /** The service level as the user wrote it. */
+  readonly text: string
+}
+
+const form = 'p99.9=20ms, p99.9=20ms@5000rps or get:p99=5ms'
+
+export function parseServiceLevel(text: string): ServiceLevel {
+  const refuse = (reason: string): never => {
+    const all = `service level ${JSON.stringify(text)}: ${reason}; write it like ${form}`
+    throw new RingspunError('option-invalid', all, { option: 'sla' })
+  }
+  const shape = /^(?:([a-z]+):)?(p\d+(?:\.\d+)?|max)(?:=|<=|<)([\d.]+\w*)(?:@(\d+(?:\.\d+)?)(?:rps|\/s)?)?$/
+  const [, kind, point = '', most = '', rate] =
+    shape.exec(text.replaceAll(' ', '')) ?? refuse('the format is invalid')
+  if (kind !== undefined && !kinds.includes(kind as Kind)) {
+    const near = closest(kind, kinds)
+    refuse(`there is no operation ${kind}${near === undefined ? '' : `, did you mean ${near}?`}`)
+  }
+  const percentile = point === 'max' ? 100 : Number(point.slice(1))
+  if (!(percentile > 0 && percentile <= 100)) refuse('a percentile must be above 0 and at most 100')
+  const msMax = parseDuration(most) ?? refuse(`${most} is not a valid latency`)
+  const perSecondMin = rate === undefined ? undefined : Number(rate)
+  return { kind: kind as Kind | undefined, percentile, msMax, perSecondMin, text }
+}
+
+export interface ServiceLevelResult {
+  readonly text: string
+  readonly holds: boolean
+  /** The measured latency at the percentile, or Infinity if too many requests failed. */
+  readonly ms: Millis
+  readonly perSecond: number
+}
+
+/** Random arrivals rarely match the requested rate exactly. */
+const rateTolerance = 0.02
+
+/**
+ * Checks one service level. For the level's operation type, `histogram` has the successful requests, `failed`
+ * counts the other requests, and `perSecond` is the throughput.
+ */
+export function judgeServiceLevel(
+  level: ServiceLevel,
+  histogram: RecordableHistogram | undefined,
+  failed: number,
+  perSecond: number,
+  seconds: number,
+): ServiceLevelResult {
+  const { text, percentile, msMax, perSecondMin = 0 } = level
+  const ms = histogram === undefined ? Number.POSITIVE_INFINITY : millisAt(histogram, failed, percentile)
+  const tolerance = Math.max(rateTolerance, 4 / Math.sqrt(Math.max(1, perSecondMin * seconds)))
+  const holds = ms <= msMax && perSecond >= perSecondMin * (1 - tolerance)
+  return { text, holds, ms, perSecond }
+}
