@@ -8,8 +8,10 @@ import { existsSync } from 'node:fs'
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import { type BucketRules, entryOf, liveVersions } from '../server/import-export/entries.js'
+import { type FieldTypes, fieldTypes } from '../server/import-export/field-types.js'
 import { type FileOptions, FileSource } from '../server/import-export/file-source.js'
 import { checkStoredBucket, concernsLine } from '../server/import-export/import-lines.js'
+import { quotings } from '../server/import-export/rows.js'
 import { SeenKeys } from '../server/import-export/seen-keys.js'
 import type { ImportSource } from '../server/import-export/source.js'
 import { separators } from '../server/import-export/table.js'
@@ -18,6 +20,7 @@ import {
   type Arguments,
   choiceOption,
   integerOption,
+  listOption,
   type Option,
   optionLines,
   readWithPositional,
@@ -33,19 +36,41 @@ import {
 import { RedisSource } from './import-redis.js'
 import { type CheckedLine, ImportSummary } from './import-summary.js'
 
-const options: readonly Option[] = [
-  bucketOption,
-  { name: 'dry-run', help: 'validate the input and report what would be imported, without writing' },
-  { name: 'key', value: 'NAME', help: 'CSV column or JSON property that holds the key', default: 'key' },
+const fileOptions: readonly Option[] = [
+  {
+    name: 'key',
+    value: 'NAME',
+    help: 'column or property with the key, such as id, user.id or city,year',
+    default: 'key',
+  },
+  { name: 'row-number', help: 'use the position of each record as its key, starting at 1' },
+  {
+    name: 'types',
+    value: 'A=TYPE,...',
+    help: fieldTypes.join(', '),
+    isRepeatable: true,
+  },
   { name: 'columns', value: 'A,B,C', help: 'column names, for a CSV file without a header' },
   { name: 'separator', value: 'CHAR', help: 'CSV separator: , ; | or tab', default: 'detected' },
   { name: 'header', value: 'LINE', help: 'line of the CSV header, or 0 for none', default: 'detected' },
+  {
+    name: 'quotes',
+    value: 'MODE',
+    help: 'double, or none if quotes are part of the data',
+    default: 'detected',
+  },
   {
     name: 'encoding',
     value: 'NAME',
     help: 'text encoding, such as windows-1252',
     default: 'UTF-8 or UTF-16',
   },
+]
+
+const options: readonly Option[] = [
+  bucketOption,
+  { name: 'dry-run', help: 'validate the input and report what would be imported, without writing' },
+  ...fileOptions,
   ...closedOptions,
   ...connectionOptions,
 ]
@@ -67,6 +92,7 @@ ${optionLines(options)}
 Examples:
   ringspun import --bucket users users.jsonl
   ringspun import --bucket users customers.csv --key id --dry-run
+  ringspun import --bucket prices prices.csv --key shop,sku --types price=number,since=date
   ringspun import --bucket default redis://127.0.0.1:6379`
 
 /** The size of one request to the server. */
@@ -78,7 +104,7 @@ async function runImport(args: readonly string[]): Promise<number> {
   if (given['bucket'] === undefined) throw new UsageError('missing --bucket, as in: import --bucket users')
   // If the name was left out, --bucket has taken the URL. No valid name looks like credentials.
   const bucket = checkStoredBucket(withoutCredentials(String(given['bucket'])))
-  const source = sourceOf(word, fileOptionsOf(given))
+  const source = sourceOf(word, given)
   const isDryRun = given['dry-run'] === true
   const summary = new ImportSummary(bucket, source, { isDryRun, isJson: given['json'] === true })
   let connection: DataConnection | undefined
@@ -113,9 +139,10 @@ function readImportArguments(args: readonly string[]): ReturnType<typeof readWit
   }
 }
 
-function sourceOf(word: string, file: FileOptions): ImportSource {
+function sourceOf(word: string, given: Arguments): ImportSource {
+  const file = fileOptionsOf(given)
   if (isRedisUrl(word)) {
-    const [name] = Object.entries(file).find(([, value]) => value !== undefined) ?? []
+    const name = fileOptions.find((option) => given[option.name] !== undefined)?.name
     if (name !== undefined) throw new UsageError(`--${name} applies only to files, not to Redis`)
     return new RedisSource(word)
   }
@@ -137,8 +164,34 @@ function fileOptionsOf(given: Arguments): FileOptions {
     .map((name) => name.trim())
   const header = integerOption(given, 'header', 0, 1000)
   if (header === 0 && columns === undefined) throw new UsageError('--header 0 requires --columns')
-  const encoding = text('encoding')
-  return { key: text('key'), columns, separator: separator === 'tab' ? '\t' : separator, header, encoding }
+  const numbersRows = given['row-number'] === true
+  if (numbersRows && given['key'] !== undefined) throw new UsageError('use either --key or --row-number')
+  return {
+    key: text('key'),
+    numbersRows,
+    types: typesOf(listOption(given, 'types')),
+    columns,
+    separator: separator === 'tab' ? '\t' : separator,
+    header,
+    quotes: choiceOption(given, 'quotes', quotings),
+    encoding: text('encoding'),
+  }
+}
+
+/** Only a comma after a type ends a pair, so a column name may contain commas. */
+function typesOf(lists: readonly string[]): FieldTypes | undefined {
+  const pairs = lists
+    .flatMap((list) => list.split(/(?<==[\w\s-]*),/))
+    .map((pair) => {
+      const [, name = '', word] = /^(.+)=(.*)$/.exec(pair) ?? []
+      const type = fieldTypes.find((each) => each === word?.trim())
+      if (type !== undefined) return [name.trim(), type] as const
+      const got = JSON.stringify(withoutCredentials(pair))
+      throw new UsageError(
+        `--types takes pairs such as price=number, got ${got}; the types are ${fieldTypes.join(', ')}`,
+      )
+    })
+  return pairs.length === 0 ? undefined : new Map(pairs)
 }
 
 const defaultRules: BucketRules = {

@@ -18,6 +18,10 @@ function list(item: Check): Check {
   return (value) => Array.isArray(value) && value.every(item)
 }
 
+function dictionary(item: Check): Check {
+  return (value) => typeof value === 'object' && value !== null && Object.values(value).every(item)
+}
+
 /** `numbers` names the numeric fields, separated by spaces. */
 function record(numbers: string, others: Readonly<Record<string, Check>> = {}): Check {
   const numeric = (numbers.match(/\S+/g) ?? []).map((name): [string, Check] => [name, number])
@@ -82,7 +86,11 @@ const shapes: Readonly<Record<string, Check>> = {
   'RS.REPAIR': comparison,
   'RS.EXPLAIN': record('', { text: string }),
   'RS.IMPORT': record('written replaced expired reduced', { faults: list(record('at', { reason: string })) }),
-  'RS.IMPORT rules': record('valueBytesMax objectBytesMax', { conflicts: string, allowsDataTypes: boolean }),
+  'RS.IMPORT rules': record('valueBytesMax objectBytesMax', {
+    conflicts: string,
+    allowsDataTypes: boolean,
+    indexes: optional(dictionary(list(string))),
+  }),
   'RS.FIGURES': record('', {
     title: string,
     notices: list(string),

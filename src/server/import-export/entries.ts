@@ -38,6 +38,8 @@ export interface BucketRules {
   readonly conflicts: Conflicts
   /** False for a bucket with a home, which cannot hold counters, maps and sets. */
   readonly allowsDataTypes: boolean
+  /** The fields of each index. Servers of earlier versions do not report them. */
+  readonly indexes?: Readonly<Record<string, readonly string[]>>
 }
 
 export interface Entry {

@@ -8,17 +8,24 @@ import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { describe } from '../../client/keys.js'
 import { encodeValue } from '../../client/values/codec.js'
+import { type Csv, type CsvOptions, detectCsv } from './csv-columns.js'
 import { type BucketRules, jsonTextOf, notUtf8 } from './entries.js'
+import { convert, IndexedStrings } from './field-types.js'
 import { type JsonRecord, JsonSplitter } from './json-records.js'
-import { isObject, type Json, parsePlainJson, refuse, toJson } from './json-values.js'
-import { peekSample, type Row, readRows, sampleOf, utf8Of } from './rows.js'
+import { parsePlainJson, refuse, toJson } from './json-values.js'
+import { findField, joinKey, keyIn } from './record-keys.js'
+import { peekSample, type Row, sampleOf, utf8Of } from './rows.js'
 import type { ImportSource, SourceLine } from './source.js'
-import { detectTable, misfitOf, repeatsHeader, type Table, type TableOptions } from './table.js'
 import { type Fault, readText, type Source } from './text.js'
 
 /** For JSON, `key` names the property that holds the key, and each whole object becomes a value. */
-export interface FileOptions extends TableOptions {
+export interface FileOptions extends CsvOptions {
   readonly encoding?: string | undefined
+}
+
+interface KeyedValue {
+  readonly key: string
+  readonly value: unknown
 }
 
 /** Chunks are parsed in steps of this size, which bounds the number of records in memory. */
@@ -30,8 +37,8 @@ export class FileSource implements ImportSource {
   readonly leftOut = []
   private readonly source: Source
   private readonly options: FileOptions
-  private table: Table | undefined
-  private repeatedHeaders = 0
+  private csv: Csv | undefined
+  private indexed: IndexedStrings | undefined
 
   constructor(source: Source, options: FileOptions) {
     this.source = source
@@ -48,37 +55,80 @@ export class FileSource implements ImportSource {
     }
     const text = await peekSample(readText(source, options.encoding, fault))
     const format = formatOf(text.head, options)
-    if (format !== 'csv') return yield* jsonLines(inSteps(text.all), format, options.key, rules)
+    if (format !== 'csv') return yield* this.jsonLines(jsonRecords(inSteps(text.all), format), rules, fault)
     // Quoting can double the size of a cell.
     const rowBytesMax = 2 * (rules.valueBytesMax + limits.keyBytesMax)
-    const table = detectTable(sampleOf(text, fault), options, rowBytesMax, fault)
-    this.table = table
-    this.repeatedHeaders = 0
-    for await (const rows of readRows(inSteps(text.all), table)) {
+    const csv = detectCsv(sampleOf(text, fault), options, rowBytesMax, fault)
+    this.csv = csv
+    this.indexed = new IndexedStrings(
+      rules,
+      csv.names.filter((_, at) => csv.types.has(at)),
+    )
+    let number = 0
+    for await (const rows of csv.reader.rows(inSteps(text.all))) {
       for (const row of rows) {
-        if (row.line < table.firstLine) continue
-        if (repeatsHeader(row, table)) this.repeatedHeaders++
-        else yield rowLine(row, table)
+        const place = `line ${row.line}`
+        number++
+        yield row.error === undefined
+          ? this.lineOf(place, () => rowRecord(row, number, csv))
+          : { place, fault: row.error }
       }
     }
   }
 
   get notes(): readonly string[] {
-    if (this.table === undefined) return []
-    const { separator, header, names, key, value, titles, index } = this.table
-    const choices = [
-      `separator ${describe(separator)}`,
-      header === undefined ? 'no header' : `header on line ${header.line}`,
-      `key column ${describe(names[key])}`,
-      ...(value === undefined ? [] : [`value column ${describe(names[value])}`]),
-    ]
-    return [
-      `Read as CSV: ${choices.join(', ')}`,
-      ...(titles > 0 ? [`Title rows skipped above the header: ${titles}`] : []),
-      ...(this.repeatedHeaders > 0 ? [`Repeated headers skipped: ${this.repeatedHeaders}`] : []),
-      ...(index === 'numbers' ? ['The unnamed first column holds row numbers and is not stored'] : []),
-      ...(index === 'labels' ? [`The unnamed first column is read as ${describe(names[0])}`] : []),
-    ]
+    return [...(this.csv === undefined ? [] : csvNotes(this.csv)), ...(this.indexed?.warnings ?? [])]
+  }
+
+  private async *jsonLines(
+    batches: AsyncIterable<Iterable<JsonRecord>>,
+    rules: BucketRules,
+    fault: Fault,
+  ): AsyncGenerator<SourceLine> {
+    const { key, numbersRows, types } = this.options
+    const isExport = key === undefined && !numbersRows
+    if (isExport && types !== undefined)
+      throw fault(undefined, 'for JSON, --types requires --key or --row-number')
+    const unused = new Set(types?.keys())
+    this.indexed = new IndexedStrings(rules, [...unused])
+    let number = 0
+    let converted = 0
+    const read = (json: Buffer): KeyedValue => {
+      const value = parsePlainJson(jsonTextOf(json, rules))
+      const name = key === undefined ? String(number) : keyIn(value, key)
+      for (const [path, type] of types ?? []) {
+        const field = findField(value, path)
+        if (field === undefined) continue
+        unused.delete(path)
+        field.parent[field.name] = convert(field.parent[field.name], type, path)
+      }
+      converted++
+      // Type markers can make the entry much larger than the record, so the value is validated first.
+      encodeValue(value, 'auto', rules.valueBytesMax)
+      return { key: name, value }
+    }
+    for await (const records of batches) {
+      for (const record of records) {
+        number++
+        if ('fault' in record) yield record
+        else if (isExport) yield { place: record.place, entry: record.json }
+        else yield this.lineOf(record.place, () => read(record.json))
+      }
+    }
+    const [path] = unused
+    if (converted > 0 && path !== undefined)
+      throw fault(undefined, `--types names the property ${describe(path)}, which no record has`)
+  }
+
+  private lineOf(place: string, read: () => KeyedValue): SourceLine {
+    try {
+      const { key, value } = read()
+      this.indexed?.add(value)
+      return { place, entry: Buffer.from(JSON.stringify({ key, value: toJson(value) })) }
+    } catch (error) {
+      if (!(error instanceof RingspunError)) throw error
+      return { place, fault: error.message }
+    }
   }
 }
 
@@ -93,10 +143,13 @@ function isPipe(path: string): boolean {
 }
 
 /** A bracket alone does not make an array: SQL Server writes headers such as `[id],[name]`. */
-function formatOf(head: Buffer, { columns, separator, header }: FileOptions): 'lines' | 'array' | 'csv' {
+function formatOf(
+  head: Buffer,
+  { columns, separator, header, quotes }: FileOptions,
+): 'lines' | 'array' | 'csv' {
   const start = head.toString('latin1').trimStart()
   if (start === '') return 'lines'
-  if (columns !== undefined || separator !== undefined || header !== undefined) return 'csv'
+  if ([columns, separator, header, quotes].some((option) => option !== undefined)) return 'csv'
   if (start.startsWith('{')) return 'lines'
   return /^\[\s*(?:[{[\]"]|-?\d[\d.]*\s*,|$)/.test(start) ? 'array' : 'csv'
 }
@@ -106,55 +159,37 @@ async function* inSteps(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     for (let at = 0; at < chunk.length; at += stepBytes) yield chunk.subarray(at, at + stepBytes)
 }
 
-async function* jsonLines(
+async function* jsonRecords(
   chunks: AsyncIterable<Buffer>,
   format: 'lines' | 'array',
-  key: string | undefined,
-  rules: BucketRules,
-): AsyncGenerator<SourceLine> {
+): AsyncGenerator<Iterable<JsonRecord>> {
   const splitter = new JsonSplitter(format)
-  for await (const chunk of chunks)
-    for (const record of splitter.push(chunk)) yield jsonLine(record, key, rules)
-  for (const record of splitter.end()) yield jsonLine(record, key, rules)
+  for await (const chunk of chunks) yield splitter.push(chunk)
+  yield splitter.end()
 }
 
-function jsonLine(record: JsonRecord, key: string | undefined, rules: BucketRules): SourceLine {
-  if ('fault' in record) return record
-  const { place, json } = record
-  if (key === undefined) return { place, entry: json }
-  try {
-    const value = parsePlainJson(jsonTextOf(json, rules))
-    const name = keyIn(value, key)
-    // Type markers can make the entry much larger than the record, so the value is validated first.
-    encodeValue(value, 'auto', rules.valueBytesMax)
-    return { place, entry: entryLine(name, value) }
-  } catch (error) {
-    if (!(error instanceof RingspunError)) throw error
-    return { place, fault: error.message }
+/** The key and the cells without a type keep their text, so `0017` keeps its zeros. */
+function rowRecord(row: Row, number: number, { names, keys, value, types }: Csv): KeyedValue {
+  const cells = names.map((_, at) => utf8Of(row.cells[at] as string) ?? refuse(notUtf8))
+  const key = keys.length === 0 ? String(number) : joinKey(keys.map((at) => cells[at] as string))
+  const fields: unknown[] = cells
+  for (const [at, type] of types) fields[at] = convert(cells[at], type, names[at] as string)
+  if (value !== undefined) return { key, value: fields[value] }
+  return {
+    key,
+    value: Object.fromEntries(names.flatMap((name, at) => (name === '' ? [] : [[name, fields[at]]]))),
   }
 }
 
-function keyIn(value: unknown, property: string): string {
-  if (!isObject(value as Json)) return refuse(`expected an object, got ${describe(value)}`)
-  if (!Object.hasOwn(value as object, property)) refuse(`the object has no property ${describe(property)}`)
-  const key = (value as Record<string, unknown>)[property]
-  if (typeof key === 'string' || typeof key === 'bigint' || Number.isSafeInteger(key)) return String(key)
-  return refuse(`the key ${describe(property)} must be a string or an integer, got ${describe(key)}`)
-}
-
-/** Cells remain strings, so `0017` keeps its zeros. */
-function rowLine(row: Row, table: Table): SourceLine {
-  const place = `line ${row.line}`
-  const fault = misfitOf(row, table)
-  if (fault !== undefined) return { place, fault }
-  const { names, key, value } = table
-  const cells = names.map((_, at) => utf8Of(row.cells[at] as string))
-  if (cells.includes(undefined)) return { place, fault: notUtf8 }
-  const fields = () => names.flatMap((name, at) => (name === '' ? [] : [[name, cells[at]] as const]))
-  const stored = value === undefined ? Object.fromEntries(fields()) : cells[value]
-  return { place, entry: entryLine(cells[key] as string, stored) }
-}
-
-function entryLine(key: string, value: unknown): Buffer {
-  return Buffer.from(JSON.stringify({ key, value: toJson(value) }))
+function csvNotes({ reader, names, keys, value, index }: Csv): string[] {
+  const keyNames = keys.map((at) => describe(names[at])).join(' and ')
+  const choices = [
+    keys.length === 0 ? 'row numbers as keys' : `key ${keys.length === 1 ? 'column' : 'columns'} ${keyNames}`,
+    ...(value === undefined ? [] : [`value column ${describe(names[value])}`]),
+  ]
+  return [
+    ...reader.notes(choices),
+    ...(index === 'numbers' ? ['The unnamed first column holds row numbers and is not stored'] : []),
+    ...(index === 'labels' ? [`The unnamed first column is read as ${describe(names[0])}`] : []),
+  ]
 }

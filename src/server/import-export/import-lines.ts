@@ -50,7 +50,7 @@ export function propertiesIn(cluster: ImportTarget, name: string): BucketPropert
 }
 
 export function rulesOf(cluster: ImportTarget, name: string): BucketRules {
-  const { conflicts, home } = propertiesIn(cluster, name)
+  const { conflicts, home, indexes } = propertiesIn(cluster, name)
   const { memory, valueBytesMax } = cluster.options
   const hasHome = home === 'all'
   return {
@@ -58,6 +58,7 @@ export function rulesOf(cluster: ImportTarget, name: string): BucketRules {
     objectBytesMax: objectBytesMaxOf(memory),
     conflicts,
     allowsDataTypes: !hasHome,
+    ...(indexes !== undefined && { indexes }),
   }
 }
 

@@ -17,13 +17,21 @@ export interface Row {
   readonly cells: readonly string[]
   /** Why the row cannot be parsed. Such a row has no cells. */
   readonly error?: string
+  /** True if a cell of the row starts with a quote that was read as syntax. */
+  readonly isQuoted?: boolean
 }
 
 /** A space stands for any run of spaces and tabs. With undefined, each line is a single cell. */
 export type Separator = '\t' | ';' | ',' | '|' | ' ' | undefined
 
+/** With `none`, a quote is an ordinary character, and every line is a row. */
+export const quotings = ['double', 'none'] as const
+export type Quotes = (typeof quotings)[number]
+
 export interface Layout {
   readonly separator: Separator
+  /** Undefined if it is not known. Quotes are then parsed as with `double`. */
+  readonly quotes?: Quotes | undefined
   /** The largest row, including the line breaks in its quoted cells. */
   readonly rowBytesMax: number
   /** Keeps the whitespace around unquoted cells. Whitespace around quoted cells is always dropped. */
@@ -43,6 +51,7 @@ export class RowParser {
   private heldBack = ''
   private rowLine = 0
   private rowBytes = 0
+  private isQuoted = false
   private cells: string[] = []
   /** The parts of a quoted cell that is still open, with their quotes still doubled. */
   private quoted: string[] | undefined
@@ -93,17 +102,18 @@ export class RowParser {
     if (this.quoted === undefined) {
       this.rowLine = this.line
       this.rowBytes = 0
+      this.isQuoted = false
     }
     this.rowBytes += partialBytes
     if (partialBytes > layout.rowBytesMax) this.failAsTooLarge(rows)
-    else if (this.quoted === undefined && !text.includes('"')) {
+    else if (this.quoted === undefined && (layout.quotes === 'none' || !text.includes('"'))) {
       const cells = plainCells(text, layout)
       if (cells.some((cell) => trimmed(cell) !== '')) rows.push({ line: this.line, cells })
     } else if (!this.parseCells(text)) this.fail('text follows the closing quote of a cell', rows)
     else if (this.quoted !== undefined) this.continueCell(lineBreak)
     else if (this.rowBytes > layout.rowBytesMax) this.failAsTooLarge(rows)
     else {
-      rows.push({ line: this.rowLine, cells: this.cells })
+      rows.push({ line: this.rowLine, cells: this.cells, isQuoted: this.isQuoted })
       this.cells = []
     }
   }
@@ -132,6 +142,7 @@ export class RowParser {
           continue
         }
         this.quoted = []
+        this.isQuoted = true
         at++
       }
       const quote = closingQuote(text, at)
@@ -151,7 +162,7 @@ export class RowParser {
 
   private fail(reason: string, rows: Row[]): void {
     const extent = this.line > this.rowLine ? ` (the row extends to line ${this.line})` : ''
-    rows.push({ line: this.rowLine, cells: [], error: reason + extent })
+    rows.push({ line: this.rowLine, cells: [], error: reason + extent, isQuoted: this.isQuoted })
     this.cells = []
     this.quoted = undefined
   }
@@ -228,13 +239,6 @@ export function sampleRows({ bytes, isComplete, declared }: Sample, layout: Layo
     if (isComplete && at + step >= bytes.length) rows.push(...parser.end())
   }
   return rows.slice(declared === undefined ? 0 : 1, limits.csvSampleRowsMax)
-}
-
-/** Yields the rows of each chunk. */
-export async function* readRows(chunks: AsyncIterable<Buffer>, layout: Layout): AsyncGenerator<Row[]> {
-  const parser = new RowParser(layout)
-  for await (const chunk of chunks) yield parser.push(chunk)
-  yield parser.end()
 }
 
 /** Decodes a cell. Returns undefined if it is not valid UTF-8. */

@@ -1,123 +1,164 @@
-// Detects the separator, the header and the key column of a CSV file from its first rows.
+// Detects the layout of a table from its first rows: the separator, the quoting, the header and any titles.
+// Imports and trace files differ only in their `TableRules`.
 //
-// Invariant: each candidate reading is checked against the rows of the sample. If two readings fit, the file
+// Invariant: each candidate layout is checked against the rows of the sample. If two layouts fit, the file
 // is refused, and the message names the option that settles the question.
 
 import { describe } from '../../client/keys.js'
-import { notUtf8 } from './entries.js'
-import { type Layout, type Row, type Sample, type Separator, sampleRows, shown, utf8Of } from './rows.js'
+import {
+  type Layout,
+  type Quotes,
+  type Row,
+  type Sample,
+  type Separator,
+  sampleRows,
+  utf8Of,
+} from './rows.js'
 import type { Fault } from './text.js'
 
-export interface TableOptions {
-  /** The key column. The default is `key`, and the empty string selects an unnamed first column. */
-  readonly key?: string | undefined
-  /** The column names. They replace the names in the header, if there is one. */
-  readonly columns?: readonly string[] | undefined
+/** The parts of the layout that the user has specified. The others are detected. */
+export interface LayoutOptions {
   readonly separator?: Separator
   /** The line of the header, or 0 if there is none. */
   readonly header?: number | undefined
+  readonly quotes?: Quotes | undefined
+}
+
+/** An `exact` match is strong enough to overrule doubts about the rows above the header. */
+export type HeaderMatch = 'exact' | 'loose' | undefined
+
+/** What a consumer of tables knows about its files. */
+export interface TableRules {
+  /** The separators to try. A table with a single column is read with the first one. */
+  readonly separators: readonly Separator[]
+  readonly rowBytesMax: number
+  readonly keepsBlanks: boolean
+  /** Whether titles may precede a table that has no header. */
+  readonly allowsTitlesWithoutHeader: boolean
+  readonly fault: Fault
+  /** Spells an option for a message, such as `--header 1` or `header=1`. */
+  option(name: string, value?: string | number): string
+  matchHeader(row: Row, below: readonly Row[], above: readonly Row[]): HeaderMatch
+  /** Returns the column names, or undefined if the rows cannot be read with this header. */
+  namesOf(header: Row | undefined, below: readonly Row[]): readonly string[] | undefined
+  /** Among the layouts that fit, only those with the lowest rank are considered. */
+  rankOf?(table: Table): number
 }
 
 /** One way to read a file. A column whose name is '' must be empty, unless it holds the row index. */
-interface Reading {
-  readonly separator: Separator
+export interface Table extends Layout {
   readonly header: Row | undefined
   readonly names: readonly string[]
-  /** The number of rows above the header. */
+  /** The number of rows above the table. */
   readonly titles: number
   /** What an unnamed first column holds. pandas and R write such a column by default. */
   readonly index: 'numbers' | 'labels' | undefined
-}
-
-export interface Table extends Layout, Reading {
-  readonly key: number
-  /** The value column of a table that has only a key and a value. */
-  readonly value: number | undefined
   /** The first line that can hold data. */
   readonly firstLine: number
-}
-
-interface Candidate extends Reading {
+  /** The data rows of the sample. */
   readonly data: readonly Row[]
 }
 
 export const separators = [',', ';', '\t', '|'] as const
-/** The name under which the labels of an unnamed first column are stored. */
-const indexName = 'index'
 /** The header is searched for in this many rows. */
-const headerRowsMax = 10
+export const headerRowsMax = 10
+/** A few bad rows must not decide, so a layout fits if this share of the rows does. */
+const fitMin = 0.5
 
-export function detectTable(sample: Sample, options: TableOptions, rowBytesMax: number, fault: Fault): Table {
-  const known = options.separator ?? sample.declared
-  const splits = (known === undefined ? separators : [known]).map((separator) => ({
-    separator,
-    rows: sampleRows(sample, { separator, rowBytesMax, keepsBlanks: true }),
-  }))
-  const candidates = splits.flatMap(({ separator, rows }, at) =>
-    headersIn(rows, options)
-      .map((header) => candidateOf(separator, rows, header, options))
-      // A single column looks the same with every separator.
-      .filter(({ names }) => at === 0 || names.length > 1),
-  )
-  if (candidates.length === 0) throw withoutHeader(splits, options, fault)
-  const chosen = choose(candidates, fault)
-  if (options.header === undefined) checkFirstRow(chosen, options, fault)
-  const { data: _data, ...reading } = chosen
-  const { header } = reading
-  const names = checkedNames(chosen, options, fault)
-  const key = keyColumn(reading.names, options, header?.line, fault)
-  const others = names.flatMap((name, at) => (name === '' || at === key ? [] : at))
-  const value = others.length === 1 && isSameName(names[others[0] as number], 'value') ? others[0] : undefined
+/** Returns undefined if the rules accept no layout. */
+export function detectTable(sample: Sample, options: LayoutOptions, rules: TableRules): Table | undefined {
+  const candidates = candidatesOf(sample, options, rules)
+  if (candidates.length === 0) return undefined
+  const chosen = choose(candidates, rules)
   // If a space follows every separator in the header, it belongs to the separators.
-  const isPadded = names.length > 1 && header?.cells.slice(1).every((cell) => cell.startsWith(' ')) === true
-  const firstLine = (header?.line ?? (sample.declared === undefined ? 0 : 1)) + 1
-  return { ...reading, names, rowBytesMax, keepsBlanks: !isPadded, key, value, firstLine }
+  const isPadded = chosen.names.length > 1 && chosen.header?.cells.slice(1).every((cell) => cell[0] === ' ')
+  return isPadded ? { ...chosen, keepsBlanks: false } : chosen
+}
+
+/** Splits the sample with each separator that it may have. */
+export function splitsOf(
+  sample: Sample,
+  { separator: given, quotes }: LayoutOptions,
+  { separators: all, rowBytesMax, keepsBlanks }: TableRules,
+): { readonly layout: Layout; readonly rows: readonly Row[] }[] {
+  const known = given ?? sample.declared
+  return (known === undefined ? all : [known]).map((separator) => {
+    const layout = { separator, quotes, rowBytesMax, keepsBlanks }
+    return { layout, rows: sampleRows(sample, layout) }
+  })
+}
+
+function candidatesOf(sample: Sample, options: LayoutOptions, rules: TableRules): Table[] {
+  return splitsOf(sample, options, rules).flatMap(({ layout, rows }, at) =>
+    headersIn(rows, options, rules).flatMap((header) => {
+      const skipsTitles = rules.allowsTitlesWithoutHeader && options.header === undefined
+      const titles = header !== undefined ? rows.indexOf(header) : skipsTitles ? leadingTitles(rows) : 0
+      const below = rows.slice(header === undefined ? titles : titles + 1)
+      const names = rules.namesOf(header, below)
+      // A single column looks the same with every separator.
+      if (names === undefined || (at > 0 && names.length === 1)) return []
+      const data = below.filter((row) => !repeatsHeader(row, { header, names }))
+      const firstLine = ((header ?? rows[titles - 1])?.line ?? (sample.declared === undefined ? 0 : 1)) + 1
+      const table = { ...layout, header, names, titles, index: indexOf(names, data), firstLine, data }
+      return withQuoting(table, sample)
+    }),
+  )
+}
+
+/** Programs that write commas or semicolons quote their cells. With other separators, many do not. */
+export function mayBeUnquoted({ separator, quotes }: Layout): boolean {
+  return quotes === undefined && separator !== ',' && separator !== ';'
+}
+
+/** Settles the quoting if the sample proves it, by a quoted header or quotes that never enclose a cell. */
+function withQuoting(table: Table, sample: Sample): Table {
+  if (!mayBeUnquoted(table)) return table
+  if (table.header?.isQuoted) return { ...table, quotes: 'double' }
+  const quoted = table.data.filter(({ isQuoted }) => isQuoted)
+  if (quoted.length === 0 || quoted.some(({ error }) => error === undefined)) return table
+  const unquoted = { ...table, quotes: 'none' } as const
+  const data = sampleRows(sample, unquoted).filter(
+    (row) => row.line >= table.firstLine && !repeatsHeader(row, table),
+  )
+  return data.every((row) => misfitOf(row, unquoted) === undefined) ? { ...unquoted, data } : table
 }
 
 /** A repeated header in concatenated files may start with a byte order mark, which hides its first quote. */
-function nameIn(cell: string): string {
+export function nameIn(cell: string): string {
   return (utf8Of(cell) ?? cell).replace(/^\ufeff"(.*)"$/, '$1').trim()
 }
 
-function isSameName(a: string | undefined, b: string | undefined): boolean {
+export function isSameName(a: string | undefined, b: string | undefined): boolean {
   return a?.toLowerCase() === b?.toLowerCase()
 }
 
-function hasNames({ cells }: Row, names: readonly string[]): boolean {
+export function hasNames({ cells }: Row, names: readonly string[]): boolean {
   return cells.length === names.length && cells.every((cell, at) => isSameName(nameIn(cell), names[at]))
 }
 
-const filledCells = ({ cells }: Row): number => cells.filter((cell) => cell.trim() !== '').length
-const hasNumber = ({ cells }: Row): boolean => cells.some((cell) => /^[+-]?\d[\d.,]*$/.test(cell.trim()))
-
-function namesKey({ cells }: Row, key: string): boolean {
-  return key === '' ? cells[0]?.trim() === '' : cells.some((cell) => isSameName(nameIn(cell), key))
-}
+export const filledCells = ({ cells }: Row): number => cells.filter((cell) => cell.trim() !== '').length
+export const hasNumber = ({ cells }: Row): boolean =>
+  cells.some((cell) => /^[+-]?\d[\d.,]*$/.test(cell.trim()))
 
 /** The rows that can be the header. Undefined stands for a table without one. */
-function headersIn(
-  rows: readonly Row[],
-  { key = 'key', columns, header }: TableOptions,
-): (Row | undefined)[] {
+function headersIn(rows: readonly Row[], { header }: LayoutOptions, rules: TableRules): (Row | undefined)[] {
   if (header === 0) return [undefined]
-  if (header !== undefined)
-    return rows.filter((row) => row.line === header && (columns !== undefined || namesKey(row, key)))
+  if (header !== undefined) return rows.filter((row) => row.line === header)
   const found: Row[] = []
   for (const [at, row] of rows.slice(0, headerRowsMax).entries()) {
-    const matches = columns === undefined ? namesKey(row, key) : hasNames(row, columns)
+    const match = rules.matchHeader(row, rows.slice(at + 1), rows.slice(0, at))
     const isRepeated = found.some(({ cells }) => hasNames(row, cells.map(nameIn)))
-    if (matches && !isRepeated && hasOnlyTitlesAbove(rows, at, key)) found.push(row)
+    if (match !== undefined && !isRepeated && hasOnlyTitlesAbove(rows, at, match === 'exact')) found.push(row)
   }
-  return columns !== undefined && found.length === 0 ? [undefined] : found
+  return found.length === 0 ? [undefined] : found
 }
 
 /**
  * A title fills a single cell. If the row clearly looks like a header, a title may also fill several cells,
  * provided that it fills fewer than the header or that a blank line sets it apart.
  */
-function hasOnlyTitlesAbove(rows: readonly Row[], at: number, key: string): boolean {
+function hasOnlyTitlesAbove(rows: readonly Row[], at: number, isExact: boolean): boolean {
   const row = rows[at] as Row
-  const isExact = row.cells.some((cell) => nameIn(cell) === key)
   const followsGap = (index: number) => (rows[index]?.line ?? 0) > (rows[index - 1]?.line ?? 0) + 1
   if (isExact && !hasNumber(row) && followsGap(at) && !followsGap(at + 1)) return true
   const filled = filledCells(row)
@@ -125,33 +166,38 @@ function hasOnlyTitlesAbove(rows: readonly Row[], at: number, key: string): bool
   return rows.slice(0, at).every((above) => filledCells(above) <= filledMax)
 }
 
-function candidateOf(
-  separator: Separator,
-  rows: readonly Row[],
-  header: Row | undefined,
-  { columns, key }: TableOptions,
-): Candidate {
-  const titles = header === undefined ? 0 : rows.indexOf(header)
-  const names = columns ?? header?.cells.map(nameIn) ?? []
-  const below = rows.slice(header === undefined ? 0 : titles + 1)
-  const data = below.filter((row) => !repeatsHeader(row, { header, names }))
-  const firstCells = names[0] === '' ? data.flatMap(({ cells }) => cells[0]?.trim() || []) : []
-  const areNumbers = key !== '' && firstCells.every(isRowNumber)
-  const index = firstCells.length === 0 ? undefined : areNumbers ? 'numbers' : 'labels'
-  return { separator, header, names, titles, index, data }
+/** Counts the rows with a single cell at the top. They are titles only if they are the exception. */
+function leadingTitles(rows: readonly Row[]): number {
+  const isSingle = (row: Row) => filledCells(row) === 1
+  const count = rows.slice(0, headerRowsMax).findIndex((row) => !isSingle(row))
+  return count < 0 || 2 * count > rows.length || rows.slice(count).some(isSingle) ? 0 : count
+}
+
+/** The most common number of cells, and the share of the rows that have it. */
+export function usualWidth(rows: readonly Row[]): { readonly width: number; readonly share: number } {
+  const counts = new Map<number, number>()
+  const wellFormed = rows.filter(({ error }) => error === undefined)
+  for (const { cells } of wellFormed) counts.set(cells.length, (counts.get(cells.length) ?? 0) + 1)
+  const [width, count] = [...counts].reduce((best, each) => (each[1] > best[1] ? each : best), [1, 0])
+  return { width, share: count === 0 ? 1 : count / wellFormed.length }
+}
+
+function indexOf(names: readonly string[], data: readonly Row[]): Table['index'] {
+  const cells = names[0] === '' ? data.flatMap((row) => row.cells[0]?.trim() || []) : []
+  return cells.length === 0 ? undefined : cells.every(isRowNumber) ? 'numbers' : 'labels'
 }
 
 const isRowNumber = (cell: string): boolean => /^\d+$/.test(cell)
 
 /** True for a copy of the header further down, as in files that were concatenated. */
-export function repeatsHeader({ cells }: Row, { header, names }: Pick<Reading, 'header' | 'names'>): boolean {
+export function repeatsHeader({ cells }: Row, { header, names }: Pick<Table, 'header' | 'names'>): boolean {
   const nameAt = (at: number) => (header === undefined ? names[at] : nameIn(header.cells[at] as string))
   const count = header?.cells.length ?? names.length
   return cells.length === count && cells.every((cell, at) => nameIn(cell) === nameAt(at))
 }
 
 /** Why a row does not belong to the table, or undefined if it does. */
-export function misfitOf({ cells, error }: Row, { names, index }: Reading): string | undefined {
+export function misfitOf({ cells, error }: Row, { names, index }: Table): string | undefined {
   if (error !== undefined) return error
   if (cells.length < names.length) return `the row has only ${cells.length} of ${names.length} cells`
   const stray = cells.findIndex((cell, at) => !names[at] && cell.trim() !== '' && (at > 0 || !index))
@@ -170,99 +216,33 @@ export function misfitOf({ cells, error }: Row, { names, index }: Reading): stri
   return undefined
 }
 
-/** The share of the sample's rows that fit a reading. */
-function fitOf(candidate: Candidate): number {
-  const { data } = candidate
-  return data.length === 0
-    ? 1
-    : data.filter((row) => misfitOf(row, candidate) === undefined).length / data.length
+/** The share of the sample's rows that fit a layout. */
+function fitOf(table: Table): number {
+  const { data } = table
+  return data.length === 0 ? 1 : data.filter((row) => misfitOf(row, table) === undefined).length / data.length
 }
 
-/** A few bad rows must not decide, so a second reading that fits half of the rows makes a file ambiguous. */
-function choose(all: readonly Candidate[], fault: Fault): Candidate {
+function choose(all: readonly Table[], rules: TableRules): Table {
   const withHeader = all.filter(({ header }) => header !== undefined)
-  const ranked = (withHeader.length > 0 ? withHeader : all)
-    .map((candidate) => ({ candidate, fit: fitOf(candidate) }))
-    .sort((a, b) => b.fit - a.fit)
-  const [{ candidate: best, fit }, second] = ranked as [(typeof ranked)[number], (typeof ranked)[number]?]
-  if (second === undefined || second.fit < Math.min(0.5, fit)) return best
-  const other = second.candidate
-  if (best.separator === other.separator) throw twoHeaders(best.header as Row, other.header as Row, fault)
+  const rated = (withHeader.length > 0 ? withHeader : all)
+    .map((table) => ({ table, fit: fitOf(table), rank: rules.rankOf?.(table) ?? 0 }))
+    .sort((a, b) => a.rank - b.rank || b.fit - a.fit)
+  const needed = Math.min(fitMin, Math.max(...rated.map(({ fit }) => fit)))
+  const [first, second] = rated.filter(({ fit }) => fit >= needed)
+  const { table: best, fit, rank } = first as (typeof rated)[number]
+  if (second === undefined || second.rank > rank) return best
+  const other = second.table
+  if (best.separator === other.separator) throw twoHeaders(best.header as Row, other.header as Row, rules)
+  const both = `${describe(best.separator)} and ${describe(other.separator)}`
   const reason =
     fit === 0
-      ? `no separator splits the rows into ${best.names.length} columns: check --columns`
-      : `both ${describe(best.separator)} and ${describe(other.separator)} fit as the separator: choose one with --separator`
-  throw fault(best.header?.line ?? best.data[0]?.line, reason)
+      ? `no separator splits the rows into ${best.names.length} columns: check ${rules.option('columns')}`
+      : `both ${both} fit as the separator: choose one with ${rules.option('separator')}`
+  throw rules.fault(best.header?.line ?? best.data[0]?.line, reason)
 }
 
-function twoHeaders(a: Row, b: Row, fault: Fault): Error {
+export function twoHeaders(a: Row, b: Row, { fault, option }: TableRules): Error {
   const [first, second] = [a.line, b.line].sort((x, y) => x - y)
-  return fault(first, `either this line or line ${second} could be the header: choose one with --header LINE`)
-}
-
-/** Refuses a table whose first data row could just as well be its header. */
-function checkFirstRow({ header, names, data: [row] }: Candidate, options: TableOptions, fault: Fault): void {
-  if (row === undefined || hasNumber(row)) return
-  const cells = row.cells.map(nameIn)
-  if (header === undefined) {
-    if (!cells.some((cell, at) => cell !== '' && isSameName(cell, names[at]))) return
-    const remedy = `skip it with --header ${row.line}, or import it with --header 0`
-    throw fault(row.line, `this row resembles --columns and could be a header: ${remedy}`)
-  }
-  const { key = 'key' } = options
-  const isRival = (cell: string, at: number) =>
-    !isSameName(names[at], key) && (cell === key || (at === 0 && isSameName(cell, key)))
-  if (key !== '' && cells.some(isRival)) throw twoHeaders(header, row, fault)
-}
-
-function checkedNames({ header, names, index }: Candidate, options: TableOptions, fault: Fault): string[] {
-  if (options.columns === undefined && header?.cells.some((cell) => utf8Of(cell) === undefined))
-    throw fault(header.line, notUtf8)
-  const all = index === 'labels' ? [indexName, ...names.slice(1)] : [...names]
-  const seen = new Set<string>()
-  for (const name of all) {
-    if (name !== '' && seen.has(name))
-      throw fault(
-        header?.line,
-        `two columns are named ${describe(name)}: rename them with --header and --columns`,
-      )
-    seen.add(name)
-  }
-  return all
-}
-
-/** An exact match wins. Otherwise the name may differ in case, as long as only one column matches. */
-function keyColumn(
-  names: readonly string[],
-  { key = 'key' }: TableOptions,
-  line: number | undefined,
-  fault: Fault,
-): number {
-  if (names.includes(key)) return names.indexOf(key)
-  const [first, second] = names.filter((name) => isSameName(name, key))
-  if (first === undefined)
-    throw fault(undefined, `--columns has no column ${describe(key)}: name the key column with --key`)
-  if (second === undefined) return names.indexOf(first)
-  const both = `${describe(first)} and ${describe(second)}`
-  throw fault(line, `both ${both} could be the key column: give its exact name with --key`)
-}
-
-function withoutHeader(
-  splits: readonly { readonly rows: readonly Row[] }[],
-  { key = 'key', header }: TableOptions,
-  fault: Fault,
-): Error {
-  const [row] = splits
-    .flatMap(({ rows }) => rows.find(({ line }) => header === undefined || line === header) ?? [])
-    .sort((a, b) => b.cells.length - a.cells.length)
-  if (row === undefined) return fault(header, 'there is no complete header row in the first 256 KiB')
-  if (row.error !== undefined) return fault(row.line, row.error)
-  const lower = splits.flatMap(({ rows }) => rows.slice(0, headerRowsMax)).find((each) => namesKey(each, key))
-  const sentences = [
-    `no column is named ${describe(key)}; this row has ${row.cells.slice(0, 8).map(shown).join(', ')}`,
-    `Name the key column, as in --key id${namesKey(row, '') ? " (--key '' for the unnamed first column)" : ''}`,
-    'If the file has no header, list all columns, as in --columns id,name,city',
-    ...(lower === undefined ? [] : [`If line ${lower.line} is the header, add --header ${lower.line}`]),
-  ]
-  return fault(row.line, sentences.join('. '))
+  const remedy = `choose one with ${option('header', 'LINE')}`
+  return fault(first, `either this line or line ${second} could be the header: ${remedy}`)
 }

@@ -98,13 +98,13 @@ describe('a table', () => {
     const { requests: found, notes } = await read(rows.join('\n'))
     expect(found).toEqual(requests)
     expect(notes).toEqual([
-      'FILE: there is no header, so the columns were inferred: keys in column 2, sizes in 3, operations in 4',
+      'FILE: Read as CSV: separator ",", no header, key column 2, size column 3, operation column 4',
     ])
     // This is the format of the traces that Twitter publishes.
     const twitter = '0,q:1:8W,17,213,4,get,0\n0,yDqF:3q,27,27,5,set,60\n'
     expect((await read(twitter)).requests).toEqual([
       { key: 'q:1:8W', size: 213, operation: 'get' },
-      { key: 'yDqF:3q', size: 27, operation: 'put' },
+      { key: 'yDqF:3q', size: 27, operation: 'put', ttl: 60_000 },
     ])
     expect((await read('5 77 100\n6 12 200\n9 77 100\n')).requests[1]).toMatchObject({ key: '12', size: 200 })
   })
@@ -118,6 +118,99 @@ describe('a table', () => {
   })
 })
 
+const linesOf = (count: number, line: (at: number) => string) =>
+  Array.from({ length: count }, (_, at) => line(at)).join('\n')
+
+describe('the time in a trace without a header', () => {
+  const clocks: Record<string, (at: number) => number | string> = {
+    'seconds that outlast the sample': (at) => 1_700_000_000 + Math.floor(at / 1100),
+    'seconds from several servers': (at) => 1_700_000_000 + ((at * 7) % 3),
+    nanoseconds: (at) => `${1_700_000_000_000 + at}000000`,
+    'seconds since the start': (at) => Math.floor(at / 1100),
+    'seconds since boot': (at) => 3600 + Math.floor(at / 1100),
+    'roughly ordered milliseconds': (at) => 500 + at + ((at * 7) % 5),
+    'newest first': (at) => 9000 - at,
+    dates: (at) => `2026-01-31 12:00:0${Math.floor(at / 500)}`,
+  }
+
+  it.each(Object.entries(clocks))('is never taken for a size or a key: %s', async (_, time) => {
+    const request = (at: number) => ({ key: `${70 + (at % 7)}`, size: 100 + (at % 7), operation: 'get' })
+    const all = await read(linesOf(1200, (at) => `${time(at)},${request(at).key},${request(at).size}`))
+    expect(all.requests.at(-1)).toEqual(request(1199))
+    for (const line of [(at: number) => `${time(at)},k${at % 7}`, (at: number) => `k${at % 7},${time(at)}`]) {
+      const outcome = await read(linesOf(1200, line)).then(({ requests }) => requests[0], String)
+      if (typeof outcome === 'string') expect(outcome).toMatch(/line \d+: .* columns=time\.key\.size/)
+      else expect(outcome).toEqual({ key: 'k0', operation: 'get' })
+    }
+  })
+
+  it('is not confused with a size that never changes', async () => {
+    expect((await read(linesOf(1200, (at) => `k${at},512`))).requests[1199]?.size).toBe(512)
+  })
+})
+
+describe('the layout of a trace', () => {
+  const blocks = 'version,time,op,size,lbn\n1,50,2a,512,907\n1,51,28,4096,33\n'
+
+  it('has a header with unknown names skipped if the user names the columns', async () => {
+    const { requests, notes } = await read(blocks + blocks, { columns: 'other.time.other.size.key' })
+    expect(requests.map(({ key, size }) => `${key}=${size}`).join()).toBe('907=512,33=4096,907=512,33=4096')
+    expect(notes).toEqual([
+      'FILE: Read as CSV: separator ",", header on line 1, key column "lbn", size column "size"',
+      'FILE: Repeated headers skipped: 1',
+    ])
+  })
+
+  it('has no header just because a key looks like a column name', async () => {
+    expect(await keysOf('1,id,30\n2,b,10\n3,c,20')).toEqual(['id', 'b', 'c'])
+    expect(await keysOf('/path\n/b')).toEqual(['/path', '/b'])
+    expect(await keysOf('\n\nkey\na')).toEqual(['a'])
+  })
+
+  it.each<[string, RegExp, Partial<TraceOptions>, string[]]>([
+    [blocks, /none of "version", .* known name/, { columns: 'other.time.other.size.key' }, ['907', '33']],
+    ['id,url\n1,/a', /both "id" and "url" could be the key/, { columns: 'other.key' }, ['/a']],
+    [
+      '7;a,30\n5;b,10',
+      /fit as the separator: choose one with separator=/,
+      { separator: ';' },
+      ['a,30', 'b,10'],
+    ],
+    ['"a\nb\nc"\nd', /lines 1 to 3 .* quotes=none/, { quotes: 'none' }, ['"a', 'b', 'c"', 'd']],
+    ['user,page\nann,a', /cannot infer/, { columns: 'other.key', header: 1 }, ['a']],
+  ])('is refused until the user settles an ambiguity: %j', async (text, reason, options, keys) => {
+    expect(await refusalOf(text)).toMatch(reason)
+    expect(await keysOf(text, options)).toEqual(keys)
+  })
+
+  it('must have the columns that the user names', async () => {
+    expect(await refusalOf('a\nb', { columns: 'time.key' })).toMatch(/no separator splits the rows into 2/)
+    expect(await refusalOf('a,b', { columns: 'key.key' })).toMatch(/only one key column/)
+  })
+})
+
+describe('TTL and count columns', () => {
+  const header = 'op_time,key,key_size,op,op_count,size,cache_hits,ttl\n'
+  const text = `${header}5,a,9,SET_LEASE,1,70,0,30\n5,a,9,GET_LEASE,3,70,3,0\n6,b,9,GET,0,1,0,0\n6,a,9,SET,1,80,0,0\n7,a,9,GET,1,80,1,0`
+
+  it("repeat requests, and give a read the TTL of its key's last write", async () => {
+    expect((await read(text)).requests).toEqual([
+      { key: 'a', size: 70, operation: 'put', ttl: 30_000 },
+      ...Array(3).fill({ key: 'a', size: 70, operation: 'get', ttl: 30_000 }),
+      { key: 'a', size: 80, operation: 'put' },
+      { key: 'a', size: 80, operation: 'get' },
+    ])
+    const { requests } = await read(text, { client: 1, clients: 2 })
+    expect(requests.map(({ ttl }) => ttl)).toEqual([30_000, 30_000, undefined])
+  })
+
+  it('obey the limit on requests, and must hold numbers', async () => {
+    expect(await keysOf('a,999999999999', { columns: 'key.count', requestsMax: 2 })).toEqual(['a', 'a'])
+    expect(await refusalOf('key,ttl\na,1h')).toMatch(/line 2: the TTL must be a number of seconds/)
+    expect(await refusalOf('key,op_count\na,-2')).toMatch(/line 2: the count must be a whole number/)
+  })
+})
+
 describe('an invalid trace is refused with its line number', () => {
   const table = (row: string) => `time,key,size,op\n1,a,10,get\n2,"b\nb",20,get\n${row}\n3,c,30,get\n`
 
@@ -125,10 +218,13 @@ describe('an invalid trace is refused with its line number', () => {
     [table('3,,30,get'), 'FILE, line 5: the key is empty'],
     [table('3,c,many,get'), 'FILE, line 5: the size must be a whole number of bytes, got "many"'],
     [table('3,c,-1,get'), 'FILE, line 5: the size must be a whole number of bytes, got "-1"'],
-    [table('3,c,30,fly'), 'FILE, line 5: the operation must be get, set, delete or a synonym, got "fly"'],
+    [
+      table('3,c,30,fly'),
+      'FILE, line 5: the operation must be get, set, delete or a synonym, got "fly": correct it, or name the columns, as in columns=time.key.size, with "other" for those to ignore',
+    ],
     [
       table('3,c,d,30,get'),
-      'FILE, line 5: the row has 5 cells, but the table has 4 columns: quote a key that contains a separator',
+      'FILE, line 5: the row has 5 cells for 4 columns: quote cells that contain the separator',
     ],
     [table('3,"c"d,30,get'), 'FILE, line 5: text follows the closing quote of a cell'],
     [
@@ -138,7 +234,7 @@ describe('an invalid trace is refused with its line number', () => {
     // In a file without a header, a title row is skipped, but a broken row is an error.
     [
       'May\n1,2,c,d,30,get\n1,a,10,get\n2,b,5,get\n3,c,7,get',
-      'FILE, line 2: the row has 6 cells, but the table has 4 columns: quote a key that contains a separator',
+      'FILE, line 2: the row has 6 cells for 4 columns: quote cells that contain the separator',
     ],
     ['', 'FILE: has no requests'],
     ['a\0b\n\0\0\n', 'FILE: is not a text file'],
@@ -173,6 +269,9 @@ describe('a large file', () => {
   it('is read only up to the limit, with a note', async () => {
     const { requests, notes } = await read(keys.join('\n'), { requestsMax: 50_000 })
     expect(requests.length).toBe(50_000)
-    expect(notes).toEqual(['FILE has more than 50000 requests: the run uses the first of them'])
+    expect(notes).toEqual([
+      'FILE: Read as CSV: one column, no header, key column 1',
+      'FILE has more than 50000 requests: the run uses the first of them',
+    ])
   })
 })

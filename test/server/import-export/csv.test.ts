@@ -85,7 +85,7 @@ describe('any table in any dialect', () => {
         const entries = async (more: FileOptions) =>
           (await readAll(sourceOf(bytes, { ...options, ...more }, dialect.chunkBytes))).map(fromJson)
         const header = { none: 0, header: 1, index: 1, sep: 2, title: 3 }[dialect.top]
-        expect(await entries({ separator: dialect.separator, header })).toEqual(expected)
+        expect(await entries({ separator: dialect.separator, header, quotes: 'double' })).toEqual(expected)
         const found = await entries({}).catch((error: RingspunError) => [error.message.replace(/^.*?, /, '')])
         const faults = found.filter((each) => typeof each === 'string')
         for (const fault of faults) expect(fault).toMatch(/^line \d+: /)
@@ -210,5 +210,46 @@ describe('a table', () => {
 
   it('is refused if its header is not UTF-8', async () => {
     await expect(read(Buffer.from('id,größe\n1,2', 'latin1'), byId)).rejects.toThrow(/line 1: .* --encoding/)
+  })
+})
+
+describe('a table without quoting', () => {
+  const items = '1\t"Classic lamp\t10\n2\tDesk\t20\n3\tMonitor 27"\t40\n'
+
+  it('never loses a row to a stray quote, and is read exactly with --quotes none', async () => {
+    const text = fc.constantFrom('a', 'b c', '', '"a', '27"', '"a" b', '"', '""', '"a"')
+    const bodies = fc.array(fc.tuple(text, text), { minLength: 1, maxLength: 6 })
+    await fc.assert(
+      fc.asyncProperty(bodies, fc.constantFrom('\t', '|'), async (body, separator) => {
+        const rows = [['a', 'id', 'b'], ...body.map(([a, b], at) => [a, `${at}`, b])]
+        const file = rows.map((row) => row.join(separator)).join('\n')
+        const expected = body.map(([a, b], at) => ({ key: `${at}`, value: { a, id: `${at}`, b } }))
+        expect(await read(file, { ...byId, quotes: 'none' })).toEqual(expected)
+        const source = sourceOf(file, byId)
+        const found = await readAll(source)
+        const faults = found.filter((each) => typeof each === 'string')
+        if (faults.length > 0) return void expect(faults[0]).toContain('--quotes none')
+        expect(found).toHaveLength(body.length)
+        if (!source.notes.join().includes('--quotes none')) expect(found).toEqual(expected)
+      }),
+      { seed: 13, numRuns: runs(4_000) },
+    )
+  })
+
+  it('is checked beyond the sample', async () => {
+    const found = await readAll(sourceOf(`id\ta\tb\n${'0\tx\ty\n'.repeat(1500)}${items}`, byId, 5000))
+    expect(found.at(-1)).toMatch(/^line 1502: lines 1502 to 1504 are either separate rows or one row/)
+  })
+
+  it('is recognized if its quotes never enclose a cell', async () => {
+    const source = sourceOf('key\tvalue\n1\t"Big" Joe\n2\t"open\n3\tx\n')
+    expect(await readAll(source)).toMatchObject([{ value: '"Big" Joe' }, { value: '"open' }, { value: 'x' }])
+    expect(source.notes[0]).toContain('no quoting')
+  })
+
+  it('is not assumed with commas, but a cell that looks like rows is reported', async () => {
+    const source = sourceOf(`id,a,b\n${items.replaceAll('\t', ',')}`, byId)
+    expect(await readAll(source)).toHaveLength(1)
+    expect(source.notes[1]).toMatch(/as on line 2\. .* --quotes none/)
   })
 })

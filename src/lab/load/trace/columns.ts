@@ -1,0 +1,206 @@
+// Decides how a trace uses its columns. The user's list comes first, then the names in the header,
+// and then the contents of the cells. The layout itself is detected as for an import.
+//
+// Invariant: if two columns have an equal claim to a role, the file is refused.
+
+import { closest } from '../../../base/closest.js'
+import { RingspunError } from '../../../base/errors.js'
+import { limits } from '../../../base/limits.js'
+import { type Row, type Sample, shown } from '../../../server/import-export/rows.js'
+import {
+  detectTable,
+  filledCells,
+  type HeaderMatch,
+  type LayoutOptions,
+  misfitOf,
+  nameIn,
+  separators,
+  type Table,
+  type TableRules,
+  usualWidth,
+} from '../../../server/import-export/table.js'
+import { TableReader } from '../../../server/import-export/table-reader.js'
+import type { Fault } from '../../../server/import-export/text.js'
+import { inferColumns, kindOf } from './infer-columns.js'
+import { type Columns, columnsAdvice, type Role, roles } from './requests.js'
+
+export interface TraceTable {
+  readonly reader: TableReader
+  readonly columns: Columns
+  /** Describes the columns for the user. */
+  readonly choices: readonly string[]
+}
+
+/** Header names without spaces and punctuation. A name in an earlier group is preferred. */
+const headerNames: Readonly<Record<Role, readonly (readonly string[])[]>> = {
+  key: [
+    ['key'],
+    ['cachekey', 'anonymizedkey'],
+    ['object', 'obj', 'objectid', 'objid', 'keyid'],
+    ['id', 'path', 'url', 'uri'],
+  ],
+  size: [
+    ['valuesize', 'valuebytes'],
+    ['size'],
+    ['objectsize', 'objsize'],
+    ['bytes', 'length', 'responsesize'],
+  ],
+  operation: [
+    ['operation', 'op'],
+    ['optype', 'operationtype'],
+    ['command', 'cmd', 'method', 'verb'],
+    ['type'],
+  ],
+  ttl: [['ttl', 'ttlseconds', 'timetolive']],
+  count: [['opcount'], ['count']],
+}
+
+/** `list` is the value of the parameter `columns`. */
+export function detectTrace(
+  sample: Sample,
+  options: LayoutOptions,
+  list: string | undefined,
+  fault: Fault,
+): TraceTable {
+  const listed = list === undefined ? undefined : parseList(list)
+  const rules = rulesOf(listed, fault)
+  const table = detectTable(sample, options, rules)
+  if (table === undefined)
+    throw fault(options.header || undefined, 'no table starts here: check header= and separator=')
+  const { header } = table
+  const columns = listed
+    ? columnsOfList(listed)
+    : header
+      ? columnsOfHeader(header, fault)
+      : columnsOfCells(table, fault)
+  const choices = roles.flatMap((role) => {
+    const at = columns[role]
+    if (at === undefined) return []
+    const name = header?.cells[at]
+    return `${role} column ${name ? shown(name) : at + 1}`
+  })
+  return { reader: new TableReader(table, rules), columns, choices }
+}
+
+function rulesOf(listed: readonly string[] | undefined, fault: Fault): TableRules {
+  return {
+    separators:
+      listed === undefined
+        ? [undefined, ...separators, ' ']
+        : listed.length === 1
+          ? [undefined]
+          : [...separators, ' '],
+    rowBytesMax: 2 * limits.keyBytesMax,
+    keepsBlanks: false,
+    allowsTitlesWithoutHeader: true,
+    fault,
+    option: (name, value = '') => `${name}=${value}`,
+    matchHeader,
+    namesOf: (header, below) => namesOf(header, below, listed?.length),
+    rankOf,
+  }
+}
+
+/** A header names the key, or has words above columns of numbers, times or operations. */
+function matchHeader(row: Row, below: readonly Row[]): HeaderMatch {
+  const { cells } = row
+  const named = roles.filter((role) => columnsNamed(role, row).length > 0)
+  if (named.includes('key') && named.length > 1) return 'exact'
+  const { width } = usualWidth(below)
+  const data = below.filter(
+    (each) => each.cells.length === width && each.cells.some((cell, at) => cell !== cells[at]),
+  )
+  const isData = cells.some((_, at) => isTyped([row], at) && kindOf(data, at) !== 'text')
+  if (isData || (below.length > 0 && width < cells.length)) return undefined
+  if (named.includes('key')) return 'loose'
+  const hasLabel = cells.some((cell, at) => /[a-z]/i.test(cell) && isTyped(data, at))
+  return hasLabel && width === cells.length && filledCells(row) >= Math.max(2, width - 1)
+    ? 'loose'
+    : undefined
+}
+
+function isTyped(rows: readonly Row[], column: number): boolean {
+  const kind = kindOf(rows, column)
+  return kind !== 'text' && kind !== 'empty'
+}
+
+function namesOf(header: Row | undefined, below: readonly Row[], listed?: number): string[] | undefined {
+  const { width, share } = usualWidth(below)
+  const known = listed ?? header?.cells.length
+  // Two columns need more evidence, because the separator may simply be part of many keys.
+  if (known === undefined && share < (width === 2 ? 0.8 : 0.5)) return undefined
+  // A row that equals the names is skipped as a header. Cells are trimmed, so none equals a name like ' 1'.
+  return Array.from({ length: known ?? width }, (_, at) => nameIn(header?.cells[at] ?? '') || ` ${at}`)
+}
+
+/** Keys contain punctuation and times contain spaces, so some ways to split a line are only a last resort. */
+function rankOf(table: Table): number {
+  const { separator, header, names } = table
+  if (separator === undefined) return 4
+  const data = fittingRows(table)
+  const isPlausible = header !== undefined || names.some((_, at) => isTyped(data, at))
+  return (isPlausible ? 0 : 2) + (separator === ' ' ? 1 : 0)
+}
+
+function fittingRows(table: Table): Row[] {
+  return table.data.filter((row) => misfitOf(row, table) === undefined)
+}
+
+/** Returns the columns with the best claim to a role. */
+function columnsNamed(role: Role, { cells }: Row): number[] {
+  // A cell such as /path is a key, not a name.
+  const names = cells.map((cell) => cell.toLowerCase().replace(/[^a-z0-9/]/g, ''))
+  const group = headerNames[role].find((each) => names.some((name) => each.includes(name))) ?? []
+  return names.flatMap((name, at) => (group.includes(name) ? at : []))
+}
+
+function columnsOfHeader(header: Row, fault: Fault): Columns {
+  const { line, cells } = header
+  if (cells.length === 1) return { key: 0 }
+  return columnsFrom((role) => {
+    const found = columnsNamed(role, header)
+    const [first, second] = found.map((at) => shown(cells[at] as string))
+    if (second !== undefined)
+      throw fault(line, `both ${first} and ${second} could be the ${role} column: ${columnsAdvice}`)
+    if (first !== undefined || role !== 'key') return found[0]
+    throw fault(
+      line,
+      `none of ${cells.slice(0, 12).map(shown).join(', ')} is a known name for the key: ${columnsAdvice}`,
+    )
+  })
+}
+
+function columnsOfCells(table: Table, fault: Fault): Columns {
+  const { length } = table.names
+  const columns = inferColumns(fittingRows(table), length)
+  if (columns !== undefined) return columns
+  const reason = `cannot infer which of the ${length} columns hold keys, sizes and times`
+  throw fault(
+    table.data[0]?.line,
+    `${reason}: add a header, or ${columnsAdvice}; columns=key takes the whole line`,
+  )
+}
+
+function columnsOfList(names: readonly string[]): Columns {
+  return columnsFrom((role) => (names.includes(role) ? names.indexOf(role) : undefined))
+}
+
+function columnsFrom(find: (role: Role) => number | undefined): Columns {
+  return Object.fromEntries(roles.map((role) => [role, find(role)])) as Columns
+}
+
+/** Parses the user's list of column names, such as `time.key.size`. */
+function parseList(text: string): string[] {
+  const names = text.toLowerCase().split(/[^a-z]+/)
+  const known = [...roles, 'time', 'other']
+  const wrong = names.find((name) => !known.includes(name))
+  const repeated = roles.find((role) => names.indexOf(role) !== names.lastIndexOf(role))
+  if (wrong === undefined && repeated === undefined && names.includes('key')) return names
+  const near = wrong === undefined ? undefined : closest(wrong, known)
+  const rule =
+    repeated === undefined
+      ? `be a dot-separated list of ${known.join(', ')}, and must include key`
+      : `name only one ${repeated} column`
+  const reason = `columns must ${rule}, got ${JSON.stringify(text)}${near === undefined ? '' : `; did you mean ${near}?`}`
+  throw new RingspunError('option-invalid', reason, { option: 'columns' })
+}
