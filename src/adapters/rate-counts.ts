@@ -75,6 +75,11 @@ export class RateCounts {
     return { hits, endsAt }
   }
 
+  /** Ends a window within `windowMs`. It can be longer only if the wall clock has moved backwards. */
+  async shorten(key: string, count: Count, windowMs: Millis): Promise<Count> {
+    return msLeft(count) > windowMs + 1 ? this.extend(key, count.hits, windowMs) : count
+  }
+
   /** Takes one hit back, if there is one. */
   async takeBack(key: string): Promise<Count | undefined> {
     await this.bucket.counter(this.keyOf(key)).add(-1, { min: 0 }).catch(unlessRefused)

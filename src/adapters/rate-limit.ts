@@ -66,7 +66,7 @@ export function expressRateLimitStore(
       const count = await counts.get(key)
       return count && hitsOf(count)
     },
-    increment: async (key) => hitsOf(await hit(counts, key, windowMs)),
+    increment: async (key) => hitsOf(await counts.shorten(key, await hit(counts, key, windowMs), windowMs)),
     decrement: async (key) => {
       await counts.takeBack(key)
     },
@@ -126,9 +126,9 @@ class FastifyStore implements FastifyRateLimitStore {
     const { continueExceeding, exponentialBackoff } = this.parameters
     const count = await hit(this.counts, key, windowMs)
     const beyond = count.hits - max
-    if (beyond <= 0) return count
+    if (beyond <= 0 || !(continueExceeding || exponentialBackoff))
+      return this.counts.shorten(key, count, windowMs)
     if (continueExceeding) return this.counts.extend(key, count.hits, windowMs)
-    if (!exponentialBackoff) return count
     return this.counts.extend(key, count.hits, windowMs * 2 ** (beyond - 1))
   }
 

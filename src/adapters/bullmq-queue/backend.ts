@@ -29,6 +29,7 @@ import {
   finishJob,
   freeStalled,
   requeueJob,
+  shortenDistantLocks,
 } from './finish.js'
 import { addFlow } from './flows.js'
 import { countFinished } from './metrics.js'
@@ -403,13 +404,15 @@ export class RingspunBackend extends QueueCalls implements IQueueBackend {
   async moveStalledJobsToWait(): Promise<string[]> {
     const { queue, auditor } = this.shared
     const stalled = await freeStalled(queue, numberOf(this.options.maxStalledCount, 1))
-    if (!this.closing) await completeAbandoned(queue).catch((error) => this.closing ?? this.report(error))
-    if (!this.closing) auditor.startIfDue(queue, (error) => this.closing ?? this.report(error))
+    const report = (error: unknown) => this.closing ?? this.report(error)
+    if (!this.closing) await completeAbandoned(queue).catch(report)
+    if (!this.closing) auditor.startIfDue(queue, report)
+    if (!this.closing) await shortenDistantLocks(queue, this.workerSettings().lockDuration).catch(report)
     return stalled
   }
 
   async extendLock(id: string, token: string, ms: Millis): Promise<number> {
-    return Number(await extendLock(this.queue, id, token, Date.now() + numberOf(ms)))
+    return Number(await extendLock(this.queue, id, token, numberOf(ms)))
   }
 
   async extendLocks(ids: string[], tokens: string[], ms: Millis): Promise<string[]> {

@@ -5,7 +5,7 @@
 // is retired first, and an accepted job that such a marker still holds is added again.
 
 import type { JobJson } from 'bullmq'
-import type { Millis } from '../../base/units.js'
+import { isTooDistant } from './clock.js'
 import { isInForce, type Marker, markerKey, namesJob, wasHeldBack, writeReceipt } from './markers.js'
 import { newJob } from './new-job.js'
 import type { JobQueue } from './queue.js'
@@ -34,8 +34,13 @@ function write(queue: JobQueue, id: string, version: string, marker: Marker | un
   return queue.store.swap(markerKey(queue, id), version, marker && indexed(queue, marker), ttl)
 }
 
-function expiryOf({ ttl, keepLastIfActive }: Options): Millis {
-  return numberOf(ttl) > 0 && !keepLastIfActive ? Date.now() + numberOf(ttl) : 0
+type Expiry = Pick<Marker, 'until' | 'ttl'>
+
+const noExpiry: Expiry = { until: 0 }
+
+function expiryOf(options: Options): Expiry {
+  const ttl = numberOf(options.ttl)
+  return ttl > 0 && !options.keepLastIfActive ? { until: Date.now() + ttl, ttl } : noExpiry
 }
 
 /** Reads a marker and verifies it against its job. */
@@ -43,6 +48,10 @@ export async function currentMarker(queue: JobQueue, id: string): Promise<Curren
   const key = markerKey(queue, id)
   for (;;) {
     const { value: marker, version } = await queue.store.inspect<Marker>(key)
+    if (marker?.ttl !== undefined && isTooDistant(marker.until, marker.ttl)) {
+      await write(queue, id, version, { ...marker, until: Date.now() + marker.ttl })
+      continue
+    }
     if (marker === undefined || marker.isEnded) return { marker, version }
     const found = await queue.settledJob(marker.jobId)
     const isNamed =
@@ -78,14 +87,10 @@ async function retire(
 ): Promise<void> {
   await writeReceipt(queue, marker)
   const heir = marker.next ? { ...marker.next, timestamp: Date.now() } : hasRun ? undefined : marker.copy
-  if (heir !== undefined && (await addHeir(queue, id, heir, marker.next ? 0 : marker.until, version))) return
-  const remains = hasRun && marker.until > Date.now()
-  await write(
-    queue,
-    id,
-    version,
-    remains ? { jobId: marker.jobId, holder: marker.holder, until: marker.until, isEnded: true } : undefined,
-  )
+  if (heir !== undefined && (await addHeir(queue, id, heir, marker.next ? noExpiry : marker, version))) return
+  const { jobId, holder, until, ttl } = marker
+  const remains = hasRun && until > Date.now()
+  await write(queue, id, version, remains ? { jobId, holder, until, ttl, isEnded: true } : undefined)
 }
 
 /** Returns false if another job has the custom id of the heir, which makes the heir a duplicate. */
@@ -93,12 +98,12 @@ async function addHeir(
   queue: JobQueue,
   id: string,
   heir: JobFields,
-  until: Millis,
+  { until, ttl }: Expiry,
   version: string,
 ): Promise<boolean> {
   const key = markerKey(queue, id)
   for (let jobId = heir.id; ; ) {
-    const value = indexed(queue, { jobId, until }, true)
+    const value = indexed(queue, { jobId, until, ttl }, true)
     const admission = { key, version, value, copies: 'job' } as const
     const stored = staged(queue, newJob(queue, { ...heir, id: jobId }), { admission })
     if (await queue.store.insert(queue.jobKey(jobId), stored)) {
@@ -133,10 +138,10 @@ export async function addDeduplicated(
     if (holder?.job.id === job.job.id) return undefined
     return (await drop(queue, id, job.job, { ...current, marker })) ? marker.jobId : undefined
   }
-  const keepsExpiry = marker && expiryOf(options) > 0 && !options.extend
-  const until = keepsExpiry ? marker.until : expiryOf(options)
+  const keepsExpiry = marker && expiryOf(options).until > 0 && !options.extend
+  const { until, ttl } = keepsExpiry ? marker : expiryOf(options)
   const copies = options.replace || current.marker?.next ? ('job' as const) : undefined
-  const value = indexed(queue, { jobId: job.job.id, until }, copies !== undefined)
+  const value = indexed(queue, { jobId: job.job.id, until, ttl }, copies !== undefined)
   const admission = { key: markerKey(queue, id), version, value, copies }
   const stored = staged(queue, job, { admission, ...(replaced && { replaces: replacing(replaced) }) })
   const isAdded =
@@ -155,8 +160,8 @@ async function drop(
   const isKept = options.keepLastIfActive && holder?.list === 'active'
   if (isKept && !(await holdBack(queue, id, job, marker, version))) return false
   if (!isKept && options.extend && numberOf(options.ttl) > 0 && !options.replace && !marker.next) {
-    const until = expiryOf(options)
-    if ((until > 0 || !marker.isEnded) && !(await write(queue, id, version, { ...marker, until })))
+    const { until, ttl } = expiryOf(options)
+    if ((until > 0 || !marker.isEnded) && !(await write(queue, id, version, { ...marker, until, ttl })))
       return false
   }
   if (isKept || !options.replace)

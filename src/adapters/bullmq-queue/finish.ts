@@ -6,6 +6,7 @@
 import type { JobJson } from 'bullmq'
 import type { Millis } from '../../base/units.js'
 import { auditParent, countAccepted, familyOf, hasLinks, verifyLinks, waitsFor } from './children.js'
+import { isTooDistant } from './clock.js'
 import { hasDependents } from './ending.js'
 import { JobError } from './job-error.js'
 import { checkResultSize, withErrorsCut } from './new-job.js'
@@ -13,7 +14,7 @@ import type { JobQueue } from './queue.js'
 import { delayed, type Finished, type JobName, type StoredJob, waiting } from './records.js'
 import { needsCleanup } from './remove.js'
 import { isPlanned, readScheduler } from './schedulers.js'
-import { endless } from './store.js'
+import { endless, inChunks } from './store.js'
 
 export interface Outcome {
   readonly state: Finished
@@ -217,15 +218,31 @@ export async function freeStalled(queue: JobQueue, maxStalledCount: number): Pro
   return freed.map(({ job }) => job.id)
 }
 
+/**
+ * Restarts the period of the locks that were granted before the wall clock moved backwards. A living worker
+ * renews its lock within that period, and the job of a dead one stalls when it ends.
+ */
+export async function shortenDistantLocks(queue: JobQueue, lockDuration: Millis): Promise<void> {
+  const keys = await queue.lists.all('active', { from: Date.now() + lockDuration + 1 })
+  await inChunks(keys, (key) =>
+    queue.store.change<StoredJob>(key, (stored) => {
+      const lockMs = stored?.lockMs ?? lockDuration
+      if (stored?.list !== 'active' || !isTooDistant(stored.rank, lockMs)) return undefined
+      return { ...stored, rank: Date.now() + lockMs }
+    }),
+  )
+}
+
 /** Returns false if the worker has lost the job. */
 export async function extendLock(
   queue: JobQueue,
   id: string,
   token: string,
-  until: Millis,
+  lockMs: Millis,
 ): Promise<boolean> {
+  const rank = Date.now() + lockMs
   const extended = await queue.store.change<StoredJob>(queue.jobKey(id), (stored) =>
-    stored?.list === 'active' && stored.lock === token ? { ...stored, rank: until } : undefined,
+    stored?.list === 'active' && stored.lock === token ? { ...stored, rank, lockMs } : undefined,
   )
   return extended !== undefined
 }

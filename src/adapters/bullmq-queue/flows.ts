@@ -8,6 +8,7 @@ import type { JobJson, ParentKeys } from 'bullmq'
 import type { Millis } from '../../base/units.js'
 import { addJob, adopt, attached, type Batch } from './add.js'
 import { asParent, auditParent, type Family, familyOf, makeParent, syncLink } from './children.js'
+import { isDue } from './clock.js'
 import { JobError } from './job-error.js'
 import { newJob } from './new-job.js'
 import type { JobQueue } from './queue.js'
@@ -100,8 +101,8 @@ class Attempt {
   async run(): Promise<boolean> {
     const { store, name } = this.queue
     const queues = [...new Set(this.levels.flat().map(({ queue }) => queue.name))]
-    const rank = Date.now() + this.leaseMs
-    const record: FlowRecord = { queue: name, list: 'flows', rank, turn: 0, born: store.token(), queues }
+    const lease = { rank: Date.now() + this.leaseMs, leaseMs: this.leaseMs }
+    const record: FlowRecord = { queue: name, list: 'flows', ...lease, turn: 0, born: store.token(), queues }
     await store.insert(this.key, record)
     const failures: unknown[] = []
     for (const level of this.levels)
@@ -130,7 +131,7 @@ class Attempt {
   }
 
   private async renew(): Promise<void> {
-    if (Date.now() < this.renewedAt + this.leaseMs / 4) return
+    if (!isDue(this.renewedAt + this.leaseMs / 4, this.leaseMs / 4)) return
     this.renewedAt = Date.now()
     await this.extend({})
   }

@@ -4,6 +4,7 @@
 // threads compete for it. The conditional write of the job decides which worker gets it.
 
 import type { Millis } from '../../base/units.js'
+import { isDue } from './clock.js'
 import { type Lists, quietMs } from './lists.js'
 import type { Place } from './records.js'
 
@@ -126,7 +127,7 @@ export class Front {
   }
 
   private get isFresh(): boolean {
-    return !this.isOutdated && Date.now() < this.expiresAt
+    return !this.isOutdated && !isDue(this.expiresAt, quietMs)
   }
 
   private read(): Promise<void> {

@@ -12,8 +12,8 @@ export interface Limit {
   readonly duration: Millis
 }
 
-/** The count that `queue.rateLimit` sets, which exceeds every limit. */
-const full = Number.MAX_SAFE_INTEGER
+/** `queue.rateLimit(ms)` sets the count to this number plus `ms`, which counts as beyond every limit. */
+const stopped = 2 ** 52
 
 /** The limit of the queue takes precedence over the limit of the worker. */
 export function limitOf({ max, duration }: Settings, own: Limit | undefined): Limit | undefined {
@@ -45,9 +45,13 @@ export class RateLimiter {
   }
 
   /** The rest of the window if `max` jobs have started in it, and otherwise 0. */
-  async msUntilFree(max: number): Promise<Millis> {
-    const count = await this.queue.store.persist(() => this.counts.get(this.key))
-    return count !== undefined && count.hits >= max ? Math.max(msLeft(count), 0) : 0
+  async msUntilFree(max: number, duration = Number.POSITIVE_INFINITY): Promise<Millis> {
+    const { counts, key } = this
+    const { store } = this.queue
+    const count = await store.persist(() => counts.get(key))
+    if (count === undefined || count.hits < Math.min(max, stopped)) return 0
+    const windowMs = count.hits >= stopped ? count.hits - stopped : duration
+    return Math.max(msLeft(await store.persist(() => counts.shorten(key, count, windowMs))), 0)
   }
 
   /** The rest of the window, or -2 without one, as Redis reports it. */
@@ -57,7 +61,8 @@ export class RateLimiter {
   }
 
   async stopFor(ms: Millis): Promise<void> {
-    await this.queue.store.persist(() => this.counts.set(this.key, full, ms))
+    const hits = Math.min(stopped + Math.max(Math.ceil(ms), 0), Number.MAX_SAFE_INTEGER)
+    await this.queue.store.persist(() => this.counts.set(this.key, hits, ms))
   }
 
   async reset(): Promise<boolean> {

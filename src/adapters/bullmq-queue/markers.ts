@@ -15,6 +15,8 @@ export interface Marker {
   readonly holder?: string | undefined
   /** When the `ttl` expires, or 0 if the marker lasts as long as its job. */
   readonly until: Millis
+  /** The period for which `until` was set. Absent in older records. */
+  readonly ttl?: Millis | undefined
   /** The job has finished, and the marker only waits for its `ttl`. */
   readonly isEnded?: boolean
   /** The job to add when the current one finishes (`keepLastIfActive`). */

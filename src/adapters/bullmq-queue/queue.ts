@@ -4,7 +4,7 @@
 
 import { sleep } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
-import { queueClock } from './clock.js'
+import { isDue, queueClock } from './clock.js'
 import { Alarm, type EventFields, QueueEvents } from './events.js'
 import { Front } from './front.js'
 import { JobIds } from './ids.js'
@@ -188,8 +188,7 @@ export class JobQueue {
   }
 
   get mayHaveDue(): boolean {
-    const now = Date.now()
-    return now >= this.dueAt || now >= this.checkedAt + quietMs
+    return Date.now() >= this.dueAt || isDue(this.checkedAt + quietMs, quietMs)
   }
 
   /** Moves the delayed jobs that are due to the waiting lists. */

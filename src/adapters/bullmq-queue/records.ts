@@ -101,6 +101,8 @@ export interface StoredJob extends Place {
   readonly born: string
   /** The token of the worker that holds the job. */
   readonly lock?: string | undefined
+  /** The period for which the lock was last granted. Absent in older records. */
+  readonly lockMs?: Millis
   readonly hasLog?: boolean
   readonly isParent?: boolean
   /** Names the lists of a parent's links. Older records use the job id. */

@@ -6,6 +6,7 @@
 
 import type { Millis } from '../../base/units.js'
 import { auditParent, familyOf, type Link, parentOf } from './children.js'
+import { isDue } from './clock.js'
 import { currentMarker, holdingJobs } from './deduplication.js'
 import { completeEnd } from './ending.js'
 import type { LogHead } from './logs.js'
@@ -14,7 +15,7 @@ import type { JobQueue } from './queue.js'
 import { idOf, keyOf, type Place, type StoredJob, transitions } from './records.js'
 import { completeRemoval } from './remove.js'
 import { auditScheduler } from './schedulers.js'
-import { abandonedMs, completeAddition, type FlowRecord, flowVerdict } from './staging.js'
+import { abandonedMs, completeAddition, type FlowRecord, flowVerdict, hasLeaseEnded } from './staging.js'
 import { inChunks } from './store.js'
 
 const auditEveryMs: Millis = 600_000
@@ -41,15 +42,17 @@ async function completeAll(
 /** Completes the transitions that began at least `ageMs` ago, and the flows whose lease has expired. */
 export async function completeAbandoned(queue: JobQueue, ageMs = abandonedMs): Promise<void> {
   const { lists, store } = queue
-  const ranks = { to: Date.now() - ageMs + 1 }
+  // A transition that began in the future predates a step of the wall clock.
+  const parts = ageMs > 0 ? [{ to: Date.now() - ageMs + 1 }, { from: Date.now() + ageMs }] : [{}]
   const [flows, ...jobs] = await Promise.all([
-    lists.all('flows', ageMs > 0 ? { to: Date.now() } : {}),
-    ...transitions.map((list) => lists.all(list, ranks)),
+    lists.all('flows'),
+    ...transitions.flatMap((list) => parts.map((ranks) => lists.all(list, ranks))),
   ])
   await completeAll(queue, jobs.flat())
   for (const key of flows) {
     const flow = await store.read<FlowRecord>(key)
-    if (flow === undefined || (await flowVerdict(queue, key)) === undefined) continue
+    if (flow === undefined || (ageMs > 0 && !hasLeaseEnded(flow))) continue
+    if ((await flowVerdict(queue, key)) === undefined) continue
     for (const member of flow.queues.map((name) => queue.sibling(name)))
       await completeAll(member, await member.lists.all('adding'), ({ staging }) => staging?.flow === key)
     await store.remove(key)
@@ -76,7 +79,7 @@ export class Auditor {
   private dueAt: Millis = 0
 
   startIfDue(queue: JobQueue, report: (error: unknown) => void): void {
-    if (Date.now() < this.dueAt) return
+    if (this.dueAt === Number.POSITIVE_INFINITY || !isDue(this.dueAt, auditEveryMs)) return
     this.dueAt = Number.POSITIVE_INFINITY
     audit(queue).then(
       () => {

@@ -7,6 +7,7 @@
 
 import type { Millis } from '../../base/units.js'
 import { familyOf, notifyParent, releaseIfDone } from './children.js'
+import { isDue } from './clock.js'
 import type { JobQueue } from './queue.js'
 import { type Admission, isQueued, type Place, type Staging, type StoredJob } from './records.js'
 import { removeJob } from './remove.js'
@@ -20,6 +21,12 @@ export interface FlowRecord extends Place {
   readonly born: string
   readonly queues: readonly string[]
   readonly isCommitted?: boolean
+  /** Absent in older records. */
+  readonly leaseMs?: Millis
+}
+
+export function hasLeaseEnded({ rank, leaseMs = abandonedMs }: FlowRecord): boolean {
+  return isDue(rank, leaseMs)
 }
 
 /** Receives a job that has become visible. */
@@ -89,7 +96,7 @@ export async function flowVerdict({ store }: JobQueue, key: string): Promise<boo
   for (;;) {
     const { value: flow, version } = await store.inspect<FlowRecord>(key)
     if (flow === undefined || flow.isCommitted) return flow !== undefined
-    if (flow.rank > Date.now()) return undefined
+    if (!hasLeaseEnded(flow)) return undefined
     await store.swap(key, version, undefined)
   }
 }
@@ -103,7 +110,7 @@ async function admit(
   const { key, version, copies } = admission
   const { job, born } = stored
   // An unused key may have been written and have expired since, so its empty version proves nothing for long.
-  const isAbandoned = isHelper && version === '' && stored.rank + abandonedMs <= Date.now()
+  const isAbandoned = isHelper && version === '' && isDue(stored.rank + abandonedMs, abandonedMs)
   const value: Record<string, unknown> = { ...admission.value, holder: born }
   if (copies === 'job') value['copy'] = job
   if (copies === 'data' && job.data !== '{}')

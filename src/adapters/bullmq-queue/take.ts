@@ -46,7 +46,7 @@ export async function takeJob(
   await queue.promoteDue()
   const settings = await queue.settings()
   const limit = limitOf(settings, worker.limiter)
-  const limitedMs = limit === undefined ? 0 : await limiter.msUntilFree(limit.max)
+  const limitedMs = limit === undefined ? 0 : await limiter.msUntilFree(limit.max, limit.duration)
   if (limitedMs > 0) return [null, '', limitedMs, 0]
   if (settings['paused'] !== undefined) return none
   const concurrency = concurrencyOf(settings)
@@ -138,8 +138,7 @@ export class NextJob {
     if (taken === undefined) return otherwise()
     // BullMQ does not extend this lock yet, and finishing the previous job may have taken long.
     const isLate = taken.rank - Date.now() < worker.lockDuration * 0.75
-    if (isLate && !(await extendLock(queue, taken.job.id, token, Date.now() + worker.lockDuration)))
-      return otherwise()
+    if (isLate && !(await extendLock(queue, taken.job.id, token, worker.lockDuration))) return otherwise()
     return start(queue, taken)
   }
 
@@ -238,6 +237,7 @@ async function activate(
         rank: now + lockDuration,
         turn,
         lock: token,
+        lockMs: lockDuration,
         job,
       }
     })

@@ -6,6 +6,7 @@
 
 import type { Millis } from '../../base/units.js'
 import type { Cluster } from '../../client/api.js'
+import { isDue } from './clock.js'
 
 const announcements = 'bullmq'
 /** A channel without subscribers is tried again after this time, because an announcement may be lost. */
@@ -82,7 +83,7 @@ export class Wire {
   }
 
   isUnheard(channel: string): boolean {
-    return Date.now() < (this.unheardUntil.get(channel) ?? 0)
+    return !isDue(this.unheardUntil.get(channel) ?? 0, unheardMs)
   }
 
   /** Sends an item to the other subscribers, in one message with the other items of this turn. */

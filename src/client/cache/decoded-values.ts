@@ -19,7 +19,7 @@ import { hitWall } from '../../runtime/threads/clock.js'
 import { placeWord, placeWords } from '../../storage/buffer/reader.js'
 import type { KeyInput } from '../api.js'
 import type { Requests } from '../requests/requests.js'
-import type { Entry } from './entry.js'
+import { type Entry, isInFuture } from './entry.js'
 
 const recordWords = 16
 /** The last view in which the value was validated. */
@@ -297,7 +297,8 @@ export class DecodedValues {
     this.hits = (this.hits + 1) & 3
     if (this.hits === 0) memory.countUse(index)
     const end = this.expiresAt(index)
-    return hitWall(end) < end ? index : undefined
+    const wall = hitWall(end)
+    return wall < end && !isInFuture(this.createdAt(index), wall) ? index : undefined
   }
 
   valueAt(index: number): unknown {

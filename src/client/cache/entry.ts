@@ -158,9 +158,10 @@ export class Entry {
 
   /**
    * Returns when the entry stops being fresh: at the end of `ttl`, or when it was invalidated, which is never
-   * later than `wall`. Returns -Infinity if an invalidation removed the entry.
+   * later than `wall`. Returns -Infinity if an invalidation removed the entry, or if its age is unknown.
    */
   freshUntil(wall: Millis, invalidations: Invalidations, scopeSlots: readonly number[]): Millis {
+    if (isInFuture(this.createdAt, wall) && Number.isFinite(this.expiresAt)) return Number.NEGATIVE_INFINITY
     if (!this.isVoid(invalidations, scopeSlots)) return this.expiresAt
     const { number, slots } = this
     let until = Math.min(this.expiresAt, wall)
@@ -181,6 +182,14 @@ export class Entry {
       ? Buffer.from(viewOf(bytes, from, end))
       : decodeBytes(bytes, from, end, encoding)
   }
+}
+
+/** Small corrections of the wall clock do not discard entries. */
+const clockSlackMs: Millis = 1_000
+
+/** Whether the wall clock has moved backwards past an entry's creation, which makes its age unknown. */
+export function isInFuture(createdAt: Millis, wall: Millis): boolean {
+  return createdAt > wall + clockSlackMs
 }
 
 /** Stands for a key that has no entry. Its state is always 'gone'. */

@@ -15,7 +15,7 @@ import { loadEnded } from '../diagnostics.js'
 import { checkOptions } from '../option-checks.js'
 import { encodeValue } from '../values/codec.js'
 import type { KeepOptions, Load } from './api.js'
-import { Entry, headBytes, kinds } from './entry.js'
+import { Entry, headBytes, isInFuture, kinds } from './entry.js'
 import { tagNames } from './key-space.js'
 import { checkTags, keepShape } from './options.js'
 import { type LoadContext, type LoadRequest, type Outcome, outcomeOf, storeOutcome } from './outcome.js'
@@ -148,10 +148,11 @@ export class KeyLoad<T> implements LoadInFlight {
       this.classify('joined')
       await leases.wait(lease, controller.signal)
       controller.signal.throwIfAborted()
+      const isNew = ({ createdAt }: Entry) => createdAt >= since && !isInFuture(createdAt, cacheWall())
       const entry = await entries.read(request.key)
-      if (entry !== undefined && entry.createdAt >= since) return { type: 'entry', entry }
+      if (entry !== undefined && isNew(entry)) return { type: 'entry', entry }
       const outcome = await entries.readOutcome(request.text)
-      if (outcome !== undefined && outcome.createdAt >= since) return outcomeOf(outcome)
+      if (outcome !== undefined && isNew(outcome)) return outcomeOf(outcome)
     }
   }
 
@@ -206,7 +207,9 @@ export class KeyLoad<T> implements LoadInFlight {
     const { invalidations } = tables
     const entry = await entries.read(key)
     const state = entry?.stateAt(cacheWall(), invalidations, scopeSlots) ?? 'gone'
-    if (entry !== undefined && state === 'fresh' && entry.createdAt > newerThan)
+    // A forced load has no use for an entry that only seems newer because the clock has moved backwards.
+    const isNewer = (at: Millis) => at > newerThan && (options.mode !== 'load' || at <= cacheWall())
+    if (entry !== undefined && state === 'fresh' && isNewer(entry.createdAt))
       return { type: 'entry', entry, isFound: true }
     if (state !== 'gone') this.previous = entry
     this.isEarly = state === 'fresh'

@@ -269,3 +269,18 @@ test('a stale read of a marker does not make a producer add its finished job aga
   expect(starts).toEqual(['job'])
   expect(inList(store, 'wait')).toEqual([])
 })
+
+test('the flow of a dead producer is rolled back although the wall clock has moved backwards', async () => {
+  const store = new MemoryStore()
+  const other = await startProcess(store)
+  let hasStalled = false
+  const { addFlow } = await startProcess(store, async () => {
+    if (hasStalled || inList(store, 'adding').length === 0) return
+    hasStalled = true
+    skipTime(-3_600_000)
+    await other.recover()
+    while (store.live().some(({ job }) => job)) await noFaults.point()
+  })
+  await addFlow('child')
+  expect([hasStalled, (await other.take())?.id]).toEqual([true, 'child'])
+})
