@@ -102,7 +102,7 @@ export function startThread(generation: number): StartedThread {
   const { pool, worker, exited } = takeThread()
   const control = wrapControl(port1)
   const gate = createNativeGate()
-  const guard = new NativeGate(gate)
+  const guard = new NativeGate(gate, () => worker?.performance.eventLoopUtilization().idle ?? 0)
   guard.shutAtExit()
   const state = { hasStarted: false, onlyReads: false, isEnding: false, killed: undefined }
   return {

@@ -21,8 +21,8 @@ const shut = 2
 /** Added once for each open walk, above the two flag bits. */
 const walk = 4
 /**
- * A native call takes microseconds, unless its thread is starved of CPU. After this long, the thread is
- * terminated anyway.
+ * A thread whose event loop is blocked for this long is terminated anyway. A thread that only waits for the
+ * disk is not, however long that takes, because it must see a failed seek (storage/rocksdb/request-count.ts).
  */
 const shutMsMax = 2_000
 
@@ -38,8 +38,11 @@ export function createNativeGate(): SharedArrayBuffer {
 
 export class NativeGate implements NativeGuard {
   private readonly word: Int32Array
+  private readonly idleMs: () => number
 
-  constructor(shared: SharedArrayBuffer) {
+  /** `idleMs` returns the total time for which the event loop of the node's thread has been idle. */
+  constructor(shared: SharedArrayBuffer, idleMs: () => number = () => 0) {
+    this.idleMs = idleMs
     this.word = new Int32Array(shared, 0, 1)
   }
 
@@ -81,22 +84,32 @@ export class NativeGate implements NativeGuard {
   /** Shuts the gate, and resolves when the thread can be terminated safely. */
   async shut(): Promise<void> {
     if (gatesToShut.delete(this) && gatesToShut.size === 0) nodeProcess.off('exit', shutAll)
-    Atomics.or(this.word, 0, shut)
-    for (const until = now() + shutMsMax; this.isInside && now() < until; ) {
+    const mustWait = this.startToShut()
+    while (mustWait()) {
       await new Promise((resolve) => setTimeout(resolve, 1))
     }
   }
 
   /** A synchronous `shut` for `process.on('exit')`, where promises cannot be awaited. */
   shutNow(): void {
-    Atomics.or(this.word, 0, shut)
-    for (const until = now() + shutMsMax; this.isInside && now() < until; ) {
+    const mustWait = this.startToShut()
+    while (mustWait()) {
       blockUntilWoken(this.word, 0, Atomics.load(this.word, 0), 1)
     }
   }
 
-  private get isInside(): boolean {
-    return Atomics.load(this.word, 0) !== shut
+  /** Shuts the gate, and returns a function that says whether the thread must keep running. */
+  private startToShut(): () => boolean {
+    Atomics.or(this.word, 0, shut)
+    let until = now() + shutMsMax
+    let lastIdleMs = 0
+    return () => {
+      const word = Atomics.load(this.word, 0)
+      const idleMs = word >= walk ? this.idleMs() : 0
+      if (idleMs > lastIdleMs) until = now() + shutMsMax
+      lastIdleMs = idleMs
+      return word !== shut && now() < until
+    }
   }
 }
 

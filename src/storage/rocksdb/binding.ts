@@ -10,6 +10,7 @@ import { RingspunError } from '../../base/errors.js'
 import { runtime } from '../../base/system/node-process.js'
 import { storeBinary } from '../../program.js'
 import { guard, type NativeGuard } from '../native-guard.js'
+import { countingFailedSeeks, miscountingVersion, type NativeCall } from './request-count.js'
 
 export interface WriteBatch {
   tryPut(key: Uint8Array, value: Uint8Array): void
@@ -102,7 +103,14 @@ function loadBinding(): Binding {
   try {
     const load = createRequire(import.meta.url)
     const loaded = load('rocksdb') as Binding
-    if (guard !== undefined) guardCalls(guard, load)
+    const folder = dirname(load.resolve('rocksdb'))
+    const native = load(join(folder, 'binding.js')) as NativeCalls
+    const { version } = load(join(folder, 'package.json')) as { version: string }
+    if (version === miscountingVersion && native.countsFailedSeeks !== true) {
+      native.iteratorOpen = countingFailedSeeks(native.iteratorOpen)
+      native.countsFailedSeeks = true
+    }
+    if (guard !== undefined) guardCalls(guard, native)
     return loaded
   } catch (error) {
     throw new RingspunError('storage-unavailable', whyNotLoaded(error as Error), {}, error)
@@ -112,8 +120,13 @@ function loadBinding(): Binding {
 }
 
 /** The binding makes all calls through one object, which the package does not export. */
-function guardCalls(given: NativeGuard, load: NodeJS.Require): void {
-  const native = load(join(dirname(load.resolve('rocksdb')), 'binding.js')) as Record<string, unknown>
+interface NativeCalls extends Record<string, unknown> {
+  iteratorOpen: NativeCall
+  /** Keeps a second copy of this module from correcting the count again. */
+  countsFailedSeeks?: true
+}
+
+function guardCalls(given: NativeGuard, native: NativeCalls): void {
   for (const [name, call] of Object.entries(native)) {
     if (typeof call !== 'function') continue
     native[name] = (...args: unknown[]) => {
