@@ -7,6 +7,9 @@
 // that moment, the node mistakes the lost batch for corruption. It then compares all its objects with its
 // peers, and loses nothing.
 //
+// On a copy-on-write file system, even an overwrite needs space. An update that finds none is dropped, so
+// that the node keeps serving reads. The file then names an earlier batch, as it may after a power failure.
+//
 // The file has two slots that are written alternately, each with a checksum and in its own disk sector.
 //
 // Invariants: the slot with the higher sequence number is never overwritten, so a torn write loses only one
@@ -28,6 +31,7 @@ import { crc32 } from 'node:zlib'
 import { RingspunError } from '../base/errors.js'
 import type { Incarnation } from '../base/units.js'
 import { stillHasName, syncDirectory } from './directories.js'
+import { isDiskFull } from './store.js'
 
 export interface HighWaterFile {
   /** The last valid update from earlier incarnations, if there is one. */
@@ -107,8 +111,7 @@ function open(path: string): HighWaterFile {
   let isClosed = false
   const write = () => {
     hasLateNote = false
-    writeSync(file, slot, 0, slotBytes, position)
-    position = secondSlotAt - position
+    if (writeSlot(file, slot, position)) position = secondSlotAt - position
   }
   const syncNow = () => {
     isSyncWanted = false
@@ -116,7 +119,7 @@ function open(path: string): HighWaterFile {
     fdatasync(file, (error) => {
       isSyncing = false
       if (isClosed) return
-      if (error !== null) throw error
+      if (error !== null && !isDiskFull(error)) throw error
       if (hasLateNote) write()
     })
   }
@@ -141,6 +144,17 @@ function open(path: string): HighWaterFile {
       isClosed = true
       closeSync(file)
     },
+  }
+}
+
+/** Returns false if the disk is full. The first update must succeed, because an empty file means "unused". */
+function writeSlot(file: number, slot: Buffer, position: number): boolean {
+  try {
+    writeSync(file, slot, 0, slotBytes, position)
+    return true
+  } catch (error) {
+    if (!isDiskFull(error as Error) || fstatSync(file).size === 0) throw error
+    return false
   }
 }
 
