@@ -1,5 +1,6 @@
 // The rows of a node's sorted lists (runtime/lists). Each list has a number, and all of its rows form one
-// range, so a single range deletion removes the list together with its header.
+// range, so a single range deletion removes the list. It removes the header first, and a restart deletes any
+// entries that have no header.
 //
 //     'x' 0 (4 bytes) NUL              owner: format, two incarnations that maintain the lists, crc32
 //     'x' number (4 bytes) NUL         header: bucket prefix, fields, partitions built so far, crc32
@@ -40,6 +41,14 @@ export function listRow(id: number): RowKey {
 /** The first row of a list: the row that the empty entry would have. */
 function headerRow(id: number): RowKey {
   return `${listRow(id)}\0`
+}
+
+export function isHeaderRow(row: RowKey): boolean {
+  return row.length === entryAt + 1
+}
+
+export function listIdOfRow(row: RowKey): number {
+  return Buffer.from(row.slice(0, entryAt).padEnd(entryAt, '\0'), 'latin1').readUInt32BE(1)
 }
 
 export const ownerRow: RowKey = headerRow(0)

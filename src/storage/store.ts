@@ -1,5 +1,5 @@
-// The interface to a node's storage: byte values under ordered names, written in batches. RocksDB, the
-// in-memory store and the faulty store implement it, and pass the same contract suite
+// The interface to a node's storage: byte values under ordered names, written in batches. RocksDB, SQLite,
+// the in-memory store and the faulty store implement it, and pass the same contract suite
 // (test/storage/store-contract.ts).
 //
 // It uses callbacks instead of promises, because the simulator decides when a disk responds, and no microtask
@@ -56,34 +56,38 @@ export interface Store {
     done: (error: Error | undefined, rows: readonly Row[]) => void,
     backwards?: boolean,
   ): void
-  /** Deletes `from <= row < to`. */
+  /**
+   * Deletes `from <= row < to`, in ascending order. A large range may take several steps. The first step
+   * precedes all later commits, and the last one precedes all later commits that write within the range. A
+   * crash or `close` can leave the end of the range, so the caller must recognize such rows at a restart.
+   */
   deleteRange(from: RowKey, to: RowKey, done: Done): void
-  /** Closes the store once all earlier calls have finished. Later calls get an error. */
+  /** Closes the store once all earlier commits and reads have finished. Later calls get an error. */
   close(done: Done): void
 }
 
-// Classifies a store's error by its message, as corrupt files or a full disk. A node that exits with a
-// corruption error gets an empty store, so no other error of a node may use these words.
+/**
+ * A record, block or file of a store is missing, or does not match its checksum or length. Only the stores
+ * create this error, because a node that exits with it gets an empty store.
+ */
+export class StoreCorruption extends Error {}
 
-/** True if a record, block or file is missing, or does not match its checksum or length. */
+/** True if the error or one of its causes is a `StoreCorruption`. */
 export function isCorruption(error: Error): boolean {
-  return corruptionPattern.test(ownText(error))
+  return error instanceof StoreCorruption || (error.cause instanceof Error && isCorruption(error.cause))
 }
 
 /** True if the disk is full or the user's quota is exhausted. */
 export function isDiskFull(error: Error): boolean {
-  return diskFullPattern.test(ownText(error))
+  return diskFullPattern.test(messageWithoutPaths(error))
 }
 
 /**
  * Returns the first line of the message, without paths. The user chooses the paths, and later lines list the
  * node's recent decisions, so both may contain any word.
  */
-function ownText(error: Error): string {
+export function messageWithoutPaths(error: Error): string {
   return (error.message.split('\n', 1)[0] as string).replace(/\S*[/\\]/g, '')
 }
-
-const corruptionPattern =
-  /checksum mismatch|corrupt|bad record|unknown record type|missing start|partial record|error in middle|CURRENT file|file size mismatch|no log_file_number|not an sstable|bad block|file is too short|truncated|MANIFEST-\d+: No such file/i
 
 const diskFullPattern = /\bENOSPC\b|\bEDQUOT\b|no space left on device|quota exceeded/i

@@ -1,22 +1,30 @@
 // A store is replaced when its node exits with a corruption error, so no other error may be mistaken for one.
 
 import { expect, test } from 'vitest'
-import { isCorruption } from '../../src/storage/store.js'
-import { filesOf, sourceOf } from '../tidy/sources.js'
+import { RingspunError } from '../../src/base/errors.js'
+import { errorFromWire, errorToWire } from '../../src/runtime/threads/control.js'
+import { classify } from '../../src/storage/rocksdb/errors.js'
+import { isCorruption, StoreCorruption } from '../../src/storage/store.js'
 
 test.each([
   ['Corruption: block checksum mismatch in /data/node-1/000012.sst', true],
   ['IO error: /home/corrupt/data/LOCK: Permission denied', false],
-  ['x is not a function\nthe last decisions before it:\n  rebuilding an index: its rows are corrupt', false],
-])('%j is classified as corruption: %s', (message, expected) => {
-  expect(isCorruption(new Error(message))).toBe(expected)
+  ['While appending to file: /home/corrupt/000004.log: No space left on device', false],
+  ['/data/000008.sst: No such file or directory  The file /data/MANIFEST-000005 may be corrupted.', true],
+  ['/data/000008.sst: Too many open files  The file /data/MANIFEST-000005 may be corrupted.', false],
+])('the RocksDB error %j is classified as corruption: %s', (message, expected) => {
+  expect(isCorruption(classify(new Error(message)))).toBe(expected)
 })
 
-test('no decoding error or failed assertion of a node reads like a corrupt store', () => {
-  const thrown = /(?:new (?:Malformed|Error)\(|\bassert\(.*, )\s*(['`].*['`])/g
-  const messages = filesOf(['src/base', 'src/core', 'src/actors', 'src/storage', 'src/runtime'], ['.ts'])
-    .filter((path) => !/\/(sqlite|rocksdb)\//.test(path))
-    .flatMap((path) => [...sourceOf(path).text.matchAll(thrown)].map(([, message]) => message as string))
-  expect(messages.length).toBeGreaterThan(50)
-  expect(messages.filter((message) => isCorruption(new Error(message)))).toEqual([])
-})
+test.each([
+  [new StoreCorruption('a page is unreadable'), true],
+  [new Error('corrupt: checksum mismatch'), false],
+])(
+  'the type of "%s" decides whether it is corruption, also as a cause and in another thread',
+  (cause, expected) => {
+    for (const error of [cause, new RingspunError('storage-failed', cause.message, {}, cause)]) {
+      expect(isCorruption(error)).toBe(expected)
+      expect(isCorruption(errorFromWire(structuredClone(errorToWire(error))))).toBe(expected)
+    }
+  },
+)

@@ -16,7 +16,10 @@ import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import {
   allListRows,
   decodeHeader,
+  isHeaderRow,
   isOwner,
+  listIdOfRow,
+  listRow,
   listsAfter,
   ownerRow,
   ownerWrite,
@@ -64,7 +67,7 @@ export function restoreLists(
     if (hasLostData || !isMaintained(first, meta)) return found(undefined)
     store.walk(unsoundBounds.after, unsoundBounds.before, 1, (failure, marks) => {
       if (failure !== undefined || marks.length > 0) found(undefined)
-      else readHeaders(sources, [], found)
+      else readHeaders(sources, 0, [], [], found)
     })
   })
 }
@@ -78,11 +81,23 @@ function isMaintained(first: Row | undefined, meta: Meta | undefined): boolean {
   }
 }
 
-function readHeaders(sources: ListSources, lists: List[], done: Found): void {
-  const { after, before } = listsAfter(lists.at(-1)?.id ?? 0)
+/** `dropped` collects the numbers of the lists whose deletion was interrupted. */
+function readHeaders(
+  sources: ListSources,
+  lastId: number,
+  lists: List[],
+  dropped: number[],
+  done: Found,
+): void {
+  const { after, before } = listsAfter(lastId)
   sources.store.walk(after, before, 1, (error, [row]) => {
-    if (error !== undefined) return done(undefined)
-    if (row === undefined) return lists.length === 0 ? done(undefined) : restorePending(sources, lists, done)
+    if (error !== undefined || (row === undefined && lists.length === 0)) return done(undefined)
+    if (row === undefined)
+      return resumeDeletions(sources, dropped, (lists.at(-1) as List).id, () =>
+        restorePending(sources, lists, done),
+      )
+    const id = listIdOfRow(row.row)
+    if (!isHeaderRow(row.row)) return readHeaders(sources, id, lists, [...dropped, id], done)
     try {
       const list = new List(decodeHeader(row), true)
       list.isReady = list.built === sources.ring.partitions
@@ -91,8 +106,24 @@ function readHeaders(sources: ListSources, lists: List[], done: Found): void {
       onlyMalformed(failure)
       return done(undefined)
     }
-    readHeaders(sources, lists, done)
+    readHeaders(sources, id, lists, dropped, done)
   })
+}
+
+/**
+ * Deletes the rest of the dropped lists in the background. The start waits only for the lists after the last
+ * one in use, because new lists will reuse their numbers. If a deletion fails, so does the next commit.
+ */
+function resumeDeletions(
+  { store, full }: ListSources,
+  dropped: readonly number[],
+  lastUsed: number,
+  done: () => void,
+): void {
+  if (full !== undefined) return done()
+  for (const id of dropped) if (id < lastUsed) store.deleteRange(listRow(id), listRow(id + 1), () => {})
+  if (dropped.every((id) => id < lastUsed)) done()
+  else store.deleteRange(listRow(lastUsed + 1), allListRows.to, done)
 }
 
 interface Unflushed {

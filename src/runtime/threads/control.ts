@@ -14,6 +14,7 @@ import type { CopiesChanged } from '../../core/protocol/raise-copies.js'
 import type { DeclaredIndexes } from '../../core/protocol/range.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import type { Meta } from '../../storage/meta.js'
+import { isCorruption, StoreCorruption } from '../../storage/store.js'
 import type { BucketMode } from '../background/bucket-modes.js'
 import type { KeptHints } from '../node-actors.js'
 import { clearTimeout, setTimeout } from './clock.js'
@@ -156,35 +157,42 @@ export function wrapControl(port: MessagePort): RemoteControl {
 // Lets Comlink pass ringspun errors between threads with their class, code and details. Both ends import this
 // file.
 
-interface ErrorWire {
+export interface ErrorWire {
   readonly name: string
   readonly message: string
   readonly stack: string | undefined
   readonly code: string | undefined
   readonly details: ErrorDetails
+  readonly isCorruption: boolean
+}
+
+export function errorToWire(thrown: unknown): ErrorWire {
+  const error = thrown instanceof Error ? thrown : new Error(String(thrown))
+  return {
+    name: error.name,
+    message: error.message,
+    stack: error.stack,
+    code: (error as { code?: string }).code,
+    details: error instanceof RingspunError ? error.details : {},
+    isCorruption: isCorruption(error),
+  }
+}
+
+export function errorFromWire(wire: ErrorWire): Error {
+  const cause = wire.isCorruption ? new StoreCorruption(wire.message) : undefined
+  if (wire.name === 'RingspunError' && wire.code !== undefined && isErrorCode(wire.code))
+    return new RingspunError(wire.code, wire.message, wire.details, cause)
+  const error = cause ?? new Error(wire.message)
+  if (wire.stack !== undefined) error.stack = wire.stack
+  return error
 }
 
 const comlinkThrow = transferHandlers.get('throw')
 
 transferHandlers.set('throw', {
   canHandle: (value): value is { value: unknown } => comlinkThrow?.canHandle(value) ?? false,
-  serialize: (thrown: { value: unknown }) => {
-    const error = thrown.value instanceof Error ? thrown.value : new Error(String(thrown.value))
-    const wire: ErrorWire = {
-      name: error.name,
-      message: error.message,
-      stack: error.stack,
-      code: (error as { code?: string }).code,
-      details: error instanceof RingspunError ? error.details : {},
-    }
-    return [wire, []]
-  },
+  serialize: (thrown: { value: unknown }) => [errorToWire(thrown.value), []],
   deserialize: (wire: ErrorWire): never => {
-    if (wire.name === 'RingspunError' && wire.code !== undefined && isErrorCode(wire.code)) {
-      throw new RingspunError(wire.code, wire.message, wire.details)
-    }
-    const error = new Error(wire.message)
-    if (wire.stack !== undefined) error.stack = wire.stack
-    throw error
+    throw errorFromWire(wire)
   },
 })

@@ -6,6 +6,7 @@
 import type { Millis, NodeId, Partition } from '../../base/units.js'
 import type { RingJson } from '../../core/ring/ring.js'
 import { hasDiskSpace } from '../../storage/directories.js'
+import { isCorruption } from '../../storage/store.js'
 import type { DispatcherPorts } from '../ports.js'
 import type { StatusTable, ThreadState } from '../shared/status-table.js'
 import { clearInterval, setInterval, setTimeout } from './clock.js'
@@ -116,6 +117,19 @@ export class CorruptionReports {
     if (reason !== undefined) this.reportKept(node, reason)
   }
 
+  /**
+   * Returns the errors with which a shutdown fails. A single corrupt store is only reported if the other
+   * nodes have saved all its objects, because it is replaced after the next start and nothing is lost.
+   */
+  afterShutdown(failures: ReadonlyMap<NodeId, Error>, nodes: readonly NodeId[]): Error[] {
+    for (const [node, error] of failures) {
+      const isRedundant = nodes.length > 1 && obstacleToNewStore(this.status, node, nodes) === undefined
+      if (failures.size > 1 || !isCorruption(error) || !isRedundant) return [...failures.values()]
+      this.reportKept(node, `the cluster was closing, and the other nodes have its data: ${error.message}`)
+    }
+    return []
+  }
+
   reportKept(node: NodeId, reason: string): void {
     if (this.reported.get(node) === reason) return
     this.reported.set(node, reason)
@@ -132,6 +146,18 @@ interface HeldObjects {
   holds(partition: Partition, copiesMin: number, copiesMax: number): boolean
 }
 
+/** Records in the status table how many partitions have objects that exist on no other node. */
+export function notePartitionsAlone(
+  status: StatusTable,
+  node: NodeId,
+  ring: RingJson,
+  held: HeldObjects,
+): void {
+  let alone = 0
+  for (let partition = 0; partition < ring.partitions; partition++) if (held.holds(partition, 1, 1)) alone++
+  status.setCounter(node, 'alone', alone)
+}
+
 /**
  * Returns the handlers that the dispatcher calls when its store fails or is corrupt. A failure ends this
  * incarnation. Corruption ends it only if the next incarnation can get an empty store. Both handlers first
@@ -144,18 +170,13 @@ export function storeFailures(
   held: HeldObjects,
   fail: (error: Error) => void,
 ): Required<Pick<DispatcherPorts, 'fatal' | 'corruptionFound'>> {
-  const notePartitionsAlone = () => {
-    let alone = 0
-    for (let partition = 0; partition < ring.partitions; partition++) if (held.holds(partition, 1, 1)) alone++
-    status.setCounter(node, 'alone', alone)
-  }
   return {
     fatal: (error) => {
-      notePartitionsAlone()
+      notePartitionsAlone(status, node, ring, held)
       fail(error)
     },
     corruptionFound: (error) => {
-      notePartitionsAlone()
+      notePartitionsAlone(status, node, ring, held)
       if (obstacleToNewStore(status, node, ring.nodes) === undefined) fail(error)
       else status.setCounter(node, 'damagesMet', status.counter(node, 'damagesMet') + 1)
     },

@@ -19,7 +19,7 @@ import { DeciderTable } from '../shared/decider-table.js'
 import { ServingTable } from '../shared/serving-table.js'
 import { StatusTable, type ThreadState } from '../shared/status-table.js'
 import { now, setTimeout, wall } from './clock.js'
-import type { OpenReport, RemoteControl } from './control.js'
+import { type ErrorWire, errorFromWire, type OpenReport, type RemoteControl } from './control.js'
 import { CorruptionReports, hasFullDisk, obstacleToNewStore } from './full-disk.js'
 import type { HeartbeatTimer } from './heartbeat-timer.js'
 import {
@@ -186,7 +186,7 @@ export class Machine {
     const task = this.task(node, generation, port.far, gate, isEmpty)
     const done = incarnation.pool.run(task, { transferList: [port.far] })
     done.then(
-      () => this.taskEnded(node, incarnation, undefined),
+      (failure?: ErrorWire) => this.taskEnded(node, incarnation, failure && errorFromWire(failure)),
       (error: Error) => this.taskEnded(node, incarnation, error),
     )
     return incarnation
@@ -384,7 +384,7 @@ export class Machine {
       await new Promise((resolve) => setTimeout(resolve, checkEveryMs))
     this.isClosing = true
     this.watch.stop()
-    const errors: Error[] = []
+    const failures = new Map<NodeId, Error>()
     await Promise.all(
       [...this.incarnations.keys()].map(async (node) => {
         try {
@@ -392,7 +392,7 @@ export class Machine {
           if (incarnation?.hasStarted)
             await incarnation.control.call((control) => control.drain(), drainMsMax)
         } catch (error) {
-          errors.push(error as Error)
+          failures.set(node, error as Error)
         }
         const incarnation = this.incarnations.get(node)
         if (incarnation === undefined || incarnation.isEnding) return incarnation?.exited
@@ -403,7 +403,7 @@ export class Machine {
         await incarnation.exited
       }),
     )
-    return errors
+    return this.corruptionReports.afterShutdown(failures, [...this.incarnations.keys()])
   }
 
   /**

@@ -73,6 +73,8 @@ export class NodeData {
   private full: Error | undefined
   /** Set if part or all of the store was lost to corruption. */
   private damage: Error | undefined
+  /** True once `replaceStore` has run. */
+  private isReplaced = false
   /** True if every unflushed object in memory is in the store's redo log. */
   private isLogged: boolean
   private objects: SharedArrayBuffer
@@ -140,8 +142,13 @@ export class NodeData {
       this.highWater = highWater
     }
     this.store = store
-    this.meta = await readMeta(store)
-    this.history = mergeHistories(decodeHistory(this.task.history), await readHistory(store))
+    try {
+      this.meta = await readMeta(store)
+    } catch (error) {
+      if (this.task.hasPredecessor) throw error
+      await this.replaceStore(error as Error)
+    }
+    this.history = mergeHistories(decodeHistory(this.task.history), await readHistory(this.store))
     const needsMemory = this.task.isLeft && !this.takeOver()
     const latestStamp = this.adopted?.latestStamp ?? 0
     const { meta, highWaterFound: highWater, onlyReads } = this
@@ -235,7 +242,8 @@ export class NodeData {
    */
   private async replaceStore(error: Error): Promise<void> {
     const { dir } = this.task
-    if (dir === undefined || this.damage !== undefined) throw error
+    if (dir === undefined || this.isReplaced || this.onlyReads) throw error
+    this.isReplaced = true
     await closeStore(this.store as Store)
     const { store, damage } = await replaceCorruptStore(dir, this.storeOptions, error)
     this.store = store

@@ -31,8 +31,8 @@ import { Generations, Homes } from '../shared/generations.js'
 import { ServingEntries, ServingTable } from '../shared/serving-table.js'
 import type { StatusTable } from '../shared/status-table.js'
 import { followClock, now, setImmediate, wall } from './clock.js'
-import { exposeControl, type NodeControl, type StartReport } from './control.js'
-import { awaitRoom, storeFailures } from './full-disk.js'
+import { type ErrorWire, errorToWire, exposeControl, type NodeControl, type StartReport } from './control.js'
+import { awaitRoom, notePartitionsAlone, storeFailures } from './full-disk.js'
 import { HeartbeatTimer } from './heartbeat-timer.js'
 import { Loop } from './loop.js'
 import { NativeGate } from './native-gate.js'
@@ -43,12 +43,19 @@ import { Recorder } from './recorder.js'
 import type { Wire } from './shared-state.js'
 import { Transport } from './transport.js'
 
-/** The Piscina task. It resolves when the node has been drained, and rejects when it has failed. */
-export function live(task: NodeTask): Promise<void> {
-  return new Promise((resolve, reject) => {
+/**
+ * The Piscina task. It resolves when the node has been drained or has failed. A failure is the result,
+ * because Piscina would strip the type from a thrown error.
+ */
+export function live(task: NodeTask): Promise<ErrorWire | undefined> {
+  return new Promise((resolve) => {
     const gate = new NativeGate(task.gate)
     guardNativeCalls(gate)
-    const node = new NodeThread(task, resolve, reject)
+    const node = new NodeThread(
+      task,
+      () => resolve(undefined),
+      (error) => resolve(errorToWire(error)),
+    )
     exposeControl(node.control, task.port)
     task.port.start()
   })
@@ -77,6 +84,7 @@ class NodeThread {
   private readonly portRouter: PortRouter
   private heartbeatTimer: HeartbeatTimer | undefined
   private stopAwaitingRoom: () => void = () => {}
+  private notePartitionsAlone: () => void = () => {}
   /** The reject functions of the flushes that callers are waiting for. */
   private readonly openFlushes = new Set<(error: Error) => void>()
 
@@ -143,6 +151,7 @@ class NodeThread {
     status.setCounter(node, 'incarnation', recovered.incarnationInfo.incarnation)
     status.setCounter(node, 'full', 0)
     this.dispatcher = dispatcher
+    this.notePartitionsAlone = () => notePartitionsAlone(status, node, task.ring, recovered.storage.trees)
     const sync = () => void data.syncHighWater().catch((error: Error) => this.fail(error))
     this.heartbeatTimer = startReporting(status, node, dispatcher, data.memory, sync)
     const failed = (error: Error) => {
@@ -260,7 +269,11 @@ class NodeThread {
     const journal = this.dispatcher?.journal
     if (journal !== undefined && !this.data.onlyReads) {
       await new Promise<void>((resolve, reject) => {
-        journal.drain((error) => (error === undefined ? resolve() : reject(error)))
+        journal.drain((error) => {
+          if (error === undefined) return resolve()
+          this.notePartitionsAlone()
+          reject(error)
+        })
       })
     }
     this.loop?.stop()

@@ -7,9 +7,10 @@
 //                  no:  fsync the log if it has unsynced entries, then write to RocksDB
 //
 // Invariants: a log entry is freed only after the rows that replace it are fsynced (`rowsSynced`). Commits
-// and range deletes run one at a time, in call order. At most one of the log and RocksDB has unsynced writes.
-// A power failure therefore leaves a state that the store once had, and a 'disk' commit makes all earlier
-// ones durable. After a failed write or fsync, the store accepts no more writes until it is reopened.
+// and the steps of range deletes run one at a time, in the order that `Store` promises. At most one of the
+// log and RocksDB has unsynced writes. A power failure therefore leaves a state that the store once had, and
+// a 'disk' commit makes all earlier ones durable. After a failed write or fsync, the store accepts no more
+// writes until it is reopened.
 
 import { copyBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
@@ -44,6 +45,11 @@ type WalkDone = Parameters<Store['walk']>[3]
 export interface Rows extends Pick<Store, 'read' | 'walk'> {
   /** Deletes the range and applies all writes, atomically. */
   write(writes: readonly Write[], range: Range | undefined, level: CommitLevel): Promise<void>
+  /**
+   * Returns the end of the part of `range` that one write should delete. An engine implements this if the
+   * time or space that a deletion takes grows with the number of rows.
+   */
+  deletionStepEnd?(range: Range): RowKey
   /** Fsyncs everything that was written before the call. */
   sync(): Promise<void>
   close(): Promise<void>
@@ -229,8 +235,19 @@ class LoggedStore implements Store {
       this.log.sync((error) => (error === undefined ? this.writeRows(job) : this.finish(job, error)))
       return
     }
+    let step = job.range
+    try {
+      if (step !== undefined) step = { from: step.from, to: this.rows.deletionStepEnd?.(step) ?? step.to }
+    } catch (error) {
+      return defer(() => this.finish(job, error as Error))
+    }
+    this.writeStep(job, step)
+  }
+
+  /** `range` is the part of the job's range that this step deletes. */
+  private writeStep(job: Job, range: Range | undefined): void {
     const { logged } = this
-    const { range, level } = job
+    const { level } = job
     const records =
       range === undefined ? logged.records : logged.records.filter(({ row }) => !isWithin(row, range))
     const writes = [...job.writes]
@@ -252,10 +269,28 @@ class LoggedStore implements Store {
         }
         this.marks = marks
         if (level === 'disk') this.rowsSynced()
-        this.finish(job, undefined)
+        if (range === undefined || range.to === job.range?.to) this.finish(job, undefined)
+        else this.requeue(job, { from: range.to, to: (job.range as Range).to })
       },
       (error: Error) => this.finish(job, error),
     )
+  }
+
+  /**
+   * Queues the rest of a range deletion behind the jobs that do not write within it. No job overtakes a
+   * deletion of redo log records, because a gap in the log would let recovery restore outdated objects.
+   */
+  private requeue(job: Job, range: Range): void {
+    const { waiting } = this
+    const hasRecords = range.from < redoBounds.before && range.to > redoBounds.after
+    const at = hasRecords
+      ? 0
+      : waiting.findIndex(({ writes }) => writes.some(({ row }) => isWithin(row, range)))
+    if (at < 0 && this.closing !== undefined) defer(() => job.done(closedError()))
+    else waiting.splice(at < 0 ? waiting.length : at, 0, { ...job, range })
+    this.busy = false
+    this.startNext()
+    this.closeWhenIdle()
   }
 
   private nextMarks(records: LogContents['records']): Marks {
@@ -368,8 +403,8 @@ function closedError(): RingspunError {
   return new RingspunError('closed', 'the store is closed')
 }
 
-/** The binding puts RocksDB's message into the cause. */
-export function reasonOf(error: Error): string {
+/** Returns the message of the underlying error. */
+function reasonOf(error: Error): string {
   return error.cause instanceof Error ? error.cause.message : error.message
 }
 

@@ -16,11 +16,20 @@ import {
   openToRead,
   type Range,
   type Rows,
-  reasonOf,
 } from '../redo-log/logged-store.js'
-import { type CommitLevel, isCorruption, type Row, type RowKey, type Store, type Write } from '../store.js'
+import {
+  type CommitLevel,
+  isCorruption,
+  type Row,
+  type RowKey,
+  type Store,
+  StoreCorruption,
+  type Write,
+} from '../store.js'
 import { type Database, type DatabaseOptions, iterate, rocksDB } from './binding.js'
+import { classify, throwClassified } from './errors.js'
 import { trimManifest, trimWal } from './preallocation.js'
+import { replaceRecycledTypes } from './record-types.js'
 
 export interface RocksOptions {
   /**
@@ -66,9 +75,10 @@ export function openRocksStore(
 export async function openRocksStoreToRead(dir: string, options: RocksOptions, full: Error): Promise<Store> {
   const RocksDB = rocksDB()
   checkHead(dir)
+  replaceRecycledTypes(dir)
   const mode = RocksDB.constants.walRecoveryMode.TOLERATE_CORRUPTED_TAIL_RECORDS
   const database = new RocksDB(dir, { ...settings(options, mode), readOnly: true })
-  await database.ready()
+  await database.ready().catch(throwClassified)
   const rows = new RocksRows(database, noWal)
   try {
     return await openToRead(rows, openLogFiles(join(dir, logFolder)), full)
@@ -83,16 +93,17 @@ async function open(dir: string, options: RocksOptions): Promise<OpenedStore> {
   const { TOLERATE_CORRUPTED_TAIL_RECORDS, POINT_IN_TIME } = RocksDB.constants.walRecoveryMode
   makeDirectory(dir)
   checkHead(dir)
+  replaceRecycledTypes(dir)
   removeOldLogs(dir)
   let damage: Error | undefined
   let database = new RocksDB(dir, settings(options, TOLERATE_CORRUPTED_TAIL_RECORDS))
   try {
-    await database.ready()
+    await database.ready().catch(throwClassified)
   } catch (error) {
     if (!isCorruption(error as Error)) throw error
     damage = error as Error
     database = new RocksDB(dir, settings(options, POINT_IN_TIME))
-    await database.ready()
+    await database.ready().catch(throwClassified)
   }
   await trimManifest(database, dir)
   const wal = await WalSync.open(database, dir).catch(async (error) => {
@@ -113,7 +124,7 @@ async function open(dir: string, options: RocksOptions): Promise<OpenedStore> {
 function checkHead(dir: string): void {
   const names = readdirSync(dir)
   if (names.includes('CURRENT') || !names.some((name) => /\.(sst|log)$/.test(name))) return
-  throw new Error('the CURRENT file is missing')
+  throw new StoreCorruption('the CURRENT file is missing')
 }
 
 /** RocksDB starts a new info log on each open, and keeps the last thousand. */
@@ -180,7 +191,7 @@ class RocksRows implements Rows {
       else batch.tryPut(bytesOf(row), value)
     }
     const before = level === 'disk' ? this.wal.size() : 0
-    await batch.flush()
+    await batch.flush().catch(throwClassified)
     this.wal.trim()
     if (level === 'disk') await this.wal.sync(this.wal.size() > before)
   }
@@ -203,7 +214,7 @@ class RocksRows implements Rows {
     for (let at = 0; at < rows.length; at++) {
       batch.get(bytesOf(rows[at] as RowKey)).then(
         (value) => settle(at, value ?? undefined),
-        (error: Error) => settle(at, error),
+        (error: Error) => settle(at, classify(error)),
       )
     }
     batch.tryFlush()
@@ -235,16 +246,13 @@ class RocksRows implements Rows {
         found.push({ row: latin1Slice(key, 0, key.length), value })
       })
       .on('error', (error) => {
-        failure = error
+        failure = classify(error)
       })
       .on('close', () => {
         if (--this.walks === 0) this.walked()
         if (failure === undefined) done(undefined, found)
         else
-          done(
-            new RingspunError('storage-unavailable', `a walk failed: ${reasonOf(failure)}`, {}, failure),
-            [],
-          )
+          done(new RingspunError('storage-unavailable', `a walk failed: ${failure.message}`, {}, failure), [])
       })
   }
 

@@ -4,14 +4,13 @@
 // key also misleads searches for other keys, but a misled search always ends beside the corrupt row. The rows
 // on both sides are therefore verified before a key or a range is reported as empty.
 //
-// Invariant: a read returns only bytes that were written under that key, or throws an error for which
-// `isCorruption` is true. Rows can still disappear unnoticed if the structure of a page is corrupt, such as
-// its count of cells.
+// Invariant: a read returns only bytes that were written under that key, or throws. Rows can still disappear
+// unnoticed if the structure of a page is corrupt, such as its count of cells.
 
 import { freshBytes, latin1Slice, latin1Write } from '../../base/bytes.js'
 import { crc32 } from '../../base/crc.js'
 import type { Range } from '../redo-log/logged-store.js'
-import type { Row, RowKey, Write } from '../store.js'
+import { type Row, type RowKey, StoreCorruption, type Write } from '../store.js'
 import type { Columns, Connection, Statement } from './binding.js'
 
 /**
@@ -43,18 +42,22 @@ const statements = {
         DO UPDATE SET checksum = excluded.checksum, value = excluded.value, large = excluded.large`,
   putLarge: 'INSERT INTO large_values (checksum, value) VALUES (?, ?)',
   remove: 'DELETE FROM entries WHERE key = ?',
-  removeSome: 'DELETE FROM entries WHERE key IN (SELECT key FROM entries WHERE key >= ? AND key < ? LIMIT ?)',
+  removeRange: 'DELETE FROM entries WHERE key >= ? AND key < ?',
+  atOffset: 'SELECT * FROM entries WHERE key >= ? AND key < ? ORDER BY key LIMIT 1 OFFSET ?',
 }
 
 export function corruption(reason: string): Error {
-  return new Error(`the SQLite database is corrupt: ${reason}`)
+  return new StoreCorruption(`the SQLite database is corrupt: ${reason}`)
 }
 
-/** False if the database is empty. Throws if it has any other schema. */
+/**
+ * False if the database is empty. Throws if a table or trigger is missing or has changed. Additions are
+ * allowed, such as the statistics tables of ANALYZE.
+ */
 export function hasSchema(connection: Connection): boolean {
-  const found = connection.prepare('SELECT sql FROM sqlite_schema ORDER BY rowid').all()
+  const found = connection.prepare('SELECT sql FROM sqlite_schema').all()
   if (found.length === 0) return false
-  if (found.length === schema.length && found.every(({ sql }, at) => sql === schema[at])) return true
+  if (schema.every((statement) => found.some(({ sql }) => sql === statement))) return true
   throw corruption('its schema has changed')
 }
 
@@ -120,9 +123,15 @@ export class RowTable {
     }
   }
 
-  /** Deletes up to `count` rows of the range. Returns true if there may be more. */
-  removeSome({ from, to }: Range, count: number): boolean {
-    return this.sql.removeSome.run(bytesOf(from), bytesOf(to), count).changes >= count
+  removeRange({ from, to }: Range): void {
+    this.sql.removeRange.run(bytesOf(from), bytesOf(to))
+  }
+
+  /** Returns the row that follows the first `count` rows of the range, or else the end of the range. */
+  skip({ from, to }: Range, count: number): RowKey {
+    const row = verifyNeighbor(this.sql.atOffset.get(bytesOf(from), bytesOf(to), count))
+    if (row !== undefined && (row <= from || row >= to)) throw outOfOrder()
+    return row ?? to
   }
 
   private valueOf({ row, value: stored }: Entry): Uint8Array {

@@ -6,7 +6,7 @@
 // Invariants: no read sees an open transaction. This process opens the database file only through SQLite,
 // because closing any other descriptor of that file would release SQLite's POSIX lock.
 
-import { closeSync, existsSync, fdatasync, fstatSync, openSync, statSync } from 'node:fs'
+import { closeSync, existsSync, fdatasync, fstatSync, openSync, statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers'
 import { promisify } from 'node:util'
@@ -37,10 +37,13 @@ const databaseFile = 'rows.sqlite'
  * A larger WAL writes frequently changed pages to the database less often, but its checkpoint takes longer.
  */
 const checkpointBytesDefault = 16 * 1024 * 1024
-/**
- * The number of rows that a transaction writes or deletes before it yields, which takes some milliseconds.
- */
+/** On a nearly full disk, the WAL may take only this share of the free space, which all nodes need. */
+const freeSpaceShare = 1 / 16
+const checkpointBytesMin = 512 * 1024
+/** The number of rows that a transaction writes before it yields, which takes some milliseconds. */
 const sliceRows = 512
+/** The number of rows that one step of a range deletion removes. */
+const deletionRows = 1024
 /** The number of free pages that each transaction returns to the file system, at most. */
 const vacuumPages = 256
 
@@ -160,6 +163,7 @@ function checkWriteVersion(connection: Connection): void {
   }
 }
 
+const checkpoint = 'PRAGMA wal_checkpoint(TRUNCATE)'
 const syncData = promisify(fdatasync)
 const nextTurn = () => new Promise((resolve) => setImmediate(resolve))
 
@@ -184,12 +188,28 @@ class SqliteRows implements Rows {
   async write(writes: readonly Write[], range: Range | undefined, level: CommitLevel): Promise<void> {
     try {
       await this.transact(writes, range)
-      const needsCheckpoint = fstatSync(this.wal).size >= this.checkpointBytes
+      const needsCheckpoint = this.needsCheckpoint()
       // A checkpoint would fsync the WAL too, but on this thread.
       if (level === 'disk' || needsCheckpoint) await this.sync()
-      if (needsCheckpoint) this.execute('PRAGMA wal_checkpoint(TRUNCATE)')
+      if (needsCheckpoint) this.execute(checkpoint)
     } catch (error) {
       throw await classifyWrite(this.dir, error as Error)
+    }
+  }
+
+  private needsCheckpoint(): boolean {
+    const { size } = fstatSync(this.wal)
+    if (size >= this.checkpointBytes) return true
+    if (size < checkpointBytesMin) return false
+    const { bavail, bsize } = statfsSync(this.dir)
+    return size >= bavail * bsize * freeSpaceShare
+  }
+
+  deletionStepEnd(range: Range): RowKey {
+    try {
+      return guarded(() => this.table.skip(range, deletionRows))
+    } catch (error) {
+      throw classify(error as Error)
     }
   }
 
@@ -205,7 +225,7 @@ class SqliteRows implements Rows {
     this.delayedReads = delayed
     try {
       this.execute('BEGIN')
-      while (range !== undefined && guarded(() => table.removeSome(range, sliceRows))) await nextTurn()
+      if (range !== undefined) guarded(() => table.removeRange(range))
       for (let first = 0; first < writes.length; first += sliceRows) {
         if (first > 0) await nextTurn()
         guarded(() => {
@@ -214,7 +234,10 @@ class SqliteRows implements Rows {
       }
       this.execute(`PRAGMA incremental_vacuum(${vacuumPages}); COMMIT`)
     } catch (error) {
-      this.rollBack()
+      // After most errors, SQLite has already rolled the transaction back.
+      this.tryToExecute('ROLLBACK')
+      // The WAL may hold the very space that the node is going to wait for.
+      if (isDiskFull(classify(error as Error))) this.tryToExecute(checkpoint)
       throw error
     } finally {
       this.delayedReads = undefined
@@ -222,11 +245,11 @@ class SqliteRows implements Rows {
     }
   }
 
-  private rollBack(): void {
+  private tryToExecute(sql: string): void {
     try {
-      this.execute('ROLLBACK')
+      this.execute(sql)
     } catch {
-      // After most errors, SQLite has already rolled the transaction back.
+      // The caller reports the error that it is cleaning up after.
     }
   }
 
@@ -292,7 +315,7 @@ function isLocked(error: Error): boolean {
   return error.message === 'database is locked'
 }
 
-/** Rewords an SQLite error so that `isCorruption` and `isDiskFull` recognize it. */
+/** Turns an SQLite error into a `StoreCorruption`, or into an error that `isDiskFull` recognizes. */
 function classify(error: Error): Error {
   // The message of a failed system call contains a path, which may contain any word.
   if ('syscall' in error) return error

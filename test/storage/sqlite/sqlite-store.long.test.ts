@@ -9,6 +9,7 @@ import { afterAll, beforeEach, describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
 import { metaRow } from '../../../src/storage/meta.js'
 import { redoRow } from '../../../src/storage/redo-log/redo-record.js'
+import { sqlite } from '../../../src/storage/sqlite/binding.js'
 import {
   openSqliteStore,
   openSqliteStoreToRead,
@@ -48,6 +49,15 @@ const open = async (options: SqliteOptions = {}, at = dir) => (await openSqliteS
 const database = () => join(dir, 'rows.sqlite')
 const keyOf = (number: number) => `k${String(number).padStart(6, '0')}`
 const numbers = (length: number) => Array.from({ length }, (_, number) => number)
+
+async function openWith(rows: readonly string[]): Promise<Store> {
+  const store = await open({ checkpointBytes: 300_000 })
+  await commit(
+    store,
+    rows.map((row) => put(row, 'v'.repeat(100))),
+  )
+  return store
+}
 
 function childArguments(plan: object): string[] {
   const module = new URL('../../../dist/storage/sqlite/sqlite-store.js', import.meta.url).href
@@ -114,25 +124,36 @@ describe.runIf(hasSqlite)('a SQLite store', () => {
     const store = await open()
     const rows = numbers(20_000).map(keyOf)
     const ends = [rows[0], rows.at(-1)] as string[]
-    for (const change of [
-      () =>
-        commit(
-          store,
-          rows.map((row) => put(row, 'v')),
-        ),
-      () => deleteRange(store, 'k', 'l'),
-    ]) {
-      let isDone = false
-      const changing = change().then(() => (isDone = true))
-      const reads = []
-      while (!isDone) {
-        reads.push(readTexts(store, ...ends))
-        await new Promise(setImmediate)
-      }
-      await changing
-      expect(reads.length).toBeGreaterThan(30)
-      for (const [first, last] of await Promise.all(reads)) expect(first).toBe(last)
+    let isDone = false
+    const writes = rows.map((row) => put(row, 'v'))
+    const committing = commit(store, writes).then(() => (isDone = true))
+    const reads = []
+    while (!isDone) {
+      reads.push(readTexts(store, ...ends))
+      await new Promise(setImmediate)
     }
+    await committing
+    expect(reads.length).toBeGreaterThan(30)
+    for (const [first, last] of await Promise.all(reads)) expect(first).toBe(last)
+    await close(store)
+  })
+
+  it.each([
+    'ANALYZE',
+    'VACUUM',
+    'REINDEX',
+    'PRAGMA optimize',
+    'PRAGMA journal_mode = DELETE',
+    'CREATE VIEW keys AS SELECT key FROM entries',
+  ])('keeps its rows after another program has run %s', async (sql) => {
+    await close(await openWith(numbers(100).map(keyOf)))
+    const connection = new (sqlite().DatabaseSync)(database(), { readOnly: false })
+    connection.exec(sql)
+    connection.close()
+    expect(sqliteStoreLooksIntact(dir)).toBe(true)
+    const store = await open()
+    await commit(store, [put('new', 'v')], 'disk')
+    expect(await rowsOf(store)).toHaveLength(101)
     await close(store)
   })
 
@@ -178,6 +199,56 @@ describe.runIf(hasSqlite)('a SQLite store', () => {
       await close(store)
     },
   )
+})
+
+describe.runIf(hasSqlite)('the deletion of a large range in a SQLite store', () => {
+  const rows = numbers(20_000).map(keyOf)
+
+  it('lets other commits pass, and bounds the write-ahead log', async () => {
+    const store = await openWith(rows)
+    let isDone = false
+    const deleting = deleteRange(store, 'k', 'l').then(() => (isDone = true))
+    let commits = 0
+    for (; !isDone; commits++) {
+      await commit(store, [put('other', 'v')], 'disk')
+      expect(await readTexts(store, keyOf(0))).toEqual([undefined])
+      expect(statSync(`${database()}-wal`).size).toBeLessThan(700_000)
+    }
+    await deleting
+    expect(commits).toBeGreaterThan(5)
+    expect(await rowsOf(store)).toEqual(['other'])
+    await close(store)
+  })
+
+  it('keeps a later write within the range, even if the store is closing', async () => {
+    const store = await openWith(rows)
+    await Promise.all([
+      deleteRange(store, 'k', 'l'),
+      commit(store, [put(keyOf(19_999), 'later')]),
+      close(store),
+    ])
+    const reopened = await open()
+    expect(await walkTexts(reopened, 'k', 'l', 10)).toEqual([[keyOf(19_999), 'later']])
+    await close(reopened)
+  })
+
+  it('does not delay closing, and leaves the end of the range', async () => {
+    const store = await openWith(rows)
+    const [error] = await Promise.all([deleteRange(store, 'k', 'l').catch((thrown) => thrown), close(store)])
+    expect(error).toMatchObject({ code: 'closed' })
+    const reopened = await open()
+    const left = (await walkTexts(reopened, 'k', 'l', rows.length)).map(([row]) => row)
+    expect(left).toEqual(rows.slice(1_024))
+    await close(reopened)
+  })
+
+  it('is never overtaken if it deletes records of the redo log', async () => {
+    const store = await openWith(numbers(5_000).map((at) => redoRow(at + 1)))
+    void deleteRange(store, redoRow(1), redoRow(4_000))
+    await deleteRange(store, redoRow(4_000), redoRow(5_001))
+    expect(await rowsOf(store)).toEqual([])
+    await close(store)
+  })
 })
 
 describe.runIf(hasSqlite)('a corrupt SQLite store', () => {
