@@ -121,8 +121,8 @@ export const limits = {
   transactionIdMs: 86_400_000 as Millis,
   /** Maximum number of buckets that have taken part in a transaction. */
   transactionalBucketsMax: 1024,
-  /** Maximum number of open snapshots, for backups and long reads of such buckets. Further ones wait. */
-  snapshotsMax: 16,
+  /** Maximum number of open snapshots, for backups and loops over exact buckets. Further ones wait. */
+  snapshotsMax: 1024,
   /** Maximum number of indexes per bucket. */
   indexesMax: 16,
   /** Maximum number of fields per index. */

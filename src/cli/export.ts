@@ -118,7 +118,7 @@ export async function* linesOf(
   for await (const frame of frames) {
     if (frame.kind === 'head') head = headOf(frame)
     else if (frame.kind === 'bucket' && ++starts > 1) {
-      const reason = `bucket ${bucket} was cleared or had its first transaction, or its holder process was replaced, during the export: export it again`
+      const reason = `bucket ${bucket} was cleared, or is kept in memory and its holder process was replaced, during the export: export it again`
       throw new RingspunError('unavailable', reason, { bucket })
     }
     if (frame.kind !== 'objects' || head === undefined) continue

@@ -18,8 +18,9 @@ import type { DispatcherPorts, IncarnationInfo } from '../runtime/ports.js'
 import type { ClientRelay } from '../runtime/relay/client-relay.js'
 import { DeciderTable } from '../runtime/shared/decider-table.js'
 import { Decisions, withDecisions } from '../runtime/shared/decisions.js'
-import { Generations, Homes, TransactionalBuckets } from '../runtime/shared/generations.js'
+import { Generations, Homes } from '../runtime/shared/generations.js'
 import { ServingTable } from '../runtime/shared/serving-table.js'
+import { sharedActivity } from '../runtime/shared/shared-activity.js'
 import { SharedReads } from '../runtime/shared/shared-reads.js'
 import { StatusTable } from '../runtime/shared/status-table.js'
 import { followClock, now, wall } from '../runtime/threads/clock.js'
@@ -31,6 +32,7 @@ import type { PortRouter } from '../runtime/threads/port-router.js'
 import { Recorder } from '../runtime/threads/recorder.js'
 import { keepOnThread, Links, type SharedState } from '../runtime/threads/shared-state.js'
 import { Transport } from '../runtime/threads/transport.js'
+import { Activity } from '../transactions/activity.js'
 import { memoryUse } from './bucket-memory.js'
 import { DecodedMemory } from './cache/decoded-values.js'
 import { CacheTables } from './cache/tables.js'
@@ -59,6 +61,7 @@ interface ClientThreadOptions {
   readonly beginGeneration: ClusterCore['beginGeneration']
   readonly declareTypes: ClusterCore['declareTypes']
   readonly declareTransactional: ClusterCore['declareTransactional']
+  readonly activity?: Activity | undefined
   readonly home: HomeLink | undefined
   /** Receives envelopes for recipients outside the dispatcher, other than the client. */
   readonly outside?: (envelope: Envelope) => void
@@ -85,6 +88,7 @@ export class ClientThread {
   private readonly gateways = new GatewayRotation()
   private readonly events: ClientEvents
   private readonly endLog: () => void = () => {}
+  private isStopped = false
 
   constructor(options: ClientThreadOptions) {
     const { shared, thread, generation, messageBytesMax, ring, exchange, relay, settings } = options
@@ -117,7 +121,7 @@ export class ClientThread {
       decoded: reads && new DecodedMemory(reads, generations, caches.invalidations, settings.decodedBytesMax),
       generations,
       homes: new Homes(shared.homes),
-      transactional: relay?.transactional ?? new TransactionalBuckets(shared.transactional),
+      activity: this.makeActivity(),
       meter,
       caches,
       events: this.events,
@@ -154,6 +158,12 @@ export class ClientThread {
     }
     this.notifyActors({ type: 'ring-changed', ring })
     if (options.isSupervisor) this.endLog = logDecisions(this.decisions, settings.log)
+  }
+
+  private makeActivity(): Activity {
+    const { shared, thread, generation, relay, activity = new Activity() } = this.options
+    const isAttached = () => !this.isStopped && this.status.isAlive(thread, generation)
+    return activity.use(relay?.activity ?? sharedActivity(shared, thread, isAttached))
   }
 
   private makeRequests(meter: Meter): Requests {
@@ -278,6 +288,7 @@ export class ClientThread {
   }
 
   stop(): void {
+    this.isStopped = true
     this.endLog()
     this.events.close()
     this.loop.stop()

@@ -48,7 +48,7 @@ import { fullText, keptModesText, loggedEvents } from './operator/logged-events.
 import { Membership, type RingState } from './operator/membership.js'
 import { statusOf } from './operator/status.js'
 import { type ClusterSettings, checkBucketOptions, publicOptions } from './options.js'
-import { Declarations } from './transactions/declarations.js'
+import { Housekeeping } from './transactions/housekeeping.js'
 
 /** The size of a message apart from its objects: addresses, the key and contexts. */
 const messageOverheadBytes = 1024 * 1024
@@ -70,7 +70,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   /** Still undefined during part of the constructor, when the first notifications may already arrive. */
   private readonly attached: AttachedThreads
   private readonly serving: ServingTable
-  private readonly declarations: Declarations
+  private readonly housekeeping: Housekeeping
   private readonly openedAt = now()
   private closing: Promise<void> | undefined
   directoryLost: (error: RingspunError) => void = () => {}
@@ -120,7 +120,15 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.faults = new LocalFaults(this.machine, new Links(shared.links), () => this.ring.nodes)
     this.client = this.makeClient(shared, ring, messageBytesMax)
     this.core = this.client.core
+    this.housekeeping = new Housekeeping({
+      core: this.core,
+      shared,
+      buckets: this.buckets_,
+      directory,
+      nodes: () => this.ring.nodes,
+    })
     this.attached = new AttachedThreads({
+      housekeeping: this.housekeeping,
       shared,
       machine: this.machine,
       settings,
@@ -134,8 +142,14 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       view: () => this.dispatcher.view,
     })
     this.buckets_.generations.confirm = () => this.attached.confirm()
-    this.declarations = new Declarations({ core: this.core, buckets: this.buckets_, directory })
     home?.serve(this, (news) => this.attached.broadcastHome(news))
+    this.followBuckets()
+    const transfers = () => this.dispatcher.transfers
+    this.admin = new LocalAdmin(this.machine, this, this.membership, copiesMax, transfers)
+  }
+
+  private followBuckets(): void {
+    const { home, settings } = this
     this.buckets_.changed = (name, given) => {
       this.attached.broadcastBucket([name, given])
       if (given.n !== undefined && !name.startsWith(cacheBucketPrefix)) this.sendReplicaCounts()
@@ -150,8 +164,6 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
         `bucket ${name} changes conflicts from '${from}' to '${to}'; existing values are kept`,
       )
     }
-    const transfers = () => this.dispatcher.transfers
-    this.admin = new LocalAdmin(this.machine, this, this.membership, copiesMax, transfers)
   }
 
   private makeClient(shared: SharedState, ring: Ring, messageBytesMax: number): ClientThread {
@@ -172,7 +184,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       propertiesOf: (bucket) => this.buckets_.get(bucket),
       beginGeneration: (bucket) => this.buckets_.generations.begin(bucket),
       declareTypes: () => this.declareTypes(),
-      declareTransactional: (bucket) => this.declarations.declare(bucket),
+      declareTransactional: (bucket) => this.housekeeping.declare(bucket),
       home: this.home,
       outside: (envelope) => this.receiveOutside(envelope),
       more: {
@@ -353,7 +365,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       await this.untilAllUp()
       if (this.buckets_.needsModes) this.keepModes()
       for (const repair of this.directory?.repair() ?? []) this.settings.log('warn', repair)
-      this.declarations.startSweeping()
+      this.housekeeping.startSweeping()
       await this.home?.start(travelMsOf(this.settings.reapAfterMs))
     } catch (error) {
       await this.abandon()
@@ -403,7 +415,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
 
   private async abandon(error?: RingspunError): Promise<void> {
     this.membership.close()
-    this.declarations.close()
+    this.housekeeping.abandon()
     void this.attached.close(0, error?.message)
     this.core.requests.close(error)
     await this.machine.destroyAll()
@@ -463,7 +475,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
 
   private async closeAll(): Promise<void> {
     this.membership.close()
-    this.declarations.close()
+    this.housekeeping.close()
     const left = this.attached.close(closeMsMax)
     // Replication closes only after the last writes of attached threads and this thread's writes in flight,
     // so that the home receives them.
@@ -473,6 +485,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     await this.admin.finishFlushes(closeMsMax)
     const errors = await this.machine.drainAll().finally(() => {
       this.client.stop()
+      this.housekeeping.noteQuietBuckets()
       this.leaving()
       this.directory?.close()
       // Deferred, so that the caller can drop its reference to the cluster first. The timer does not keep the

@@ -4,10 +4,11 @@ import type { GatewayState } from '../actors/gateway/state.js'
 import type { Partition } from '../base/units.js'
 import type { KeyWords } from '../core/ring/hash.js'
 import type { Decisions } from '../runtime/shared/decisions.js'
-import type { Generations, Homes, TransactionalBuckets } from '../runtime/shared/generations.js'
+import type { Generations, Homes } from '../runtime/shared/generations.js'
 import type { SharedReads } from '../runtime/shared/shared-reads.js'
 import type { Recorder } from '../runtime/threads/recorder.js'
 import type { PoolUse } from '../storage/buffer/pools.js'
+import type { Activity } from '../transactions/activity.js'
 import type { BucketProperties } from './api.js'
 import type { Secret } from './bucket/results.js'
 import type { DecodedMemory } from './cache/decoded-values.js'
@@ -30,7 +31,8 @@ export interface ClusterCore {
   readonly decoded: DecodedMemory | undefined
   readonly generations: Generations
   readonly homes: Homes
-  readonly transactional: TransactionalBuckets
+  /** This thread's locks and snapshots. It stays the same when another process takes over the nodes. */
+  readonly activity: Activity
   readonly meter: Meter
   readonly caches: CacheTables
   readonly events: ClientEvents
@@ -67,7 +69,7 @@ export interface ClusterCore {
    */
   declareTypes(): Promise<void> | undefined
   /**
-   * Adds a bucket to `transactional` before its first transaction (transactions/declarations.ts). Returns
+   * Adds a bucket to the lock table before its first transaction (transactions/housekeeping.ts). Returns
    * undefined if there is nothing to wait for.
    */
   declareTransactional(bucket: string): Promise<void> | undefined

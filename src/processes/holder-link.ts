@@ -16,6 +16,7 @@ import { type ClusterSettings, checkClusterOptions } from '../client/options.js'
 import { now, setImmediate, threadClock } from '../runtime/threads/clock.js'
 import { pollUntil } from '../runtime/threads/poll-until.js'
 import { noPortRouter } from '../runtime/threads/port-router.js'
+import { Activity } from '../transactions/activity.js'
 import type { SharedClusterOptions } from './api.js'
 import { missingMemoryWarning } from './mapped-memories.js'
 import { attachToHolder } from './reach-holder.js'
@@ -53,6 +54,7 @@ export class HolderLink implements HandleOwner {
     this.caches.delete(cache),
   )
   private readonly onClose: () => void
+  private readonly activity = new Activity()
   private attachment: Attachment | undefined
   /** Set while there is no holder. Resolves when this thread has reattached. */
   private attaching: Promise<void> | undefined
@@ -111,6 +113,7 @@ export class HolderLink implements HandleOwner {
     const target = { dir, folder, lingerMs, memory, http, holderOptions: () => this.holderOptions() }
     return attachToHolder(target, {
       exchange: noPortRouter,
+      activity: this.activity,
       log: (level, text) => this.opening.settings.log(level, text),
       routing: settings.routing,
       decodedBytesMax: settings.decodedBytesMax,

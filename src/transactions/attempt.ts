@@ -5,6 +5,7 @@
 // sent, only the record can say whether the keys get their old or their new values.
 
 import { RingspunError } from '../base/errors.js'
+import { bucketOf } from '../base/internal-key.js'
 import type { Key, Millis } from '../base/units.js'
 import type { Context, StoredObject } from '../core/versions/object.js'
 import { encodeObject } from '../core/versions/object-codec.js'
@@ -24,6 +25,8 @@ import { markerTag, snapshotKey } from './snapshot-keys.js'
 
 /** How long the owner tries to unlock its keys. After that, other clients and the sweeper do it. */
 const unlockMsMax: Millis = 5_000
+/** The owner checks the keys that it could not unlock this long after its last request has expired. */
+const recheckAfterMs: Millis = 2_000
 
 interface Lock {
   readonly before: StoredObject | undefined
@@ -42,6 +45,7 @@ export class Attempt {
   private readonly yieldsAt: Millis
   private readonly windowEnd: Millis
   private readonly locks = new Map<Key, Lock>()
+  private readonly buckets = new Set<string>()
   private record = aborted
 
   /** Others wait for `holdMs` before they abort the attempt. */
@@ -66,13 +70,21 @@ export class Attempt {
     const { keys } = this
     const bytes = encodePending(this.id, this.yieldsAt, before && encodeObject(before, keys.ports.hash(key)))
     const lock: Lock = { before, context: undefined }
+    const bucket = bucketOf(key)
+    if (!this.buckets.has(bucket)) keys.ports.activity.enter(bucket)
+    this.buckets.add(bucket)
     this.locks.set(key, lock)
-    lock.context = await keys.replace(
-      key,
-      before,
-      { encoding: pendingCodec, bytes, expires: 0 },
-      this.deadline,
-    )
+    try {
+      lock.context = await keys.replace(
+        key,
+        before,
+        { encoding: pendingCodec, bytes, expires: 0 },
+        this.deadline,
+      )
+    } catch (error) {
+      if (error instanceof RingspunError && error.outcome === 'refused') this.locks.delete(key)
+      throw error
+    }
     if (lock.context === undefined) this.locks.delete(key)
     return lock.context !== undefined
   }
@@ -129,13 +141,34 @@ export class Attempt {
 
   /** Unlocks the keys, unless the outcome is unknown. Never rejects. */
   async finish(): Promise<void> {
-    if (this.isInDoubt) return
+    const isUnlocked =
+      !this.isInDoubt && (await this.onAllKeys((key, lock, deadline) => this.unlock(key, lock, deadline)))
+    if (isUnlocked && this.record.isCommitted)
+      void deleteRecord(this.keys, this.id, this.keys.ports.now() + unlockMsMax).catch(() => {})
+    // A lock that was not acknowledged may still be on its way.
+    if (isUnlocked && [...this.locks.values()].every(({ context }) => context !== undefined)) this.leave(true)
+    else void this.recheck()
+  }
+
+  /** Treats its own locks as any writer would, which spares the sweeper a search of the buckets. */
+  private async recheck(): Promise<void> {
+    const { keys, resolver } = this
+    await keys.sleep(Math.max(0, this.deadline - keys.ports.now()) + recheckAfterMs)
+    this.leave(await this.onAllKeys((key, _, deadline) => resolver.readAfterWaiting(key, deadline)))
+  }
+
+  /** Returns whether the step has succeeded for every key. */
+  private async onAllKeys(
+    step: (key: Key, lock: Lock, deadline: Millis) => Promise<unknown>,
+  ): Promise<boolean> {
     const deadline = this.keys.ports.now() + unlockMsMax
-    const results = await Promise.allSettled(
-      [...this.locks].map(([key, lock]) => this.unlock(key, lock, deadline)),
-    )
-    if (this.record.isCommitted && results.every(({ status }) => status === 'fulfilled'))
-      void deleteRecord(this.keys, this.id, deadline).catch(() => {})
+    const results = await Promise.allSettled([...this.locks].map(([key, lock]) => step(key, lock, deadline)))
+    return results.every(({ status }) => status === 'fulfilled')
+  }
+
+  private leave(isUnlocked: boolean): void {
+    for (const bucket of this.buckets) this.keys.ports.activity.leave(bucket, isUnlocked)
+    this.buckets.clear()
   }
 
   private async unlock(key: Key, { before, context }: Lock, deadline: Millis): Promise<void> {

@@ -1,34 +1,34 @@
-// Reads several keys of one bucket so that each transaction is seen whole or not at all. Unlike a
-// transaction, it locks nothing and creates no versions, so it delays no writer and leaves every context
-// valid.
+// The passes of an isolated read (isolated-read.ts) over given keys of a bucket that may contain locks. Two
+// passes that find the same versions confirm each other, so transactions on other keys do not disturb it.
 //
-// Invariant: the read takes a bounded number of steps, however often the keys change.
+// Invariant: the read locks nothing, so it delays no writer and leaves every context valid.
 
 import type { Key, Millis } from '../base/units.js'
 import { isDataType, isSameVersion } from './exact-keys.js'
+import type { ReadView } from './isolated-read.js'
 import type { Versions } from './transaction.js'
 import type { Transactions } from './transactions.js'
 
-/** After this many passes over keys that keep changing, the read uses a snapshot. */
-const passesMax = 4
+export class BatchRead {
+  /** Whether the last two passes agree. */
+  isConsistent = false
+  private readonly shared: Transactions
+  private readonly timeoutMs: Millis
+  private previous: Versions | undefined
 
-/** `timeoutMs` applies to each step. */
-export async function readBatch(
-  { keys: exact, ports, resolver, snapshots }: Transactions,
-  keys: readonly Key[],
-  timeoutMs: Millis,
-): Promise<Versions> {
-  let previous: Versions | undefined
-  for (let pass = 0; pass < passesMax; pass++) {
-    const current = await exact.inGroups(keys, (key) => resolver.read(key, ports.now() + timeoutMs))
-    if (previous !== undefined && areUnchanged(previous, current)) return current
-    previous = current
+  /** `timeoutMs` applies to each step. */
+  constructor(shared: Transactions, timeoutMs: Millis) {
+    this.shared = shared
+    this.timeoutMs = timeoutMs
   }
-  const snapshot = await snapshots.open(timeoutMs)
-  try {
-    return await snapshot.readKeys(keys)
-  } finally {
-    void snapshot.close()
+
+  async pass(keys: readonly Key[], { snapshot }: ReadView): Promise<Versions> {
+    if (snapshot !== undefined) return snapshot.readKeys(keys)
+    const { keys: exact, ports, resolver } = this.shared
+    const current = await exact.inGroups(keys, (key) => resolver.read(key, ports.now() + this.timeoutMs))
+    this.isConsistent = this.previous !== undefined && areUnchanged(this.previous, current)
+    this.previous = current
+    return current
   }
 }
 

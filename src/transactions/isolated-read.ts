@@ -1,48 +1,38 @@
-// Runs a read of several steps, such as a page of a range, so that it sees each transaction whole or not at
-// all. It works like a seqlock: the result stands if the bucket's count of unlocks has not changed during the
-// read. If the count keeps changing, the read uses a snapshot.
+// Isolates reads from transactions, so that they see each one whole or not at all. A read is a function of a
+// `ReadView`. It first runs like the reader of a seqlock: its result stands if the bucket's state
+// (activity.ts) has not changed meanwhile. Otherwise it runs again, and eventually in a snapshot.
+// `readIsolated` does that for a whole call, and `Snapshot.step` for each page of a loop.
 //
-// Invariant: a transaction's value becomes visible only through the write that unlocks its key. A client
-// counts that write after the commit, and before it sends it. If the count is unchanged, the read has
-// therefore seen no transaction that committed after it started.
+// Invariant: a client changes the bucket's state before it locks a key, and again before it makes a committed
+// value visible. If the state is unchanged, the read has seen no transaction that committed after it started.
 
-import type { TransactionPorts } from './ports.js'
+import type { Activity } from './activity.js'
 import type { Snapshot } from './snapshot.js'
+import { currentView, type View } from './view.js'
 
-export interface ReadView {
-  /** If undefined, the read uses the current objects, and resolves the locks that it meets. */
-  readonly snapshot: Snapshot | undefined
-  /** Whether the result will be discarded, so that the read can stop early. */
-  isOutdated(): boolean
+export type ReadView = View<Snapshot>
+
+export interface IsolatedRead<R> {
+  /** It may run several times, so it must have no side effects. */
+  read(view: ReadView): Promise<R>
+  /** Whether the last result is known to be consistent, although its view is outdated. */
+  isConsistent?(): boolean
 }
 
-/** The first try often fails only because it completes the caller's own last transaction. */
-const optimisticTries = 2
+/** The caller's own last transaction often spoils two tries, while it unlocks its keys and when it ends. */
+const optimisticTries = 3
 
-/** `read` may run several times, so it must have no side effects. */
 export async function readIsolated<R>(
-  ports: TransactionPorts,
+  activity: Activity,
   bucket: string,
   open: () => Promise<Snapshot>,
-  read: (view: ReadView) => Promise<R>,
+  { read, isConsistent }: IsolatedRead<R>,
 ): Promise<R> {
   for (let tries = 0; tries < optimisticTries; tries++) {
-    const view = currentView(ports, bucket)
+    const view = currentView(activity, bucket)
     const result = await read(view)
-    if (!view.isOutdated()) return result
+    if (!view.isOutdated() || isConsistent?.()) return result
   }
   const snapshot = await open()
-  try {
-    return await read(snapshotView(snapshot))
-  } finally {
-    void snapshot.close()
-  }
-}
-
-function currentView(ports: TransactionPorts, bucket: string): ReadView {
-  return { snapshot: undefined, isOutdated: ports.watchUnlocks(bucket) }
-}
-
-export function snapshotView(snapshot: Snapshot): ReadView {
-  return { snapshot, isOutdated: () => false }
+  return snapshot.step(bucket, read).finally(() => snapshot.close())
 }

@@ -6,16 +6,20 @@
 //     attempt.ts       locking the keys, committing and unlocking
 //     records.ts       the commit records
 //     resolver.ts      what a reader or writer does when it meets a pending version
-//     batch-read.ts    consistent reads of several keys, without locks
-//     isolated-read.ts consistent pages and counts, which need a snapshot only if the bucket is busy
-//     snapshots.ts     consistent views of whole buckets; the other *snapshot*.ts files belong to it
-//     sweeper.ts       removes what dead clients have left behind
+//     activity.ts      what threads tell each other through memory: their locks and their snapshots
+//     isolated-read.ts how every read of several keys sees whole transactions (start here for reads)
+//     batch-read.ts    the passes of such a read over given keys
+//     snapshots.ts     consistent views of whole buckets; the other snapshot*.ts files belong to it
+//     sweeper.ts       removes the records, markers and images that dead clients have left behind
+//     lock-search.ts   releases their locks
 
 import type { Key, Millis, Partition } from '../base/units.js'
+import type { Scan, ScanAnswered } from '../core/protocol/pages.js'
 import type { Range, RangeAnswered } from '../core/protocol/range.js'
 import type { Get, GetAnswered } from '../core/protocol/read.js'
 import type { Level, Put, PutAnswered, PutFailed } from '../core/protocol/write.js'
 import type { StoredObject } from '../core/versions/object.js'
+import type { Activity } from './activity.js'
 
 /** The internal buckets, all of which are exact. */
 export const recordsBucket = '@commits'
@@ -44,6 +48,7 @@ export interface Line {
 export type TransactionEvent = 'conflicts' | 'abortedOthers'
 
 export interface TransactionPorts {
+  readonly activity: Activity
   /** A monotonic clock that all threads and processes share. Deadlines refer to it. */
   now(): Millis
   wall(): Millis
@@ -56,6 +61,11 @@ export interface TransactionPorts {
   /** A failed condition is a response, not an error. No node starts the write after the deadline. */
   put(message: Put, deadline: Millis): Promise<PutAnswered | PutFailed>
   range(message: Range, deadline: Millis): Promise<RangeAnswered>
+  scan(message: Scan, deadline: Millis): Promise<ScanAnswered>
+  /** Returns the partitions in which any of the `n` replicas may have a live key with this prefix. */
+  usedPartitions(prefix: string, n: number): Promise<Partition[]>
+  /** Throws if the client is closed. */
+  checkOpen(): void
   /** Reads shared memory, which may hold an unacknowledged write. Returns undefined if that is impossible. */
   peek(key: Key): { readonly object: StoredObject | undefined } | undefined
   hash(key: Key): number
@@ -65,12 +75,7 @@ export interface TransactionPorts {
   prefixOf(bucket: string): string
   /** Marks a bucket as one that may contain pending versions. Returns undefined if it is marked already. */
   declare(bucket: string): Promise<void> | undefined
-  isDeclared(bucket: string): boolean
   hasIndexes(bucket: string): boolean
-  /** Announces to all clients that a key of the bucket is about to get the value of a transaction. */
-  countUnlock(bucket: string): void
-  /** Returns a function that tells whether any client has counted an unlock in the bucket since this call. */
-  watchUnlocks(bucket: string): () => boolean
   lineOf(key: Key): Line | undefined
   count(event: TransactionEvent): void
 }

@@ -1,13 +1,15 @@
 // What a client does when it meets a pending version. A reader finds the committed value without waiting. A
 // writer waits for the transaction, and aborts it if it takes too long. Either one completes the key for a
-// transaction that has a record.
+// transaction that has a record, but a reader also succeeds if it cannot write.
 //
 // Invariant: a key is unlocked only by a write that is conditional on its pending version. A client that acts
 // on an outdated record therefore changes nothing.
 
+import { RingspunError } from '../base/errors.js'
 import { bucketOf } from '../base/internal-key.js'
 import type { Key, Millis } from '../base/units.js'
-import type { StoredObject } from '../core/versions/object.js'
+import { codecOf } from '../core/versions/mode.js'
+import type { Sibling, StoredObject } from '../core/versions/object.js'
 import { isPending, type Pending, pendingIn } from '../core/versions/pending.js'
 import { type ExactKeys, type Value, valueIn } from './exact-keys.js'
 import { recordsBucket } from './ports.js'
@@ -15,6 +17,8 @@ import { aborted, type CommitRecord, commitWindowMs, createRecord, readRecord } 
 
 /** A waiting writer reads the key at most this far apart. */
 const pollMsMax: Millis = 32
+/** After this many failures to abort a transaction, a reader assumes that the disks are full. */
+const abortTriesMax = 4
 
 export class Resolver {
   private readonly keys: ExactKeys
@@ -43,55 +47,92 @@ export class Resolver {
     pending: Pending,
     deadline: Millis,
   ): Promise<StoredObject | undefined> {
-    const isOverdue = this.keys.ports.wall() >= pending.yieldsAt
-    await this.advance(key, object, pending, isOverdue, deadline)
-    return committedIn(await this.readStored(key, deadline))
+    const record = await this.advance(key, object, pending, this.timeToYield(pending) <= 0, deadline, true)
+    const next = await this.readStored(key, deadline)
+    return isLockedBy(next, pending.transaction) ? withOutcome(key, next, record) : committedIn(next)
+  }
+
+  /** No lock lasts beyond the commit window. A later time means that the wall clock has moved backwards. */
+  private timeToYield({ yieldsAt }: Pending): Millis {
+    const leftMs = yieldsAt - this.keys.ports.wall()
+    return leftMs > commitWindowMs + 1 ? 0 : leftMs
   }
 
   /**
    * Reads a key, and waits for the transaction that has locked it, if any. The result may be a pending
-   * version of a later transaction.
+   * version of a later transaction. For `undecided`, see `outwait`.
    */
-  readAfterWaiting(key: Key, deadline: Millis): Promise<StoredObject | undefined> {
+  readAfterWaiting(
+    key: Key,
+    deadline: Millis,
+    undecided?: (pending: Pending) => void,
+  ): Promise<StoredObject | undefined> {
     return this.keys.retry(deadline, async () => {
       const object = await this.readStored(key, deadline)
-      return isPending(object) ? this.outwait(key, object, deadline) : object
+      return isPending(object) ? this.outwait(key, object, deadline, undecided) : object
     })
   }
 
-  /** Returns what the key holds once this pending version is gone. */
+  /**
+   * Returns what the key holds once this pending version is gone. A reader passes `undecided`, and then needs
+   * no write. It is called for an overdue transaction that cannot be aborted, and which may still commit.
+   */
   async outwait(
     key: Key,
     object: StoredObject | undefined,
     deadline: Millis,
+    undecided?: (pending: Pending) => void,
   ): Promise<StoredObject | undefined> {
     const { keys } = this
-    const { ports } = keys
     const pending = pendingIn(object) as Pending
-    // The monotonic clock bounds the wait, in case the wall clock has moved backwards.
-    const abortsAt = ports.now() + Math.min(pending.yieldsAt - ports.wall(), commitWindowMs)
-    for (let pauseMs = 1; ; pauseMs = Math.min(2 * pauseMs, pollMsMax)) {
-      const isUnlocked = await this.advance(key, object, pending, ports.now() >= abortsAt, deadline)
-      if (!isUnlocked) await keys.sleep(pauseMs)
+    const abortsAt = keys.ports.now() + this.timeToYield(pending)
+    const isReader = undecided !== undefined
+    for (let pauseMs = 1, aborts = 0; ; pauseMs = Math.min(2 * pauseMs, pollMsMax)) {
+      const isOverdue = keys.ports.now() >= abortsAt
+      const record = await this.advance(key, object, pending, isOverdue, deadline, isReader)
+      if (record === undefined) await keys.sleep(pauseMs)
       const next = await this.readStored(key, deadline)
-      if (pendingIn(next)?.transaction !== pending.transaction) return next
+      if (!isLockedBy(next, pending.transaction)) return next
+      if (isReader && (record !== undefined || (isOverdue && ++aborts === abortTriesMax))) {
+        if (record === undefined) undecided(pending)
+        return withOutcome(key, next, record)
+      }
       keys.checkTime(deadline, 'the timeout passed while a transaction had locked the key')
     }
   }
 
-  /** Unlocks the key if its transaction has a record, or `mayAbort` allows writing one. Returns if it has. */
+  /** Whether the transaction, which has locked this key, had neither committed nor ended before the call. */
+  isUndecided(key: Key, transaction: string, deadline: Millis): Promise<boolean> {
+    return this.keys.retry(deadline, async () => {
+      const record = await readRecord(this.keys, transaction, deadline)
+      return record === undefined && isLockedBy(await this.readStored(key, deadline), transaction)
+    })
+  }
+
+  /** Unlocks the key if its transaction has a record, or `mayAbort` allows one. Returns the record. */
   private async advance(
     key: Key,
     object: StoredObject | undefined,
     pending: Pending,
     mayAbort: boolean,
     deadline: Millis,
-  ): Promise<boolean> {
+    isReader: boolean,
+  ): Promise<CommitRecord | undefined> {
     const { transaction } = pending
     let record = await readRecord(this.keys, transaction, deadline)
-    if (record === undefined && mayAbort) record = await this.abort(transaction, deadline)
-    if (record !== undefined) await this.unlock(key, object, pending, record, deadline)
-    return record !== undefined
+    const write = async (until: Millis) => {
+      if (record === undefined && mayAbort) record = await this.abort(transaction, until)
+      if (record !== undefined) await this.unlock(key, object, pending, record, until)
+    }
+    if (!isReader) await write(deadline)
+    else {
+      // A reader keeps most of its time for the reads that follow.
+      const now = this.keys.ports.now()
+      await write(now + (deadline - now) / 3).catch((error: unknown) => {
+        if (!(error instanceof RingspunError)) throw error
+      })
+    }
+    return record
   }
 
   /** Returns the record that stands, which is the owner's if it has just committed. */
@@ -116,7 +157,7 @@ export class Resolver {
   /** Returns the value with which to unlock a key. A new value counts as an unlock (isolated-read.ts). */
   beginUnlock(key: Key, before: StoredObject | undefined, { writes }: CommitRecord): Value | undefined {
     if (!writes.has(key)) return valueIn(before)
-    this.keys.ports.countUnlock(bucketOf(key))
+    this.keys.ports.activity.tables.countUnlock(bucketOf(key))
     return writes.get(key)
   }
 
@@ -130,19 +171,21 @@ export class Resolver {
   }
 
   /**
-   * Gives the keys with this prefix the values of all transactions that committed before the call. An index
-   * needs that, because it lists a pending version under its old value.
+   * Gives the keys with this prefix the values of all transactions that committed before the call, and
+   * returns those keys. An index needs that, because it lists a pending version under its old value. A key
+   * that cannot be written stays locked, but still counts as an unlock.
    */
-  async completeCommitted(prefix: string, deadline: Millis): Promise<void> {
+  async completeCommitted(prefix: string, deadline: Millis): Promise<Key[]> {
     const { keys } = this
-    const completeOne = async (transaction: string) => {
+    const written = new Set<Key>()
+    const collect = async (transaction: string) => {
       const record = await keys.retry(deadline, () => readRecord(keys, transaction, deadline))
-      if (record === undefined) return
-      const wanted = [...record.writes.keys()].filter((key) => key.startsWith(prefix))
-      await Promise.all(wanted.map((key) => this.complete(key, transaction, record, deadline)))
+      for (const key of record?.writes.keys() ?? []) if (key.startsWith(prefix)) written.add(key)
     }
     for await (const transactions of keys.list(recordsBucket, '', deadline - keys.ports.now()))
-      await Promise.all(transactions.map(completeOne))
+      await Promise.all(transactions.map(collect))
+    await keys.inGroups([...written], (key) => this.read(key, deadline))
+    return [...written]
   }
 
   /** A pending version in a cleared bucket cannot be replaced, and no longer matters. */
@@ -155,4 +198,30 @@ export class Resolver {
 /** Returns the object itself or, for a pending version, the object that it replaced. */
 export function committedIn(object: StoredObject | undefined): StoredObject | undefined {
   return isPending(object) ? pendingIn(object)?.before : object
+}
+
+function isLockedBy(object: StoredObject | undefined, transaction: string): object is StoredObject {
+  return pendingIn(object)?.transaction === transaction
+}
+
+/** Returns the object that a key would hold if it could be unlocked according to this record. */
+function withOutcome(
+  key: Key,
+  locked: StoredObject,
+  record: CommitRecord | undefined,
+): StoredObject | undefined {
+  if (record?.writes.has(key) !== true) return committedIn(locked)
+  const value = record.writes.get(key)
+  const { dot, stamp, encoding } = locked.siblings[0] as Sibling
+  // The version needs a dot of its own, or a put with its context could replace the lock.
+  const own = { actor: Number.MAX_SAFE_INTEGER - dot.actor + 1, counter: dot.counter }
+  const sibling = {
+    dot: own,
+    stamp,
+    expires: value?.expires ?? 0,
+    deleted: value === undefined,
+    encoding: encoding - codecOf(encoding) + (value?.encoding ?? 0),
+    value: value?.bytes ?? Buffer.alloc(0),
+  }
+  return { clock: [{ ...own, time: locked.clock[0]?.time ?? 0 }], siblings: [sibling] }
 }

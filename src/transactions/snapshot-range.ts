@@ -25,6 +25,7 @@ export class SnapshotRange {
   private readonly range: ListedRange
   /** The entry of each image that was read, or undefined if it has none. An image never changes. */
   private readonly imageEntries = new Map<Key, string | undefined>()
+  private committedEntries: readonly (string | undefined)[] = []
   /** The entries that were fetched but not taken, with the next one at the end. */
   private ahead: string[] = []
   /** The part of the range that was not fetched yet. */
@@ -41,7 +42,7 @@ export class SnapshotRange {
 
   /** Returns up to `limit` entries, following those of the previous call. */
   async take(limit: number): Promise<Page> {
-    if (!this.isSettled) await this.snapshot.settleIndexes(this.range.prefix())
+    if (!this.isSettled) await this.addEntriesOf(await this.snapshot.settleIndexes(this.range.prefix()))
     this.isSettled = true
     if (this.ahead.length === 0 && this.rest !== undefined) await this.fetchAhead(this.rest, limit)
     const entries = this.ahead.splice(-limit).reverse()
@@ -66,10 +67,18 @@ export class SnapshotRange {
       this.rest = last === undefined ? undefined : boundsAfter(start, last, isReverse)
     }
     await this.readImages()
-    for (const entry of this.imageEntries.values())
+    for (const entry of [...this.imageEntries.values(), ...this.committedEntries])
       if (entry !== undefined && entry >= span.from && entry < span.to) proposed.add(entry)
     this.ahead = [...proposed].sort()
     if (!isReverse) this.ahead.reverse()
+  }
+
+  /** On a full disk, committed keys stay locked, so the nodes do not list them under their new values. */
+  private async addEntriesOf(keys: readonly Key[]): Promise<void> {
+    const objects = await this.snapshot.readKeys(keys)
+    this.committedEntries = keys.map((key, at) =>
+      siblingsEntry(objects[at]?.siblings ?? [], this.range.fields, key, key.indexOf('\0') + 1),
+    )
   }
 
   private async readImages(): Promise<void> {
@@ -83,6 +92,6 @@ export class SnapshotRange {
       if (image === undefined) return
       imageEntries.set(key, siblingsEntry(image.object?.siblings ?? [], fields, key, prefix.length))
     })
-    await snapshot.confirm(prefix)
+    await snapshot.confirm()
   }
 }

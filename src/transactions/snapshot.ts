@@ -3,18 +3,19 @@
 // Invariant: images are looked up after the stored objects were read. An image is saved before its
 // transaction commits, so the reader finds it whenever it has seen the transaction's result.
 
-import { RingspunError } from '../base/errors.js'
+import { isDeepStrictEqual } from 'node:util'
 import { bucketOf } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
 import type { Key, Millis, Partition } from '../base/units.js'
 import type { StoredObject } from '../core/versions/object.js'
 import { decodeVerified } from '../core/versions/object-codec.js'
-import { isPending } from '../core/versions/pending.js'
+import { isPending, type Pending } from '../core/versions/pending.js'
 import { type ExactKeys, isLive, valueIn } from './exact-keys.js'
 import { snapshotsBucket } from './ports.js'
 import { committedIn, type Resolver } from './resolver.js'
 import { imageName, imagesOf, markerTag, partitionBytes, snapshotKey } from './snapshot-keys.js'
-import type { Registration } from './snapshot-registry.js'
+import { lostSnapshot, type Registration } from './snapshot-registration.js'
+import { isQuiet, type View } from './view.js'
 
 export interface Row {
   readonly key: Key
@@ -36,7 +37,15 @@ export class Snapshot {
   private readonly resolver: Resolver
   private readonly registration: Registration
   private readonly timeoutMs: Millis
-  private closing: Promise<void> | undefined
+  private readonly view: View<Snapshot> = {
+    snapshot: this,
+    mayHaveLocks: true,
+    hasTransactions: true,
+    isOutdated: () => false,
+  }
+  /** The locked keys whose old values were returned, although their transactions may still commit. */
+  private readonly undecided = new Map<Key, Pending>()
+  private isClosed = false
 
   constructor(keys: ExactKeys, resolver: Resolver, registration: Registration, timeoutMs: Millis) {
     this.keys = keys
@@ -46,19 +55,28 @@ export class Snapshot {
     registration.join()
   }
 
-  /** Keeps the snapshot open for a reader that is making progress elsewhere. */
-  keepAlive(): void {
+  /**
+   * Runs one step of a loop, such as reading a page. Until a transaction locks a key of the bucket, the step
+   * reads the current objects, and costs nothing extra. `read` may run twice.
+   */
+  async step<R>(bucket: string, read: (view: View<Snapshot>) => Promise<R>): Promise<R> {
     this.registration.keepAlive()
+    const first = this.registration.viewOf(bucket)
+    if (isQuiet(first)) {
+      const result = await read(first)
+      if (isQuiet(first)) return result
+    }
+    return read(this.view)
   }
 
   private deadline(): Millis {
-    this.keepAlive()
+    this.registration.keepAlive()
     return this.keys.ports.now() + this.timeoutMs
   }
 
   /**
-   * Reads keys of one bucket. There must be at least one. With `mayPeek`, it prefers shared memory, where a
-   * single-key write may be visible before it is acknowledged.
+   * Reads keys of one bucket. With `mayPeek`, it prefers shared memory, where a single-key write may be
+   * visible before it is acknowledged.
    */
   async readKeys(keys: readonly Key[], mayPeek = false): Promise<(StoredObject | undefined)[]> {
     const objects = await this.keys.inGroups(keys, async (key) => {
@@ -66,18 +84,8 @@ export class Snapshot {
       const stored = found === undefined || isPending(found.object) ? await this.decided(key) : found.object
       return this.imageOr(key, stored)
     })
-    await this.confirm(keys[0] as Key)
+    await this.confirm()
     return objects
-  }
-
-  /** Yields the live objects of a bucket. `pagesOf` reads the stored objects of one partition. */
-  async *read(
-    prefix: string,
-    live: readonly Partition[],
-    pagesOf: (partition: Partition) => AsyncIterable<readonly Row[]>,
-  ): AsyncGenerator<Row[]> {
-    for (const partition of await this.partitions(prefix, live))
-      yield* this.readSpan({ prefix, partition, after: '' }, pagesOf(partition))
   }
 
   /**
@@ -87,61 +95,48 @@ export class Snapshot {
   async partitions(prefix: string, live: Iterable<Partition>): Promise<Partition[]> {
     const partitions = new Set(live)
     for (const key of await this.imagedKeys(prefix)) partitions.add(this.keys.ports.partitionOf(key))
-    await this.confirm(prefix)
+    await this.confirm()
     return [...partitions].sort((a, b) => a - b)
   }
 
-  /** Yields the live objects of a span, given its stored objects in one or more pages. */
-  async *readSpan(
-    { prefix, partition, after, last }: Span,
-    pages: AsyncIterable<readonly Row[]> | Iterable<readonly Row[]>,
-  ): AsyncGenerator<Row[]> {
-    const seen = new Set<Key>()
-    let imaged = new Set<Key>()
-    const withImages = async (keys: readonly Key[], stored: readonly (StoredObject | undefined)[]) => {
-      const objects = await Promise.all(
-        keys.map((key, at) => (imaged.has(key) ? this.imageOr(key, stored[at]) : stored[at])),
-      )
-      await this.confirm(prefix)
-      const wall = this.keys.ports.wall()
-      return keys.flatMap((key, at) => {
-        const object = objects[at]
-        return object !== undefined && isLive(valueIn(object), wall) ? { key, object } : []
-      })
-    }
-    for await (const rows of pages) {
-      // After a clear, the pages have the keys of a later generation, which the snapshot does not include.
-      const page = rows.filter(({ key }) => key.startsWith(prefix))
-      const stored = await Promise.all(
-        page.map(({ key, object }) => (isPending(object) ? this.decided(key) : object)),
-      )
-      imaged = new Set(await this.imagedKeys(prefix, partition))
-      const keys = page.map(({ key }) => key)
-      for (const key of keys) seen.add(key)
-      yield await withImages(keys, stored)
-    }
-    const deleted = this.deletedKeys(imaged, seen).filter((key) => key > after && key <= (last ?? key))
-    for (let at = 0; at < deleted.length; at += limits.walkRowsMax)
-      yield await withImages(deleted.slice(at, at + limits.walkRowsMax), [])
+  /** Returns the live objects of a span, given the page of its stored objects. */
+  async readSpan({ prefix, partition, after, last }: Span, rows: readonly Row[]): Promise<Row[]> {
+    const found = new Map<Key, StoredObject | undefined>()
+    // After a clear, the page has the keys of a later generation, which the snapshot does not include.
+    for (const { key, object } of rows) if (key.startsWith(prefix)) found.set(key, object)
+    const locked = [...found.keys()].filter((key) => isPending(found.get(key)))
+    await this.keys.inGroups(locked, async (key) => found.set(key, await this.decided(key)))
+    const imaged = await this.imagedKeys(prefix, partition)
+    const deleted = this.deletedKeys(imaged, found).filter((key) => key > after && key <= (last ?? key))
+    const changed = [...imaged.filter((key) => found.has(key)), ...deleted]
+    await this.keys.inGroups(changed, async (key) => found.set(key, await this.imageOr(key, found.get(key))))
+    await this.confirm()
+    const wall = this.keys.ports.wall()
+    return [...found].flatMap(([key, object]) =>
+      object && isLive(valueIn(object), wall) ? { key, object } : [],
+    )
   }
 
-  /** The keys that have an image, but were in no page. */
-  private deletedKeys(imaged: ReadonlySet<Key>, seen: ReadonlySet<Key>): Key[] {
-    return [...imaged].filter((key) => !seen.has(key))
+  /** The keys that have an image, but are not in the page. */
+  private deletedKeys(imaged: readonly Key[], page: ReadonlyMap<Key, unknown>): Key[] {
+    return imaged.filter((key) => !page.has(key))
   }
 
   /** Waits for the transaction that has locked a key, because the snapshot may have to include it. */
   private async decided(key: Key): Promise<StoredObject | undefined> {
-    return committedIn(await this.resolver.readAfterWaiting(key, this.deadline()))
+    // A later transaction on the same key has certainly found the snapshot.
+    const remember = (pending: Pending) => this.undecided.set(key, this.undecided.get(key) ?? pending)
+    return committedIn(await this.resolver.readAfterWaiting(key, this.deadline(), remember))
   }
 
   /**
-   * Waits until a bucket's indexes show all transactions that the snapshot includes. An index lists a locked
-   * key under its old value, so the transactions in flight are found by their markers instead.
+   * Waits for the transactions that the snapshot includes, and returns the keys that a bucket's indexes may
+   * still list under an older value. A key that is about to move into a range is not listed there, so the
+   * transactions in flight are found by their markers instead.
    */
-  async settleIndexes(prefix: string): Promise<void> {
+  async settleIndexes(prefix: string): Promise<Key[]> {
     await this.outwaitMarkers()
-    await this.resolver.completeCommitted(prefix, this.deadline())
+    return this.resolver.completeCommitted(prefix, this.deadline())
   }
 
   private async outwaitMarkers(): Promise<void> {
@@ -151,26 +146,30 @@ export class Snapshot {
 
   /** Lists the keys with this prefix that have an image, and possibly some whose image was never stored. */
   async imagedKeys(prefix: string, partition?: Partition): Promise<Key[]> {
-    if (!this.keys.ports.isDeclared(bucketOf(prefix as Key))) return []
-    const { id } = this.registration
     const own = prefix.slice(0, prefix.indexOf('\0') + 1)
-    const start = imagesOf(id, own).length + partitionBytes
-    const keys: Key[] = []
-    for await (const names of this.keys.list(snapshotsBucket, imagesOf(id, own, partition), this.timeoutMs))
-      for (const name of names) keys.push((own + name.slice(start)) as Key)
-    return keys.filter((key) => key.startsWith(prefix))
+    const keys = new Set<Key>()
+    for (const id of await this.registration.ids(this.deadline())) {
+      const start = imagesOf(id, own).length + partitionBytes
+      for await (const names of this.keys.list(snapshotsBucket, imagesOf(id, own, partition), this.timeoutMs))
+        for (const name of names) keys.add((own + name.slice(start)) as Key)
+    }
+    return [...keys].filter((key) => key.startsWith(prefix))
   }
 
   /** Returns undefined if the key has no image. An image without an object means that it did not exist. */
   async imageOf(key: Key): Promise<{ readonly object: StoredObject | undefined } | undefined> {
     const { keys } = this
-    const imageKey = snapshotKey(imageName(this.registration.id, key, keys.ports.partitionOf(key)))
-    // Shared memory has every acknowledged image, so most keys need no request.
-    const found = keys.ports.peek(imageKey)
-    if (found !== undefined && found.object === undefined) return undefined
     const deadline = this.deadline()
-    const image = valueIn(await keys.retry(deadline, () => keys.read(imageKey, deadline)))
-    return image && { object: image.bytes.length === 0 ? undefined : decodeVerified(image.bytes) }
+    for (const id of await this.registration.ids(deadline)) {
+      const imageKey = snapshotKey(imageName(id, key, keys.ports.partitionOf(key)))
+      // Shared memory has every acknowledged image, so most keys need no request.
+      const found = keys.ports.peek(imageKey)
+      if (found !== undefined && found.object === undefined) continue
+      const image = valueIn(await keys.retry(deadline, () => keys.read(imageKey, deadline)))
+      if (image !== undefined)
+        return { object: image.bytes.length === 0 ? undefined : decodeVerified(image.bytes) }
+    }
+    return undefined
   }
 
   private async imageOr(key: Key, stored: StoredObject | undefined): Promise<StoredObject | undefined> {
@@ -180,19 +179,27 @@ export class Snapshot {
     return image === undefined ? stored : image.object
   }
 
-  /** Throws if the snapshot was dropped, because its images may then be incomplete. */
-  async confirm(prefix: string): Promise<void> {
-    const deadline = this.deadline()
-    if (!this.keys.ports.isDeclared(bucketOf(prefix as Key))) return
-    if (await this.registration.isRegistered(deadline)) return
-    const reason = 'the read has lost its snapshot, because it was paused for too long: start it again'
-    throw new RingspunError('expired', reason)
+  /** Throws unless everything that was read so far belongs to one state. Call it before using a result. */
+  async confirm(): Promise<void> {
+    await this.keys.inGroups([...this.undecided.keys()], (key) => this.confirmUndecided(key))
+    await this.registration.ids(this.deadline())
   }
 
-  /** Never rejects. */
-  close(): Promise<void> {
+  /** Once its transaction has ended, the key must still have the value that was returned for it. */
+  private async confirmUndecided(key: Key): Promise<void> {
+    const pending = this.undecided.get(key)
+    if (!pending || (await this.resolver.isUndecided(key, pending.transaction, this.deadline()))) return
+    const value = valueIn(await this.imageOr(key, await this.decided(key)))
+    // A marker does not show whether its transaction has changed an index.
+    if (bucketOf(key) === snapshotsBucket || !isDeepStrictEqual(value, valueIn(pending.before)))
+      throw lostSnapshot('a transaction that was stuck while the nodes refused writes has continued')
+    this.undecided.delete(key)
+  }
+
+  close(): void {
+    if (this.isClosed) return
+    this.isClosed = true
     this.onClose()
-    this.closing ??= this.registration.leave(this.timeoutMs)
-    return this.closing
+    this.registration.leave()
   }
 }

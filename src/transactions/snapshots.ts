@@ -1,61 +1,63 @@
 // Snapshots let a reader go through buckets key by key, and still see each transaction whole or not at
-// all. The reader registers its snapshot under one key. A transaction reads that key while it holds its
-// locks. If it finds a snapshot, it saves an *image* of each key that it changes before it commits, and the
-// reader uses that image instead of the key.
+// all. The reader registers its snapshot in memory (activity.ts). A transaction reads that table while it
+// holds its locks. If it finds a snapshot of one of its buckets, it saves an *image* of each key that it
+// changes there before it commits, and the reader uses that image instead of the key.
 //
 // Invariant: a transaction that did not find the snapshot had locked all its keys before the snapshot was
 // registered, so the reader meets either its locks or its results. Every later transaction on those keys
 // finds the snapshot. Writes outside transactions save no image, and may or may not be seen.
 
-import { isTemporary } from '../base/errors.js'
 import { bucketOf } from '../base/internal-key.js'
 import type { Key, Millis } from '../base/units.js'
 import type { StoredObject } from '../core/versions/object.js'
 import { encodeObject } from '../core/versions/object-codec.js'
 import { transactionIdBytes } from '../core/versions/pending.js'
+import { covers, scopeOf, scopes } from './activity.js'
 import type { Attempt } from './attempt.js'
 import type { ExactKeys } from './exact-keys.js'
-import { isTransactionBucket, snapshotsBucket } from './ports.js'
+import { snapshotsBucket } from './ports.js'
 import type { Resolver } from './resolver.js'
 import { Snapshot } from './snapshot.js'
 import { imageName, imageTag, snapshotKey } from './snapshot-keys.js'
-import { Registration, SnapshotRegistry } from './snapshot-registry.js'
+import { Registration } from './snapshot-registration.js'
 
 const noBytes = Buffer.alloc(0)
 
 export class Snapshots {
   private readonly keys: ExactKeys
   private readonly resolver: Resolver
-  private readonly registry: SnapshotRegistry
-  private latest: Registration | undefined
+  private readonly latest = new Map<string | undefined, Registration>()
 
   constructor(keys: ExactKeys, resolver: Resolver) {
     this.keys = keys
     this.resolver = resolver
-    this.registry = new SnapshotRegistry(keys)
   }
 
   /**
-   * Opens a snapshot, which the caller must close. `timeoutMs` applies to this step, and to each later one.
-   * The readers of this thread that are waiting at the same time share one registration.
+   * Opens a snapshot of one bucket, or of all, which the caller must close. `timeoutMs` applies to this step,
+   * and to each later one.
    */
-  async open(timeoutMs: Millis): Promise<Snapshot> {
-    const deadline = this.keys.ports.now() + timeoutMs
-    for (;;) {
-      if (this.latest?.admits(deadline) !== true)
-        this.latest = new Registration(this.registry, deadline, this.latest)
-      const registration = this.latest
-      const snapshot = new Snapshot(this.keys, this.resolver, registration, timeoutMs)
+  open(bucket: string | undefined, timeoutMs: Millis): Promise<Snapshot> {
+    const { keys } = this
+    const { ports } = keys
+    const deadline = ports.now() + timeoutMs
+    return keys.retry(deadline, async () => {
+      ports.checkOpen()
+      await ports.activity.refresh()
+      const latest = this.latest.get(bucket)
+      const registration = latest?.admits()
+        ? latest
+        : new Registration(keys, bucket, latest, (deadline - ports.now()) / 2)
+      this.latest.set(bucket, registration)
+      const snapshot = new Snapshot(keys, this.resolver, registration, timeoutMs)
       try {
-        await registration.stored
+        await registration.registered
         return snapshot
       } catch (error) {
-        void snapshot.close()
-        // The registration may have run out of time at the deadline of another reader.
-        if (!isTemporary(error) || registration.deadline === deadline || this.keys.ports.now() >= deadline)
-          throw error
+        snapshot.close()
+        throw error
       }
-    }
+    })
   }
 
   /**
@@ -65,19 +67,22 @@ export class Snapshots {
   async preserve(attempt: Attempt, replaced: () => Map<Key, StoredObject | undefined>): Promise<boolean> {
     const { keys } = this
     const { ports } = keys
-    const { deadline } = attempt
-    const registry = await this.registry.read(deadline)
-    if (registry.size === 0) return true
+    const open = ports.activity.tables.snapshots()
+    if (open.length === 0) return true
+    const images = new Map<Key, Uint8Array>()
+    for (const [key, object] of replaced()) {
+      const scope = scopeOf(bucketOf(key))
+      for (const { id } of open.filter((entry) => covers(entry, scope))) {
+        const bytes = object === undefined ? noBytes : encodeObject(object, ports.hash(key))
+        images.set(snapshotKey(imageName(id, key, ports.partitionOf(key))), bytes)
+      }
+    }
+    if (images.size === 0) return true
     // Otherwise a transaction that the snapshot includes may have changed a key since it was locked.
     if (!(await attempt.holdsAll())) return false
-    const saves: Promise<unknown>[] = []
-    for (const [key, object] of replaced()) {
-      if (isTransactionBucket(bucketOf(key))) continue
-      const bytes = object === undefined ? noBytes : encodeObject(object, ports.hash(key))
-      for (const id of registry.keys())
-        saves.push(this.save(snapshotKey(imageName(id, key, ports.partitionOf(key))), bytes, deadline))
-    }
-    await Promise.all(saves)
+    await keys.inGroups([...images.keys()], (key) =>
+      this.save(key, images.get(key) as Uint8Array, attempt.deadline),
+    )
     return true
   }
 
@@ -86,18 +91,22 @@ export class Snapshots {
     return this.keys.create(key, bytes, deadline)
   }
 
-  /** Drops the snapshots of dead readers, and deletes the images of all snapshots that are no longer open. */
+  /** Deletes the images of all snapshots that are no longer open. */
   async purge(timeoutMs: Millis): Promise<void> {
     const { keys } = this
-    await this.registry.change(keys.ports.now() + timeoutMs, () => {})
     for await (const names of keys.list(snapshotsBucket, imageTag, timeoutMs)) {
-      const deadline = keys.ports.now() + timeoutMs
-      // The registry is read after the list, so it has every open snapshot that has an image in it.
-      const registry = await this.registry.read(deadline)
-      const unused = names.filter((name) => !registry.has(name.slice(1, 1 + transactionIdBytes)))
-      await Promise.all(
-        unused.map((name) => keys.write(snapshotKey(name), undefined, 'none', undefined, deadline)),
+      await keys.inGroups(this.unused(names).map(snapshotKey), (key) =>
+        keys.write(key, undefined, 'none', undefined, keys.ports.now() + timeoutMs),
       )
     }
+  }
+
+  /** The table is read after the images were listed, so it has every open snapshot that owns one of them. */
+  private unused(images: readonly string[]): string[] {
+    const open = this.keys.ports.activity.tables.snapshots()
+    // A bridge stands for readers whose snapshots are unknown.
+    if (open.some(({ scope }) => scope === scopes.bridge)) return []
+    const ids = new Set(open.map(({ id }) => id))
+    return images.filter((name) => !ids.has(name.slice(1, 1 + transactionIdBytes)))
   }
 }

@@ -1,5 +1,5 @@
 // Removes what dead clients have left behind: it completes their committed transactions, and deletes their
-// records, markers and snapshots. The owning thread sweeps when the cluster opens, and every few seconds.
+// records, markers and images. The owning thread sweeps when the cluster opens, and every few seconds.
 // Reads and writes do not depend on it, but watchers get their events only when a key is completed.
 //
 // Invariant: a record is deleted only after its keys are complete, and after this sweeper has known it for

@@ -91,10 +91,12 @@ export class Transaction {
       return await this.tryUntilDone()
     } finally {
       shared.running--
-      void Promise.resolve(this.attempt?.finish()).then(() => {
+      const unlocked: Promise<void> = Promise.resolve(this.attempt?.finish()).then(() => {
+        shared.unlocking.delete(unlocked)
         this.line?.leave()
         turn.leave()
       })
+      shared.unlocking.add(unlocked)
     }
   }
 
@@ -246,8 +248,6 @@ export class Transaction {
 
   private async declare(keys: readonly Key[]): Promise<void> {
     for (const key of keys) {
-      const prepared = this.shared.earlySnapshots.prepare(bucketOf(key))
-      if (prepared !== undefined) await this.wait(prepared, 'a snapshot for the running loops')
       const declared = this.shared.ports.declare(bucketOf(key))
       if (declared !== undefined) await this.wait(declared, 'the data directory')
     }

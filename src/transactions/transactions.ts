@@ -1,6 +1,5 @@
 // The parts of the transaction protocol that all calls of one thread share. ports.ts has an overview.
 
-import { EarlySnapshots } from './early-snapshots.js'
 import { ExactKeys } from './exact-keys.js'
 import { KeyedMutex } from './keyed-mutex.js'
 import type { TransactionPorts } from './ports.js'
@@ -12,17 +11,17 @@ export class Transactions {
   readonly keys: ExactKeys
   readonly resolver: Resolver
   readonly snapshots: Snapshots
-  readonly earlySnapshots: EarlySnapshots
   /** This thread's transactions take turns on their keys, instead of conflicting with each other. */
   readonly turns = new KeyedMutex()
   /** The number of this thread's transactions that have not returned. */
   running = 0
+  /** The transactions that have returned, and are still unlocking their keys. */
+  readonly unlocking = new Set<Promise<void>>()
 
   constructor(ports: TransactionPorts) {
     this.ports = ports
     this.keys = new ExactKeys(ports)
     this.resolver = new Resolver(this.keys)
     this.snapshots = new Snapshots(this.keys, this.resolver)
-    this.earlySnapshots = new EarlySnapshots(ports, this.snapshots)
   }
 }

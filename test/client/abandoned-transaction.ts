@@ -16,7 +16,7 @@ export async function abandon(
   commits: boolean,
   holdMs = 1_000,
 ) {
-  const { keys, resolver, ports } = transactionsOf((own as LocalCluster).core)
+  const { keys, resolver, ports, snapshots } = transactionsOf((own as LocalCluster).core)
   await ports.declare(bucket)
   const deadline = ports.now() + 30_000
   const attempt = new Attempt(keys, resolver, holdMs, deadline)
@@ -26,6 +26,12 @@ export async function abandon(
       value === undefined ? undefined : { ...encodeValue(value, 'auto', 1_000), expires: 0 },
     ]),
   )
-  for (const key of writes.keys()) expect(await attempt.lock(key, await keys.read(key, deadline))).toBe(true)
-  if (commits) expect(await attempt.commit(writes, () => true)).toBe(true)
+  const replaced = new Map()
+  for (const key of writes.keys()) {
+    replaced.set(key, await keys.read(key, deadline))
+    expect(await attempt.lock(key, replaced.get(key))).toBe(true)
+  }
+  if (!commits) return
+  expect(await snapshots.preserve(attempt, () => replaced)).toBe(true)
+  expect(await attempt.commit(writes, () => true)).toBe(true)
 }

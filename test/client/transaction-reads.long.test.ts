@@ -22,7 +22,7 @@ const text = { ...patient, keyType: 'text' } as const
 const keyOf = (at: number) => `key ${String(at).padStart(4, '0')}`
 const byKey = (a: Entry, b: Entry) => (a[0] < b[0] ? -1 : 1)
 const byRank = (a: Entry, b: Entry) => a[1] - b[1] || byKey(a, b)
-const openSnapshots = async () => (await snapshots.registry.read(ports.now() + patient.timeout)).size
+const openSnapshots = () => core.activity.tables.snapshots().length
 let buckets = 0
 
 async function entriesIn(items): Promise<Entry[]> {
@@ -146,7 +146,9 @@ it('an iteration over an index includes a transaction that was about to commit w
   const { commit } = Attempt.prototype
   const { open } = snapshots
   let isOpen = false
-  spyOn(snapshots, 'open').mockImplementation((ms) => open.call(snapshots, ms).finally(() => (isOpen = true)))
+  spyOn(snapshots, 'open').mockImplementation((...given) =>
+    open.apply(snapshots, given).finally(() => (isOpen = true)),
+  )
   const committing = spyOn(Attempt.prototype, 'commit').mockImplementation(async function (...given) {
     await expect.poll(() => isOpen).toBe(true)
     return commit.apply(this, given)
@@ -183,12 +185,13 @@ describe.each(Object.entries(loops))('a loop over %s', (_, loop) => {
     },
   )
 
-  it("fails if another client runs the bucket's first transaction", async () => {
-    const { bucket } = await filled(30)
+  it("does not see the bucket's first transaction if another client runs it", async () => {
+    const { bucket, model } = await filled(30)
     const entries = loop(bucket)[Symbol.asyncIterator]()
-    await entries.next()
-    await abandon(cluster, bucket.name, { [keyOf(0)]: undefined }, true, 60_000)
-    await expectRefused(() => entriesIn(entries), 'unavailable')
+    const { value: first } = await entries.next()
+    const deletions = Object.fromEntries([...model.keys()].map((key) => [key, undefined]))
+    await abandon(cluster, bucket.name, deletions, true, 60_000)
+    expect([[first.key, first.value.rank], ...(await entriesIn(entries))].sort(byKey)).toEqual([...model])
   })
 
   it('sees nothing of a transaction that follows a clear', async () => {
@@ -207,7 +210,7 @@ describe.each(Object.entries(loops))('a loop over %s', (_, loop) => {
     const controller = new AbortController()
     const entries = loop(bucket, { signal: controller.signal })[Symbol.asyncIterator]()
     await entries.next()
-    expect(await openSnapshots()).toBeGreaterThan(0)
+    expect(openSnapshots()).toBeGreaterThan(0)
     controller.abort()
     await expect.poll(openSnapshots).toBe(0)
     await expectRefused(() => entriesIn(entries), 'aborted')
@@ -217,15 +220,16 @@ describe.each(Object.entries(loops))('a loop over %s', (_, loop) => {
 it('a page of a quiet bucket needs no snapshot, and concurrent iterations share one', async () => {
   const { bucket, model, write } = await filled(3)
   await write([keyOf(0), 0])
-  await bucket.get(keyOf(0), patient)
+  await expect.poll(() => core.activity.tables.stateOf(bucket.name)).toBeGreaterThan(0)
   const opened = spyOn(snapshots, 'open')
   await bucket.range({ ...patient, index: 'rank' })
   await bucket.scan(patient)
   expect(opened).not.toHaveBeenCalled()
-  const ranges = Array.from({ length: 10 * limits.snapshotsMax }, () => bucket.range({ ...text, limit: 1 }))
+  const ranges = Array.from({ length: 160 }, () => bucket.range({ ...text, limit: 1 }))
   await Promise.all(ranges)
   const iterators = ranges.map((range) => range[Symbol.asyncIterator]())
   await Promise.all(iterators.map((each) => each.next()))
+  expect(openSnapshots()).toBe(1)
   const expected = [...model].slice(1)
   await iterators.pop().return()
   await write([keyOf(1), 7], [keyOf(2), undefined])
@@ -237,10 +241,10 @@ it('a reader waits for a free snapshot until its timeout', async () => {
   await write([keyOf(0), 0])
   const held = []
   onTestFinished(() => Promise.all(held.map((each) => each.close())))
-  while (held.length < limits.snapshotsMax) held.push(await snapshots.open(patient.timeout))
+  while (held.length < limits.snapshotsMax)
+    held.push(await snapshots.open(`other${held.length}`, patient.timeout))
   const [hasty, waiting] = [300, patient.timeout].map((timeout) => entriesIn(bucket.entries({ timeout })))
-  // If the last request itself times out, the code is `unavailable`.
-  await expect(hasty).rejects.toMatchObject({ code: expect.stringMatching(/overloaded|unavailable/) })
+  await expect(hasty).rejects.toMatchObject({ code: 'overloaded' })
   await held[0].close()
   expect(await waiting).toHaveLength(2)
 })

@@ -8,7 +8,8 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { LocalCluster } from '../../src/client/cluster.js'
 import { transactionsOf } from '../../src/client/transactions/ports.js'
 import type { Bucket } from '../../src/index.js'
-import { createTransactionalBuckets, TransactionalBuckets } from '../../src/runtime/shared/generations.js'
+import { Activity } from '../../src/transactions/activity.js'
+import { currentView } from '../../src/transactions/view.js'
 import { abandon } from './abandoned-transaction.js'
 import { errorOf, expectRefused, openShared, openSmall } from './helpers.js'
 
@@ -145,7 +146,7 @@ describe('a transaction', () => {
     }
   }, 120_000)
 
-  it('fails a listing that was in progress when another client ran the first transaction', async () => {
+  it('is hidden from a listing that was in progress, even if it is the first one of its bucket', async () => {
     const bucket = fresh<number>()
     const names = Array.from({ length: 40 }, (_, at) => `key ${at}`)
     await bucket.putMany(names.map((key) => [key, 1]))
@@ -153,7 +154,7 @@ describe('a transaction', () => {
     const { value: first } = await listing.next()
     const other = names.find((key) => key !== first.key) as string
     await abandon(cluster, bucket.name, { [first.key]: 0, [other]: 2 }, true, 60_000)
-    await expectRefused(() => all(listing), 'unavailable')
+    expect((await all(listing)).map(({ value }) => value)).toEqual(new Array(39).fill(1))
     expect(await all(bucket.keys())).toHaveLength(40)
   })
 
@@ -201,6 +202,20 @@ describe('a transaction', () => {
     const keys = keysOf(fresh<number>(), ...Array.from({ length: 256 }, (_, at) => `key ${at}`))
     await cluster.update(keys, (values) => values.map((_, at) => at), patient)
     expect((await cluster.update(keys, () => undefined, patient)).values).toEqual(keys.map((_, at) => at))
+  })
+
+  it('gives one expiry to all keys with the same ttl', async () => {
+    const bucket = fresh<string>({ ttl: 3_600_000 })
+    const names = Array.from({ length: 100 }, (_, at) => `key ${at}`)
+    // Encoding these values takes several milliseconds.
+    const value = Array.from({ length: 500 }, (_, at) => ({ at }))
+    await cluster.update(
+      keysOf(bucket, ...names),
+      (values, { expiring }) => values.map((_, at) => (at % 2 ? value : expiring(value, { ttl: 3_600_000 }))),
+      patient,
+    )
+    const expiries = new Set((await bucket.getMany(names, patient)).map(({ expiresAt }) => expiresAt))
+    expect([...expiries]).toEqual([expect.any(Number)])
   })
 
   it('starts again if its bucket is cleared', async () => {
@@ -367,13 +382,9 @@ it('a directory needs the feature from its first transaction, and completes a co
 }, 120_000)
 
 it('a takeover of the nodes repeats a read only if its bucket has had a transaction', () => {
-  const newTable = () => {
-    const table = new TransactionalBuckets(createTransactionalBuckets())
-    table.add('bank')
-    return table
-  }
-  const core = { transactional: newTable() }
-  const watches = ['bank', 'jobs'].map((bucket) => transactionsOf(core).ports.watchUnlocks(bucket))
-  core.transactional = newTable()
+  const newTables = () => ({ stateOf: (bucket) => (bucket === 'bank' ? 1 : 0) })
+  const activity = new Activity().use(newTables())
+  const watches = ['bank', 'jobs'].map((bucket) => currentView(activity, bucket).isOutdated)
+  activity.use(newTables())
   expect(watches.map((isOutdated) => isOutdated())).toEqual([true, false])
 })

@@ -48,9 +48,11 @@ test('MGET and EXISTS of many keys see a transaction whole, although one runs af
       timeout: 60_000,
     })
   await move()
-  const { getAtomically } = BucketReads.prototype
-  const spy = vi.spyOn(BucketReads.prototype, 'getAtomically').mockImplementation(function (...given) {
-    return getAtomically.apply(this, given).finally(move)
+  // A bucket without locks would be read from shared memory, without batches.
+  await abandon(cluster, 'default', { locked: token }, false)
+  const { getInView } = BucketReads.prototype
+  const spy = vi.spyOn(BucketReads.prototype, 'getInView').mockImplementation(function (...given) {
+    return getInView.apply(this, given).finally(move)
   })
   onTestFinished(() => spy.mockRestore())
   const { server } = await startServer({ cluster })

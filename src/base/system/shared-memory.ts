@@ -34,6 +34,7 @@ export type SharedMemoryName =
   | 'bucket generations'
   | 'buckets with a home'
   | 'transactional buckets'
+  | 'snapshots'
   | 'bells'
   | 'links'
   | 'clock'

@@ -25,6 +25,7 @@ import type { Buckets } from '../buckets.js'
 import type { ClusterCore } from '../core.js'
 import type { HomeState } from '../home/home-link.js'
 import type { ClusterSettings } from '../options.js'
+import type { Housekeeping } from '../transactions/housekeeping.js'
 import {
   type AttachPort,
   type Failure,
@@ -55,6 +56,7 @@ export interface AttachedThreadsOptions {
   readonly messageBytesMax: number
   readonly buckets: Buckets
   readonly core: ClusterCore
+  readonly housekeeping: Housekeeping
   readonly admin: () => Admin
   readonly ring: () => Ring
   readonly view: () => NodesChanged | undefined
@@ -114,9 +116,10 @@ export class AttachedThreads {
     this.attached.set(thread, client)
     port.on('close', () => this.detach(thread, client))
     port.on('message', (message: FromAttached) => {
+      if (this.attached.get(thread) !== client) return
       if (isForRelay(message)) client.relay?.receive(message)
       // The port also carries the switchboard's messages (runtime/threads/port-router.ts).
-      else if (message.type === 'ask') void this.respond(port, message.call, message.wanted)
+      else if (message.type === 'ask') void this.respond(thread, port, message.call, message.wanted)
     })
     addClient(shared, thread)
     if (isRelayed) client.relay = this.relayTo(thread, client)
@@ -142,7 +145,7 @@ export class AttachedThreads {
           return use === undefined ? [] : [[bucket, use] as const]
         }),
       cutOff: () => {
-        this.detach(thread, client)
+        this.detach(thread, client, true)
         client.port.close()
       },
     })
@@ -196,21 +199,23 @@ export class AttachedThreads {
   }
 
   /** Runs a call for an attached thread, and responds once it is complete and on disk. */
-  private async respond(port: AttachPort, call: number, wanted: OwnerRequest): Promise<void> {
+  private async respond(thread: NodeId, port: AttachPort, call: number, wanted: OwnerRequest): Promise<void> {
     try {
-      send(port, { type: 'answered', call, result: await this.execute(wanted) })
+      send(port, { type: 'answered', call, result: await this.execute(thread, wanted) })
     } catch (error) {
       // An error such as a full disk goes to the calling thread.
       send(port, { type: 'answered', call, failure: plainFailure(error) })
     }
   }
 
-  private execute(wanted: OwnerRequest): unknown {
+  private execute(thread: NodeId, wanted: OwnerRequest): unknown {
     const { core, admin } = this.options
     if (wanted.type === 'set-bucket') return this.storeBucket(wanted.bucket)
     if (wanted.type === 'clear') return core.beginGeneration(wanted.bucket)
     if (wanted.type === 'declare-types') return core.declareTypes()
     if (wanted.type === 'declare-transactional') return core.declareTransactional(wanted.bucket)
+    if (wanted.type === 'resume-snapshots')
+      return this.options.housekeeping.keeper.resume(thread, wanted.pid, wanted.request)
     if (wanted.type === 'admin') {
       const { call } = wanted
       return 'owner' in call ? admin()[call.method](call.owner) : admin()[call.method]()
@@ -229,13 +234,14 @@ export class AttachedThreads {
     }
   }
 
-  /** Cleans up after a thread has closed its channel or exited. */
-  private detach(thread: NodeId, client: Attached): void {
+  /** Cleans up after a thread has closed its channel, has exited, or was cut off. */
+  private detach(thread: NodeId, client: Attached, isCutOff = false): void {
     if (this.attached.get(thread) !== client) return
     const { core, machine } = this.options
     const leases = core.caches.leases as Leases
     machine.status.fence(thread, client.generation)
     leases.releaseAllOf(thread, client.generation)
+    this.options.housekeeping.detach(thread, isCutOff)
     client.relay?.close()
     this.attached.delete(thread)
   }

@@ -16,6 +16,7 @@ import { now } from '../../runtime/threads/clock.js'
 import { pollUntil } from '../../runtime/threads/poll-until.js'
 import type { PortRouter } from '../../runtime/threads/port-router.js'
 import type { SharedState } from '../../runtime/threads/shared-state.js'
+import type { Activity } from '../../transactions/activity.js'
 import type { AttachedCluster, BucketProperties } from '../api.js'
 import { Buckets } from '../buckets.js'
 import { ClientThread } from '../client-thread.js'
@@ -38,6 +39,8 @@ export interface AttachmentOptions {
   readonly routing?: 'client' | 'server' | undefined
   /** Defaults to the owning thread's setting. */
   readonly decodedBytesMax?: number
+  /** Set if the thread can outlive the owning one. Its locks and snapshots then move to this attachment. */
+  readonly activity?: Activity
   /**
    * Called when the owning thread is closing the cluster, and waiting for this thread to detach. `lost` is
    * the reason if the data directory is gone.
@@ -130,6 +133,7 @@ export class Attachment {
       beginGeneration: (bucket) => this.askOwningThread<boolean>({ type: 'clear', bucket }, { bucket }),
       declareTypes: () => this.declareTypes(),
       declareTransactional: (bucket) => this.declareTransactional(bucket),
+      activity: options.activity,
       home: this.homeOf(welcome),
       intercept: (envelope) => this.unstored.intercept(envelope),
       relay,
@@ -138,6 +142,9 @@ export class Attachment {
     // The first request may come before the first turn, and needs the ring and the nodes to find a gateway.
     this.client.dispatcher.step()
     this.closed = new Promise((resolve) => port.once('close', resolve))
+    void options.activity?.resume((request) =>
+      this.askOwningThread({ type: 'resume-snapshots', pid: process.pid, request }),
+    )
   }
 
   private makeUnstored(): UnstoredBuckets {
@@ -267,7 +274,7 @@ export class Attachment {
     this.unstored.moveTo(next.unstored)
     requests.moveTo(core.requests, (message) => renewedMessage(message, generations))
     for (const call of this.calls.values()) {
-      if (call.wanted.type === 'set-bucket') continue
+      if (call.wanted.type === 'set-bucket' || call.wanted.type === 'resume-snapshots') continue
       if (!isUnrepeatable(call)) next.pass(call)
       else
         call.reject(
@@ -298,7 +305,7 @@ export class Attachment {
     return this.declaring
   }
 
-  /** Shared memory lists a bucket before all clients know of it, so only the owning thread can confirm it. */
+  /** Asks once for each bucket, because the owning thread may have to refuse even a known one. */
   private declareTransactional(bucket: string): Promise<void> | undefined {
     if (this.transactionalBuckets.has(bucket)) return undefined
     const declared = this.askOwningThread({ type: 'declare-transactional', bucket })

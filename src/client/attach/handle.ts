@@ -8,6 +8,7 @@ import type { RingJson } from '../../core/ring/ring.js'
 import type { HomedKey } from '../../replication/home.js'
 import type { RelayStart, RelayToClient, RelayToHolder } from '../../runtime/relay/messages.js'
 import type { SharedState, Wire } from '../../runtime/threads/shared-state.js'
+import type { Resumption } from '../../transactions/activity.js'
 import { version } from '../../version.js'
 import type { BucketProperties, ClusterHandle } from '../api.js'
 import type { Secret } from '../bucket/results.js'
@@ -19,7 +20,7 @@ import type { ClusterSettings } from '../options.js'
  * The format version of the handle and of the shared memory. A thread or process with a different format must
  * not attach.
  */
-export const format = 6
+export const format = 7
 
 /**
  * The channel between an attached thread and the owning thread: a MessagePort, or a socket to another
@@ -103,6 +104,8 @@ export type OwnerRequest =
   | { readonly type: 'clear'; readonly bucket: string }
   | { readonly type: 'declare-types' }
   | { readonly type: 'declare-transactional'; readonly bucket: string }
+  /** The result is a `Resumption` too. */
+  | { readonly type: 'resume-snapshots'; readonly pid: number; readonly request: Resumption }
   | { readonly type: 'admin'; readonly call: AdminCall }
   /**
    * 'carry' waits until the home has this host's version of the key, and 'refresh' until this host has the

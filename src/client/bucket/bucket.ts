@@ -6,6 +6,7 @@ import type { Key, Millis, NodeId } from '../../base/units.js'
 import { encodeContext } from '../../core/versions/context-codec.js'
 import { mergeAll } from '../../core/versions/merge-function.js'
 import type { Context, Sibling, StoredObject } from '../../core/versions/object.js'
+import type { ReadView } from '../../transactions/isolated-read.js'
 import type {
   Bucket,
   BucketOptions,
@@ -52,7 +53,9 @@ import { BucketWrites, type DeleteManyOptions, type ExpireOptions } from './writ
 export interface Batches<T> {
   getMany(keys: readonly KeyInput[]): Promise<GetResult<T>[]>
   /** Whether the result will be discarded, so that the read can stop early. */
-  isOutdated?(): boolean
+  isOutdated(): boolean
+  /** If true, all keys must be read with `getMany`, and none with the bucket's `getSync`. */
+  readonly mayHaveLocks: boolean
 }
 
 export class ClusterBucket<T> implements Bucket<T> {
@@ -96,11 +99,6 @@ export class ClusterBucket<T> implements Bucket<T> {
     return core === this.core
   }
 
-  /** Whether the bucket has taken part in a transaction. */
-  get isTransactional(): boolean {
-    return this.core.transactional.has(this.name)
-  }
-
   get prefix(): string {
     return this.internalKeys.prefix
   }
@@ -131,16 +129,21 @@ export class ClusterBucket<T> implements Bucket<T> {
 
   /**
    * Runs a read that consists of several batches, and lets it see each transaction whole or not at all.
-   * `read` may run more than once.
+   * `read` may run more than once. `isOneBatch` promises a single `getMany` if the bucket may have locks.
+   * That is isolated by itself, and is not disturbed by transactions on other keys.
    */
-  inBatches<R>(read: (batches: Batches<T>) => Promise<R>): Promise<R> {
-    return withIsolation(this.core, this, noOptions, ({ snapshot, isOutdated }) =>
-      read({
-        isOutdated,
+  inBatches<R>(read: (batches: Batches<T>) => Promise<R>, isOneBatch: boolean): Promise<R> {
+    let isAlone = false
+    const pass = (view: ReadView) => {
+      isAlone = isOneBatch && view.mayHaveLocks
+      return read({
+        mayHaveLocks: view.mayHaveLocks,
+        isOutdated: () => !isAlone && view.isOutdated(),
         getMany: (keys) =>
-          snapshot ? this.reads.getAtomically(keys, noOptions, snapshot) : this.getMany(keys),
-      }),
-    )
+          view.mayHaveLocks && !isAlone ? this.reads.getInView(keys, view) : this.getMany(keys),
+      })
+    }
+    return withIsolation(this.core, this, noOptions, pass, () => isAlone)
   }
 
   put(key: KeyInput, value: T, options: PutOptions = noOptions): Promise<WriteResult<T>> {

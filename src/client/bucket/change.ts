@@ -60,12 +60,19 @@ const plainChange: Change = {
   returnPrevious: false,
 }
 
-/** Returns the change for a put. `ttl` is the bucket's default, or 0 for none. */
-export function valueChange(value: unknown, options: PutOptions, ttl: Millis): Change {
-  if (options === noOptions) return { ...plainChange, value, expires: ttl === 0 ? 0 : wall() + ttl }
+/** Returns the change for a put. `ttl` is the bucket's default, or 0 for none. It starts now, or `at`. */
+export function valueChange(value: unknown, options: PutOptions, ttl: Millis, at?: Millis): Change {
+  if (options === noOptions) return { ...plainChange, value, expires: ttl === 0 ? 0 : (at ?? wall()) + ttl }
   checkOptions(options, putShape, 'put')
   const { keepExpiry = false, condition = 'none', returnPrevious = false } = options
-  return { change: 'value', value, expires: expiryOf(options, ttl), keepExpiry, condition, returnPrevious }
+  return {
+    change: 'value',
+    value,
+    expires: expiryOf(options, ttl, at),
+    keepExpiry,
+    condition,
+    returnPrevious,
+  }
 }
 
 /**
@@ -94,12 +101,12 @@ export function touch(
   return { ...plainChange, change: 'touch', expires, condition: 'present', returnPrevious }
 }
 
-function expiryOf(options: PutOptions, ttlDefault: Millis): Millis {
+function expiryOf(options: PutOptions, ttlDefault: Millis, at?: Millis): Millis {
   const { ttl, expiresAt, keepExpiry } = options
   const given = (ttl === undefined ? 0 : 1) + (expiresAt === undefined ? 0 : 1) + (keepExpiry ? 1 : 0)
   if (given > 1) throw new RingspunError('option-invalid', 'use only one of ttl, expiresAt and keepExpiry')
   if (ttl === Number.POSITIVE_INFINITY) return 0
-  if (ttlDefault > 0 && given === 0) return wall() + ttlDefault
+  if (ttlDefault > 0 && given === 0) return (at ?? wall()) + ttlDefault
   if (ttl !== undefined) {
     if (!Number.isFinite(ttl) || ttl <= 0) {
       throw new RingspunError(
@@ -107,7 +114,7 @@ function expiryOf(options: PutOptions, ttlDefault: Millis): Millis {
         `ttl must be a number of milliseconds above 0, got ${describe(ttl)}`,
       )
     }
-    return checkInstant(wall() + Math.ceil(ttl))
+    return checkInstant((at ?? wall()) + Math.ceil(ttl))
   }
   return expiresAt === undefined ? 0 : checkInstant(expiresAt)
 }

@@ -8,8 +8,10 @@ import type { TallyAnswered } from '../../core/protocol/key-list.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { wall } from '../../runtime/threads/clock.js'
+import type { ReadView } from '../../transactions/isolated-read.js'
 import type { PrefixOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
+import { withIsolation } from '../transactions/reads.js'
 import { countPartitions, partitionsFrom } from './partition-counts.js'
 import type { Scanned } from './scan.js'
 import { pagesOf, type Walk, walkOf } from './walk.js'
@@ -33,6 +35,12 @@ class Sum {
   expires = 0
   expirySum = 0
 
+  reset(): void {
+    this.keys = 0
+    this.expires = 0
+    this.expirySum = 0
+  }
+
   add({ keys, expires, expirySum }: Pick<TallyAnswered, 'keys' | 'expires' | 'expirySum'>): void {
     this.keys += keys
     this.expires += expires
@@ -49,82 +57,59 @@ class Sum {
   }
 }
 
-export function countKeys(bucket: Scanned, core: ClusterCore, options: PrefixOptions): Promise<number> {
-  return withWholeTransactions(bucket, core, async () => {
-    let keys = 0
-    for await (const count of countsOf(bucket, core, options)) keys += count
-    return keys
-  })
+export async function countKeys(bucket: Scanned, core: ClusterCore, options: PrefixOptions): Promise<number> {
+  return (await sumOf(walkOf(bucket, core, options, 'count', 'count'))).keys
 }
 
-/** Counts again, from a snapshot, if the bucket's first transaction has started during the count. */
-async function withWholeTransactions<R>({ name }: Scanned, core: ClusterCore, count: () => Promise<R>) {
-  const wasTransactional = core.transactional.has(name)
-  const counted = count()
-  await counted.catch(() => {})
-  return !wasTransactional && core.transactional.has(name) ? count() : counted
-}
-
-/**
- * Like `countKeys`, but if too few nodes respond, it returns the number counted so far instead of failing.
- */
+/** Like `countKeys`, but if too few nodes respond, it returns the number counted so far. */
 export async function countReachable(
   bucket: Scanned,
   core: ClusterCore,
   options: PrefixOptions,
 ): Promise<number> {
-  let keys = 0
-  try {
-    for await (const count of countsOf(bucket, core, options)) keys += count
-  } catch (error) {
+  const sum = new Sum()
+  await sumOf(walkOf(bucket, core, options, 'count', 'count'), sum).catch((error: unknown) => {
     if (!isTemporary(error)) throw error
-  }
-  return keys
+  })
+  return sum.keys
 }
 
-/** Yields partial counts that add up to the number of keys. */
-async function* countsOf(bucket: Scanned, core: ClusterCore, options: PrefixOptions): AsyncGenerator<number> {
-  const walk = walkOf(bucket, core, options, 'count', 'count')
-  const { sum, partitions } = await sumOf(walk)
-  yield sum.keys
-  for await (const { count } of pagesOf({ ...walk, partitions })) yield count
-}
-
-export function countExpiring(bucket: Scanned, core: ClusterCore, options: PrefixOptions): Promise<KeyCount> {
-  return withWholeTransactions(bucket, core, () => sumExpiring(bucket, core, options))
-}
-
-async function sumExpiring(bucket: Scanned, core: ClusterCore, options: PrefixOptions): Promise<KeyCount> {
-  const walk = walkOf(bucket, core, options, 'objects', 'count')
-  const { sum, partitions } = await sumOf(walk)
-  for await (const { rows } of pagesOf({ ...walk, partitions })) {
-    const at = wall()
-    for (const { object } of rows) sum.addObject(object, at)
-  }
-  const { keys, expires, expirySum } = sum
+export async function countExpiring(
+  bucket: Scanned,
+  core: ClusterCore,
+  options: PrefixOptions,
+): Promise<KeyCount> {
+  const { keys, expires, expirySum } = await sumOf(walkOf(bucket, core, options, 'objects', 'count'))
   return { keys, expires, ttlMs: expires === 0 ? 0 : Math.max(0, Math.round(expirySum / expires - wall())) }
 }
 
+function sumOf(walk: Walk, sum = new Sum()): Promise<Sum> {
+  return withIsolation(walk.core, walk.bucket, walk.waits, async (view) => {
+    sum.reset()
+    const partitions = await addKnown(walk, view, sum)
+    if (view.isOutdated()) return sum
+    for await (const { rows, count } of pagesOf({ ...walk, partitions }, (read) => read(view))) {
+      if (view.isOutdated()) break
+      const at = wall()
+      if (walk.form === 'count') sum.keys += count
+      else for (const { object } of rows) sum.addObject(object, at)
+    }
+    return sum
+  })
+}
+
 /**
- * Returns the totals that the nodes know without scanning, and the partitions that must be scanned. If
- * `partitions` is undefined, every partition with keys must be scanned.
+ * Adds the totals that the nodes know without scanning, and returns the partitions that must be scanned.
+ * Undefined stands for every partition with keys.
  */
-async function sumOf({
-  bucket,
-  core,
-  prefix,
-  waits,
-}: Walk): Promise<{ readonly sum: Sum; readonly partitions: readonly Partition[] | undefined }> {
-  const sum = new Sum()
-  // The nodes count every key that a transaction has locked, even if it has no value.
-  if (prefix !== bucket.prefix || core.transactional.has(bucket.name)) return { sum, partitions: undefined }
+async function addKnown(walk: Walk, view: ReadView, sum: Sum): Promise<readonly Partition[] | undefined> {
+  const { bucket, core, prefix, waits } = walk
+  if (prefix !== bucket.prefix || view.mayHaveLocks) return undefined
   let partitions: readonly Partition[] = partitionsFrom(0, core.partitions)
   for (let tries = 0; tries < triesMax && partitions.length > 0; tries++) {
     const counts = await countPartitions(bucket, core, partitions, waits)
     sum.add(counts)
     partitions = counts.unknown
   }
-  // The bucket's first transaction may have started in the meantime.
-  if (core.transactional.has(bucket.name)) return { sum: new Sum(), partitions: undefined }
-  return { sum, partitions }
+  return partitions
 }

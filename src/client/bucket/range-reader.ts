@@ -21,7 +21,7 @@ import type { KeyTypes, ListedEntry, RequestOptions, ScanPage } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import { timeoutOf } from '../option-checks.js'
 import { groupMax } from '../requests/read-group.js'
-import { completeCommitted, unlessAborted } from '../transactions/reads.js'
+import { completeCommitted } from '../transactions/reads.js'
 import { BucketKeys } from './bucket-keys.js'
 import { cursorOf, type Indexed, type PageQuery, type Query } from './range-query.js'
 import { readObject, readShared } from './read-object.js'
@@ -36,7 +36,7 @@ export class RangeReader<T, K extends keyof KeyTypes> {
   private readonly bucket: Ranged<T>
   private readonly core: ClusterCore
   private readonly query: PageQuery
-  private readonly view: ReadView
+  readonly view: ReadView
   private readonly inSnapshot: SnapshotRange | undefined
   /** The part of the range that has not been read. */
   rest: Bounds
@@ -49,7 +49,7 @@ export class RangeReader<T, K extends keyof KeyTypes> {
     this.query = query
     this.view = view
     this.rest = { from: query.from, to: query.to }
-    this.mayLag = query.fields.length > 0 && core.transactional.has(bucket.name)
+    this.mayLag = query.fields.length > 0 && view.mayHaveLocks
     this.inSnapshot =
       view.snapshot &&
       new SnapshotRange(view.snapshot, {
@@ -63,7 +63,7 @@ export class RangeReader<T, K extends keyof KeyTypes> {
   async skip(count: number): Promise<boolean> {
     const { query } = this
     // Nodes do not propose deleted or expired keys, but they do propose locked keys that have no value.
-    const mustRead = this.core.transactional.has(this.bucket.name)
+    const mustRead = this.view.mayHaveLocks
     for (let left = count; left > 0; ) {
       const limit = Math.min(left, limits.listedKeysMax)
       if (mustRead) {
@@ -79,14 +79,6 @@ export class RangeReader<T, K extends keyof KeyTypes> {
       this.rest = boundsAfter(this.rest, last, query.isReverse)
     }
     return true
-  }
-
-  async *pages(): AsyncGenerator<ScanPage<T, K>> {
-    for (let hasMore = true; hasMore; ) {
-      const page = await this.nextPage()
-      hasMore = page.cursor !== undefined
-      yield page
-    }
   }
 
   /** Reads the next page. If the view is outdated, the page is incomplete, and the caller must discard it. */
@@ -111,7 +103,7 @@ export class RangeReader<T, K extends keyof KeyTypes> {
   }
 
   private async propose(limit: number, waits: RequestOptions): Promise<Page> {
-    if (this.inSnapshot !== undefined) return unlessAborted(this.inSnapshot.take(limit), waits)
+    if (this.inSnapshot !== undefined) return this.inSnapshot.take(limit)
     if (this.mayLag) await completeCommitted(this.core, this.bucket.prefix, waits)
     this.mayLag = false
     return this.fetch(this.rest, limit, waits)
@@ -173,7 +165,7 @@ async function confirm<T, K extends keyof KeyTypes>(
     found.set(key, { entry, listed: listedEntry(named, hasValues ? bucket.valuesOf(object, true) : []) })
   }
   if (snapshot === undefined) await readKeys(bucket, core, keys, waits, visit)
-  else await readSnapshotKeys(bucket, snapshot, keys, waits, visit)
+  else await readSnapshotKeys(bucket, snapshot, keys, visit)
   if (!hasMoved) return keys.flatMap((key) => found.get(key) ?? [])
   return [...found.values()].sort((a, b) => (a.entry < b.entry === isReverse ? 1 : -1))
 }
@@ -185,12 +177,11 @@ async function readSnapshotKeys(
   bucket: Scanned,
   snapshot: Snapshot,
   keys: readonly string[],
-  waits: RequestOptions,
   visit: Visitor,
 ): Promise<void> {
   for (let start = 0; start < keys.length; start += limits.walkRowsMax) {
     const group = keys.slice(start, start + limits.walkRowsMax).map((key) => (bucket.prefix + key) as Key)
-    const objects = await unlessAborted(snapshot.readKeys(group, true), waits)
+    const objects = await snapshot.readKeys(group, true)
     for (const [at, object] of objects.entries()) if (object !== undefined) visit(start + at, object)
   }
 }

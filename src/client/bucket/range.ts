@@ -9,19 +9,14 @@ import type { Millis } from '../../base/units.js'
 import type { Bounds } from '../../core/indexing/pages.js'
 import { now, threadClock } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
-import { type ReadView, snapshotView } from '../../transactions/isolated-read.js'
+import type { ReadView } from '../../transactions/isolated-read.js'
+import { isQuiet } from '../../transactions/view.js'
 import type { KeyTypes, ListedEntry, ScanPage } from '../api.js'
 import type { RangeBounds, RangeOptions, RangeResult } from '../api-listings.js'
 import type { ClusterCore } from '../core.js'
 import { explainPage } from '../explain.js'
 import { checkOptions, timeoutOf } from '../option-checks.js'
-import {
-  firstTransactionError,
-  openSnapshot,
-  plainView,
-  startPlainLoop,
-  withIsolation,
-} from '../transactions/reads.js'
+import { isolatedLoop, type LoopStep, withIsolation } from '../transactions/reads.js'
 import { checkBoundTypes } from './bound-types.js'
 import { countKeys } from './count.js'
 import {
@@ -46,13 +41,21 @@ export function rangeOf<T, K extends keyof KeyTypes>(
 ): RangeResult<T, K> {
   // The options are validated immediately, because the caller may change them later.
   const begun = new Promise<FirstQuery>((resolve) => resolve(pageQuery(bucket, options)))
+  let firstView: ReadView
+  const noteView = (view: ReadView) => {
+    firstView = view
+  }
   const first = begun.then((query) => {
-    const read = (noted: ClusterCore) => firstPage<T, K>(bucket, noted, query)
+    const read = (noted: ClusterCore) => firstPage<T, K>(bucket, noted, query, noteView)
     return query.asked === undefined ? read(core) : explainPage(bucket, core, query.asked, read)
   })
   const entries = async function* (): AsyncGenerator<ListedEntry<T, K>> {
-    const page = await first
-    for await (const { entries } of allPages(bucket, core, await begun, page)) yield* entries
+    const [page, query] = [await first, await begun]
+    if (page.cursor === undefined) return yield* page.entries
+    // The first page was read before the loop's snapshot was opened, and may not match it.
+    const loop = (step: LoopStep) =>
+      allPages(bucket, core, query, step, isQuiet(firstView) ? page : undefined)
+    for await (const { entries } of isolatedLoop(core, bucket, query.waits, loop)) yield* entries
   }
   return Object.defineProperty(first, Symbol.asyncIterator, { value: entries }) as RangeResult<T, K>
 }
@@ -61,9 +64,11 @@ async function firstPage<T, K extends keyof KeyTypes>(
   bucket: Ranged<T>,
   core: ClusterCore,
   query: FirstQuery,
+  noteView: (view: ReadView) => void,
 ): Promise<ScanPage<T, K>> {
   const read = (bounds: Bounds, offset: number) =>
     withIsolation(core, bucket, query.waits, async (view) => {
+      noteView(view)
       const reader = new RangeReader<T, K>(bucket, core, { ...query, ...bounds }, view)
       const start = (await reader.skip(offset)) ? reader.rest : undefined
       return { start, page: start ? await reader.nextPage() : { entries: [], cursor: undefined } }
@@ -74,48 +79,28 @@ async function firstPage<T, K extends keyof KeyTypes>(
   return (await untilEntry(bucket, core, query, async () => (await read(start, 0)).page)) ?? page
 }
 
-/** Yields the pages of an iteration. `first` was read before it was known that the caller iterates. */
+/** Yields the pages of an iteration, starting with `first` if that is given. */
 async function* allPages<T, K extends keyof KeyTypes>(
   bucket: Ranged<T>,
   core: ClusterCore,
   query: FirstQuery,
-  first: ScanPage<T, K>,
+  step: LoopStep,
+  first: ScanPage<T, K> | undefined,
 ): AsyncGenerator<ScanPage<T, K>> {
-  if (first.cursor === undefined) return yield first
-  if (core.transactional.has(bucket.name)) return yield* snapshotPages<T, K>(bucket, core, query)
-  const readerAfter = (cursor: string, view: ReadView) =>
-    new RangeReader<T, K>(bucket, core, { ...query, ...boundsAfterCursor(query, cursor) }, view)
-  const loop = startPlainLoop(core, bucket.name)
-  try {
-    yield first
-    for (let cursor: string | undefined = first.cursor; cursor !== undefined; ) {
-      const page: ScanPage<T, K> = await readerAfter(cursor, plainView).nextPage()
-      if (core.transactional.has(bucket.name)) {
-        const snapshot = loop.snapshot()
-        if (snapshot === undefined) throw firstTransactionError(bucket.name)
-        return yield* readerAfter(cursor, snapshotView(snapshot)).pages()
-      }
-      cursor = page.cursor
-      yield page
-    }
-  } finally {
-    await loop.end()
+  let reader: RangeReader<T, K> | undefined
+  let cursor = first?.cursor
+  const nextPage = async (view: ReadView): Promise<ScanPage<T, K>> => {
+    if (reader?.view === view) return reader.nextPage()
+    const rest = cursor === undefined ? query : { ...query, ...boundsAfterCursor(query, cursor), offset: 0 }
+    reader = new RangeReader<T, K>(bucket, core, rest, view)
+    return (await reader.skip(rest.offset)) ? reader.nextPage() : { entries: [], cursor: undefined }
   }
-}
-
-/** Reads the range from its start, because a page that was read earlier may not match the snapshot. */
-async function* snapshotPages<T, K extends keyof KeyTypes>(
-  bucket: Ranged<T>,
-  core: ClusterCore,
-  query: FirstQuery,
-): AsyncGenerator<ScanPage<T, K>> {
-  const snapshot = await openSnapshot(core, query.waits)
-  try {
-    const reader = new RangeReader<T, K>(bucket, core, query, snapshotView(snapshot))
-    if (await reader.skip(query.offset)) yield* reader.pages()
-  } finally {
-    await snapshot.close()
-  }
+  if (first !== undefined) yield first
+  do {
+    const page = await step(nextPage)
+    cursor = page.cursor
+    yield page
+  } while (cursor !== undefined)
 }
 
 function checkTypes(bucket: Scanned, core: ClusterCore, query: Query): Promise<void> | undefined {
@@ -188,13 +173,11 @@ async function countRange<T>(bucket: Ranged<T>, core: ClusterCore, options: Rang
   const { timeout = countMsDefault } = options
   const query = queryOf(bucket, { ...options, timeout })
   const until = now() + timeout
-  // The lists include locked keys, even if their transaction aborts.
-  const mayHaveLocks = () => core.transactional.has(bucket.name)
-  const counted = mayHaveLocks() ? -1 : await countFromLists(bucket, core, query, until - timeout / 2)
-  await checkTypes(bucket, core, query)
-  if (counted >= 0 && !mayHaveLocks()) return counted
   const page = { ...query, isReverse: false, limit: limits.listedKeysMax, hasValues: false, isText: false }
   return withIsolation(core, bucket, query.waits, async (view) => {
+    const counted = view.mayHaveLocks ? -1 : await countFromLists(bucket, core, query, until - timeout / 2)
+    await checkTypes(bucket, core, query)
+    if (counted >= 0) return counted
     const reader = new RangeReader(bucket, core, page, view)
     for (let count = 0; ; ) {
       const waits = { ...query.waits, timeout: timeLeft(threadClock, until) }

@@ -7,7 +7,8 @@ import { findOnly, ValuePlace } from '../../core/versions/encoded-object.js'
 import { codecOf } from '../../core/versions/mode.js'
 import { isPending, pendingCodec } from '../../core/versions/pending.js'
 import { absent } from '../../storage/buffer/reader.js'
-import type { Snapshot } from '../../transactions/snapshot.js'
+import { BatchRead } from '../../transactions/batch-read.js'
+import type { ReadView } from '../../transactions/isolated-read.js'
 import type { BucketProperties, GetResult, KeyInput, ReadOptions } from '../api.js'
 import { copyKey, copyKeys } from '../call-arguments.js'
 import type { ClusterCore } from '../core.js'
@@ -18,13 +19,16 @@ import { timeoutOf } from '../option-checks.js'
 import { checkPr, getManyShape, getShape, readQuorum } from '../options.js'
 import { type GroupedGet, groupMax } from '../requests/read-group.js'
 import type { Answer } from '../requests/requests.js'
-import { readTogether } from '../transactions/reads.js'
+import { transactionsOf } from '../transactions/ports.js'
+import { readLockable, withIsolation } from '../transactions/reads.js'
 import { decodeBytes, isRaw } from '../values/codec.js'
 import { checkBatch, windowMax } from './batch.js'
 import type { BucketKeys } from './bucket-keys.js'
 import type { OpenBucket } from './parts.js'
 import { valuesIn } from './read-object.js'
 import { ObjectResult, SingleValueResult } from './results.js'
+
+type BatchOptions = ReadOptions & { readonly r: number; readonly properties: BucketProperties }
 
 export class BucketReads<T> {
   readonly name: string
@@ -220,10 +224,14 @@ export class BucketReads<T> {
       const home = new HomeWaits(this.core, this.name, own, options)
       return home.refresh((left) => this.getMany(own, { r, pr, signal, timeout: left }))
     }
-    const isAtomic = () =>
-      properties.exact === true && own.length > 1 && this.core.transactional.has(this.name)
-    if (isAtomic()) return this.getAtomically(own, { timeout, signal })
     const wanted = { properties, r, pr, timeout, signal }
+    if (properties.exact !== true || own.length < 2) return this.getEach(own, wanted)
+    const batch = new BatchRead(transactionsOf(this.core), timeoutOf(wanted))
+    const read = (view: ReadView) => this.getInView(own, view, wanted, batch)
+    return withIsolation(this.core, this.bucket, wanted, read, () => batch.isConsistent)
+  }
+
+  private async getEach(own: readonly KeyInput[], wanted: BatchOptions): Promise<GetResult<T>[]> {
     const results = new Array<GetResult<T>>(own.length)
     for (let start = 0; start < own.length; start += windowMax) {
       const requested: Promise<unknown>[] = []
@@ -240,18 +248,21 @@ export class BucketReads<T> {
       if (requested.length > 0) await Promise.all(requested)
       else if (end < own.length) await this.core.pace.yield()
     }
-    // The bucket's first transaction may have run in the meantime.
-    return isAtomic() ? this.getAtomically(own, { timeout, signal }) : results
+    return results
   }
 
-  /** Reads the keys so that the results cannot show half of a transaction. */
-  async getAtomically(
+  /** One pass of an isolated read over these keys. */
+  async getInView(
     keys: readonly KeyInput[],
-    waits: ReadOptions,
-    snapshot?: Snapshot,
+    view: ReadView,
+    wanted: BatchOptions = { properties: this.properties, r: this.properties.r },
+    batch?: BatchRead,
   ): Promise<GetResult<T>[]> {
     const { core, internalKeys } = this
-    const versions = await readTogether(core, internalKeys, keys.map(keyText), waits, snapshot)
+    const r = view.hasTransactions ? Math.max(wanted.r, wanted.properties.r) : wanted.r
+    if (!view.mayHaveLocks) return this.getEach(keys, { ...wanted, r })
+    const passes = batch ?? new BatchRead(transactionsOf(core), timeoutOf(wanted))
+    const versions = await readLockable(core, internalKeys.prefix, keys.map(keyText), passes, view)
     return versions.map((object, at) => {
       internalKeys.prepare(keys[at] as KeyInput)
       core.meter.countValues(internalKeys.counts, valuesIn(object))
@@ -264,7 +275,7 @@ export class BucketReads<T> {
     keys: readonly KeyInput[],
     start: number,
     end: number,
-    options: ReadOptions & { readonly r: number; readonly properties: BucketProperties },
+    options: BatchOptions,
     results: GetResult<T>[],
     requested: Promise<unknown>[],
   ): void {

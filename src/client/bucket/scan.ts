@@ -11,7 +11,7 @@ import type { PageForm, Scan, ScanAnswered } from '../../core/protocol/pages.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { ReadView } from '../../transactions/isolated-read.js'
-import type { Row, Snapshot } from '../../transactions/snapshot.js'
+import type { Snapshot } from '../../transactions/snapshot.js'
 import type {
   Bucket,
   KeyInput,
@@ -34,7 +34,7 @@ import {
   requestShape,
   timeoutOf,
 } from '../option-checks.js'
-import { committedRows, pageOf } from '../transactions/locked-keys.js'
+import { pageOf, visibleRows } from '../transactions/locked-keys.js'
 import { withIsolation } from '../transactions/reads.js'
 import type { Timing } from '../watch/event-queue.js'
 import { countPartitions, partitionsFrom } from './partition-counts.js'
@@ -139,12 +139,13 @@ async function fillPage<T, K extends keyof KeyTypes>(
   listing: Listing,
   from: PartitionCursor,
   isFirst: boolean,
-  { snapshot, isOutdated }: ReadView,
+  view: ReadView,
   entriesOf: (answer: ScanAnswered) => Iterable<ListedEntry<T, K>>,
 ): Promise<ScanPage<T, K>> {
-  const { bucket, core, limit, form } = listing
+  const { core, limit, form } = listing
+  const { snapshot, isOutdated } = view
   // Nodes may omit writes that are later than `begunAt`, which could be some of a transaction's.
-  const begunAt = core.transactional.has(bucket.name) ? now() : from.begunAt
+  const begunAt = view.hasTransactions ? now() : from.begunAt
   let at: PartitionCursor = { ...from, begunAt }
   const entries: ListedEntry<T, K>[] = []
   const widthMax = form === 'keys' ? keyPartitionsMax : parallelMax
@@ -157,7 +158,7 @@ async function fillPage<T, K extends keyof KeyTypes>(
   for (;;) {
     const cursors = nextCursors(at, core.partitions, width, live?.partitions)
     if (cursors.length === 0 || isOutdated()) return { entries, cursor: undefined }
-    const answers = await Promise.all(cursors.map((cursor) => readPartition(listing, cursor, () => snapshot)))
+    const answers = await Promise.all(cursors.map((cursor) => readPartition(listing, cursor, view)))
     for (const [index, answer] of answers.entries()) {
       for (const entry of entriesOf(answer)) entries.push(entry)
       const { partition } = cursors[index] as PartitionCursor
@@ -186,13 +187,13 @@ function partitionsFor(limit: number, density: number | undefined): number {
 }
 
 interface LivePartitions {
-  /** The partitions that have keys, or may have some. */
+  /** The partitions that have keys, or may have some, in ascending order. */
   readonly partitions: ReadonlySet<Partition>
   /** The mean number of keys per non-empty partition, or undefined if it is unknown. */
   readonly density: number | undefined
 }
 
-async function liveFrom(
+export async function liveFrom(
   { bucket, core, prefix, waits }: Listing,
   first: Partition,
   snapshot: Snapshot | undefined,
@@ -203,9 +204,10 @@ async function liveFrom(
     partitionsFrom(first, core.partitions),
     waits,
   )
-  const current = [...live, ...unknown]
+  const current = [...live, ...unknown].sort((a, b) => a - b)
+  const partitions = snapshot === undefined ? current : await snapshot.partitions(prefix, current)
   return {
-    partitions: new Set(snapshot === undefined ? current : await snapshot.partitions(prefix, current)),
+    partitions: new Set(partitions.filter((partition) => partition >= first)),
     density: live.length === 0 ? undefined : Math.max(1, keys / live.length),
   }
 }
@@ -228,30 +230,30 @@ function nextCursors(
   return cursors
 }
 
-/**
- * Reads a page without pending versions. Nodes take those for live values, so their key lists cannot be used.
- */
+/** Reads a page of one partition, as the view shows it. */
 export async function readPartition(
   listing: Listing,
   cursor: PartitionCursor,
-  snapshotOf: () => Snapshot | undefined,
+  view: ReadView,
 ): Promise<ScanAnswered> {
   const { bucket, core, prefix, form, waits } = listing
-  if (!core.transactional.has(bucket.name)) {
-    const page = await readStoredPage(listing, cursor)
-    if (!core.transactional.has(bucket.name)) return page
-  }
+  if (!view.mayHaveLocks && form !== 'objects') return readStoredPage(listing, cursor)
   const limit = Math.min(listing.limit, limits.walkRowsMax)
-  const { rows, next } = await readStoredPage({ ...listing, limit, form: 'objects' }, cursor)
-  const snapshot = snapshotOf()
-  if (snapshot === undefined) return pageOf(await committedRows(core, rows, timeoutOf(waits)), form, next)
-  const found: Row[] = []
-  for await (const some of snapshot.readSpan({ ...cursor, prefix, last: next }, [rows])) found.push(...some)
+  const page = await readStoredPage({ ...listing, limit, form: 'objects' }, cursor)
+  const rows = await visibleRows(
+    core,
+    view,
+    { ...cursor, prefix, last: page.next },
+    page.rows,
+    timeoutOf(waits),
+  )
+  if (rows === page.rows && form === 'objects') return page
   // The snapshot may still have images of keys that were cleared since.
-  return pageOf(prefix.startsWith(bucket.prefix) ? found : [], form, next)
+  const isCleared = view.snapshot !== undefined && !prefix.startsWith(bucket.prefix)
+  return pageOf(isCleared ? [] : rows, form, page.next)
 }
 
-export async function readStoredPage(
+async function readStoredPage(
   { bucket, core, prefix, limit, form, waits }: Listing,
   cursor: PartitionCursor,
 ): Promise<ScanAnswered> {

@@ -10,23 +10,20 @@ import { keysIn } from '../../core/protocol/key-list.js'
 import type { PageForm, ScanAnswered } from '../../core/protocol/pages.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { now } from '../../runtime/threads/clock.js'
-import type { Snapshot } from '../../transactions/snapshot.js'
 import type { Bucket, KeyTypes, ListedEntry, PrefixOptions, ScanOptions } from '../api.js'
 import type { ClusterCore, PartitionCursor } from '../core.js'
 import { checkInteger, checkOptions, copyWaitOptions } from '../option-checks.js'
-import { pageOf } from '../transactions/locked-keys.js'
-import { firstTransactionError, openSnapshot, startPlainLoop } from '../transactions/reads.js'
-import { countPartitions, partitionsFrom } from './partition-counts.js'
+import { isolatedLoop, type LoopStep } from '../transactions/reads.js'
 import {
   entryMaker,
   internalPrefix,
   type Listing,
+  liveFrom,
   pageShape,
   parallelMax,
   prefixShape,
   readCursor,
   readPartition,
-  readStoredPage,
   type Scanned,
 } from './scan.js'
 
@@ -46,79 +43,20 @@ export interface Walk extends Listing {
   readonly partitions?: readonly Partition[] | undefined
 }
 
+function isolatedPages(walk: Walk): AsyncGenerator<ScanAnswered> {
+  return isolatedLoop(walk.core, walk.bucket, walk.waits, (step) => pagesOf(walk, step))
+}
+
 /** Yields all non-empty pages of the walk, in no particular order. */
-export function pagesOf(walk: Walk): AsyncGenerator<ScanAnswered> {
-  const { bucket, core, partitions } = walk
-  const isWhole = partitions === undefined
-  if (isWhole && core.transactional.has(bucket.name)) return snapshotPages(walk)
-  return isWhole && bucket.properties.exact === true ? pagesBeforeTransactions(walk) : currentPages(walk)
-}
-
-/** Fails if another thread starts the bucket's first transaction, because the walk could show half of it. */
-async function* pagesBeforeTransactions(walk: Walk): AsyncGenerator<ScanAnswered> {
-  const { name } = walk.bucket
+export async function* pagesOf(walk: Walk, step: LoopStep): AsyncGenerator<ScanAnswered> {
   const { core } = walk
-  const loop = startPlainLoop(core, name)
-  let hasYielded = false
-  // Before the first page, the walk starts over instead, because its choice of partitions may be outdated.
-  const mustStop = () => core.transactional.has(name) && !(hasYielded && loop.snapshot() !== undefined)
-  try {
-    for await (const page of currentPages(walk, loop.snapshot)) {
-      if (mustStop()) break
-      hasYielded = true
-      yield page
-    }
-    if (!mustStop()) return
-  } finally {
-    await loop.end()
-  }
-  if (hasYielded) throw firstTransactionError(name)
-  yield* snapshotPages(walk)
-}
-
-/** Reads from a snapshot, which contains each transaction whole or not at all. */
-async function* snapshotPages(walk: Walk): AsyncGenerator<ScanAnswered> {
-  const { bucket, core, prefix, from, form, waits } = walk
-  const snapshot = await openSnapshot(core, waits)
-  const begunAt = now()
-  const limit = Math.min(walk.limit, limits.walkRowsMax)
-  const storedRows = async function* (partition: Partition, start: string): AsyncGenerator<Rows> {
-    for (let after: string | undefined = start; after !== undefined; ) {
-      const cursor = { partition, after, begunAt }
-      const page = await readStoredPage({ ...walk, limit, form: 'objects' }, cursor)
-      yield page.rows
-      after = page.next
-    }
-  }
-  try {
-    for (const partition of await snapshot.partitions(prefix, await livePartitions(walk))) {
-      if (partition < from.partition) continue
-      const after = partition === from.partition ? from.after : ''
-      const pages = storedRows(partition, after)
-      for await (const rows of snapshot.readSpan({ prefix, partition, after }, pages)) {
-        // A clear has removed all the keys of the snapshot.
-        if (!prefix.startsWith(bucket.prefix)) return
-        if (rows.length > 0) yield pageOf(rows, form, undefined)
-      }
-    }
-  } catch (error) {
-    // An abort closes the snapshot, which would otherwise be reported as the cause.
-    core.requests.check(waits.signal)
-    throw error
-  } finally {
-    await snapshot.close()
-  }
-}
-
-async function* currentPages(
-  walk: Walk,
-  snapshotOf: () => Snapshot | undefined = () => undefined,
-): AsyncGenerator<ScanAnswered> {
-  const { core, from } = walk
-  const partitions = await livePartitions(walk)
+  const { from, partitions } = await step(async (view) => ({
+    from: view.hasTransactions ? { ...walk.from, begunAt: now() } : walk.from,
+    partitions: walk.partitions ?? [...(await liveFrom(walk, walk.from.partition, view.snapshot)).partitions],
+  }))
   const inFlight: { readonly cursor: PartitionCursor; readonly answer: Promise<ScanAnswered> }[] = []
   const read = (cursor: PartitionCursor): void => {
-    const answer = readPartition(walk, cursor, snapshotOf)
+    const answer = step((view) => readPartition(walk, cursor, view))
     // A failure surfaces when this page is awaited, or never if the application has left the loop.
     answer.catch(() => {})
     inFlight.push({ cursor, answer })
@@ -144,24 +82,6 @@ async function* currentPages(
     sinceYield = 0
     await core.pace.yield()
   }
-}
-
-/** Returns the partitions to read, omitting those in which the bucket has no keys. */
-async function livePartitions({
-  bucket,
-  core,
-  from,
-  partitions,
-  waits,
-}: Walk): Promise<readonly Partition[]> {
-  if (partitions !== undefined) return partitions
-  const { live, unknown } = await countPartitions(
-    bucket,
-    core,
-    partitionsFrom(from.partition, core.partitions),
-    waits,
-  )
-  return [...live, ...unknown].sort((a, b) => a - b)
 }
 
 function bytesOf(rows: Rows): number {
@@ -211,7 +131,7 @@ async function* entriesOf<E>(
   }>,
 ): AsyncGenerator<E> {
   const { walk, entryOf } = await begun
-  for await (const { rows } of pagesOf(walk)) {
+  for await (const { rows } of isolatedPages(walk)) {
     for (const { key, object } of rows) {
       const entry = entryOf(key, object)
       if (entry !== undefined) yield entry
@@ -248,7 +168,7 @@ async function* keysOf<K>(
   begun: Promise<{ readonly walk: Walk; readonly isText: boolean }>,
 ): AsyncGenerator<K> {
   const { walk, isText } = await begun
-  for await (const page of pagesOf(walk)) {
+  for await (const page of isolatedPages(walk)) {
     for (const key of keysIn(page.keys)) yield (isText ? key.toString() : key) as K
   }
 }
@@ -297,7 +217,7 @@ export async function clearBucket(
     cleared += deletes.length
   }
   try {
-    for await (const page of currentPages(walk)) {
+    for await (const page of isolatedPages(walk)) {
       for (const key of keysIn(page.keys)) {
         due.push(key)
         if (due.length >= limits.walkRowsMax) await deleteDue()

@@ -12,7 +12,6 @@ import { limits } from '../../base/limits.js'
 import type { Key, Partition } from '../../base/units.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
-import { isPending } from '../../core/versions/pending.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import { Rows } from '../../storage/backup/contents.js'
@@ -29,6 +28,7 @@ import { checkDisk } from '../diskless.js'
 import { isBucketName, isDatabaseBucket } from '../keys.js'
 import { noOptions } from '../option-checks.js'
 import { defaultNames } from '../options.js'
+import { visibleRows } from '../transactions/locked-keys.js'
 import { openSnapshot } from '../transactions/reads.js'
 import { threadTiming } from '../watch/event-queue.js'
 
@@ -65,10 +65,7 @@ export async function* backupOf(
   const begun = new Date(wall()).toISOString()
   const writer = new FrameWriter()
   const isRead = (name: string) => name === only || isPersistent(cluster, name)
-  const transactional = () =>
-    core.transactional.names().filter((name) => isBucketName(name) && (only ?? name) === name)
-  const snapshotWaits = { timeout: snapshotMsMax }
-  let snapshot = transactional().length > 0 ? await openSnapshot(core, snapshotWaits) : undefined
+  const snapshot = await openSnapshot(core, only, { timeout: snapshotMsMax })
   try {
     const stored = await storedBuckets(cluster)
     const buckets = only === undefined ? stored : [knownBucket(only, cluster, stored)]
@@ -77,14 +74,8 @@ export async function* backupOf(
     const { hash, seed } = ring
     yield writer.head({ by: version, begun, keys, hash, seed, options: { ...keptOptions(options) } })
     for (const name of buckets) yield* bucketFrames(cluster, name, isRead, String(seed), writer, snapshot)
-    // The first transaction ran during the backup, so its buckets are restarted.
-    if (snapshot === undefined && transactional().length > 0) {
-      snapshot = await openSnapshot(core, snapshotWaits)
-      for (const name of transactional())
-        yield* bucketFrames(cluster, name, isRead, String(seed), writer, snapshot)
-    }
   } finally {
-    await snapshot?.close()
+    snapshot.close()
   }
   const { bytes, summary } = writer.end()
   yield bytes
@@ -116,7 +107,7 @@ async function* bucketFrames(
   isRead: (name: string) => boolean,
   seed: string,
   writer: FrameWriter,
-  snapshot: Snapshot | undefined,
+  snapshot: Snapshot,
 ): AsyncGenerator<Buffer, void> {
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
     const { core, ring } = cluster
@@ -127,15 +118,16 @@ async function* bucketFrames(
       )
     const { generations } = core
     const generation = generations.of(name)
-    // The generation table is also replaced when another process takes over the nodes.
-    const isSame = () => core.generations === generations && generations.of(name) === generation
+    // Another holder has a new table of generations, and may have lost a bucket that is kept only in memory.
+    const isKept = () => core.generations === generations || isPersistent(cluster, name)
+    const isSame = () =>
+      isKept() && core.generations.of(name) === generation && String(cluster.ring.seed) === seed
     const [, properties = {}] = cluster.givenProperties().find(([bucket]) => bucket === name) ?? []
     yield writer.bucket({ name, properties })
     if (!isRead(name)) return
     const rows = new Rows()
     let isWhole = true
     for await (const page of pagesOf(cluster, name, generation, snapshot)) {
-      snapshot?.keepAlive()
       // The nodes drop cleared keys immediately, so after a clear this page may be incomplete.
       isWhole = isSame()
       if (!isWhole) break
@@ -160,8 +152,7 @@ function packed(rows: Rows): [packed: Uint8Array, count: number] {
 
 function addPage(rows: Rows, page: readonly Row[], core: ClusterCore): void {
   for (const { key, object } of page) {
-    // A pending version is met only without a snapshot, in a bucket that will be restarted.
-    if (liveSiblings(object, wall()).length === 0 || isPending(object)) continue
+    if (liveSiblings(object, wall()).length === 0) continue
     rows.add(key.slice(key.indexOf('\0') + 1), encodeObject(object, core.hash(key)))
   }
 }
@@ -203,19 +194,24 @@ async function* pagesOf(
   cluster: BackedUp,
   name: string,
   generation: number,
-  snapshot: Snapshot | undefined,
+  snapshot: Snapshot,
 ): AsyncGenerator<readonly Row[]> {
   const { core } = cluster
-  const { partitions } = await livePartitions(cluster, name)
   const prefix = bucketPrefix(name, generation)
+  const partitions = await snapshot.step(name, async (view) => {
+    const live = (await livePartitions(cluster, name)).partitions
+    return view.snapshot?.partitions(prefix, live) ?? live
+  })
   const begunAt = now()
-  const storedRows = async function* (partition: Partition): AsyncGenerator<readonly Row[]> {
+  for (const partition of partitions) {
     const question = { ...strictRead(cluster, name), partition, prefix, begunAt }
-    for await (const { rows } of pagesWithRetries(core, threadTiming, question)) yield rows
+    let after = ''
+    for await (const { rows, next } of pagesWithRetries(core, threadTiming, question)) {
+      const span = { prefix, partition, after, last: next }
+      yield await snapshot.step(name, (view) => visibleRows(core, view, span, rows, snapshotMsMax))
+      after = next ?? ''
+    }
   }
-  const isExact = quorumOf(cluster, name).exact === true || core.transactional.has(name)
-  if (snapshot !== undefined && isExact) yield* snapshot.read(prefix, partitions, storedRows)
-  else for (const partition of partitions) yield* storedRows(partition)
 }
 
 /** Returns the fields that all page requests for this bucket share. */

@@ -12,7 +12,8 @@ import type { Put, PutFailed } from '../../core/protocol/write.js'
 import { isPending } from '../../core/versions/pending.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import { isLive, valueIn } from '../../transactions/exact-keys.js'
-import type { Row } from '../../transactions/snapshot.js'
+import type { ReadView } from '../../transactions/isolated-read.js'
+import type { Row, Span } from '../../transactions/snapshot.js'
 import type { ClusterCore } from '../core.js'
 import { transactionsOf } from './ports.js'
 
@@ -37,12 +38,17 @@ export async function passLock(
   }
 }
 
-/** Replaces each pending version by its key's committed version, and drops the keys that have no value. */
-export async function committedRows(
+/** Turns the stored objects of a span into those that the view shows, none of which is a pending version. */
+export async function visibleRows(
   core: ClusterCore,
+  { snapshot }: ReadView,
+  span: Span,
   rows: readonly Row[],
   timeoutMs: Millis,
-): Promise<Row[]> {
+): Promise<readonly Row[]> {
+  if (snapshot !== undefined) return snapshot.readSpan(span, rows)
+  // Even a view without locks meets those of a transaction that has just made it outdated.
+  if (!rows.some(({ object }) => isPending(object))) return rows
   const { resolver } = transactionsOf(core)
   const deadline = now() + timeoutMs
   const objects = await Promise.all(

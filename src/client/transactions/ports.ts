@@ -2,16 +2,20 @@
 
 import { randomBytes } from 'node:crypto'
 import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
+import { timeLeft } from '../../base/retry.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
+import type { Scan, ScanAnswered } from '../../core/protocol/pages.js'
 import type { Range, RangeAnswered } from '../../core/protocol/range.js'
 import type { Get, GetAnswered } from '../../core/protocol/read.js'
 import type { Put, PutAnswered, PutFailed } from '../../core/protocol/write.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import { transactionIdBytes } from '../../core/versions/pending.js'
 import { clearTimeout, now, setTimeout, wall } from '../../runtime/threads/clock.js'
+import type { Activity } from '../../transactions/activity.js'
 import type { Line, Quorums, TransactionEvent, TransactionPorts } from '../../transactions/ports.js'
 import { Transactions } from '../../transactions/transactions.js'
 import { BucketKeys } from '../bucket/bucket-keys.js'
+import { countPartitions, partitionsFrom } from '../bucket/partition-counts.js'
 import { type FoundObject, readUnconfirmed } from '../bucket/read-object.js'
 import { UpdateLine } from '../bucket/update-line.js'
 import type { ClusterCore } from '../core.js'
@@ -29,11 +33,12 @@ export function transactionsOf(core: ClusterCore): Transactions {
   return transactions
 }
 
-/** Longer timers are timeouts and renewals, which must not keep the process alive after a close. */
+/** Longer timers are timeouts and cleanups, which must not keep the process alive after a close. */
 const awaitedMsMax: Millis = 1_000
 const counterBytes = 6
 
 class ClientPorts implements TransactionPorts {
+  readonly activity: Activity
   private readonly core: ClusterCore
   private readonly keys = new Map<string, BucketKeys>()
   /** A random prefix, followed by a counter. */
@@ -42,6 +47,7 @@ class ClientPorts implements TransactionPorts {
 
   constructor(core: ClusterCore) {
     this.core = core
+    this.activity = core.activity
   }
 
   now(): Millis {
@@ -73,6 +79,27 @@ class ClientPorts implements TransactionPorts {
 
   range(message: Range, deadline: Millis): Promise<RangeAnswered> {
     return this.core.requests.sendRaw(message, deadline) as Promise<RangeAnswered>
+  }
+
+  /** Unlike the other requests, it is refused during a shutdown, which therefore ends a search for locks. */
+  scan(message: Scan, deadline: Millis): Promise<ScanAnswered> {
+    return this.core.requests.send(message, timeLeft(this, deadline), undefined) as Promise<ScanAnswered>
+  }
+
+  async usedPartitions(prefix: string, n: number): Promise<Partition[]> {
+    const { core } = this
+    const properties = { ...core.propertiesOf(bucketOf(prefix as Key)), r: n }
+    const { live, unknown } = await countPartitions(
+      { prefix, properties },
+      core,
+      partitionsFrom(0, core.partitions),
+      {},
+    )
+    return [...live, ...unknown]
+  }
+
+  checkOpen(): void {
+    this.core.requests.check(undefined)
   }
 
   peek(key: Key): FoundObject | undefined {
@@ -112,26 +139,8 @@ class ClientPorts implements TransactionPorts {
     return this.core.declareTransactional(bucket)
   }
 
-  isDeclared(bucket: string): boolean {
-    return this.core.transactional.has(bucket)
-  }
-
   hasIndexes(bucket: string): boolean {
     return this.core.propertiesOf(bucket).indexes !== undefined
-  }
-
-  countUnlock(bucket: string): void {
-    this.core.transactional.countUnlock(bucket)
-  }
-
-  watchUnlocks(bucket: string): () => boolean {
-    const { transactional } = this.core
-    const number = transactional.numberOf(bucket)
-    // The table is replaced when another process takes over the nodes, and its counts start over.
-    return () =>
-      this.core.transactional === transactional
-        ? transactional.numberOf(bucket) !== number
-        : this.isDeclared(bucket)
   }
 
   lineOf(key: Key): Line {

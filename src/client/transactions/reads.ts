@@ -1,96 +1,138 @@
 // Runs the reads that must see each transaction whole or not at all, with the call's timeout and signal.
 
 import { onAbort } from '../../base/abort.js'
-import { isTemporary, RingspunError } from '../../base/errors.js'
-import type { Key } from '../../base/units.js'
+import { RingspunError } from '../../base/errors.js'
+import type { Key, Millis } from '../../base/units.js'
 import { now } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
-import { readBatch } from '../../transactions/batch-read.js'
-import type { PlainLoop } from '../../transactions/early-snapshots.js'
+import type { BatchRead } from '../../transactions/batch-read.js'
 import { type ReadView, readIsolated } from '../../transactions/isolated-read.js'
 import type { Snapshot } from '../../transactions/snapshot.js'
 import type { Versions } from '../../transactions/transaction.js'
+import { plainView } from '../../transactions/view.js'
 import type { BucketProperties, RequestOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import { timeoutOf } from '../option-checks.js'
 import { transactionsOf } from './ports.js'
 
-/** The view of a bucket without transactions. */
-export const plainView: ReadView = { snapshot: undefined, isOutdated: () => false }
+interface Isolated {
+  readonly name: string
+  readonly properties: BucketProperties
+}
 
-/** Runs a read of several steps. It may run more than once (transactions/isolated-read.ts). */
+/** Runs one step of a loop. All steps of the loop see the same transactions. `read` may run twice. */
+export type LoopStep = <R>(read: (view: ReadView) => Promise<R>) => Promise<R>
+
+/** How long a loop waits for the thread's own last transactions, so that it can find its bucket quiet. */
+const unlockingMsMax: Millis = 100
+/** Opening a snapshot reports its own timeout, unless the holder process hangs. */
+const hungAfterMs: Millis = 500
+
+/** Runs a read that can be repeated (transactions/isolated-read.ts). */
 export function withIsolation<R>(
   core: ClusterCore,
-  { name, properties }: { readonly name: string; readonly properties: BucketProperties },
+  { name, properties }: Isolated,
   waits: RequestOptions,
   read: (view: ReadView) => Promise<R>,
+  isConsistent: () => boolean = () => false,
 ): Promise<R> {
   if (properties.exact !== true) return read(plainView)
-  const reading = readIsolated(transactionsOf(core).ports, name, () => openSnapshot(core, waits), read)
-  return core.transactional.has(name) ? unlessAborted(reading, waits) : reading
+  const open = () => openSnapshot(core, name, waits)
+  return readIsolated(core.activity, name, open, { read: abortable(core, read, waits), isConsistent })
 }
 
-/** Registers a loop over a bucket that has not had a transaction (transactions/early-snapshots.ts). */
-export function startPlainLoop(core: ClusterCore, bucket: string): PlainLoop {
-  return transactionsOf(core).earlySnapshots.startLoop(bucket)
-}
-
-/** A loop without a snapshot cannot continue, because it could show half a transaction. */
-export function firstTransactionError(bucket: string): RingspunError {
-  const reason = `bucket ${bucket} had its first transaction during the iteration: start the iteration again`
-  return new RingspunError('unavailable', reason, { bucket })
-}
-
-/**
- * Reads keys of one bucket, and sees each transaction whole or not at all. `texts` must not be empty, and may
- * repeat a key.
- */
-export async function readTogether(
+/** Runs a loop, which cannot take back what it has yielded, and therefore needs a snapshot from the start. */
+export async function* isolatedLoop<P>(
   core: ClusterCore,
-  { prefix }: { readonly prefix: string },
-  texts: readonly string[],
+  { name, properties }: Isolated,
   waits: RequestOptions,
-  snapshot?: Snapshot,
+  loop: (step: LoopStep) => AsyncGenerator<P>,
+): AsyncGenerator<P> {
+  if (properties.exact !== true) return yield* loop((read) => read(plainView))
+  const snapshot = await openSnapshot(core, name, waits)
+  try {
+    yield* loop((read) => snapshot.step(name, abortable(core, read, waits)))
+  } finally {
+    snapshot.close()
+  }
+}
+
+/** The requests that handle locks and images take no signal. */
+function abortable<R>(
+  core: ClusterCore,
+  read: (view: ReadView) => Promise<R>,
+  waits: RequestOptions,
+): typeof read {
+  const failed = (error: unknown): never => {
+    // An abort or a close ends the snapshot, which would otherwise be reported as the cause.
+    core.requests.check(waits.signal)
+    throw error
+  }
+  return (view) => (view.mayHaveLocks ? unlessAborted(read(view), waits).catch(failed) : read(view))
+}
+
+/** Reads keys of one bucket that may contain locks. `texts` may repeat a key. */
+export async function readLockable(
+  core: ClusterCore,
+  prefix: string,
+  texts: readonly string[],
+  batch: BatchRead,
+  view: ReadView,
 ): Promise<Versions> {
-  core.requests.check(waits.signal)
+  core.requests.check(undefined)
   const distinct = [...new Set(texts)]
   const keys = distinct.map((text) => (prefix + text) as Key)
-  const reading = snapshot?.readKeys(keys) ?? readBatch(transactionsOf(core), keys, timeoutOf(waits))
-  const versions = await unlessAborted(reading.catch(asReadFailure), waits)
+  const versions = await batch.pass(keys, view).catch(asReadFailure)
   const byText = new Map(distinct.map((text, at) => [text, versions[at]]))
   return core.pace.resolve(texts.map((text) => byText.get(text)))
 }
 
-/** A read may write to unlock a key or to register a snapshot, but it never has an effect on the values. */
+/** A read may write to unlock a key, but it never has an effect on the values. */
 function asReadFailure(error: unknown): never {
   if (!(error instanceof RingspunError) || error.outcome === 'refused') throw error
   throw new RingspunError('expired', `the keys could not be read together: ${error.message}`, {}, error)
 }
 
-/** Opens a snapshot. The caller must close it. The signal closes it too, even while a loop is suspended. */
-export async function openSnapshot(core: ClusterCore, waits: RequestOptions): Promise<Snapshot> {
+/**
+ * Opens a snapshot of one bucket, or of all. The caller must close it. The signal and the end of the cluster
+ * object close it too, even while a loop is suspended.
+ */
+export async function openSnapshot(
+  core: ClusterCore,
+  bucket: string | undefined,
+  waits: RequestOptions,
+): Promise<Snapshot> {
   core.requests.check(waits.signal)
-  const opening = transactionsOf(core).snapshots.open(timeoutOf(waits))
+  const { snapshots, unlocking, running } = transactionsOf(core)
+  if (running === 0 && unlocking.size > 0) await within(Promise.all(unlocking), { ms: unlockingMsMax })
+  const opening = snapshots.open(bucket, timeoutOf(waits))
+  const late = () => new RingspunError('expired', 'the holder process did not open a snapshot in time')
   try {
-    const snapshot = await unlessAborted(opening, waits)
-    snapshot.onClose = onAbort(waits.signal, () => void snapshot.close())
+    const snapshot = await within(unlessAborted(opening, waits), { ms: timeoutOf(waits) + hungAfterMs, late })
+    core.requests.check(waits.signal)
+    const close = () => snapshot.close()
+    const subscriptions = [onAbort(waits.signal, close), core.atClose(close)]
+    snapshot.onClose = () => {
+      for (const unsubscribe of subscriptions) unsubscribe()
+    }
     return snapshot
   } catch (error) {
     opening.then((snapshot) => snapshot.close()).catch(() => {})
-    if (!isTemporary(error)) throw error
-    const reason = `a bucket with transactions is read from a snapshot, and none could be opened: ${error.message}`
-    throw new RingspunError(error.code === 'overloaded' ? error.code : 'unavailable', reason, {}, error)
+    throw error
   }
 }
 
 /** Brings the indexes of a bucket up to date with the transactions that have committed. */
-export function completeCommitted(core: ClusterCore, prefix: string, waits: RequestOptions): Promise<void> {
+export function completeCommitted(
+  core: ClusterCore,
+  prefix: string,
+  waits: RequestOptions,
+): Promise<unknown> {
   core.requests.check(waits.signal)
-  const completed = transactionsOf(core).resolver.completeCommitted(prefix, now() + timeoutOf(waits))
-  return unlessAborted(completed, waits)
+  return transactionsOf(core).resolver.completeCommitted(prefix, now() + timeoutOf(waits))
 }
 
-export function unlessAborted<R>(read: Promise<R>, { signal }: RequestOptions): Promise<R> {
+function unlessAborted<R>(read: Promise<R>, { signal }: RequestOptions): Promise<R> {
   const aborted = () => new RingspunError('aborted', 'the signal was aborted during the read')
   return within(read, { signal, aborted })
 }

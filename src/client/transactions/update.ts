@@ -193,10 +193,12 @@ class Update {
       throw new RingspunError('value-invalid', reason)
     }
     const writes = new Map<Key, Value | undefined>()
+    // Keys with the same `ttl` must expire together.
+    const writtenAt = wall()
     let bytes = 0
     for (const [at, { bucket }] of this.members.entries()) {
       if (changes[at] === undefined) continue
-      const value = this.encode(bucket, changes[at], versions[at])
+      const value = this.encode(bucket, changes[at], versions[at], writtenAt)
       writes.set(keys[at] as Key, value)
       bytes += value?.bytes.length ?? 0
       checkLimit('or more bytes of new values', bytes, this.core.valueBytesMax)
@@ -208,12 +210,13 @@ class Update {
     bucket: ClusterBucket<unknown>,
     given: unknown,
     old: StoredObject | undefined,
+    writtenAt: Millis,
   ): Value | undefined {
     const { value, expiry } = given instanceof SpecialWrite ? given : { value: given, expiry: noOptions }
     if (expiry === undefined) return undefined
-    const { expires, keepExpiry } = valueChange(value, expiry, bucket.properties.ttl)
+    const { expires, keepExpiry } = valueChange(value, expiry, bucket.properties.ttl, writtenAt)
     const before = valueIn(old)
-    const kept = isLive(before, wall()) ? before.expires : 0
+    const kept = isLive(before, writtenAt) ? before.expires : 0
     return {
       ...encodeValue(value, bucket.codec, this.core.valueBytesMax),
       expires: keepExpiry ? kept : expires,

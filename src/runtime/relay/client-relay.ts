@@ -20,12 +20,12 @@ import { Transport } from '../threads/transport.js'
 import { beginAt } from './mailbox-ends.js'
 import { MailboxRelay } from './mailbox-relay.js'
 import type { Ask, RelayedNode, RelayStart, RelayToClient, RelayToHolder, TableChanges } from './messages.js'
+import { type RelayedActivity, relayedActivity } from './relayed-activity.js'
 import {
   changedParts,
   RelayedCacheOptions,
   RelayedInvalidations,
   RelayedLeases,
-  RelayedTransactional,
   takeParts,
 } from './relayed-tables.js'
 
@@ -45,7 +45,7 @@ export class ClientRelay {
   readonly leases: RelayedLeases
   readonly invalidations: RelayedInvalidations
   readonly cacheOptions: RelayedCacheOptions
-  readonly transactional: RelayedTransactional
+  readonly activity: RelayedActivity
   /** Called when frames have arrived. */
   arrived: () => void = () => {}
   /** Called when a node has joined. */
@@ -75,7 +75,7 @@ export class ClientRelay {
     this.shared = createCopy(partitions)
     this.status = new StatusTable(this.shared.status, this.shared.counters)
     this.generations = new Generations(this.shared.generations)
-    this.transactional = new RelayedTransactional(this.shared.transactional, post)
+    this.activity = relayedActivity(post, (ask) => this.ask(ask))
     this.deciders = new DeciderTable(this.shared.deciders)
     this.clock = new Float64Array(this.shared.clock, 0, 1)
     this.clockMovedMs = this.clock[0] as number
@@ -155,7 +155,7 @@ export class ClientRelay {
     const { status, generations = [], lastInvalidation, invalidations = [], cacheOptions = [] } = news
     if (status !== undefined) this.status.adopt(status)
     for (const [bucket, generation] of generations) this.generations.set(bucket, generation)
-    for (const [bucket, number] of news.transactional ?? []) this.transactional.add(bucket, number)
+    this.activity.adopt(news)
     for (const [slot, row] of invalidations) this.invalidations.restore(slot, row)
     if (lastInvalidation !== undefined) this.invalidations.adoptLast(lastInvalidation)
     for (const row of cacheOptions) this.cacheOptions.adopt(row)

@@ -7,8 +7,8 @@
 import type { Millis, NodeId } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
 import { CacheOptionsTable } from '../shared/cache-options.js'
-import { TransactionalBuckets } from '../shared/generations.js'
 import { Invalidations } from '../shared/invalidations.js'
+import { type SharedActivity, sharedActivity } from '../shared/shared-activity.js'
 import type { StatusTable } from '../shared/status-table.js'
 import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from '../threads/clock.js'
 import { Doorbell, type Ringer } from '../threads/doorbell.js'
@@ -49,7 +49,7 @@ export class HolderRelay {
   private readonly leases: Leases
   private readonly invalidations: Invalidations
   private readonly cacheOptions: CacheOptionsTable
-  private readonly transactional: TransactionalBuckets
+  private readonly activity: SharedActivity
   private readonly watch: TableWatch
   /** Stops accepting wake ports from the nodes. */
   private readonly unlisten: () => void
@@ -68,7 +68,7 @@ export class HolderRelay {
     )
     this.invalidations = new Invalidations(shared.invalidations)
     this.cacheOptions = new CacheOptionsTable(shared.cacheOptions)
-    this.transactional = new TransactionalBuckets(shared.transactional)
+    this.activity = sharedActivity(shared, thread, () => !this.isClosed)
     this.watch = new TableWatch(shared, status, thread, this.leases)
     this.bell = new Doorbell(shared.bells, thread, generation, this.rung, () => setImmediate(this.rung))
     this.unlisten = options.switchboard.listenFor(thread, (port) => this.bell.listen(port))
@@ -177,8 +177,13 @@ export class HolderRelay {
         this.cacheOptions.set(this.cacheOptions.entryOfHash(message.cache), message.field, message.value)
         return
       case 'relay-unlock':
-        this.transactional.countUnlock(message.bucket)
-        return
+        return this.activity.countUnlock(message.bucket)
+      case 'relay-enter':
+        return this.activity.enter(message.bucket)
+      case 'relay-leave':
+        return this.activity.leave(message.bucket, message.isUnlocked)
+      case 'relay-close-snapshot':
+        return this.activity.unregister(message.entry)
       case 'relay-clock':
         new Float64Array(shared.clock, 0, 1)[0] = message.movedMs
         return
@@ -214,8 +219,10 @@ export class HolderRelay {
         else void storing.then(() => reply())
         return
       }
+      case 'open-snapshot':
+        return reply(this.activity.register(ask.entry))
       case 'sync':
-        reply()
+        reply(true)
     }
   }
 

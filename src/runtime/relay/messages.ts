@@ -11,6 +11,7 @@
 
 import type { Millis, NodeId } from '../../base/units.js'
 import type { PoolUse } from '../../storage/buffer/pools.js'
+import type { SnapshotEntry } from '../../transactions/activity.js'
 import type { CacheField, CacheOptionsEntry } from '../shared/cache-options.js'
 import type { DeciderChanges } from '../shared/decider-table.js'
 import type { How } from '../shared/invalidations.js'
@@ -28,8 +29,9 @@ export interface CountersPart {
 export interface TableChanges {
   readonly status?: Int32Array
   readonly generations?: readonly (readonly [bucket: string, generation: number])[]
-  /** The buckets that have had their first transaction, or whose keys were unlocked. */
-  readonly transactional?: readonly (readonly [bucket: string, number: number])[]
+  /** The new states of buckets in the lock table. */
+  readonly lockStates?: readonly (readonly [bucket: string, state: number])[]
+  readonly snapshots?: readonly SnapshotEntry[]
   /** The number of the last invalidation. */
   readonly lastInvalidation?: number
   readonly invalidations?: readonly (readonly [slot: number, row: Uint8Array])[]
@@ -65,6 +67,7 @@ export type Ask =
   | { readonly type: 'begin-storing'; readonly lease: Lease; readonly msMax: Millis }
   | { readonly type: 'is-awaited'; readonly lease: Lease }
   | { readonly type: 'forbid-storing'; readonly key: LeaseKey }
+  | { readonly type: 'open-snapshot'; readonly entry: SnapshotEntry }
   /** The response confirms that all earlier messages have taken effect. */
   | { readonly type: 'sync' }
 
@@ -101,7 +104,9 @@ export type RelayToHolder =
       readonly field: CacheField
       readonly value: number
     }
-  | { readonly type: 'relay-unlock'; readonly bucket: string }
+  | { readonly type: 'relay-enter' | 'relay-unlock'; readonly bucket: string }
+  | { readonly type: 'relay-leave'; readonly bucket: string; readonly isUnlocked: boolean }
+  | { readonly type: 'relay-close-snapshot'; readonly entry: SnapshotEntry }
   | { readonly type: 'relay-clock'; readonly movedMs: Millis }
   | { readonly type: 'relay-counters'; readonly counters: readonly CountersPart[] }
 

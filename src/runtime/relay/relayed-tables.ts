@@ -5,7 +5,6 @@ import { onAbort } from '../../base/abort.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { type CacheField, CacheOptionsTable } from '../shared/cache-options.js'
 import type { Counters } from '../shared/counters.js'
-import { TransactionalBuckets } from '../shared/generations.js'
 import { type How, Invalidations } from '../shared/invalidations.js'
 import type { Lease, LeaseKey } from '../threads/leases.js'
 import { type Ask, type CountersPart, idOf, type RelayToHolder } from './messages.js'
@@ -158,19 +157,5 @@ export class RelayedLeases {
   /** Cancels all of this thread's waits. */
   close(): void {
     for (const end of [...this.waits]) end()
-  }
-}
-
-/** The holder process counts each unlock. It receives that message before the write itself. */
-export class RelayedTransactional extends TransactionalBuckets {
-  private readonly post: (message: RelayToHolder) => void
-
-  constructor(memory: SharedArrayBuffer, post: (message: RelayToHolder) => void) {
-    super(memory)
-    this.post = post
-  }
-
-  override countUnlock(bucket: string): void {
-    this.post({ type: 'relay-unlock', bucket })
   }
 }

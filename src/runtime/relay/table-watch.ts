@@ -8,8 +8,10 @@ import type { NodeId } from '../../base/units.js'
 import { threadsMax } from '../../core/protocol/address.js'
 import { CacheOptionsTable } from '../shared/cache-options.js'
 import { DeciderTable } from '../shared/decider-table.js'
-import { Generations, TransactionalBuckets } from '../shared/generations.js'
+import { Generations } from '../shared/generations.js'
 import { Invalidations, KnownInvalidations } from '../shared/invalidations.js'
+import { LockTable } from '../shared/lock-table.js'
+import { SnapshotTable } from '../shared/snapshot-table.js'
 import type { StatusTable } from '../shared/status-table.js'
 import type { Lease, Leases } from '../threads/leases.js'
 import type { SharedState } from '../threads/shared-state.js'
@@ -19,9 +21,11 @@ import { changedParts } from './relayed-tables.js'
 export class TableWatch {
   private readonly status: StatusTable
   private readonly generations: Generations
-  private readonly transactional: TransactionalBuckets
-  private transactionalChanges = 0
-  private readonly knownTransactional = new Map<string, number>()
+  private readonly locks: LockTable
+  private lockChanges = 0
+  private readonly knownLockEvents = new Map<string, number>()
+  private readonly snapshots: SnapshotTable
+  private knownSnapshots: TableChanges['snapshots']
   private readonly invalidations: Invalidations
   private readonly cacheOptions: CacheOptionsTable
   private readonly deciders: DeciderTable
@@ -43,7 +47,8 @@ export class TableWatch {
   constructor(shared: SharedState, status: StatusTable, thread: NodeId, leases: Leases) {
     this.status = status
     this.generations = new Generations(shared.generations)
-    this.transactional = new TransactionalBuckets(shared.transactional)
+    this.locks = new LockTable(shared.locks)
+    this.snapshots = new SnapshotTable(shared.snapshots)
     this.invalidations = new Invalidations(shared.invalidations)
     this.cacheOptions = new CacheOptionsTable(shared.cacheOptions)
     this.deciders = new DeciderTable(shared.deciders)
@@ -67,7 +72,8 @@ export class TableWatch {
     const news = {
       ...this.changedStatus(),
       ...this.changedGenerations(),
-      ...this.changedTransactional(),
+      ...this.changedLocks(),
+      ...this.changedSnapshots(),
       ...this.changedInvalidations(),
       ...this.changedCacheOptions(),
       ...this.changedDeciders(),
@@ -94,12 +100,20 @@ export class TableWatch {
     }
   }
 
-  private changedTransactional(): TableChanges | undefined {
-    const { transactional: table, knownTransactional: known } = this
-    const { changes } = table
-    if (changes === this.transactionalChanges) return undefined
-    this.transactionalChanges = changes
-    return { transactional: changedNumbers(known, table.names(), (name) => table.numberOf(name)) }
+  private changedLocks(): TableChanges | undefined {
+    const { locks, knownLockEvents } = this
+    const { changes } = locks
+    if (changes === this.lockChanges) return undefined
+    this.lockChanges = changes
+    const changed = changedNumbers(knownLockEvents, locks.names(), (name) => locks.eventsIn(name))
+    return { lockStates: changed.map(([name]) => [name, locks.stateOf(name)]) }
+  }
+
+  private changedSnapshots(): TableChanges | undefined {
+    const snapshots = this.snapshots.entries()
+    if (snapshots === this.knownSnapshots) return undefined
+    this.knownSnapshots = snapshots
+    return { snapshots }
   }
 
   private changedInvalidations(): TableChanges | undefined {

@@ -12,16 +12,19 @@ import { createCacheOptions } from '../shared/cache-options.js'
 import { createCounters } from '../shared/counters.js'
 import { createDeciderTable } from '../shared/decider-table.js'
 import { createDecisions } from '../shared/decisions.js'
-import { createGenerations, createHomes, createTransactionalBuckets } from '../shared/generations.js'
+import { createGenerations, createHomes } from '../shared/generations.js'
 import { createInvalidations, Invalidations } from '../shared/invalidations.js'
+import { createLockTable } from '../shared/lock-table.js'
 import { createMailbox } from '../shared/mailbox.js'
 import { createServingTable, ServingTable } from '../shared/serving-table.js'
+import type { ActivityMemory } from '../shared/shared-activity.js'
+import { createSnapshotTable } from '../shared/snapshot-table.js'
 import { createStatusTable } from '../shared/status-table.js'
 import { clockMemory } from './clock.js'
 import { createDoorbells } from './doorbell.js'
 import { createLeases } from './leases.js'
 
-export interface SharedState {
+export interface SharedState extends ActivityMemory {
   readonly status: SharedArrayBuffer
   /** One entry of counters per thread. */
   readonly counters: SharedArrayBuffer
@@ -40,8 +43,6 @@ export interface SharedState {
   readonly generations: SharedArrayBuffer
   /** Which buckets have a home, and which of their dead objects must be retained (generations.ts). */
   readonly homes: SharedArrayBuffer
-  /** Which buckets have taken part in a transaction (generations.ts). */
-  readonly transactional: SharedArrayBuffer
   readonly partitions: number
   /** Links that are deliberately cut (`Links`, below). */
   readonly links: SharedArrayBuffer
@@ -76,7 +77,8 @@ export function createTables(partitions: number): SharedState {
     decisions: createDecisions(),
     generations: createGenerations(),
     homes: createHomes(),
-    transactional: createTransactionalBuckets(),
+    locks: createLockTable(),
+    snapshots: createSnapshotTable(),
     partitions,
     links: createLinks(),
     clock: clockMemory(),

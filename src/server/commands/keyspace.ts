@@ -109,7 +109,7 @@ async function scan({ server, bucket }: Session, args: Arguments): Promise<Reply
   const own = bucket as ClusterBucket<Uint8Array>
   // Reading the types separately could show half of a transaction.
   const typed =
-    wanted !== undefined && own.isTransactional
+    wanted !== undefined && own.properties.exact === true
       ? await own.scanStored({ limit: Math.min(limit, limits.walkRowsMax), cursor, prefix })
       : undefined
   const page = typed ?? (await bucket.scan({ limit, cursor, prefix, values: false }))

@@ -24,8 +24,7 @@ type Keep = (result: GetResult<Uint8Array>) => number
 export function readMany(session: Session, args: Arguments, start: () => Keep): Promise<void> {
   const bucket = session.bucket as ClusterBucket<Uint8Array>
   const read = (batches: Batches<Uint8Array>) => readPages(session, args, batches, start())
-  // A single batch is atomic by itself, and is not disturbed by transactions on other keys.
-  return bucket.isTransactional && args.length - 1 <= pageKeysMax ? read(bucket) : bucket.inBatches(read)
+  return bucket.inBatches(read, args.length - 1 <= pageKeysMax)
 }
 
 async function readPages(
@@ -38,10 +37,9 @@ async function readPages(
   const draft = session.draftReply(args)
   let keptBytes = 0
   try {
-    for (let at = 1; at < args.length && !batches.isOutdated?.(); ) {
+    for (let at = 1; at < args.length && !batches.isOutdated(); ) {
       if (draft.isAbandoned()) throw new CommandError('ERR the connection is closed')
-      const isAtomic = (bucket as ClusterBucket<Uint8Array>).isTransactional
-      const inMemory = isAtomic ? undefined : bucket.getSync(args[at] as Buffer)
+      const inMemory = batches.mayHaveLocks ? undefined : bucket.getSync(args[at] as Buffer)
       if (inMemory !== undefined) {
         keptBytes += keep(inMemory)
         const memory = draft.reserve(keptBytes)
@@ -50,7 +48,9 @@ async function readPages(
         continue
       }
       const expected = server.valueSize.bytes
-      const count = isAtomic ? pageKeysMax : Math.min(pageKeysMax, Math.ceil(pageBytes / expected))
+      const count = batches.mayHaveLocks
+        ? pageKeysMax
+        : Math.min(pageKeysMax, Math.ceil(pageBytes / expected))
       const keys = args.slice(at, at + count)
       const memory = draft.reserve(keptBytes + keys.length * expected)
       if (memory !== undefined) await memory

@@ -19,7 +19,7 @@ const { runTransactions } = await import(
 /** The faults of clients are enough to expose these bugs, and runs without others are much shorter. */
 const focus = { kinds: [], nodes: 3, copies: 3, seconds: 5, endsEarly: true }
 
-const noFaults = { death: 0, stall: 0, lostResponse: 0, slowSteps: [] }
+const noFaults = { death: 0, stall: 0, lostResponse: 0, slowSteps: [], holderChanges: 0, fullDisks: 0 }
 
 async function hunt({ name, near, found, faults }) {
   switchTo(name)

@@ -7,9 +7,9 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { AttachedCluster } from '../../../dist/client/attach/attached-cluster.js'
 import type { AttachedThreads } from '../../../dist/client/attach/attached-threads.js'
 import { attachOver } from '../../../dist/client/attach/attachment.js'
-import { transactionsOf } from '../../../dist/client/transactions/ports.js'
 import type { Cluster } from '../../../dist/index.js'
 import { noPortRouter } from '../../../dist/runtime/threads/port-router.js'
+import { currentView } from '../../../dist/transactions/view.js'
 import { errorOf, openShared, openSmall } from '../../client/helpers.js'
 
 const cluster = await openShared()
@@ -91,7 +91,7 @@ describe('a client without shared memory', () => {
       [cluster, client],
     ]) {
       await bankOf(reader).get('a')
-      const hasUnlocked = transactionsOf(reader.core).ports.watchUnlocks('bank')
+      const hasUnlocked = currentView(reader.core.activity, 'bank').isOutdated
       await add(writer)
       // The reader must not unlock the key itself.
       await bankOf(writer).get('a')

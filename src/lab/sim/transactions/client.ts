@@ -1,6 +1,6 @@
 // One incarnation of a client that runs transactions in the simulated world. It provides the ports of the
-// real protocol code, and injects the faults of clients: it stalls, loses responses, and dies between any two
-// requests.
+// real protocol code, and injects the faults of clients: it stalls, loses responses, loses its holder, and
+// dies between any two requests.
 
 import { onlyMalformed } from '../../../base/bytes.js'
 import { RingspunError } from '../../../base/errors.js'
@@ -9,6 +9,7 @@ import { type Random, randomBelow } from '../../../base/random.js'
 import type { Key, Millis, Partition } from '../../../base/units.js'
 import { supervisorThread } from '../../../core/protocol/address.js'
 import type { ClientMessage, GatewayMessage } from '../../../core/protocol/envelope.js'
+import type { Scan, ScanAnswered } from '../../../core/protocol/pages.js'
 import type { Range, RangeAnswered } from '../../../core/protocol/range.js'
 import type { Get, GetAnswered } from '../../../core/protocol/read.js'
 import type { Put, PutAnswered, PutFailed } from '../../../core/protocol/write.js'
@@ -16,6 +17,7 @@ import { KeyWords } from '../../../core/ring/hash.js'
 import { hashOf, packAndHash, partitionOf } from '../../../core/ring/ring.js'
 import type { StoredObject } from '../../../core/versions/object.js'
 import { pendingCodec, transactionIdBytes } from '../../../core/versions/pending.js'
+import { Activity } from '../../../transactions/activity.js'
 import {
   type Quorums,
   recordsBucket,
@@ -26,15 +28,16 @@ import {
 import { Transactions } from '../../../transactions/transactions.js'
 import type { WaitingTimeline } from '../hosts/waiting-timeline.js'
 import type { World } from '../world.js'
+import type { SimulatedAttachment, SimulatedHolder } from './holder.js'
 
 /** The bucket of the accounts, which has an index on their balances. */
 export const bankBucket = 'bank'
 
 /** The kinds of requests in the protocol. */
-export const steps = ['read', 'lock', 'write', 'read-record', 'write-record', 'registry', 'listing'] as const
+export const steps = ['read', 'lock', 'write', 'read-record', 'write-record', 'image', 'listing'] as const
 type Step = (typeof steps)[number]
 
-/** The probabilities of a client's own faults, per request. */
+/** The faults of clients. The first three are probabilities per request. */
 export interface ClientFaults {
   readonly death: number
   readonly stall: number
@@ -42,6 +45,10 @@ export interface ClientFaults {
   /** The requests that are often delayed, which widens the windows between particular steps. */
   readonly slowSteps: readonly Step[]
   readonly slowMsMax: Millis
+  /** How often in a run the holder changes or disconnects a client. */
+  readonly holderChanges: number
+  /** How often in a run all writes are refused for a while, as on a full disk. */
+  readonly fullDisks: number
 }
 
 /** What all clients of a run share. */
@@ -52,8 +59,10 @@ export interface Surroundings {
   readonly readsMemory: boolean
   readonly random: Random
   readonly events: Record<TransactionEvent | 'deaths', number>
-  /** The number of unlocks in each bucket. */
-  readonly unlocks: Map<string, number>
+  /** Every key that was ever locked, so that a search for locks can skip the empty partitions. */
+  readonly lockedKeys: Set<Key>
+  holder: SimulatedHolder
+  fullUntil: Millis
   faults: ClientFaults | undefined
   ids: number
 }
@@ -67,18 +76,50 @@ const servedShare = 0.1
 
 export class TransactionClient implements TransactionPorts {
   readonly transactions: Transactions = new Transactions(this)
+  readonly activity = new Activity()
+  readonly pid: number
   isDead = false
+  private attachment!: SimulatedAttachment
+  /** The requests and responses that wait until the client has attached again. */
+  private readonly held: (() => void)[] = []
   private readonly around: Surroundings
   private readonly deathListeners = new Set<() => void>()
 
   constructor(around: Surroundings) {
     this.around = around
+    this.pid = ++around.ids
+    this.attach()
+  }
+
+  private attach(): void {
+    const attachment = this.around.holder.attach(this.pid)
+    this.attachment = attachment
+    void this.activity.use(attachment.tables).resume(async (request) => {
+      await this.transactions.keys.sleep(this.stallMs())
+      if (!attachment.isAttached()) throw new RingspunError('closed', 'the holder has exited')
+      return attachment.resume(request)
+    })
+    for (const run of this.held.splice(0)) run()
+  }
+
+  /** Ends the attachment, unless a change of holder has done so, and attaches again after a delay. */
+  reconnect(): void {
+    const { random } = this.around
+    this.attachment.detach(true)
+    const absentMs = random() < 0.05 ? 1.5 * stallMsMax * random() : 2_000 * random() ** 3
+    this.after(absentMs, () => this.attachment.isAttached() || this.attach())
+  }
+
+  private whenAttached(run: () => void): void {
+    if (this.attachment.isAttached()) run()
+    else this.held.push(run)
   }
 
   /** None of its promises settles from now on. Requests that were sent still take effect. */
   die(): void {
     if (this.isDead) return
     this.isDead = true
+    this.attachment.detach(false)
     this.around.events.deaths++
     this.around.timeline.wakes()
     for (const listener of this.deathListeners) listener()
@@ -115,12 +156,24 @@ export class TransactionClient implements TransactionPorts {
   }
 
   put(message: Put, deadline: Millis): Promise<PutAnswered | PutFailed> {
+    if (message.encoding === pendingCodec) this.around.lockedKeys.add(message.key)
     return this.send(message, deadline) as Promise<PutAnswered | PutFailed>
   }
 
   range(message: Range, deadline: Millis): Promise<RangeAnswered> {
     return this.send(message, deadline) as Promise<RangeAnswered>
   }
+
+  scan(message: Scan, deadline: Millis): Promise<ScanAnswered> {
+    return this.send(message, deadline) as Promise<ScanAnswered>
+  }
+
+  async usedPartitions(prefix: string): Promise<Partition[]> {
+    const keys = [...this.around.lockedKeys].filter((key) => key.startsWith(prefix))
+    return [...new Set(keys.map((key) => this.partitionOf(key)))]
+  }
+
+  checkOpen(): void {}
 
   send(message: GatewayMessage, deadline: Millis): Promise<ClientMessage> {
     const { random, faults } = this.around
@@ -134,8 +187,9 @@ export class TransactionClient implements TransactionPorts {
       }
       const isSlow = faults?.slowSteps.includes(stepOf(message)) === true
       const delayMs = this.stallMs() + (isSlow ? faults.slowMsMax * random() ** 8 : 0)
-      const responded = (answer?: ClientMessage) => this.after(this.stallMs(), () => respond(answer))
-      this.after(delayMs, () => this.transmit(message, deadline, responded))
+      const responded = (answer?: ClientMessage) =>
+        this.after(this.stallMs(), () => this.whenAttached(() => respond(answer)))
+      this.after(delayMs, () => this.whenAttached(() => this.transmit(message, deadline, responded)))
     })
   }
 
@@ -146,6 +200,8 @@ export class TransactionClient implements TransactionPorts {
 
   private transmit(message: GatewayMessage, deadline: Millis, done: (answer?: ClientMessage) => void): void {
     const { world, random, faults } = this.around
+    if (message.type === 'put' && this.now() < this.around.fullUntil)
+      return done({ type: 'put-failed', code: 'unavailable', details: {} })
     const { nodes } = world.ring
     const isServed = faults !== undefined && random() < servedShare
     const via = isServed ? (nodes[randomBelow(random, nodes.length)] as number) : supervisorThread
@@ -162,7 +218,7 @@ export class TransactionClient implements TransactionPorts {
 
   peek(key: Key): { readonly object: StoredObject | undefined } | undefined {
     const { world, quorums, readsMemory } = this.around
-    if (!readsMemory || this.isDead) return undefined
+    if (!readsMemory || !this.attachment.isAttached()) return undefined
     const end = key.indexOf('\0') + 1
     const words = new KeyWords(key.slice(0, end))
     packAndHash(world.ring, words, key.slice(end))
@@ -196,23 +252,8 @@ export class TransactionClient implements TransactionPorts {
     return undefined
   }
 
-  isDeclared(): boolean {
-    return true
-  }
-
   hasIndexes(bucket: string): boolean {
     return bucket === bankBucket
-  }
-
-  countUnlock(bucket: string): void {
-    const { unlocks } = this.around
-    unlocks.set(bucket, (unlocks.get(bucket) ?? 0) + 1)
-  }
-
-  watchUnlocks(bucket: string): () => boolean {
-    const { unlocks } = this.around
-    const count = unlocks.get(bucket)
-    return () => unlocks.get(bucket) !== count
   }
 
   /** Without a line, the clients conflict as often as possible. */
@@ -228,7 +269,7 @@ export class TransactionClient implements TransactionPorts {
 function stepOf(message: GatewayMessage): Step {
   if (message.type !== 'get' && message.type !== 'put') return 'listing'
   const bucket = bucketOf(message.key)
-  if (bucket === snapshotsBucket) return 'registry'
+  if (bucket === snapshotsBucket) return 'image'
   if (bucket === recordsBucket) return message.type === 'get' ? 'read-record' : 'write-record'
   if (message.type === 'get') return 'read'
   return message.encoding === pendingCodec ? 'lock' : 'write'

@@ -7,7 +7,7 @@ import { type Bounds, boundsAfter, end, type Page } from '../../../core/indexing
 import { fieldOf, keyAt, siblingsEntry } from '../../../core/indexing/terms.js'
 import { textsIn } from '../../../core/protocol/key-list.js'
 import { isPending } from '../../../core/versions/pending.js'
-import { type ReadView, readIsolated, snapshotView } from '../../../transactions/isolated-read.js'
+import { type IsolatedRead, type ReadView, readIsolated } from '../../../transactions/isolated-read.js'
 import type { Row } from '../../../transactions/snapshot.js'
 import { SnapshotRange } from '../../../transactions/snapshot-range.js'
 import { placeField } from '../oracle.js'
@@ -25,18 +25,26 @@ export interface AccountRange {
 const timeoutMs: Millis = 30_000
 const prefix = bucketPrefix(bankBucket)
 
-export async function readAccounts(client: TransactionClient, range: AccountRange): Promise<Row[]> {
-  const open = () => client.transactions.snapshots.open(timeoutMs)
-  const read = (view: ReadView) => readPages(client, range, view)
-  if (!range.isIteration) return readIsolated(client, bankBucket, open, read)
+export function readAccounts(client: TransactionClient, range: AccountRange): Promise<Row[]> {
+  return readBank(client, range.isIteration, { read: (view) => readPages(client, range, view) })
+}
+
+/** Runs an isolated read as a single call, or as the one step of a loop. */
+export async function readBank<R>(
+  client: TransactionClient,
+  isLoop: boolean,
+  read: IsolatedRead<R>,
+): Promise<R> {
+  const open = () => client.transactions.snapshots.open(bankBucket, timeoutMs)
+  if (!isLoop) return readIsolated(client.activity, bankBucket, open, read)
   const snapshot = await open()
-  return read(snapshotView(snapshot)).finally(() => snapshot.close())
+  return snapshot.step(bankBucket, read.read).finally(() => snapshot.close())
 }
 
 async function readPages(
   client: TransactionClient,
   range: AccountRange,
-  { snapshot }: ReadView,
+  { snapshot, mayHaveLocks }: ReadView,
 ): Promise<Row[]> {
   const { keys: exact, resolver } = client.transactions
   const { isByBalance, isReverse, limit } = range
@@ -49,7 +57,7 @@ async function readPages(
   let rest: Bounds = { from: '', to: end }
   const inSnapshot =
     snapshot && new SnapshotRange(snapshot, { ...rest, fields, isReverse, prefix: () => prefix, fetch })
-  if (isByBalance && snapshot === undefined)
+  if (isByBalance && mayHaveLocks && snapshot === undefined)
     await resolver.completeCommitted(prefix, client.now() + timeoutMs)
   const rows: Row[] = []
   for (;;) {

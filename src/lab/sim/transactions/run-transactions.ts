@@ -2,21 +2,26 @@
 // plan, and returns the violations. The same seed produces the same run.
 //
 //     client.ts     the ports of the protocol, and the faults of clients
+//     holder.ts     the memory that they share, which a change of holder replaces
 //     workload.ts   the bank, the lists and the snapshots (start here to add an operation)
 //     ranges.ts     reads the accounts as a range
 //     history.ts    the serializability checker
 
+import { bucketOf } from '../../../base/internal-key.js'
 import { randomBelow, seededRandom } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
-import { recordsBucket, snapshotsBucket } from '../../../transactions/ports.js'
+import { transactionIdBytes } from '../../../core/versions/pending.js'
+import { LockSearch } from '../../../transactions/lock-search.js'
+import { receiptsBucket, recordsBucket, snapshotsBucket } from '../../../transactions/ports.js'
 import { imageTag, markerTag } from '../../../transactions/snapshot-keys.js'
 import { Sweeper } from '../../../transactions/sweeper.js'
 import { WaitingTimeline } from '../hosts/waiting-timeline.js'
 import { type ExactPlan, type FaultKind, type PlanOptions, planOf, type SimPlan } from '../plan.js'
 import { worldWithFaults } from '../run.js'
-import { type ClientFaults, type Surroundings, steps, TransactionClient } from './client.js'
+import { bankBucket, type ClientFaults, type Surroundings, steps, TransactionClient } from './client.js'
 import { checkHistory } from './history.js'
-import { lists, type TransactionCheck, TransactionWorkload } from './workload.js'
+import { SimulatedHolder } from './holder.js'
+import { accounts, lists, type TransactionCheck, TransactionWorkload } from './workload.js'
 
 export interface TransactionsOutcome {
   readonly seed: number
@@ -45,6 +50,7 @@ interface TransactionsRunOptions extends PlanOptions {
 }
 
 const clientCount = 4
+const buckets = [bankBucket, 'list', receiptsBucket]
 /** The cluster and the sweeper must have recovered this long after the last fault. */
 const settleMsMax: Millis = 400_000
 
@@ -80,7 +86,8 @@ class Run {
     this.plan = plan
     this.nemesis = nemesis
     this.around = {
-      ...{ world, timeline, random, readsMemory, ids: 0, unlocks: new Map() },
+      ...{ world, timeline, random, readsMemory, ids: 0, lockedKeys: new Set(), fullUntil: 0 },
+      holder: this.nextHolder(undefined),
       quorums: { n: plan.copies, r: plan.copies - w + 1, w, durability: level },
       events: { conflicts: 0, abortedOthers: 0, deaths: 0 },
       faults: {
@@ -89,6 +96,8 @@ class Run {
         lostResponse: sometimes(0.15),
         slowSteps: steps.filter(() => random() < 0.3),
         slowMsMax: 10_000 * random() ** 2,
+        holderChanges: Math.floor(sometimes(6)),
+        fullDisks: Math.floor(sometimes(3)),
         ...clientFaults,
       },
     }
@@ -98,7 +107,37 @@ class Run {
     )
     nemesis.processDied = () => {
       for (const client of this.clients) client?.die()
+      this.around.holder = this.nextHolder(this.around.holder)
     }
+  }
+
+  private nextHolder(previous: SimulatedHolder | undefined): SimulatedHolder {
+    const ports = {
+      now: () => this.around.world.now(),
+      newId: () => String(++this.around.ids).padStart(transactionIdBytes, 'h'),
+      isRunning: (pid: number) => this.clients.some((client) => client.pid === pid && !client.isDead),
+    }
+    return new SimulatedHolder(buckets, ports, previous)
+  }
+
+  private changeHolder(): void {
+    const { around, clients } = this
+    if (around.random() < 0.25) return this.client(randomBelow(around.random, clientCount)).reconnect()
+    around.holder = this.nextHolder(around.holder)
+    // The sweeper belongs to the holder.
+    clients[clientCount]?.die()
+    for (const client of clients) client?.reconnect()
+  }
+
+  private scheduleClientFaults({ holderChanges, fullDisks }: ClientFaults): void {
+    const { around } = this
+    const { timeline, random } = around
+    const sometime = (run: () => void) => timeline.after(this.plan.seconds * 1_000 * random(), run)
+    const fillDisk = () => {
+      around.fullUntil = timeline.now + 5_000 * random()
+    }
+    for (let left = holderChanges; left > 0; left--) sometime(() => this.changeHolder())
+    for (let left = fullDisks; left > 0; left--) sometime(fillDisk)
   }
 
   /** A client that has died is replaced by a new one. */
@@ -138,7 +177,10 @@ class Run {
       const timeout = random() < 0.3 ? 30_000 : timeoutMs
       world.schedule(at, () => this.start(() => this.workload.perform(random, timeout)))
     }
-    this.sweepForever(500 + 4_500 * around.random() ** 2)
+    const everyMs = 500 + 4_500 * around.random() ** 2
+    this.sweepForever(everyMs, ({ transactions }) => new Sweeper(transactions))
+    this.sweepForever(everyMs, ({ transactions }) => new LockSearch(transactions, around.holder.locks))
+    this.scheduleClientFaults(around.faults as ClientFaults)
     await timeline.pass(plan.seconds * 1_000)
     around.faults = undefined
     this.nemesis.heal()
@@ -155,11 +197,16 @@ class Run {
   }
 
   /** The sweeper has a client of its own, and starts over when that dies. */
-  private sweepForever(everyMs: Millis, last?: { client: TransactionClient; sweeper: Sweeper }): void {
+  private sweepForever(
+    everyMs: Millis,
+    create: (client: TransactionClient) => Sweeper | LockSearch,
+    last?: { client: TransactionClient; sweeper: Sweeper | LockSearch },
+  ): void {
     this.around.timeline.after(everyMs, () => {
       const client = this.client(clientCount)
-      const sweeper = last?.client === client ? last.sweeper : new Sweeper(client.transactions)
-      const next = () => this.sweepForever(everyMs, { client, sweeper })
+      const sweeper = last?.client === client ? last.sweeper : create(client)
+      this.around.holder.keeper.expire()
+      const next = () => this.sweepForever(everyMs, create, { client, sweeper })
       client.unlessDead(sweeper.sweep()).then(next, next)
     })
   }
@@ -181,7 +228,12 @@ class Run {
   }
 
   private async areLeftovers(): Promise<boolean> {
-    const { keys } = this.client(0).transactions
+    const client = this.client(0)
+    const { keys } = client.transactions
+    const { tables } = client.activity
+    if (tables.snapshots().length > 0 || buckets.some((bucket) => tables.stateOf(bucket) < 0)) return true
+    for (const key of [...accounts, ...lists])
+      await this.workload.readPartition(client, bucketOf(key), client.partitionOf(key))
     const records = await keys.list(recordsBucket, '', 5_000).next()
     const images = await keys.list(snapshotsBucket, imageTag, 5_000).next()
     const markers = await keys.list(snapshotsBucket, markerTag, 5_000).next()

@@ -9,17 +9,20 @@ import { limits } from '../../../base/limits.js'
 import { type Random, randomBelow } from '../../../base/random.js'
 import type { Key, Millis, Partition } from '../../../base/units.js'
 import { codecs } from '../../../core/crdt/numbers.js'
-import type { ScanAnswered } from '../../../core/protocol/pages.js'
+import type { Scan } from '../../../core/protocol/pages.js'
 import { ClientPut } from '../../../core/protocol/write.js'
 import type { StoredObject } from '../../../core/versions/object.js'
-import { readBatch } from '../../../transactions/batch-read.js'
+import { isPending } from '../../../core/versions/pending.js'
+import { BatchRead } from '../../../transactions/batch-read.js'
 import { type Value, valueIn } from '../../../transactions/exact-keys.js'
+import type { ReadView } from '../../../transactions/isolated-read.js'
 import type { Row } from '../../../transactions/snapshot.js'
 import { Transaction, type TransactionCall, type Versions } from '../../../transactions/transaction.js'
+import { currentView, isQuiet } from '../../../transactions/view.js'
 import { placedValue, placeIn } from '../oracle.js'
 import { bankBucket, type TransactionClient } from './client.js'
 import type { Call, HistoryCheck, Lists } from './history.js'
-import { readAccounts } from './ranges.js'
+import { readAccounts, readBank } from './ranges.js'
 
 export type TransactionCheck =
   | HistoryCheck
@@ -27,6 +30,7 @@ export type TransactionCheck =
   | 'a snapshot is wrong'
   | 'a batch is wrong'
   | 'a range is wrong'
+  | 'a quiet bucket has a lock'
   | 'transactions leave something behind'
   | 'an invariant is broken'
 
@@ -160,12 +164,14 @@ export class TransactionWorkload {
   /** Reads the accounts as `getMany` does, and then from a snapshot, its fallback under contention. */
   private async auditBatch(timeoutMs: Millis): Promise<void> {
     const client = this.nextClient()
-    const fromSnapshot = async () => {
-      const snapshot = await client.transactions.snapshots.open(timeoutMs)
-      return snapshot.readKeys(accounts).finally(() => snapshot.close())
-    }
-    for (const read of [() => readBatch(client.transactions, accounts, timeoutMs), fromSnapshot]) {
-      const versions = await this.outcomeOf<Versions>(client, read())
+    for (const isLoop of [false, true]) {
+      const batch = new BatchRead(client.transactions, timeoutMs)
+      const read = (view: ReadView) => batch.pass(accounts, view)
+      const isConsistent = () => batch.isConsistent
+      const versions = await this.outcomeOf<Versions>(
+        client,
+        readBank(client, isLoop, { read, isConsistent }),
+      )
       if (typeof versions === 'string') return
       const balances = accounts.map((key, at) => balanceOf(key, versions[at]))
       this.checkTotal('a batch', balances, 'a batch is wrong')
@@ -305,12 +311,18 @@ export class TransactionWorkload {
     const begunAt = client.now()
     const partitions = [...new Set([...accounts, ...lists].map((key) => client.partitionOf(key)))]
     const read = async () => {
-      const snapshot = await client.transactions.snapshots.open(pageTimeoutMs)
+      const snapshot = await client.transactions.snapshots.open(undefined, pageTimeoutMs)
       const found = new Map<Key, StoredObject>()
       try {
-        for (const prefix of [bucketPrefix(bankBucket), bucketPrefix('list')]) {
-          const pages = (partition: Partition) => pagesOf(client, prefix, partition, pauseMs)
-          for await (const rows of snapshot.read(prefix, partitions, pages)) {
+        for (const bucket of [bankBucket, 'list']) {
+          for (const partition of partitions) {
+            await client.transactions.keys.sleep(pauseMs)
+            const stored = await this.readPartition(client, bucket, partition)
+            const span = { prefix: bucketPrefix(bucket), partition, after: '' }
+            const rows = await snapshot.step(
+              bucket,
+              async (view) => view.snapshot?.readSpan(span, stored) ?? stored,
+            )
             for (const { key, object } of rows) {
               if (found.has(key)) this.fail('a snapshot is wrong', `it has ${nameOf(key)} twice`)
               found.set(key, object)
@@ -318,7 +330,7 @@ export class TransactionWorkload {
           }
         }
       } finally {
-        await snapshot.close()
+        snapshot.close()
       }
       return found
     }
@@ -334,6 +346,15 @@ export class TransactionWorkload {
         lists.map((key) => found.get(key)),
       ),
     })
+  }
+
+  /** Returns the stored objects. Counts and key lists are right only if a quiet bucket has no lock. */
+  async readPartition(client: TransactionClient, bucket: string, partition: Partition): Promise<Row[]> {
+    const view = currentView(client.activity, bucket)
+    const rows = await storedRows(client, bucketPrefix(bucket), partition)
+    const locked = rows.find(({ object }) => isPending(object))
+    if (locked !== undefined && isQuiet(view)) this.fail('a quiet bucket has a lock', nameOf(locked.key))
+    return rows
   }
 
   /** Checks the snapshots and the IDs against the final lists. */
@@ -357,22 +378,18 @@ export class TransactionWorkload {
   }
 }
 
-async function* pagesOf(
-  client: TransactionClient,
-  prefix: string,
-  partition: Partition,
-  pauseMs: Millis,
-): AsyncGenerator<readonly Row[]> {
+async function storedRows(client: TransactionClient, prefix: string, partition: Partition): Promise<Row[]> {
+  const rows: Row[] = []
   const { keys } = client.transactions
   const { n, r } = client.quorumsOf()
   const scan = { type: 'scan', form: 'objects', conflicts: 'last-write-wins', isStrict: true, n, r } as const
   const begunAt = client.now()
   for (let after: string | undefined = ''; after !== undefined; ) {
-    await keys.sleep(pauseMs)
-    const message = { ...scan, prefix, partition, after, begunAt, limit: limits.walkRowsMax }
+    const message: Scan = { ...scan, prefix, partition, after, begunAt, limit: limits.walkRowsMax }
     const deadline = client.now() + pageTimeoutMs
-    const page = (await keys.retry(deadline, () => client.send(message, deadline))) as ScanAnswered
-    yield page.rows
+    const page = await keys.retry(deadline, () => client.scan(message, deadline))
+    rows.push(...page.rows)
     after = page.next
   }
+  return rows
 }

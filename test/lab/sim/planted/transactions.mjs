@@ -208,10 +208,12 @@ export const transactionBugs = [
     name: 'a range keeps its result although a key was unlocked',
     near: 5,
     faults: slow(300, 'listing'),
-    file: 'transactions/isolated-read.js',
+    file: 'transactions/view.js',
     of: 'currentView',
     found: range,
-    plant: () => () => ({ snapshot: undefined, isOutdated: () => false }),
+    plant:
+      (currentView) =>
+      (...given) => ({ ...currentView(...given), mayHaveLocks: true, isOutdated: () => false }),
   },
   {
     name: 'an index is read before the committed transactions are completed',
@@ -220,7 +222,7 @@ export const transactionBugs = [
     file: resolver,
     of: 'Resolver.completeCommitted',
     found: range,
-    plant: () => async () => {},
+    plant: () => async () => [],
   },
   {
     name: 'a snapshot of an index does not wait for the transactions in flight',
@@ -244,13 +246,92 @@ export const transactionBugs = [
     name: 'a reader joins a snapshot that is already registered',
     near: 3,
     faults: slow(1_000, 'listing'),
-    file: 'transactions/snapshot-registry.js',
+    file: 'transactions/snapshot-registration.js',
     of: 'Registration.admits',
     found: snapshot,
     plant: () =>
-      function (deadline) {
-        return !this.isClosed && deadline >= this.deadline
+      function () {
+        return !this.isClosed
       },
+  },
+  {
+    name: 'a transaction commits under a new holder without an image for a reader that is not back yet',
+    faults: { holderChanges: 3, ...slow(1_000, 'listing') },
+    file: 'runtime/snapshot-keeper.js',
+    of: 'SnapshotKeeper.openBridge',
+    found: [...snapshot, ...range],
+    plant: () =>
+      function (id) {
+        return this.table.add(0, { id, scope: 0 })
+      },
+  },
+  {
+    name: 'the sweeper of a new holder deletes the images of a reader that is not back yet',
+    faults: { holderChanges: 3, ...slow(1_000, 'listing') },
+    file: snapshots,
+    of: 'Snapshots.unused',
+    found: [...snapshot, ...range],
+    plant: () =>
+      function (images) {
+        const open = this.keys.ports.activity.tables.snapshots()
+        return images.filter((name) => !open.some(({ id }) => name.startsWith(id, 1)))
+      },
+  },
+  {
+    name: 'a reader continues before it knows the bridges that it has missed',
+    faults: { holderChanges: 3, stall: 0.1 },
+    file: 'transactions/activity.js',
+    of: 'Activity.checkResumed',
+    found: [...snapshot, ...range],
+    plant: () => () => {},
+  },
+  {
+    name: 'a snapshot reads the current objects although a transaction has started',
+    faults: slow(1_000, 'listing'),
+    file: reader,
+    of: 'Snapshot.step',
+    found: range,
+    plant: (step) =>
+      function (bucket, read) {
+        const view = this.registration.viewOf(bucket)
+        return view.mayHaveLocks ? step.call(this, bucket, read) : read(view)
+      },
+  },
+  {
+    name: 'the locks of a dead client are forgotten',
+    faults: { death: 0.02 },
+    file: 'runtime/shared/lock-table.js',
+    of: 'LockTable.abandonAllOf',
+    found: ['a quiet bucket has a lock'],
+    plant: (abandonAllOf) =>
+      function (thread) {
+        abandonAllOf.call(this, thread)
+        for (const name of this.names()) this.clearAbandoned(name, this.abandonedIn(name))
+      },
+  },
+  {
+    name: 'a reader that cannot unlock a committed key returns its old value',
+    faults: { fullDisks: 2, ...slow(1_000, 'write') },
+    file: resolver,
+    of: 'withOutcome',
+    found: [...atomicity, ...snapshot, ...range],
+    plant: (withOutcome) => (key, locked) => withOutcome(key, locked, undefined),
+  },
+  {
+    name: 'a range omits the committed keys that cannot be unlocked',
+    faults: { fullDisks: 2, ...slow(1_000, 'write') },
+    file: 'transactions/snapshot-range.js',
+    of: 'SnapshotRange.addEntriesOf',
+    found: range,
+    plant: () => async () => {},
+  },
+  {
+    name: 'a snapshot assumes that a transaction that it could not abort never commits',
+    faults: { fullDisks: 2, ...slow(3_000, 'write-record', 'listing') },
+    file: reader,
+    of: 'Snapshot.confirmUndecided',
+    found: [...snapshot, ...range],
+    plant: () => async () => {},
   },
 ].map((bug) => ({ found: atomicity, near: 1, ...bug }))
 
