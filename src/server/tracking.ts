@@ -15,6 +15,7 @@ import { timeoutOf } from '../client/option-checks.js'
 import type { BucketWatch, KeyEvent } from '../client/watch/bucket-watches.js'
 import { eventsOf } from '../client/watch/messaging.js'
 import { within } from '../runtime/threads/within.js'
+import { keyRange } from './commands/arguments.js'
 import {
   type Arguments,
   type ByteBucket,
@@ -355,13 +356,4 @@ async function startWatches(cluster: Cluster, watches: readonly BucketWatch[]): 
     ms: timeoutOf({}),
     late: () => new RingspunError('unavailable', reason),
   })
-}
-
-/** Returns the indexes of a call's first and last key, and the step. The range is empty if it has no keys. */
-function keyRange({ keys, keyCountAt }: Command, args: Arguments): readonly [number, number, number] {
-  if (keys !== undefined) return [keys[0], keys[1] < 0 ? args.length + keys[1] : keys[1], keys[2]]
-  if (keyCountAt === undefined) return [1, 0, 1]
-  // The command has not validated its arguments yet.
-  const count = Number.parseInt((args[keyCountAt] as Buffer).toString('latin1', 0, 20), 10) || 0
-  return [keyCountAt + 1, Math.min(keyCountAt + count, args.length - 1), 1]
 }

@@ -1,4 +1,4 @@
-// Parses numbers, options and expiry times from a command's arguments, with the same error messages as Redis.
+// Parses keys, numbers, options and expiry times from a command's arguments, with Redis's error messages.
 //
 // Invariant: a string that Redis rejects as a number is rejected here too.
 
@@ -6,7 +6,7 @@ import type { Millis } from '../../base/units.js'
 import type { PutOptions, ReadOptions, WriteOptions } from '../../client/api.js'
 import { expiresMax, expiresMin } from '../../client/bucket/change.js'
 import { wall } from '../../runtime/threads/clock.js'
-import type { Arguments } from './command.js'
+import type { Arguments, Command } from './command.js'
 import { CommandError, invalidExpiry, notAnInteger, syntaxError } from './errors.js'
 
 const integerForm = /^(?:0|-?[1-9][0-9]{0,18})$/
@@ -126,4 +126,13 @@ export function readOptions(args: Arguments, start: number): ReadOptions {
     else throw new CommandError(syntaxError)
   }
   return options
+}
+
+/** Returns the indexes of a call's first and last key, and the step. The range is empty if it has no keys. */
+export function keyRange({ keys, keyCountAt }: Command, args: Arguments): readonly [number, number, number] {
+  if (keys !== undefined) return [keys[0], keys[1] < 0 ? args.length + keys[1] : keys[1], keys[2]]
+  if (keyCountAt === undefined) return [1, 0, 1]
+  // The command has not validated its arguments yet.
+  const count = Number.parseInt((args[keyCountAt] as Buffer).toString('latin1', 0, 20), 10) || 0
+  return [keyCountAt + 1, Math.min(keyCountAt + count, args.length - 1), 1]
 }

@@ -137,7 +137,7 @@ export const setCommands: readonly Command[] = [
     name: 'sintercard',
     arity: -3,
     order: 'alone',
-    flags: ['readonly'],
+    flags: ['readonly', 'movablekeys'],
     keyCountAt: 1,
     run: countIntersection,
   },

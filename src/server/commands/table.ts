@@ -4,7 +4,7 @@
 import { globMatches } from '../../base/glob.js'
 import { error, map, type Reply } from '../resp/reply.js'
 import { adminCommands } from './admin.js'
-import { word } from './arguments.js'
+import { keyRange, word } from './arguments.js'
 import { clientCommands } from './client.js'
 import type { Arguments, Command, CommandTable, Session } from './command.js'
 import { authCommands, connectionCommands } from './connection.js'
@@ -76,9 +76,11 @@ function getKeys(session: Session, args: Arguments): Reply {
   if (refusalOf(command, call) !== undefined) {
     return error('ERR Invalid number of arguments specified for command')
   }
-  if (command.keys === undefined) return error('ERR The command has no key arguments')
-  const [first, last, step] = command.keys
-  const end = last < 0 ? call.length + last : last
+  const { keys, keyCountAt } = command
+  if (keys === undefined && keyCountAt === undefined) return error('ERR The command has no key arguments')
+  const [first, end, step] = keyRange(command, call)
+  if (keyCountAt !== undefined && (end < first || String(call[keyCountAt]) !== String(end - keyCountAt)))
+    return error('ERR Invalid arguments specified for command')
   return call.filter((_, at) => at >= first && at <= end && (at - first) % step === 0)
 }
 
