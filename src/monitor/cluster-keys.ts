@@ -4,6 +4,7 @@
 // a bucket fixes its properties. It sorts a listing instead of calling `range`, which would make the nodes
 // maintain an ordered list of the bucket from then on.
 
+import { isUtf8 } from 'node:buffer'
 import { setTimeout as pause } from 'node:timers/promises'
 import { inspect } from 'node:util'
 import { RingspunError } from '../base/errors.js'
@@ -85,7 +86,11 @@ export class ClusterKeys implements KeyBrowser {
     const { values, expiresAt } = await bucket.get(key)
     const siblings = values.map((value) => {
       const text = textOf(value)
-      return { text: text.slice(0, textCharactersMax), isCut: text.length > textCharactersMax }
+      return {
+        text: text.slice(0, textCharactersMax),
+        isCut: text.length > textCharactersMax,
+        type: typeOf(value),
+      }
     })
     return { siblings, expiresAt, ...(labelOf(key).isCut && { key: textOfBytes(key) }) }
   }
@@ -99,6 +104,14 @@ async function keyOf(bucket: Bucket<unknown>, id: string): Promise<Buffer | unde
     if (idOf(key) === id) return Buffer.from(key)
   }
   return undefined
+}
+
+function typeOf(value: unknown): string {
+  if (typeof value === 'string') return `string of length ${value.length}`
+  if (value instanceof Uint8Array)
+    return `byte array of length ${value.length}, shown as ${isUtf8(value) ? 'UTF-8' : 'hexadecimal'}`
+  if (value instanceof Date) return 'date'
+  return value === null ? 'null' : Array.isArray(value) ? 'array' : typeof value
 }
 
 function textOf(value: unknown): string {

@@ -97,7 +97,12 @@ export interface StoredValue {
    * The key's values, with the latest last. There are several after concurrent writes, and none if the key
    * does not exist.
    */
-  readonly siblings: readonly { readonly text: string; readonly isCut: boolean }[]
+  readonly siblings: readonly {
+    readonly text: string
+    readonly isCut: boolean
+    /** Distinguishes values with the same text, such as the number 1 and the string '1'. */
+    readonly type: string
+  }[]
   /** The expiry time in milliseconds since 1970, or 0 for never. */
   readonly expiresAt: number
 }

@@ -100,6 +100,10 @@ test('the dashboard opens on a free port, keys are shown as text, and invalid op
   expect(page).toMatchObject({ keys: [{ text: 'ann' }], cursor: undefined })
   const { siblings, expiresAt } = await keys.value('carts', page.keys[0]?.id as string)
   expect(siblings.map(({ text }) => text).sort()).toEqual(['0xff', '{ milk: 1 }'])
+  const alike = [1, '1', Buffer.from('1'), '0xff', Buffer.from('0xff'), Buffer.from([255]), null, 'null']
+  for (const value of alike) await cluster.bucket('alike').put('k', value)
+  const shown = await keys.value('alike', (await keys.keys('alike', '')).keys[0]?.id as string)
+  expect(new Set(shown.siblings.map(({ text, type }) => text + type)).size).toBe(alike.length)
   expect(expiresAt).toBeGreaterThan(Date.now())
   await expect(keys.keys('others', '')).rejects.toMatchObject({ code: 'bucket-invalid' })
   await expect(monitorCluster(cluster, { port: 0, keys: true })).rejects.toThrow(/needs a password/)

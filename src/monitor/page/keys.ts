@@ -82,7 +82,9 @@ async function valueItems(bucket: string, label: KeyPage['keys'][number]): Promi
   if (siblings.length > 1)
     items.push(element('p', `${siblings.length} siblings were written concurrently. The latest is last.`))
   if (expiresAt > 0) items.push(element('p', `Expires at ${new Date(expiresAt).toLocaleString()}.`))
-  return [...items, ...siblings.map(({ text, isCut }) => element('pre', isCut ? `${text}…` : text))]
+  for (const { text, isCut, type } of siblings)
+    items.push(element('small', type), element('pre', isCut ? `${text}…` : text))
+  return items
 }
 
 function titleOf(bucket: string): string {
