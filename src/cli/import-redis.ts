@@ -4,7 +4,7 @@
 // Invariants: a key that exists for the whole import yields an entry or a fault, or is counted in `leftOut`.
 // A key that cannot be imported does not affect other keys. A value is measured before it is fetched.
 
-import { RingspunError } from '../base/errors.js'
+import { RingspunError, withRemedy } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import { expiresMax } from '../client/bucket/change.js'
 import { type BucketRules, itemBytesMin } from '../server/import-export/entries.js'
@@ -44,6 +44,19 @@ interface Measured {
 
 type Fault = Extract<SourceLine, { readonly fault: string }>
 
+/** The general remedy names --dir, --host and --port, which select the target and not the source. */
+function withSourceRemedy(error: RingspunError): RingspunError {
+  if (error.code !== 'server-unreachable') return error
+  if (/\b(?:NOAUTH|WRONGPASS|AUTH)\b/.test(error.message))
+    return withRemedy(
+      error,
+      'check the user and password in the URL of the source, as in redis://USER:PASSWORD@HOST',
+    )
+  if (/\bNOPERM\b/.test(error.message))
+    return withRemedy(error, 'grant the Redis user +@read, +select, +cluster|slots and +cluster|nodes')
+  return withRemedy(error, 'check the host, port and database in the URL of the source; TLS needs rediss://')
+}
+
 export class RedisSource implements ImportSource {
   readonly isRereadable = false
   /** SCAN may return a key more than once. */
@@ -70,9 +83,10 @@ export class RedisSource implements ImportSource {
     let current = this.address
     // HGETALL replies with two items per field.
     const itemsMax = Math.max(limits.replyItemsMaxDefault, (2 * rules.valueBytesMax) / itemBytesMin)
-    const seed = await Pipe.open(current, replyTimeoutMs, itemsMax)
-    const pipes = [seed]
+    const pipes: Pipe[] = []
     try {
+      const seed = await Pipe.open(current, replyTimeoutMs, itemsMax)
+      pipes.push(seed)
       const topology = await topologyOf(seed, current)
       if (topology === undefined) {
         await this.noteOtherDatabases(seed)
@@ -86,10 +100,10 @@ export class RedisSource implements ImportSource {
       }
       await this.noteCluster(topology, pipes)
     } catch (error) {
-      if (error instanceof RingspunError) throw error
+      if (error instanceof RingspunError) throw withSourceRemedy(error)
       const how = error instanceof ReplyError ? 'replied' : 'could not be read'
       const reason = `${nameOf(current)} ${how}: ${(error as Error).message}`
-      throw new RingspunError('server-unreachable', reason, {}, error)
+      throw withSourceRemedy(new RingspunError('server-unreachable', reason, {}, error))
     } finally {
       for (const pipe of pipes) pipe.close()
     }

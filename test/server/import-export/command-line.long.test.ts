@@ -1,9 +1,10 @@
 // Tests `ringspun import` as a process: what it writes, refuses and reports.
 
-import { spawnSync } from 'node:child_process'
+import { execFile, spawnSync } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import { gzipSync } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { Connection, type Ended, expectRefused, serve } from '../../cli/helpers.js'
@@ -117,3 +118,21 @@ test(
   },
   msMax,
 )
+
+test('an index sorts imported prices as numbers once their type is declared', async () => {
+  const dir = temporary()
+  const cluster = await openCluster({ dir })
+  const bucket = cluster.bucket('prices', { conflicts: 'last-write-wins', indexes: { byPrice: ['price'] } })
+  const file = join(temporary(), 'prices.csv')
+  writeFileSync(file, 'shop,sku,price,"new, boxed"\na,1,263.50,yes\nb,1,97.00,no\n')
+  const words = [command, 'import', file, '--dir', dir, '--bucket', 'prices', '--key', 'shop,sku']
+  const run = async (...more: string[]) =>
+    (await promisify(execFile)(process.execPath, [...words, ...more])).stdout
+  expect(await run()).toMatch(/^Warning: "price" .* "byPrice"/m)
+  await expect(run('--types', 'price=float')).rejects.toMatchObject({ code: 64 })
+  expect(await run('--types', 'price=number,new, boxed=boolean')).not.toContain('Warning')
+  expect((await bucket.range({ index: 'byPrice', keyType: 'text', timeout: 60_000 })).entries).toMatchObject([
+    { key: 'b:1', value: { price: 97, 'new, boxed': false } },
+    { key: 'a:1', value: { price: 263.5 } },
+  ])
+})

@@ -20,13 +20,13 @@ const replies: Readonly<Record<string, string>> = {
   'HPTTL stay': '*1\r\n:-1\r\n',
 }
 
-async function startMock(): Promise<number> {
+async function startMock(refusal?: string): Promise<number> {
   const server = createServer((socket) => {
     // A request has the same form as a reply.
     const reader = new ReplyReader((request) => {
       const [name = '', key] = (request as readonly Buffer[]).map(String)
       const unknown = `-ERR unknown command '${name}', with args beginning with: '${key?.slice(0, 6)}'\r\n`
-      socket.write(replies[name] ?? replies[`${name} ${key}`] ?? unknown)
+      socket.write(refusal ?? replies[name] ?? replies[`${name} ${key}`] ?? unknown)
     })
     socket.on('data', (chunk) => reader.push(chunk))
     socket.on('error', () => {})
@@ -50,6 +50,16 @@ test('a hash with expiring fields (Redis 7.4) is reported and left out, and othe
 test('a password that the server echoes is not included in the error', async () => {
   const source = new RedisSource(`redis://:hunter2@127.0.0.1:${await startMock()}`)
   await expect(source.lines(rules).next()).rejects.toThrow(/unknown command 'AUTH'$/)
+})
+
+test.each([
+  ['NOAUTH Authentication required.', 'user and password'],
+  ['WRONGPASS invalid username-password pair', 'user and password'],
+  ['NOPERM no permissions', '+@read'],
+  ['ERR DB index is out of range', 'database in the URL'],
+])('the remedy for %s concerns the source', async (reply, remedy) => {
+  const source = new RedisSource(`redis://127.0.0.1:${await startMock(`-${reply}\r\n`)}`)
+  await expect(source.lines(rules).next()).rejects.toMatchObject({ remedy: expect.stringContaining(remedy) })
 })
 
 test('a URL given as the bucket name is quoted without its password', async () => {
