@@ -36,14 +36,14 @@ export type JobCluster = Pick<Cluster, 'bucket' | 'publish' | 'subscribe' | 'opt
  */
 export async function bullmq(
   given: JobCluster | PromiseLike<JobCluster>,
-  { bucket = 'bullmq' }: BullmqOptions = {},
+  settings?: BullmqOptions,
 ): Promise<BackendFactory<RingspunBackend, NoConnection>> {
   checkPeerVersion('bullmq')
   warnOfDefaultRedis()
   const cluster = await given
   if (typeof cluster?.subscribe !== 'function')
     throw new RingspunError('option-invalid', 'bullmq takes a cluster: pass what Cluster.open returns')
-  const store = new JobStore(cluster, bucket)
+  const store = new JobStore(cluster, settings?.bucket ?? 'bullmq')
   const wire = new Wire(cluster, store.tag)
   await wire.open()
   const queues = new SharedQueues(store, wire)

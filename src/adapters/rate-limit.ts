@@ -50,8 +50,9 @@ function hitsOf({ hits, endsAt }: Count): Hits {
  */
 export function expressRateLimitStore(
   bucket: BucketSource,
-  { prefix = '' }: RateLimitOptions = {},
+  options?: RateLimitOptions,
 ): ExpressRateLimitStore {
+  const prefix = options?.prefix ?? ''
   const counts = new RateCounts(bucket, 'expressRateLimitStore', prefix)
   let windowMs = windowMsDefault
   return {
@@ -59,8 +60,8 @@ export function expressRateLimitStore(
     get prefix() {
       return `${counts.bucketName ?? ''}:${prefix}`
     },
-    init: (options) => {
-      windowMs = options.windowMs
+    init: (limiter) => {
+      windowMs = limiter.windowMs
     },
     get: async (key) => {
       const count = await counts.get(key)
@@ -172,11 +173,11 @@ function reply(counted: Promise<Count | undefined>, answer: Answer): void {
  */
 export function fastifyRateLimitStore(
   bucket: BucketSource,
-  { prefix = '' }: RateLimitOptions = {},
+  options?: RateLimitOptions,
 ): new (
   parameters: Any,
 ) => FastifyRateLimitStore {
-  const counts = new RateCounts(bucket, 'fastifyRateLimitStore', prefix)
+  const counts = new RateCounts(bucket, 'fastifyRateLimitStore', options?.prefix ?? '')
   return class extends FastifyStore {
     constructor(parameters: Parameters) {
       super(counts, parameters, '')

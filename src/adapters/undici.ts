@@ -92,7 +92,7 @@ export interface UndiciStoreOptions {
 export function undiciStore(of: BucketSource, options: UndiciStoreOptions = {}): UndiciStore {
   checkPeerVersion('undici')
   const responses = new Responses(of)
-  const { bodyBytesMax = 1_000_000 } = options
+  const bodyBytesMax = options?.bodyBytesMax ?? 1_000_000
   return {
     get: (request) => responses.find(request),
     createWriteStream(request, value) {

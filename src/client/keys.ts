@@ -88,6 +88,11 @@ export function isReservedName(name: string): boolean {
   return !isStoredName(name) && reservedName.test(name)
 }
 
+/** Like `keyText`, but a prefix may be empty or absent. */
+export function prefixText(prefix: KeyInput = ''): string {
+  return prefix === '' || (isBytes(prefix) && prefix.length === 0) ? '' : keyText(prefix)
+}
+
 /** Returns the user's key as a binary string. Throws `key-invalid`, `key-empty` or `key-too-large`. */
 export function keyText(key: KeyInput): string {
   let bytes: string

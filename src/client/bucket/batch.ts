@@ -5,7 +5,7 @@ import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import type { PrefixOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
-import { describe } from '../keys.js'
+import { describe, prefixText } from '../keys.js'
 import { checkOptions, timeoutOf } from '../option-checks.js'
 import { countReachable } from './count.js'
 import { prefixShape } from './scan.js'
@@ -74,7 +74,7 @@ const countMsMax: Millis = 5_000
 export async function clear(bucket: Cleared, core: ClusterCore, options: PrefixOptions): Promise<number> {
   checkOptions(options, prefixShape, 'clear')
   const { prefix, signal } = options
-  if (prefix !== undefined && prefix.length > 0) return clearBucket(bucket, core, options)
+  if (prefixText(prefix) !== '') return clearBucket(bucket, core, options)
   const timeout = Math.min(timeoutOf(options), countMsMax)
   const keys = await countReachable(bucket, core, { ...options, timeout })
   core.requests.check(signal)

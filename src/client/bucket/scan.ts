@@ -23,7 +23,7 @@ import type {
   ScanPage,
 } from '../api.js'
 import type { ClusterCore, PartitionCursor } from '../core.js'
-import { keyText, userKey } from '../keys.js'
+import { prefixText, userKey } from '../keys.js'
 import {
   checkFlag,
   checkInteger,
@@ -114,8 +114,7 @@ export function entryMaker<T, K extends keyof KeyTypes>(
 
 /** Returns the internal prefix of a listing: the bucket's prefix, followed by the user's. */
 export function internalPrefix(bucket: Scanned, prefix: KeyInput | undefined): string {
-  const isEmpty = prefix === undefined || (prefix as { readonly length?: unknown }).length === 0
-  return isEmpty ? bucket.prefix : bucket.prefix + keyText(prefix)
+  return bucket.prefix + prefixText(prefix)
 }
 
 async function readPage<T, K extends keyof KeyTypes>(

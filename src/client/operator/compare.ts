@@ -22,7 +22,7 @@ export function repairReplicas(
   copies: number,
   options: CompareOptions,
 ): Promise<Comparison> {
-  return compare(core, copies, 'repair', options, true, options.deep ?? false)
+  return compare(core, copies, 'repair', options)
 }
 
 export function verifyReplicas(
@@ -30,18 +30,18 @@ export function verifyReplicas(
   copies: number,
   options: CompareOptions,
 ): Promise<Comparison> {
-  return compare(core, copies, 'verify', options, false, options.deep ?? true)
+  return compare(core, copies, 'verify', options)
 }
 
 async function compare(
   core: ClusterCore,
   copies: number,
-  method: string,
+  method: 'repair' | 'verify',
   options: CompareOptions,
-  repairs: boolean,
-  deep: boolean,
 ): Promise<Comparison> {
   checkOptions(options, { ...requestShape, deep: onUse }, method)
+  const repairs = method === 'repair'
+  const deep = options.deep ?? !repairs
   checkFlag('deep', deep)
   const { signal } = options
   const begun = now()

@@ -27,7 +27,7 @@ import type { Machine } from '../../runtime/threads/machine.js'
 import { corruptFile, type DataDirectory, ringFile } from '../../storage/data-directory.js'
 import type { JoinOptions, PlanOptions } from '../api-operator.js'
 import type { Plan } from '../api-reports.js'
-import { checkInteger, checkOptions, onUse } from '../option-checks.js'
+import { checkInteger, checkOptions, invalidOption, onUse } from '../option-checks.js'
 
 /**
  * The delay between adopting a ring without a node and stopping that node. By then, all threads use the new
@@ -287,13 +287,14 @@ export class Membership {
     const joins =
       typeof options.join === 'number'
         ? Array.from({ length: checkInteger('join', options.join, 1, limits.nodesMax) }, () => ({}))
-        : (options.join ?? [])
+        : listOf('join', options.join)
     for (const join of joins) changes.push({ kind: 'join', node: fresh(), ...memberOf(join) })
-    for (const node of options.leave ?? []) changes.push({ kind: 'leave', node })
-    for (const { node, ...successor } of options.replace ?? []) {
+    for (const node of listOf('leave', options.leave)) changes.push({ kind: 'leave', node })
+    for (const { node, ...successor } of listOf('replace', options.replace)) {
       changes.push({ kind: 'replace', node, successor: fresh(), ...memberOf(successor) })
     }
-    for (const { node, weight } of options.weight ?? []) changes.push({ kind: 'weight', node, weight })
+    for (const { node, weight } of listOf('weight', options.weight))
+      changes.push({ kind: 'weight', node, weight })
     return changes
   }
 
@@ -353,6 +354,13 @@ interface Staged {
  * end of an earlier change.
  */
 const begunMsMax: Millis = 60_000
+
+function listOf<T>(name: string, given: Iterable<T> | undefined): T[] {
+  const items = given ?? []
+  const list = typeof items === 'object' && Symbol.iterator in items ? [...items] : undefined
+  if (list?.every((item) => item !== null && item !== undefined)) return list
+  throw invalidOption(name, 'an array of nodes', given)
+}
 
 function memberOf(join: JoinOptions): { weight: number; host: string; zone: string } {
   checkOptions(join, { weight: onUse, host: onUse, zone: onUse }, 'join')

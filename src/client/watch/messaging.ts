@@ -9,7 +9,7 @@ import type { Cluster, RequestOptions } from '../api.js'
 import type { BucketEvent, ChannelMessage, WatchedKeys, WatchOptions } from '../api-events.js'
 import { isBytes } from '../call-arguments.js'
 import type { ClusterCore } from '../core.js'
-import { describe, keyText } from '../keys.js'
+import { describe, prefixText } from '../keys.js'
 import { abortSignal, checkOptions, oneOf, onUse, requestShape } from '../option-checks.js'
 import type { BucketWatch } from './bucket-watches.js'
 import type { ChannelListener, ClientEvents } from './client-events.js'
@@ -93,7 +93,7 @@ export function watchBucket<K extends keyof WatchedKeys>(
   options: WatchOptions<K>,
 ): AsyncIterableIterator<BucketEvent<WatchedKeys[K]>> {
   checkOptions(options, shape, 'watch')
-  const { prefix = '', keyType, signal } = options
+  const { prefix, keyType, signal } = options
   const isText = keyType === 'text'
   core.requests.check(undefined)
   const queue = new EventQueue<BucketEvent<WatchedKeys[K]>>((full) => {
@@ -102,7 +102,7 @@ export function watchBucket<K extends keyof WatchedKeys>(
   })
   const watch: BucketWatch = {
     bucket,
-    prefix: prefix.length === 0 ? '' : keyText(prefix),
+    prefix: prefixText(prefix),
     isActive: false,
     emit(event) {
       if (event.type === 'clear') queue.push({ type: 'clear' })

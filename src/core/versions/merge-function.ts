@@ -44,7 +44,7 @@ export function checkMerge<T>(
   samples: readonly T[],
   options: { readonly equal?: (a: T, b: T) => boolean } = {},
 ): void {
-  const equal = options.equal ?? isDeepStrictEqual
+  const equal = options?.equal ?? isDeepStrictEqual
   const checkLaw = (law: string, left: T, right: T, of: readonly T[]) => {
     if (equal(left, right)) return
     const shown = of.map((value) => truncate(textOf(value))).join(', ')
