@@ -18,6 +18,12 @@ export interface Said {
   readonly text?: string
 }
 
+interface MemberOptions {
+  readonly uid?: number
+  /** The URL from which the process imports ringspun. */
+  readonly entry?: string
+}
+
 export class Member {
   readonly child: ChildProcess
   private readonly calls = new Map<number, (said: Said) => void>()
@@ -25,8 +31,8 @@ export class Member {
   /** Called with every message that is not a response to a command. */
   onMessage: (message: object) => void = () => {}
 
-  private constructor(options: { readonly uid?: number }) {
-    this.child = fork(script, [url], { ...options, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
+  private constructor({ entry = url, ...options }: MemberOptions) {
+    this.child = fork(script, [entry], { ...options, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
     this.child.on('message', (message: Said & { readonly call?: number }) => {
       if (message.call === undefined) return this.onMessage(message)
       this.calls.get(message.call)?.(message)
@@ -35,7 +41,7 @@ export class Member {
     onTestFinished(() => void this.child.kill('SIGKILL'))
   }
 
-  static async start(options: { readonly uid?: number } = {}): Promise<Member> {
+  static async start(options: MemberOptions = {}): Promise<Member> {
     const member = new Member(options)
     await once(member.child, 'message')
     return member
@@ -116,9 +122,9 @@ export function sharedDirectory(): string {
 }
 
 /** Starts processes that all open the same directory at the same time. */
-export async function openMembers(count: number, given: Partial<SharedClusterOptions> = {}) {
+export async function openMembers(count: number, given: Partial<SharedClusterOptions> = {}, entry = url) {
   const dir = given.dir ?? sharedDirectory()
-  const members = await Promise.all(Array.from({ length: count }, () => Member.start()))
+  const members = await Promise.all(Array.from({ length: count }, () => Member.start({ entry })))
   const all = { ...options, dir, shared: { lingerMs: 0 }, ...given }
   await Promise.all(members.map((member) => member.do('open', { options: all })))
   return { dir, members }

@@ -11,12 +11,14 @@ import type { BucketProperties, ClusterStatus } from '../../dist/index.js'
 import { Cluster } from '../../dist/index.js'
 import { openCluster, quick, refusalOf, temporary, until } from '../runtime/threads/cluster-helpers.js'
 import { replaceFile } from '../storage/replace-file.js'
+import { buildWithoutAntiEntropy } from '../support/without-anti-entropy.mjs'
 import { holderOf, isRunning, killHolder, Member, openMembers, options, sharedDirectory } from './members.js'
 
 type Two = [Member, Member]
 
 test('processes that open a directory concurrently share one holder, which exits after the last of them closes', async () => {
-  const { dir, members } = await openMembers(4)
+  const dist = await buildWithoutAntiEntropy(temporary())
+  const { dir, members } = await openMembers(4, {}, `${dist}/ringspun.js`)
   const [one, two, three] = members as [Member, Member, Member]
   const pid = holderOf(dir)
   expect(isRunning(pid)).toBe(true)
@@ -30,11 +32,13 @@ test('processes that open a directory concurrently share one holder, which exits
   await Promise.all(
     [1, 2, 3].map((i) => members[i]?.do('put', { name: 'others', key: `key ${i}`, value: i })),
   )
+  await expect.poll(() => one.do('verify')).toBe(true)
   expect(await one.do('keys', { name: 'others' })).toEqual(['key 1', 'key 2', 'key 3'])
   expect(await two.do('clear', { name: 'others' })).toBe(3)
   expect(await one.do('count', { name: 'others' })).toBe(0)
   expect(await one.say('aborted')).toMatchObject({ code: 'aborted' })
   await expect.poll(() => one.do('verify')).toBe(true)
+  expect(await one.do('status')).toMatchObject({ nodes: Array(3).fill({ compared: 0 }) })
   const states = async () => ((await one.do('status')) as ClusterStatus).nodes.map(({ state }) => state)
   await expect.poll(states).toEqual(['up', 'up', 'up'])
   await Promise.all(members.map((member) => member.do('close')))

@@ -2,20 +2,21 @@
 // atomically.
 
 import fc from 'fast-check'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { framesOf, linesOf } from '../../../dist/cli/export.js'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
 import { backupOf } from '../../../dist/client/operator/backup.js'
 import { importLines, splitLines } from '../../../dist/server/import-export/import-lines.js'
 import type { Bucket } from '../../../src/client/api.js'
-import { all, openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
+import { all, openCluster, quick, temporary } from '../../runtime/threads/cluster-helpers.js'
 import { runs } from '../../support/runs.js'
+import { buildWithoutAntiEntropy } from '../../support/without-anti-entropy.mjs'
 import { propertyName, storableValue } from './helpers.js'
 
 const lines = (...entries: readonly object[]) => entries.map((entry) => Buffer.from(JSON.stringify(entry)))
 
-async function exported(cluster: LocalCluster, bucket: string): Promise<Buffer[]> {
-  const chunks = await all(linesOf(framesOf(backupOf(cluster, bucket)), bucket, { keys: 0 }))
+async function exported(cluster: LocalCluster, bucket: string, backup = backupOf): Promise<Buffer[]> {
+  const chunks = await all(linesOf(framesOf(backup(cluster, bucket)), bucket, { keys: 0 }))
   return splitLines(Buffer.concat(chunks)).sort(Buffer.compare)
 }
 
@@ -37,7 +38,12 @@ async function store(bucket: Bucket<unknown>, key: Buffer, what: Stored, expires
 }
 
 test('any storable value survives export and import, whatever its key held before', async () => {
-  const cluster = await openCluster()
+  const dist = await buildWithoutAntiEntropy(temporary())
+  const { Cluster } = await import(`${dist}/index.js`)
+  const { importLines } = await import(`${dist}/server/import-export/import-lines.js`)
+  const { backupOf } = await import(`${dist}/client/operator/backup.js`)
+  const cluster: LocalCluster = await Cluster.open(quick)
+  onTestFinished(() => cluster.close())
   const [from, to] = [cluster.bucket('from'), cluster.bucket('to')]
   const expiry = fc.option(fc.integer({ min: 4e12, max: 2e14 }), { nil: undefined })
   const cases = fc
@@ -53,20 +59,21 @@ test('any storable value survives export and import, whatever its key held befor
     await Promise.all(some.map(({ key, now, expiresAt }) => store(from, key, now, expiresAt)))
     await Promise.all(some.map(({ key, before }) => store(to, key, before)))
   }
-  const original = await exported(cluster, 'from')
+  const original = await exported(cluster, 'from', backupOf)
   const { length } = cases
   expect(await importLines(cluster, 'to', original)).toMatchObject({
     written: length,
     replaced: length,
     faults: [],
   })
+  // A write is acknowledged before its third replica has it. No read has repaired anything yet.
+  await expect.poll(() => cluster.verify()).toMatchObject({ equal: true })
+  expect(cluster.status().nodes.map(({ compared }) => compared)).toEqual([0, 0, 0])
   for (const { key } of cases) {
     const [a, b] = await Promise.all([from.get(key), to.get(key)])
     expect([b.values, b.expiresAt]).toStrictEqual([a.values, a.expiresAt])
   }
-  expect((await exported(cluster, 'to')).map(String)).toEqual(original.map(String))
-  // A write is acknowledged before its third replica has it.
-  await expect.poll(() => cluster.verify()).toMatchObject({ equal: true })
+  expect((await exported(cluster, 'to', backupOf)).map(String)).toEqual(original.map(String))
 }, 300_000)
 
 test.each([{ conflicts: 'siblings' }, { conflicts: 'last-write-wins' }, { exact: true }] as const)(
