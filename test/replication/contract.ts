@@ -17,7 +17,7 @@ const newKey = () => `contract-key-${String(++lastKey).padStart(9, '0')}`
 const bytesOf = (value: string) => Buffer.from(value)
 
 async function until(isSo: () => boolean): Promise<void> {
-  while (!isSo()) await new Promise((resolve) => setTimeout(resolve, 5))
+  await expect.poll(isSo, { interval: 5, timeout: 120_000 }).toBe(true)
 }
 
 /** Watches a home, and records its notifications. */

@@ -1,25 +1,32 @@
 // A test is retried after a timeout, and never after a wrong result.
 
-import { describe, expect, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { RingspunError } from '../../src/base/errors.js'
 import { until } from '../runtime/threads/cluster-helpers.js'
 
 describe('with retries allowed', { retry: 2 }, () => {
-  const timeouts = {
+  const timeOut = () => Promise.reject(new RingspunError('deadline', 'no response'))
+  const wrongResults = {
+    'an assertion': () => expect(1).toBe(2),
     'expect.poll': () => expect.poll(() => 1, { timeout: 5 }).toBe(2),
     'vi.waitFor': () => vi.waitFor(() => expect(1).toBe(2), 5),
+    'vi.waitUntil': () => vi.waitUntil(() => false, 5),
     until: () => until('never', () => false, 5),
-    'a request': () => Promise.reject(new RingspunError('deadline', 'no response')),
+    'an assertion whose cleanup times out': () => {
+      onTestFinished(timeOut)
+      expect(1).toBe(2)
+    },
   }
-  const tries = new Map<string, number>()
-  const isFirstTry = (name: string) => tries.set(name, (tries.get(name) ?? 0) + 1).get(name) === 1
 
-  test.for(Object.entries(timeouts))('a timeout of %s is retried', async ([name, timeOut], { task }) => {
-    if (isFirstTry(name)) await timeOut()
+  test('a request that times out is retried', async ({ task }) => {
+    if (!task.result?.retryCount) await timeOut()
     expect(task.result?.retryCount).toBe(1)
   })
 
-  test.fails('a failed assertion is not retried', () => {
-    expect(isFirstTry('assertion')).toBe(false)
-  })
+  // A second try would pass, which `test.fails` reports as a failure.
+  for (const [name, fail] of Object.entries(wrongResults)) {
+    test.fails(`a wrong result in ${name} is not retried`, async ({ task }) => {
+      if (!task.result?.retryCount) await fail()
+    })
+  }
 })

@@ -1,8 +1,6 @@
 // Decides which failures CI may retry, and names the tests that passed only on a retry. A busy machine can
-// make a test on real threads time out. Any other failure may be a race, which a retry would hide.
-
-/** The cause that `expect.poll` adds to its last failure. setup.ts adds it for `vi.waitFor` too. */
-export const waitTimedOut = 'Matcher did not succeed in time.'
+// make a test on real threads time out. Any other failure may be a race, which a retry would hide. This
+// includes a poll that gives up, because the last value that it saw was wrong.
 
 interface Failure {
   readonly message?: string
@@ -10,10 +8,10 @@ interface Failure {
   readonly cause?: unknown
 }
 
-/** Whether time ran out for a test, a hook, a wait for some state, or a request. */
+/** Whether time ran out for a test, a hook, a command or a request. */
 export function isTimeout({ message = '', code, cause }: Failure): boolean {
   if (/^((Test|Hook) timed out in|timed out after) \d+ ?ms/.test(message)) return true
-  if (code === 'deadline' || code === 'expired' || message === waitTimedOut) return true
+  if (code === 'deadline' || code === 'expired') return true
   return typeof cause === 'object' && cause !== null && isTimeout(cause)
 }
 

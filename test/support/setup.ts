@@ -1,10 +1,10 @@
 // Runs before each test file.
 
 import fc from 'fast-check'
-import { afterAll, beforeEach, expect, inject, vi } from 'vitest'
+import { afterAll, beforeEach, expect, inject } from 'vitest'
 import { setCodeFolder } from '../../src/runtime/threads/ready-threads.js'
 import { endFile } from './end-of-file.js'
-import { isTimeout, waitTimedOut } from './retried.js'
+import { isTimeout } from './retried.js'
 
 // Property tests draw the same cases in every run, so a commit passes or fails on every machine alike.
 // `RINGSPUN_RUNS=50` draws more cases (see runs.ts).
@@ -16,21 +16,12 @@ setCodeFolder(inject('codeFolder'))
 
 afterAll(endFile)
 
-// A wrong result fails at once. The configuration file cannot pass a function as the condition.
+// Vitest passes only the last error to the condition, so a timeout during cleanup would excuse a wrong result
+// before it. The configuration file cannot pass a function as the condition.
 beforeEach(({ task }) => {
-  if (typeof task.retry === 'number') task.retry = { count: task.retry, condition: isTimeout }
+  const condition = () => task.result?.errors?.every(isTimeout) === true
+  if (typeof task.retry === 'number') task.retry = { count: task.retry, condition }
 })
-
-// Files share a process, so this runs repeatedly on the same `vi`.
-if (vi.waitFor.name !== 'waitForMarked') {
-  const { waitFor } = vi
-  vi.waitFor = function waitForMarked(callback, options) {
-    return waitFor(callback, options).catch((error: Error) => {
-      error.cause ??= new Error(waitTimedOut)
-      throw error
-    })
-  }
-}
 
 const bytesOf = ({ buffer, byteOffset, byteLength }: ArrayBufferView) =>
   Buffer.from(buffer, byteOffset, byteLength)

@@ -53,11 +53,11 @@ export async function refusalOf(options: ClusterOptions): Promise<RingspunError>
   return error as RingspunError
 }
 
-/** Resolves when the condition holds, and rejects after `msMax` otherwise. */
+/** Resolves when the condition holds, and rejects after `msMax` otherwise. CI does not retry that. */
 export async function until(what: string, holds: () => boolean, msMax = 30_000): Promise<void> {
   const end = performance.now() + msMax
   while (!holds()) {
-    if (performance.now() > end) throw new Error(`timed out after ${msMax} ms: ${what}`)
+    if (performance.now() > end) throw new Error(`still false after ${msMax} ms: ${what}`)
     await new Promise((resolve) => setTimeout(resolve, 5))
   }
 }

@@ -63,7 +63,7 @@ test('attached threads also use a node that joins later', async () => {
   await cluster.admin.commit()
   await until('the ring has settled', () => !cluster.admin.transfers().isChanging, 60_000)
   const seen = async () => ((await hand.do('status')) as ClusterStatus).nodes.length
-  while ((await seen()) < 4) await new Promise((resolve) => setTimeout(resolve, 10))
+  await expect.poll(seen).toBeGreaterThanOrEqual(4)
   for (let i = 0; i < 50; i++) {
     expect(await hand.do('get', { key: `k${i}`, options: { r: 3 } })).toBe(String(i))
     await hand.do('put', { key: `k${i}`, value: `again ${i}`, options: { w: 3 } })

@@ -64,7 +64,7 @@ test('a thread finds its cluster in an application that has loaded the library t
 /** Resolves when that thread has the bucket's new r. */
 async function heard(hand: CommandWorker, r: number): Promise<void> {
   const known = async () => ((await hand.do('properties', { name: 'carts' })) as BucketProperties).r
-  while ((await known()) !== r) await new Promise((resolve) => setTimeout(resolve, 5))
+  await expect.poll(known, { interval: 5 }).toBe(r)
 }
 
 test('any thread can set the properties of a bucket, and they take effect in all threads', async () => {

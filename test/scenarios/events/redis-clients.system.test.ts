@@ -51,7 +51,7 @@ test('the client-side cache of node-redis is invalidated by writes, expiry and F
   await reader.connect()
   const bucket = cluster.bucket<string>('default')
   const sees = async (value: string | null) => {
-    while ((await reader.get('k')) !== value) await new Promise((resolve) => setImmediate(resolve))
+    await expect.poll(() => reader.get('k'), { interval: 1 }).toBe(value)
   }
   await writer.set('k', '1')
   await sees('1')

@@ -27,7 +27,7 @@ test('hints for a node that has left the cluster can be paused, resumed and drop
   await until('the hints are dropped', () => cluster.status().nodes.every(({ hints }) => hints === 0))
   await admin.resumeHints(2)
   // A node removes its record of the owner at the next delivery, when it finds no hints.
-  while ((await owners()).size > 0) await new Promise((resolve) => setTimeout(resolve, 20))
+  await expect.poll(async () => (await owners()).size).toBe(0)
   // At this point the cluster has no record of node 2.
   await expect(admin.dropHints(2)).rejects.toThrow('node must be the number of a node (1 3 4), got 2')
 })
