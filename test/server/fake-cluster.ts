@@ -364,7 +364,7 @@ class FakeBucket implements Bucket<Uint8Array> {
   }
 
   inBatches(read) {
-    return read(this)
+    return read({ mayHaveLocks: false, isOutdated: () => false, getMany: (keys) => this.getMany(keys) })
   }
 
   putMany(
