@@ -53,7 +53,8 @@ function openAt<T>(
   const settings = new CacheSettings(core.caches.options, name, options.codec)
   const keep = options.keep ?? settings.keep ?? keepOfBucket(cluster, bucket)
   if (keep === 'restart') checkDisk("a cache with keep 'restart'", core.diskless)
-  const durability = keep === 'restart' ? 'os' : 'memory'
+  // Loads do not wait for the disk (dw = 0). Removals do, or a power failure would bring old values back.
+  const durability = keep === 'restart' ? 'disk' : 'memory'
   const memory = options.memory === undefined ? {} : { memory: options.memory }
   const values = cluster.storedBucket<Uint8Array>(bucket, { ...single, ...memory, durability })
   const outcomes = cluster.storedBucket<Uint8Array>(outcomesBucket, single)
