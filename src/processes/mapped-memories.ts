@@ -14,7 +14,6 @@ import {
 } from '../base/system/shared-memory.js'
 import type { MemoryName } from '../base/system/shared-pages.js'
 import { koffiBinaries } from '../program.js'
-import { statusTableBytes } from '../runtime/shared/status-table.js'
 import type { MemoryNames } from './socket-port.js'
 
 export const mappedMemories: MemoryNames = {
@@ -38,7 +37,7 @@ export interface OfferedMemory {
  * possible.
  */
 export function offerMemories(folder: string): OfferedMemory {
-  offerMemory(folder, statusTableBytes)
+  offerMemory(folder)
   const memory = createSharedMemory('clock', 8)
   return { memory, name: describeMemory(memory) as MemoryName }
 }

@@ -18,7 +18,7 @@ async function offered(load, use) {
   const memory = await load('base/system/shared-memory.js')
   const directory = mkdtempSync(join(tmpdir(), 'ringspun-memory-'))
   try {
-    const withdraw = memory.offerMemory(directory, 4096)
+    const withdraw = memory.offerMemory(directory)
     const said = await use(memory)
     withdraw()
     return said

@@ -17,6 +17,7 @@ export interface Libc {
   fcntl(file: number, command: number, value: number): number
   /** `fcntl` with a pointer argument. */
   fcntlPointer(file: number, command: number, value: Int16Array): number
+  fallocate(file: number, mode: number, from: number, bytes: number): number
   /** `posix_fallocate`. Returns an error number, or 0 on success. */
   posixFallocate(file: number, from: number, bytes: number): number
   /**
@@ -63,6 +64,7 @@ function load(): Libc {
     memfdCreate: library.func('int memfd_create(const char *name, unsigned int flags)'),
     fcntl: (file, command, value) => fcntl(file, command, 'int', value) as number,
     fcntlPointer: (file, command, value) => fcntl(file, command, 'void *', value) as number,
+    fallocate: library.func('int fallocate(int file, int mode, int64_t from, int64_t bytes)'),
     posixFallocate: library.func('int posix_fallocate(int file, int64_t from, int64_t bytes)'),
     open: library.func('int open(const char *path, int flags)'),
     close: library.func('int close(int file)'),

@@ -16,13 +16,20 @@ import {
   statSync,
   unlinkSync,
   writeFileSync,
-  writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
 import { version } from '../../version.js'
+import { createFenceFile, type FenceFile, fenceBytes, removeFenceFile } from './fence-file.js'
 import { nodeProcess, runtime } from './node-process.js'
-import { MemoryFile, type MemoryName, nameOf, replacePages, tryPages } from './shared-pages.js'
-import { createStatusFile, removeStatusFile, type StatusFile } from './status-file.js'
+import {
+  MemoryFile,
+  type MemoryName,
+  nameOf,
+  replaceEndReadOnly,
+  replacePages,
+  tryPages,
+  tryReadOnlyPages,
+} from './shared-pages.js'
 
 /** The purpose of a shared memory region. */
 export type SharedMemoryName =
@@ -77,8 +84,8 @@ interface Offer {
    * descriptors.
    */
   readonly common: MemoryFile
-  /** The file for the status table, until that table is created and takes it over. */
-  statusFile: StatusFile | undefined
+  /** The fence file, until the status table is created and takes it over. */
+  fenceFile: FenceFile | undefined
   readonly directory: string
   readonly since: number
   /** The memory that the previous holder process left behind. */
@@ -107,29 +114,25 @@ export function canMapMemory(): string | undefined {
 
 /**
  * Lets other processes of the same user map the memory that this thread creates, until the returned function
- * is called. `directory` is the folder for these processes within the data directory, and `statusBytes` is
- * the size of the status table. Throws if memory cannot be shared, which includes a disk with no space for
- * the status table.
+ * is called. `directory` is the folder for these processes within the data directory. Throws if memory
+ * cannot be shared, which includes a disk with no space for the fence file.
  */
-export function offerMemory(directory: string, statusBytes: number): () => void {
+export function offerMemory(directory: string): () => void {
   const obstacle = canMapMemory()
   if (obstacle !== undefined) throw new Error(obstacle)
-  const statusFile = createStatusFile(directory, statusBytes)
-  try {
-    tryPages(() => allocate(8), statusFile.descriptor)
-    writeSync(statusFile.descriptor, new Uint8Array(8), 0, 8, 0)
-  } catch (error) {
-    removeStatusFile(statusFile)
-    throw error
-  }
+  const fenceFile = newFenceFile(directory)
   const kept = findKeptMemory(directory)
-  const made: Offer = { common: new MemoryFile(), statusFile, directory, since: Date.now(), kept }
+  const made: Offer = { common: new MemoryFile(), fenceFile, directory, since: Date.now(), kept }
   offer = made
   return () => {
     if (offer === made) offer = undefined
     made.common.close()
-    if (made.statusFile !== undefined) removeStatusFile(made.statusFile)
+    if (made.fenceFile !== undefined) removeFenceFile(made.fenceFile)
   }
+}
+
+function newFenceFile(directory: string): FenceFile {
+  return createFenceFile(directory, (descriptor) => tryReadOnlyPages(allocate(8), descriptor))
 }
 
 /**
@@ -142,13 +145,6 @@ const dropped = new FinalizationRegistry((close: () => void) => close())
 function share(name: SharedMemoryName, memory: SharedArrayBuffer, made: Offer): MemoryName {
   const { common, directory, since } = made
   const bytes = memory.byteLength
-  if (name === 'status table') {
-    const { descriptor } = made.statusFile ?? createStatusFile(directory, bytes)
-    made.statusFile = undefined
-    dropped.register(memory, () => closeSync(descriptor))
-    replacePages(memory, descriptor, 0)
-    return nameOf(descriptor, 0, bytes)
-  }
   // A wiped node gets a new object buffer. With a separate file, the old buffer's pages are freed once that
   // file is closed.
   const hasOwnFile = keptNames.has(name)
@@ -157,6 +153,12 @@ function share(name: SharedMemoryName, memory: SharedArrayBuffer, made: Offer): 
   const from = file.add(bytes)
   replacePages(memory, file.descriptor, from)
   const place = nameOf(file.descriptor, from, bytes)
+  if (name === 'status table') {
+    const { descriptor } = made.fenceFile ?? newFenceFile(directory)
+    made.fenceFile = undefined
+    dropped.register(memory, () => closeSync(descriptor))
+    return { ...place, fence: nameOf(descriptor, 0, fenceBytes) }
+  }
   return hasOwnFile ? { ...place, keeping: { kind: name, directory, since } } : place
 }
 
@@ -234,7 +236,19 @@ export function openMemory(name: MemoryName): SharedArrayBuffer {
 }
 
 /** Maps the pages of a file that another process has open. */
-function mapFile({ path, file, from, bytes }: MemoryName): { memory: SharedArrayBuffer; descriptor: number } {
+function mapFile(name: MemoryName): { memory: SharedArrayBuffer; descriptor: number } {
+  const { from, bytes, fence } = name
+  const memory = allocate(bytes)
+  const descriptor = openFile(name, (file) => {
+    replacePages(memory, file, from)
+    if (fence !== undefined)
+      closeSync(openFile(fence, (other) => replaceEndReadOnly(memory, fence.bytes, other)))
+  })
+  return { memory, descriptor }
+}
+
+/** Opens a file of another process, calls `map` with its descriptor, and returns that descriptor. */
+function openFile({ path, file, from, bytes }: MemoryName, map: (descriptor: number) => void): number {
   const gone = `the process that created ${path} has exited, or is not visible from here`
   // Check the inode before opening, because opening an unrelated device or pipe could have side effects.
   if (statSync(path, { throwIfNoEntry: false })?.ino !== file) throw new Error(gone)
@@ -242,9 +256,8 @@ function mapFile({ path, file, from, bytes }: MemoryName): { memory: SharedArray
   try {
     const { ino, size } = fstatSync(descriptor)
     if (ino !== file || size < from + bytes) throw new Error(gone)
-    const memory = allocate(bytes)
-    replacePages(memory, descriptor, from)
-    return { memory, descriptor }
+    map(descriptor)
+    return descriptor
   } catch (error) {
     closeSync(descriptor)
     throw error

@@ -32,6 +32,8 @@ export interface MemoryName {
   readonly bytes: number
   /** Set for a region that the next holder process may want (shared-memory.ts). */
   readonly keeping?: { readonly kind: string; readonly directory: string; readonly since: number }
+  /** Set for the status table: the file to map over its end (fence-file.ts). */
+  readonly fence?: MemoryName
 }
 
 function system(): Libc {
@@ -55,13 +57,25 @@ const lost: SharedArrayBuffer[] = []
 
 /** Replaces the pages of a new buffer, which no other thread may know yet. */
 export function replacePages(memory: SharedArrayBuffer, file: number, from: number): void {
+  mapEnd(memory, memory.byteLength, PROT_READ | PROT_WRITE, file, from)
+}
+
+/** Replaces the last `bytes` of a new buffer with the start of a file. A write to them crashes the process. */
+export function replaceEndReadOnly(memory: SharedArrayBuffer, bytes: number, file: number): void {
+  mapEnd(memory, bytes, PROT_READ, file, 0)
+}
+
+function mapEnd(
+  memory: SharedArrayBuffer,
+  bytes: number,
+  protection: number,
+  file: number,
+  from: number,
+): void {
   const { pageBytes, addressOf, mmap, errorName } = system()
-  const at = addressOf(memory)
+  const at = addressOf(memory) + BigInt(memory.byteLength - bytes)
   if (at % BigInt(pageBytes) !== 0n) throw new Error('the memory is not page-aligned')
-  if (
-    mmap(at, wholePages(memory.byteLength), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, file, from) === at
-  )
-    return
+  if (mmap(at, wholePages(bytes), protection, MAP_SHARED | MAP_FIXED, file, from) === at) return
   lost.push(memory)
   throw new Error(`cannot map the file into memory (mmap: ${errorName()})`)
 }
@@ -124,6 +138,7 @@ export function nameOf(descriptor: number, from: number, bytes: number): MemoryN
   return { path, file: fstatSync(descriptor).ino, from, bytes }
 }
 
+const incoherent = 'the file system does not keep mapped memory coherent with the file'
 const mark = 0x7269_6e67
 
 /**
@@ -138,8 +153,16 @@ export function tryPages(make: () => SharedArrayBuffer, file: number): void {
   const seen = Buffer.alloc(4)
   readSync(file, seen, 0, 4, 0)
   writeSync(file, seen, 0, 4, 4)
-  if (seen.readInt32LE() !== mark || Atomics.load(words, 1) !== mark)
-    throw new Error('the file system does not keep mapped memory coherent with the file')
+  if (seen.readInt32LE() !== mark || Atomics.load(words, 1) !== mark) throw new Error(incoherent)
+}
+
+/** Tests that a write to this file appears in a read-only mapping of it, which replaces `memory`. */
+export function tryReadOnlyPages(memory: SharedArrayBuffer, file: number): void {
+  replaceEndReadOnly(memory, memory.byteLength, file)
+  const words = new Int32Array(memory, 0, 1)
+  const changed = ~Atomics.load(words, 0)
+  writeSync(file, Int32Array.of(changed), 0, 4, 0)
+  if (Atomics.load(words, 0) !== changed) throw new Error(incoherent)
 }
 
 /** Allocates a buffer, and checks that V8 has mapped exactly its pages. */

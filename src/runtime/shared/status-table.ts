@@ -6,10 +6,11 @@
 // Invariant: an incarnation is fenced before its thread is terminated, so nothing that it sends while dying
 // is accepted.
 //
-// When the nodes' process has exited, the next process fills the table with the highest numbers
-// (status-file.ts), so that no thread counts as alive.
+// When the nodes' process has exited, the next process changes the holder word, which follows the table
+// (fence-file.ts). No thread counts as alive from then on.
 
 import { limits } from '../../base/limits.js'
+import { fenceBytes, unfenced } from '../../base/system/fence-file.js'
 import { createSharedMemory, loadWord } from '../../base/system/shared-memory.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { threadsMax } from '../../core/protocol/address.js'
@@ -43,10 +44,17 @@ const idleWord = fencesWord + 2
 const [awake, idle, waking] = [0, 1, 2]
 const wordsAll = fencesWord + 16
 
-export const statusTableBytes = wordsAll * 4
+/** In an attached process, this word and the rest of the memory are a read-only mapping of the fence file. */
+const holderWord = (Math.ceil((wordsAll * 4) / fenceBytes) * fenceBytes) / 4
+/** The fence count after a change of holder, which no real count reaches. */
+const allFenced = 0x3fff_ffff
+
+export const statusTableBytes = holderWord * 4 + fenceBytes
 
 export function createStatusTable(): SharedArrayBuffer {
-  return createSharedMemory('status table', statusTableBytes)
+  const memory = createSharedMemory('status table', statusTableBytes)
+  new Int32Array(memory, holderWord * 4, 1)[0] = unfenced
+  return memory
 }
 
 /** A view of the table, usable from any thread. */
@@ -55,8 +63,13 @@ export class StatusTable {
   private readonly words: Int32Array
 
   constructor(memory: SharedArrayBuffer, counters: SharedArrayBuffer) {
-    this.words = new Int32Array(memory, 0, wordsAll)
+    this.words = new Int32Array(memory, 0, holderWord + 1)
     this.counters = new Counters(counters)
+  }
+
+  /** True once another process has opened the data directory. */
+  private get isSuperseded(): boolean {
+    return loadWord(this.words, holderWord) !== unfenced
   }
 
   /** Returns the thread's start count. Frames carry its low 16 bits. */
@@ -68,6 +81,7 @@ export class StatusTable {
   isAlive(thread: NodeId, generation: number): boolean {
     const at = thread * wordsPerThread
     return (
+      !this.isSuperseded &&
       generation > Atomics.load(this.words, at + fencedWord) &&
       generation === Atomics.load(this.words, at + generationWord)
     )
@@ -75,12 +89,12 @@ export class StatusTable {
 
   /** True if this incarnation has been declared dead. */
   isFenced(thread: NodeId, generation: number): boolean {
-    return Atomics.load(this.words, thread * wordsPerThread + fencedWord) >= generation
+    return this.isSuperseded || Atomics.load(this.words, thread * wordsPerThread + fencedWord) >= generation
   }
 
   /** The number of fenced incarnations. While it stays the same, no further incarnation has been fenced. */
   fences(): number {
-    return loadWord(this.words, fencesWord)
+    return this.isSuperseded ? allFenced : loadWord(this.words, fencesWord)
   }
 
   /** Starts the next incarnation and returns its start count. */
@@ -100,6 +114,7 @@ export class StatusTable {
   }
 
   state(thread: NodeId): ThreadState {
+    if (this.isSuperseded) return 'none'
     return states[Atomics.load(this.words, thread * wordsPerThread + stateWord)] ?? 'none'
   }
 
@@ -109,7 +124,7 @@ export class StatusTable {
   }
 
   isComplete(thread: NodeId): boolean {
-    return Atomics.load(this.words, thread * wordsPerThread + completeWord) === 1
+    return !this.isSuperseded && Atomics.load(this.words, thread * wordsPerThread + completeWord) === 1
   }
 
   setComplete(thread: NodeId, complete: boolean): void {
@@ -150,7 +165,7 @@ export class StatusTable {
 
   /** Returns a copy of the table, for a process that does not share this memory. */
   copy(): Int32Array {
-    return this.words.slice()
+    return this.words.slice(0, wordsAll)
   }
 
   /** Overwrites this table with a copy of another process's table. */

@@ -3,11 +3,21 @@
 
 import { type ChildProcess, fork, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { closeSync, existsSync, mkdirSync, openSync, readdirSync, truncateSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { fenceLastHolder } from '../../../dist/base/system/fence-file.js'
 import {
   canMapMemory,
   createSharedMemory,
@@ -17,13 +27,8 @@ import {
   takeOverMemory,
 } from '../../../dist/base/system/shared-memory.js'
 import type { MemoryName } from '../../../dist/base/system/shared-pages.js'
-import { fenceLastHolder } from '../../../dist/base/system/status-file.js'
 import { createCounters } from '../../../dist/runtime/shared/counters.js'
-import {
-  createStatusTable,
-  StatusTable,
-  statusTableBytes,
-} from '../../../dist/runtime/shared/status-table.js'
+import { createStatusTable, StatusTable } from '../../../dist/runtime/shared/status-table.js'
 import { createDoorbells, Doorbell, Ringer } from '../../../dist/runtime/threads/doorbell.js'
 import { createLeases, Leases } from '../../../dist/runtime/threads/leases.js'
 import { temporary, until } from '../../runtime/threads/cluster-helpers.js'
@@ -63,7 +68,7 @@ class Other {
 /** Offers all shared memory that this test creates to other processes. Returns the directory of the offer. */
 function offer(): string {
   const directory = join(temporary(), 'processes')
-  onTestFinished(offerMemory(directory, statusTableBytes))
+  onTestFinished(offerMemory(directory))
   return directory
 }
 
@@ -131,12 +136,12 @@ describe.skipIf(obstacle !== undefined)('memory that processes share', () => {
     expect(() => openMemory({ ...name, bytes: 10 ** 9 })).toThrow('has exited')
   })
 
-  test('is not offered where its directory has no room for the status table', (context) => {
+  test('is not offered where its directory has no room for the fence file', (context) => {
     // A file system of two pages, which only the shell and its children see.
     const program = `
       import { offerMemory } from ${JSON.stringify(new URL('../../../dist/base/system/shared-memory.js', import.meta.url).href)}
       import { createStatusTable, statusTableBytes } from ${JSON.stringify(new URL('../../../dist/runtime/shared/status-table.js', import.meta.url).href)}
-      try { offerMemory(process.argv[1], statusTableBytes) } catch (error) { console.log(error.code) }
+      try { offerMemory(process.argv[1]) } catch (error) { console.log(error.code) }
       console.log(createStatusTable().byteLength === statusTableBytes)`
     const dir = temporary()
     const shell =
@@ -155,6 +160,7 @@ describe.skipIf(obstacle !== undefined)('the next process that opens the directo
     const counters = createCounters()
     const status = new StatusTable(memory, counters)
     const life = status.startIncarnation(2)
+    const attached = new StatusTable(openMemory(describeMemory(memory) as MemoryName), counters)
     const other = await Other.start()
     const table = { status: describeMemory(memory), counters: describeMemory(counters), node: 2, life }
     let isOver = false
@@ -168,9 +174,15 @@ describe.skipIf(obstacle !== undefined)('the next process that opens the directo
     const seen = status.counter(2, 'gets')
     await until('it reads on', () => status.counter(2, 'gets') > seen + 10_000)
     expect(isOver).toBe(false)
+    expect(attached.isAlive(2, life)).toBe(true)
+    // A write to a mapped file could need disk space.
+    const mappings = readFileSync('/proc/self/maps', 'utf8')
+      .split('\n')
+      .filter((line) => line.includes(directory))
+    expect(new Set(mappings.map((line) => line.split(' ')[1]))).toEqual(new Set(['r--s']))
     fenceLastHolder(directory)
     expect(await reads).toBeGreaterThan(1000)
-    expect(status.isAlive(2, life)).toBe(false)
+    expect(attached.isAlive(2, life)).toBe(false)
     expect(readdirSync(directory)).toEqual([])
   })
 
@@ -180,7 +192,7 @@ describe.skipIf(obstacle !== undefined)('the next process that opens the directo
     wordsOf(memory)[7] = 7
     const other = await Other.start()
     await other.do('open', { name: describeMemory(memory) })
-    offerMemory(directory, statusTableBytes)
+    offerMemory(directory)
     expect(takeOverMemory('object buffer', 301)).toBeUndefined()
     expect(takeOverMemory('invalidations', 300)).toBeUndefined()
     const found = takeOverMemory('object buffer', 300) as SharedArrayBuffer
@@ -189,7 +201,7 @@ describe.skipIf(obstacle !== undefined)('the next process that opens the directo
     wordsOf(memory)[8] = 8
     expect(wordsOf(found)[8]).toBe(8)
     await other.kill()
-    onTestFinished(offerMemory(directory, statusTableBytes))
+    onTestFinished(offerMemory(directory))
     expect(takeOverMemory('object buffer', 300)).toBeUndefined()
     expect(readdirSync(directory).filter((name) => !name.startsWith('lives-'))).toEqual([])
   })

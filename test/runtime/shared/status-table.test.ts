@@ -3,6 +3,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { limits } from '../../../src/base/limits.js'
+import { fenceBytes } from '../../../src/base/system/fence-file.js'
 import { threadsMax } from '../../../src/core/protocol/address.js'
 import { createCounters } from '../../../src/runtime/shared/counters.js'
 import { createStatusTable, StatusTable, type ThreadState } from '../../../src/runtime/shared/status-table.js'
@@ -34,23 +35,26 @@ describe('incarnations', () => {
     expect(status.isAlive(3, first)).toBe(false)
   })
 
-  test('a table filled with the maximum value reports every incarnation as dead, and changes the fence count', () => {
-    const memory = createStatusTable()
-    const status = new StatusTable(memory, createCounters())
-    const life = status.startIncarnation(2)
-    status.setState(2, 'up')
-    status.setComplete(2, true)
-    const fences = status.fences()
-    new Int32Array(memory, 0, memory.byteLength / 4).fill(0x7fff_ffff)
-    expect([status.isAlive(2, life), status.isFenced(2, life), status.isComplete(2)]).toEqual([
-      false,
-      true,
-      false,
-    ])
-    expect(status.state(2)).toBe('none')
-    expect(status.fences()).not.toBe(fences)
-    expect(status.runningNodes()).toEqual([])
-  })
+  test.each([0, 0x7fff_ffff])(
+    'a fence file filled with %i marks every incarnation as dead, and changes the fence count',
+    (word) => {
+      const memory = createStatusTable()
+      const status = new StatusTable(memory, createCounters())
+      const life = status.startIncarnation(2)
+      status.setState(2, 'up')
+      status.setComplete(2, true)
+      const fences = status.fences()
+      new Int32Array(memory, memory.byteLength - fenceBytes, fenceBytes / 4).fill(word)
+      expect([status.isAlive(2, life), status.isFenced(2, life), status.isComplete(2)]).toEqual([
+        false,
+        true,
+        false,
+      ])
+      expect(status.state(2)).toBe('none')
+      expect(status.fences()).not.toBe(fences)
+      expect(status.runningNodes()).toEqual([])
+    },
+  )
 
   test('an unfenced incarnation is dead once the next one starts', () => {
     const status = table()

@@ -1,0 +1,100 @@
+// The fence file tells attached processes that their holder process has a successor. It lives in the data
+// directory, so the next process that opens the directory finds it, even from another container. Attached
+// processes map it over the end of the status table and check it on every read. They therefore stop
+// immediately, even in a loop that never yields to the event loop.
+//
+// Invariant: the file is only ever mapped read-only. On a copy-on-write file system, a write to a mapping
+// needs free space, and kills the process with SIGBUS if there is none.
+
+import { randomBytes } from 'node:crypto'
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  unlinkSync,
+  writeSync,
+} from 'node:fs'
+import { join } from 'node:path'
+import { libc } from './libc.js'
+
+const prefix = 'lives-'
+/** A whole number of pages and disk blocks on every system. */
+export const fenceBytes = 64 * 1024
+/** The value of every word until the fence. Any other value means that the holder has a successor. */
+export const unfenced = 1
+/**
+ * Earlier versions keep their whole status table in this file, and their readers stop once every word has had
+ * both of these values.
+ */
+const deadWords = [0x7fff_fffe, 0x7fff_ffff]
+
+// Constants from <linux/falloc.h>.
+const FALLOC_FL_KEEP_SIZE = 0x1
+const FALLOC_FL_PUNCH_HOLE = 0x2
+
+export interface FenceFile {
+  readonly descriptor: number
+  readonly path: string
+}
+
+/** `check` tests the new file, and may overwrite it. The file is removed if anything throws. */
+export function createFenceFile(directory: string, check: (descriptor: number) => void): FenceFile {
+  mkdirSync(directory, { recursive: true, mode: 0o700 })
+  const path = join(directory, `${prefix}${process.pid}-${randomBytes(4).toString('hex')}`)
+  const descriptor = openSync(path, 'wx+', 0o600)
+  try {
+    fill(descriptor, fenceBytes, unfenced)
+    check(descriptor)
+    fill(descriptor, fenceBytes, unfenced)
+    return { descriptor, path }
+  } catch (error) {
+    removeFenceFile({ descriptor, path })
+    throw error
+  }
+}
+
+export function removeFenceFile({ descriptor, path }: FenceFile): void {
+  closeSync(descriptor)
+  unlinkSync(path)
+}
+
+/**
+ * Marks all incarnations of this data directory's previous holder process as dead. Call it after locking the
+ * directory and before starting the first node. From then on, no other process reads the memory that the
+ * previous holder left behind.
+ */
+export function fenceLastHolder(directory: string): void {
+  if (!existsSync(directory)) return
+  for (const name of readdirSync(directory)) {
+    if (!name.startsWith(prefix)) continue
+    const path = join(directory, name)
+    const file = openSync(path, 'r+')
+    try {
+      fence(file)
+    } finally {
+      closeSync(file)
+    }
+    // Avoid `rmSync`: its first call loads a Node.js module, which would add more to startup than this whole
+    // function.
+    unlinkSync(path)
+  }
+}
+
+function fence(file: number): void {
+  const { size } = fstatSync(file)
+  try {
+    for (const word of deadWords) fill(file, size, word)
+  } catch (error) {
+    // A full copy-on-write file system cannot overwrite blocks, but it can free them. They then read as zeros.
+    const mode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE
+    if (libc()?.fallocate(file, mode, 0, Math.max(size, fenceBytes)) !== 0) throw error
+  }
+}
+
+function fill(file: number, size: number, word: number): void {
+  const bytes = new Uint8Array(new Int32Array(size >>> 2).fill(word).buffer)
+  for (let at = 0; at < bytes.length; ) at += writeSync(file, bytes, at, bytes.length - at, at)
+}
