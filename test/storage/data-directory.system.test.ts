@@ -1,6 +1,7 @@
 // Tests the data directory. It is created once and opened by one process at a time, and a refused attempt to
 // open it writes nothing.
 
+import { execFileSync } from 'node:child_process'
 import {
   chmodSync,
   existsSync,
@@ -258,14 +259,18 @@ describe('opening is refused without any write for', () => {
     expect(refusal()).toMatchObject({ code: 'data-dir-invalid' })
   })
 
-  it.skipIf(isWindows || process.getuid?.() === 0)(
-    'a directory that is not writable (skipped for root)',
-    () => {
-      mkdirSync(dir, { mode: 0o500 })
-      expect(refusal()).toMatchObject({ code: 'data-dir-invalid' })
-      chmodSync(dir, 0o700)
-    },
-  )
+  it.skipIf(isWindows)('a directory that is not writable', () => {
+    mkdirSync(dir, { mode: 0o555 })
+    const module = new URL('../../dist/storage/data-directory.js', import.meta.url).href
+    // Root may write anywhere, so the child gives up its privileges.
+    const program = `
+      import { openDataDirectory } from ${JSON.stringify(module)}
+      if (process.getuid() === 0) process.setuid(65534)
+      try { openDataDirectory(process.argv[1], {}, '1.0.0') } catch (error) { console.log(error.code, error.cause.code) }`
+    const output = execFileSync(process.execPath, ['--input-type=module', '-e', program, dir])
+    expect(String(output)).toBe('data-dir-invalid EACCES\n')
+    chmodSync(dir, 0o700)
+  })
 
   it.skipIf(process.platform !== 'linux')('a directory that cannot be created', () => {
     dir = '/proc/ringspun/data'

@@ -30,7 +30,9 @@ describe.each(Object.entries({ ...sameAsRedis, ...ours }))('%s', (name, lines) =
     await play(await Client.open(server), lines, 2)
   })
 
-  test.skipIf(name === 'hello')('has the expected replies in RESP3', async () => {
+  // This scenario switches the protocol itself.
+  if (name === 'hello') return
+  test('has the expected replies in RESP3', async () => {
     const { server } = await startServer()
     const client = await Client.open(server)
     expect(await client.command('HELLO', '3')).toMatch(/^%7\r\n/)
