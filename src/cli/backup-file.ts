@@ -1,80 +1,27 @@
-// Writes and reads backup files. A file is written under a temporary name, and it is read to its end before
-// any of it is used.
-//
-// Invariant: a file with the requested name is complete. A killed process leaves FILE.part behind, which the
-// next backup replaces.
+// Reads backup files, and writes backups to standard output. A file is read to its end before any of it is
+// used.
 
-import { closeSync, createReadStream, fsync, openSync, rmSync, statSync, write } from 'node:fs'
-import { dirname } from 'node:path'
-import { promisify } from 'node:util'
+import { createReadStream, statSync } from 'node:fs'
 import { inflateSync } from 'node:zlib'
 import { onlyMalformed } from '../base/bytes.js'
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
-import { renameWithRetry } from '../base/system/rename.js'
 import { isStoredName } from '../client/keys.js'
 import type { BucketSurvey } from '../client/operator/restore.js'
 import { hashOf } from '../core/ring/ring.js'
 import type { StoredObject } from '../core/versions/object.js'
 import { decodeObject } from '../core/versions/object-codec.js'
+import { cannotWrite } from '../storage/atomic-file.js'
 import { type BackupHead, type BackupRow, bucketOf, headOf, rowsIn } from '../storage/backup/contents.js'
 import { type Frame, FrameReader, invalidBackup, type Summary } from '../storage/backup/frames.js'
-import { hasName, syncDirectory } from '../storage/directories.js'
 import { UsageError } from './arguments.js'
 import { plural } from './table.js'
-
-const writeTo = promisify(write)
-const sync = promisify(fsync)
-
-/** Replaces the file once the last chunk is on disk. Only the owner can read the new file. */
-export async function writeAtomically(path: string, pieces: AsyncIterable<Uint8Array>): Promise<void> {
-  const part = `${path}.part`
-  // As root, a rename would replace /dev/null.
-  if (statSync(path, { throwIfNoEntry: false })?.isFile() === false)
-    throw notWritten(path, new Error('it is not a regular file. To write to a pipe, use - as the file name'))
-  let file: number
-  try {
-    rmSync(part, { force: true })
-    file = openSync(part, 'wx', 0o600)
-  } catch (error) {
-    throw notWritten(path, error)
-  }
-  try {
-    for await (const piece of pieces) await writeAll(file, piece, path)
-    await sync(file)
-    // A later backup to the same path may have replaced the temporary file with its own.
-    if (!hasName(file, part)) throw notWritten(path, new Error(`${part} was replaced by another process`))
-    renameWithRetry(part, path)
-    syncDirectory(dirname(path))
-  } catch (error) {
-    if (hasName(file, part)) rmSync(part, { force: true })
-    throw error
-  } finally {
-    closeSync(file)
-  }
-}
-
-async function writeAll(file: number, piece: Uint8Array, path: string): Promise<void> {
-  for (let at = 0; at < piece.length; ) {
-    const { bytesWritten } = await writeTo(file, piece, at, piece.length - at, null).catch(
-      (error: unknown) => {
-        throw notWritten(path, error)
-      },
-    )
-    at += bytesWritten
-  }
-}
-
-function notWritten(path: string, error: unknown): RingspunError {
-  const reason = `cannot write ${path}: ${(error as Error).message}`
-  return new RingspunError('storage-unavailable', reason, { file: path }, error)
-}
 
 export async function writeToOutput(pieces: AsyncIterable<Uint8Array>): Promise<void> {
   for await (const piece of pieces) {
     await new Promise<void>((resolve, reject) => {
       process.stdout.write(piece, (error) =>
-        error ? reject(notWritten('to standard output', error)) : resolve(),
+        error ? reject(cannotWrite('to standard output', error)) : resolve(),
       )
     })
   }

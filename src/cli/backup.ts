@@ -1,9 +1,10 @@
 // `ringspun backup`: writes a backup of a running server or of a data directory, or verifies a backup.
 
+import { writeAtomically } from '../storage/atomic-file.js'
 import { type BackupHead, headOf } from '../storage/backup/contents.js'
 import { FrameReader, type Summary } from '../storage/backup/frames.js'
 import { type Option, optionLines, readWithPositional, UsageError } from './arguments.js'
-import { checkBackup, describeKeys, writeAtomically, writeToOutput } from './backup-file.js'
+import { checkBackup, describeKeys, writeToOutput } from './backup-file.js'
 import { connectionOptions, openDataConnection } from './data-connection.js'
 import { clearProgress, print, printError, printJson, showProgress } from './output.js'
 import { bytes, duration, plural } from './table.js'

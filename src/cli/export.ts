@@ -6,6 +6,7 @@ import { printable } from '../base/printable.js'
 import { liveSiblings } from '../core/versions/read.js'
 import { lineOf } from '../server/import-export/format-entry.js'
 import { checkStoredBucket } from '../server/import-export/import-lines.js'
+import { writeAtomically } from '../storage/atomic-file.js'
 import { type BackupHead, type BackupRow, headOf, rowsIn } from '../storage/backup/contents.js'
 import { type Frame, FrameReader } from '../storage/backup/frames.js'
 import { type Option, optionLines, readWithPositional, UsageError } from './arguments.js'
@@ -16,7 +17,6 @@ import {
   objectOf,
   refusePipe,
   unpacked,
-  writeAtomically,
   writeToOutput,
 } from './backup-file.js'
 import { bucketOption, connectionOptions, openDataConnection } from './data-connection.js'

@@ -110,13 +110,15 @@ export interface Admin {
    */
   flush(): Promise<void>
   /**
-   * Writes a backup of all persistent buckets to the stream and ends the stream, while the cluster keeps
-   * serving requests. `ringspun restore` turns the backup into a data directory. Fails with `unavailable` if
-   * too few nodes are up for a minute, or with the stream's error. After a failure, the partial output is not
-   * a valid backup.
-   * @example await cluster.admin.backup(createWriteStream('shop.rsb', { mode: 0o600 }))
+   * Writes a backup of all persistent buckets, while the cluster keeps serving requests. `ringspun restore`
+   * turns the backup into a data directory. Given a file name, the call replaces that file only once the
+   * backup is complete and on disk, and only the owner can read it. Given a stream, the call ends the stream
+   * but does not sync it, and the partial output of a failure is not a valid backup. Fails with `unavailable`
+   * if too few nodes are up for a minute, with `storage-unavailable` if the file cannot be written, or with
+   * the stream's error.
+   * @example await cluster.admin.backup('shop.rsb')
    */
-  backup(stream: ByteStream): Promise<BackupReport>
+  backup(target: string | ByteStream): Promise<BackupReport>
   /** Lists the writes that nodes are holding for other nodes that are down or slow. */
   hints(): Promise<readonly HintReport[]>
   /**

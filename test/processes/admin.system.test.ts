@@ -48,7 +48,7 @@ test('every other admin call works over the socket, or names the command to use'
   expect(await admin.hints()).toEqual([])
   await expectRefused(() => admin.pauseHints(9), 'option-invalid')
   await expectRefused(() => admin.dropHints((() => 2) as never), 'option-invalid')
-  await expectRefused(() => admin.backup('shop.rsb' as never), 'option-invalid')
+  await expectRefused(() => admin.backup(7 as never), 'option-invalid')
   for (const method of ['ring', 'plan', 'commit', 'transfers'] as const) {
     const { message } = await expectRefused(admin[method], 'owner-only')
     expect(message).toContain(`ringspun ${method} --dir`)

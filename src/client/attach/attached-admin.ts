@@ -39,14 +39,14 @@ export class ForwardingAdmin implements AttachedAdmin {
     this.ports = ports
   }
 
-  async backup(stream: ByteStream): Promise<BackupReport> {
+  async backup(target: string | ByteStream): Promise<BackupReport> {
     const core = this.ports.core()
     core.requests.check(undefined)
     // The backup thread has its own attachment, which would otherwise outlive this one.
     const closing = new AbortController()
     const unsubscribe = core.atClose(() => closing.abort())
     try {
-      return await writeBackup(this.ports.backupSource, stream, closing.signal)
+      return await writeBackup(this.ports.backupSource, target, closing.signal)
     } catch (error) {
       if (!closing.signal.aborted) throw error
       throw new RingspunError('closed', 'the cluster was closed before the backup was complete')

@@ -124,8 +124,8 @@ export class LocalAdmin implements Admin {
     return verifyReplicas(this.core, this.copies(), options)
   }
 
-  backup(stream: ByteStream): Promise<BackupReport> {
-    return writeBackup(() => this.cluster.handle(), stream)
+  backup(target: string | ByteStream): Promise<BackupReport> {
+    return writeBackup(() => this.cluster.handle(), target)
   }
 
   async flush(): Promise<void> {

@@ -1,12 +1,14 @@
 // Backs up a running application. A separate thread creates the backup (backup-thread.ts), and this thread
 // forwards its bytes.
 
-import type { Writable } from 'node:stream'
+import { resolve } from 'node:path'
+import { Readable, type Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { RingspunError } from '../../base/errors.js'
 import { holderRest } from '../../program.js'
 import { receiveChunks } from '../../runtime/threads/background-thread.js'
 import { now, wall } from '../../runtime/threads/clock.js'
+import { writeAtomically } from '../../storage/atomic-file.js'
 import type { Summary } from '../../storage/backup/frames.js'
 import type { Cluster } from '../api.js'
 import type { BackupReport, ByteStream } from '../api-operator.js'
@@ -28,14 +30,15 @@ function framesOf(task: BackupTask): AsyncGenerator<Buffer, Summary & { readonly
   return receiveChunks(holderRest, 'makeBackup', task)
 }
 
-/** Writes a backup to the stream and ends it. Aborting `signal` destroys the stream. */
+/** Writes a backup to a file, or to a stream, which it ends. Aborting `signal` destroys the stream. */
 export async function writeBackup(
   source: () => BackupSource,
-  stream: ByteStream,
+  target: string | ByteStream,
   signal?: AbortSignal,
 ): Promise<BackupReport> {
-  if (typeof (stream as Partial<ByteStream> | null | undefined)?.write !== 'function') {
-    const reason = `backup needs a stream to write to, such as createWriteStream(FILE), got ${describe(stream)}`
+  const isStream = typeof (target as Partial<ByteStream> | null | undefined)?.write === 'function'
+  if (!isStream && (typeof target !== 'string' || target === '')) {
+    const reason = `backup needs a file name or a stream to write to, got ${describe(target)}`
     throw new RingspunError('option-invalid', reason, { option: 'stream' })
   }
   const begunAt = now()
@@ -44,6 +47,8 @@ export async function writeBackup(
   const backup = async function* () {
     made = yield* framesOf({ source: source(), only: undefined })
   }
-  await pipeline(backup, stream as Writable, { signal })
+  if (typeof target === 'string')
+    await writeAtomically(resolve(target), Readable.from(backup(), { signal, highWaterMark: 1 }))
+  else await pipeline(backup, target as Writable, { signal })
   return { ...made, ms: Math.round(now() - begunAt), begun }
 }

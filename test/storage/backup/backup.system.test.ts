@@ -1,9 +1,11 @@
 // Tests backups through the library: from a running cluster to a file, and from the file to a new directory.
 
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
+import { checkBackup } from '../../../dist/cli/backup-file.js'
 import { framesOf, framesOfBackup, linesOf } from '../../../dist/cli/export.js'
 import { restoreTo } from '../../../dist/cli/restore.js'
 import type { LocalCluster } from '../../../dist/client/cluster.js'
@@ -11,6 +13,7 @@ import { backupOf } from '../../../dist/client/operator/backup.js'
 import { importLines } from '../../../dist/server/import-export/import-lines.js'
 import { type Frame, FrameReader, jsonOf } from '../../../dist/storage/backup/frames.js'
 import { all, openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
+import { expectMode } from '../../support/platform.js'
 
 const golden = fileURLToPath(new URL('../../fixtures/backup-1.rsb', import.meta.url))
 
@@ -101,5 +104,24 @@ test('a backup is written to its stream completely, and fails if the stream fail
   const broken = new PassThrough().on('error', () => {})
   broken.destroy(new Error('the disk is full'))
   await expect(cluster.admin.backup(broken)).rejects.toThrow()
-  await expect(cluster.admin.backup('shop.rsb' as never)).rejects.toMatchObject({ code: 'option-invalid' })
+  for (const target of ['', 7, null, {}])
+    await expect(cluster.admin.backup(target as never)).rejects.toMatchObject({ code: 'option-invalid' })
+})
+
+test('a backup to a file name replaces the previous backup only when it is complete', async () => {
+  const cluster = await openCluster({ dir: temporary() })
+  await cluster.bucket('carts').put('ann', 'bread')
+  const folder = temporary()
+  const file = join(folder, 'shop.rsb')
+  writeFileSync(file, 'previous')
+  const writing = cluster.admin.backup(file)
+  expect(readFileSync(file, 'utf8')).toBe('previous')
+  expect((await writing).bytes).toBe(readFileSync(file).length)
+  expectMode(file, 0o600)
+  for (const path of [folder, join(file, 'below'), join(folder, 'missing', 'shop.rsb')])
+    await expect(cluster.admin.backup(path)).rejects.toMatchObject({ code: 'storage-unavailable' })
+  await cluster.close()
+  await expect(cluster.admin.backup(file)).rejects.toMatchObject({ code: 'closed' })
+  expect(readdirSync(folder)).toEqual(['shop.rsb'])
+  expect(await checkBackup(file)).toMatchObject({ keys: 1 })
 })

@@ -11,6 +11,6 @@ const killAfter = (count) => (original) => {
 
 export const plants = () => ({
   // The first two frames describe the backup and its bucket.
-  'cli/backup-file.js': { writeAll: killAfter(3) },
+  'storage/atomic-file.js': { writeAll: killAfter(3) },
   'client/operator/restore.js': { 'Restore.add': killAfter(1) },
 })

@@ -4,10 +4,11 @@ import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'nod
 import { join } from 'node:path'
 import { deflateSync } from 'node:zlib'
 import { expect, test } from 'vitest'
-import { checkBackup, writeAtomically } from '../../../dist/cli/backup-file.js'
+import { checkBackup } from '../../../dist/cli/backup-file.js'
 import { restoreTo } from '../../../dist/cli/restore.js'
 import { createStage } from '../../../dist/cli/restore-directory.js'
 import { backupOf } from '../../../dist/client/operator/backup.js'
+import { writeAtomically } from '../../../dist/storage/atomic-file.js'
 import { FrameWriter } from '../../../dist/storage/backup/frames.js'
 import { openCluster, refusalOf, temporary } from '../../runtime/threads/cluster-helpers.js'
 
