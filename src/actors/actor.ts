@@ -141,6 +141,18 @@ export interface Turn {
    * levels.
    */
   put(partition: Partition, key: Key, hash: number, object: StoredObject, level: Level): void
+  /**
+   * Like `getEncoded`, but ignores the writes that a failed log has not taken. The result is `unreadable`
+   * while the dispatcher is still searching the log.
+   */
+  getLogged(key: Key, hash: number): Uint8Array | undefined | typeof unreadable
+  /**
+   * Stores an object whose value some primary has logged, even if this node's log has failed. `getLogged`
+   * then returns it. It does nothing if the node cannot keep the object.
+   */
+  pin(partition: Partition, key: Key, hash: number, object: StoredObject): void
+  /** Whether all writes so far are fsynced. After a failure, such as a full disk, nothing more is logged. */
+  readonly log: 'synced' | 'unsynced' | 'failed'
   /** Stores encoded bytes unchanged. The caller must have verified the checksum. */
   putEncoded(
     partition: Partition,

@@ -28,20 +28,24 @@ import type {
   VnodeMessage,
   WatchMessage,
 } from '../core/protocol/envelope.js'
+import type { FetchHintEntries, FetchHintPage } from '../core/protocol/hint.js'
 import type { NodesChanged, RingChanged } from '../core/protocol/nodes.js'
 import type { FetchEntries } from '../core/protocol/range.js'
 import { promptRequests, refusalOf, responseTypes } from '../core/protocol/roles.js'
 import { preferenceList } from '../core/ring/preference.js'
 import { hashOf, partitionOf } from '../core/ring/ring.js'
+import { objectRow } from '../storage/row-keys.js'
 import { Accounts, reportAccounts } from './accounts/accounts.js'
 import { Census } from './accounts/census.js'
 import { Admission } from './background/admission.js'
 import { DeadObjects } from './background/dead-objects.js'
 import { Drops } from './background/drops.js'
+import { HintPages } from './background/hint-pages.js'
 import { Listings } from './background/listings.js'
 import { Walks } from './background/walks.js'
 import { Warming } from './background/warming.js'
 import { Journal } from './commit/journal.js'
+import { LoggedCopies } from './commit/logged-copies.js'
 import { RowCensus } from './derived/row-census.js'
 import { ListMaker } from './lists/list-maker.js'
 import { ListMemory } from './lists/list-memory.js'
@@ -78,6 +82,7 @@ export class Dispatcher {
   private readonly prefetch: TurnPrefetch | undefined
   private readonly walks: Walks | undefined
   private readonly listReader: ListReader | undefined
+  private readonly hintPages: HintPages | undefined
   /** The background tasks. They do not run until the ring is known. */
   private readonly tasks: readonly Task[] = []
   private readonly inbox = new Inbox()
@@ -118,6 +123,9 @@ export class Dispatcher {
       const lists = new Lists(ports, storage, journal, accounts)
       const turn = new DispatcherTurn(ports, this.timers, journal, walks, listings, accounts)
       turn.lists = lists
+      const rowOf = (key: Key) => objectRow(storage.trees.partitionOf(this.hashOf(key)), key)
+      turn.loggedCopies = new LoggedCopies(storage.store, journal, rowOf)
+      this.hintPages = new HintPages(ports, storage, { ...parts, journal, volatileKeys: walks.volatileKeys })
       turn.deadObjects = derived && new DeadObjects(ports, storage, { ...parts, derived })
       const { incarnation } = ports.incarnationInfo
       journal.lastRows = (sequence) => accounts.rowsAtEnd({ incarnation, sequence }, walks.volatileKeys)
@@ -408,7 +416,16 @@ export class Dispatcher {
     } else if (message.type === 'explain') {
       this.respond(envelope, { type: 'explained', steps: this.ports.record?.(message) ?? [] })
     } else if (message.type === 'fetch-entries') this.fetchEntries(envelope as Envelope<FetchEntries>)
+    else if (message.type === 'fetch-hint-page' || message.type === 'fetch-hint-entries')
+      this.fetchHints(envelope, message)
     else this.watch.receive(envelope as Envelope<WatchMessage>)
+  }
+
+  private fetchHints(envelope: Envelope, wanted: FetchHintPage | FetchHintEntries): void {
+    const answer = (message: Message) => this.respond(envelope, message)
+    if (this.hintPages === undefined || this.ring === undefined) this.refuse(envelope, 'unavailable')
+    else if (wanted.type === 'fetch-hint-page') this.hintPages.fetchPage(wanted, answer)
+    else this.hintPages.fetchEntries(wanted, answer)
   }
 
   private fetchEntries(envelope: Envelope<FetchEntries>): void {

@@ -37,11 +37,15 @@ import type { Listings } from './background/listings.js'
 import type { Walks } from './background/walks.js'
 import { replicaSum } from './background/walks.js'
 import type { Journal } from './commit/journal.js'
+import type { LoggedCopies } from './commit/logged-copies.js'
 import type { Lists } from './lists/lists.js'
 import type { DispatcherPorts, DispatcherStorage } from './ports.js'
 import { ClearedKeys } from './shared/generations.js'
 import type { Timers } from './timers.js'
 import type { ChangeLog } from './watch/change-log.js'
+
+/** Pins may fill this share of memory with unflushed objects. Other writes are refused at one half. */
+const pinnedShare = 5 / 8
 
 /** The rows that the store returned for keys that are not in memory. They are valid for one turn. */
 export type FetchedRows = Map<Key, Uint8Array | Error | undefined>
@@ -92,6 +96,7 @@ export class DispatcherTurn implements Turn {
   /** Undefined on a thread without storage. */
   lists: Lists | undefined
   deadObjects: DeadObjects | undefined
+  loggedCopies: LoggedCopies | undefined
 
   constructor(
     ports: DispatcherPorts,
@@ -263,6 +268,28 @@ export class DispatcherTurn implements Turn {
   put(partition: Partition, key: Key, hash: number, object: StoredObject, level: Level): void {
     this.journal?.noteStamp(latestOf(object).stamp)
     this.store(partition, key, hash, encodeObject(object, hash), level, isVolatile(object))
+  }
+
+  get log(): Turn['log'] {
+    if (this.journal?.failed !== undefined) return 'failed'
+    return this.journal?.isSynced === false ? 'unsynced' : 'synced'
+  }
+
+  getLogged(key: Key, hash: number): Uint8Array | undefined | typeof unreadable {
+    if (this.log !== 'failed') return this.getEncoded(key, hash)
+    const copies = this.loggedCopies?.load()
+    if (copies === undefined) return unreadable
+    const copy = copies.has(key) ? copies.get(key) : this.getEncoded(key, hash)
+    return copy instanceof Error ? unreadable : copy
+  }
+
+  pin(partition: Partition, key: Key, hash: number, object: StoredObject): void {
+    const { memory, full } = this.ports.storage as DispatcherStorage
+    // The memory of a read-only incarnation is discarded. The next one finds the value only by catching up.
+    if (full !== undefined && this.catchUp === undefined) return
+    if (memory.unflushedBytes > memory.capacityBytes * pinnedShare) return
+    this.put(partition, key, hash, object, 'disk')
+    if (this.log === 'failed') this.loggedCopies?.load()?.delete(key)
   }
 
   putEncoded(

@@ -186,7 +186,9 @@ export function decisionFailed(
   const { deadline, message } = pending.envelope
   if (code === 'condition-failed') state.exactWrites.forget(message.hash, pending.envelope.request)
   const hasTime = deadline === 0 || resumesAt + 2 * sweepMs < deadline
-  if (code === 'recovering' && hasTime) pause(state, pending, resumesAt, turn)
+  // The write behind a get has missed its quorum. If it found the disks full, the next attempt needs none.
+  const isWriteLost = message.type === 'get' && code === 'unavailable' && 'stored' in details
+  if ((code === 'recovering' || isWriteLost) && hasTime) pause(state, pending, resumesAt, turn)
   else fail(pending, code, details, turn)
 }
 

@@ -29,6 +29,7 @@ import { decide, decisionAnswered, decisionFailed, decisionKind, responsesNeeded
 import { directPutKind, hintKind, putDirect, replicated, replicateFailed } from './direct-put.js'
 import { get, readKind } from './get.js'
 import { hintFetched } from './hint-reads.js'
+import { hintsAnswered, hintsKind } from './hints-first.js'
 import { startLogRotation } from './log-writers.js'
 import { scanKind } from './merged-scan.js'
 import { fail, isPastDeadline, type RequestKind, sweepMs } from './pending-requests.js'
@@ -36,7 +37,7 @@ import { PutSeries } from './put-series.js'
 import { entriesFailed, entriesFetched, range, rangeKind } from './range.js'
 import { fetched, fetchFailed, readReplicas } from './read.js'
 import { pageFailed, pageFetched, scan, vouchedScanKind } from './scan.js'
-import type { GatewayState, Pending, PendingDecision } from './state.js'
+import type { GatewayState, Pending, PendingCatchUp, PendingDecision } from './state.js'
 import { UnseenWrites } from './unseen-writes.js'
 
 /**
@@ -68,6 +69,7 @@ export const gatewayActor: Actor<GatewayState, GatewayMessage> = {
 
   receive(state: GatewayState, envelope: Envelope<GatewayMessage>, turn: Turn): void {
     const message = envelope.message
+    if (mayCarryHints(envelope) && hintsAnswered(state, envelope, turn)) return
     switch (message.type) {
       case 'get':
         return get(state, envelope as Envelope<Get>, turn)
@@ -126,6 +128,10 @@ export const gatewayActor: Actor<GatewayState, GatewayMessage> = {
   },
 }
 
+function mayCarryHints({ from: { kind }, request }: Envelope): boolean {
+  return request !== 0 && (kind === 'hinted-handoff' || kind === 'host')
+}
+
 /**
  * Returns the pending decider request that the envelope responds to, or undefined if it responds to another
  * kind of request.
@@ -158,8 +164,24 @@ function put(state: GatewayState, envelope: Envelope<Put>, turn: Turn): void {
 // other functions. A periodic sweep ensures that every request gets a response by its deadline. A request
 // whose node has died or restarted moves on immediately.
 
+const catchUpKind: RequestKind<PendingCatchUp> = {
+  nodesChanged() {},
+  due(state, request, pending, turn) {
+    const { envelope, resumesAt, tries } = pending
+    if (turn.now < resumesAt || isPastDeadline(pending, turn) || state.ring === undefined) return false
+    state.pending.delete(request)
+    if (tries === undefined) gatewayActor.receive(state, envelope, turn)
+    else decide(state, state.ring, envelope as Envelope<Get | Put>, turn, tries)
+    return true
+  },
+  code: () => 'unavailable',
+  details: ({ details }) => details,
+}
+
 const kinds: { readonly [T in Pending['type']]: RequestKind<Extract<Pending, { type: T }>> } = {
   read: readKind,
+  hints: hintsKind,
+  'catch-up': catchUpKind,
   attempt: attemptKind,
   decision: decisionKind,
   'direct-put': directPutKind,

@@ -22,8 +22,9 @@ import { liveSiblings } from '../../core/versions/read.js'
 import { hasDiedOrRestarted, isAlive } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { slotsWithHints } from './hint-reads.js'
-import { addPending, fail, type RequestKind } from './pending-requests.js'
-import type { GatewayState, PendingScan, ReadPage, ReadRow } from './state.js'
+import { collectHints, hasFullDisk, hintSources } from './hints-first.js'
+import { addPending, awaitCatchUp, fail, type RequestKind } from './pending-requests.js'
+import type { GatewayState, HintQuery, PendingScan, ReadPage, ReadRow } from './state.js'
 
 /**
  * How long to wait for other replicas if one that has responded may be missing writes that are still stored
@@ -32,6 +33,32 @@ import type { GatewayState, PendingScan, ReadPage, ReadRow } from './state.js'
 const hintedWaitMs: Millis = 250
 
 export function readAllReplicas(state: GatewayState, ring: Ring, envelope: Envelope<Scan>, turn: Turn): void {
+  const { partition, prefix, after, begunAt, n, r, since } = envelope.message
+  const replicas = preferenceList(ring, partition).slice(0, n)
+  const sources = since === undefined ? hintSources(state, ring, replicas, r, turn) : []
+  const query: HintQuery = {
+    messageFor: (owner) => ({ type: 'fetch-hint-page', owner, partition, prefix, after, begunAt }),
+    proceed(responses, later) {
+      if (state.ring !== ring) return readAllReplicas(state, state.ring as Ring, envelope, later)
+      const pages = responses.flatMap(
+        (each) => (each?.type === 'page-fetched' && readablePage(ring, each)) || [],
+      )
+      // A backup waits for hints to be delivered, unless full disks prevent that.
+      const hasAllHints =
+        sources.length > 0 && pages.length === sources.length && hasFullDisk(state, replicas)
+      readPages(state, ring, envelope, { pages, hasAllHints }, later)
+    },
+  }
+  collectHints(state, envelope, sources, query, turn)
+}
+
+function readPages(
+  state: GatewayState,
+  ring: Ring,
+  envelope: Envelope<Scan>,
+  { pages, hasAllHints }: { readonly pages: ReadPage[]; readonly hasAllHints: boolean },
+  turn: Turn,
+): void {
   const { message } = envelope
   const replicas = preferenceList(ring, message.partition).slice(0, message.n)
   const down = ring.nodes.filter((node) => !isAlive(state, node))
@@ -41,9 +68,9 @@ export function readAllReplicas(state: GatewayState, ring: Ring, envelope: Envel
     tally: readTally(replicas.length, message.r, 0, slotsWithHints(replicas, turn)),
     replicas,
     generations: replicas.map((node) => generationOf(state, node)),
-    pages: [],
+    pages,
     hintsDue: turn.now + hintedWaitMs,
-    hintsCome: slotsWithHints(replicas, turn, [...replicas, ...down]) !== 0,
+    hintsCome: !hasAllHints && slotsWithHints(replicas, turn, [...replicas, ...down]) !== 0,
   }
   const request = nextRequest(state)
   const { prefix, after, limit, begunAt, n, since = 0 } = message
@@ -102,9 +129,11 @@ function settleScan(state: GatewayState, request: RequestId, pending: PendingSca
   if (verdict === 'waiting' || state.ring === undefined) return
   state.pending.delete(request)
   const { envelope, tally } = pending
-  if (verdict === 'lost' || (envelope.message.isStrict && !hasAllWrites(pending))) {
+  if (verdict === 'lost' || (envelope.message.isStrict && !hasAllWrites(state, pending))) {
     const reached = tally.n - countBits((tally.incomplete | tally.failed) & ~tally.complete)
     const details = { needed: tally.r, reached, of: pending.replicas.length }
+    if (tally.incomplete !== 0 && tally.n - countBits(tally.failed) >= tally.r)
+      return awaitCatchUp(state, { envelope, details, tries: undefined }, turn)
     return fail(pending, 'unavailable', details, turn)
   }
   respondWithPage(envelope, mergePages(pending.pages, envelope.message), turn)
@@ -113,11 +142,13 @@ function settleScan(state: GatewayState, request: RequestId, pending: PendingSca
 /**
  * Whether every acknowledged write is in at least one of the pages. That holds if r replicas responded for
  * which no other node may store hints. It also holds if all replicas responded and only nodes that are down
- * may store hints, because every write has a copy outside those nodes.
+ * may store hints, because every write has a copy outside those nodes. Incomplete replicas count among all
+ * replicas only if a full disk keeps them from catching up.
  */
-function hasAllWrites({ tally, hintsCome }: PendingScan): boolean {
-  const { n, r, complete, mayLackHints } = tally
-  return countBits(complete & ~mayLackHints) >= r || (countBits(complete) === n && !hintsCome)
+function hasAllWrites(state: GatewayState, { tally, hintsCome, replicas }: PendingScan): boolean {
+  const { n, r, complete, incomplete, mayLackHints } = tally
+  const counted = hasFullDisk(state, replicas) ? complete | incomplete : complete
+  return countBits(complete & ~mayLackHints) >= r || (countBits(counted) === n && !hintsCome)
 }
 
 export const scanKind: RequestKind<PendingScan> = {

@@ -5,8 +5,8 @@ import { unreachable } from '../../base/assert.js'
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { RequestId } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
-import type { Turn } from '../actor.js'
-import type { GatewayState, Pending } from './state.js'
+import { nextRequest, type Turn } from '../actor.js'
+import type { GatewayState, Pending, PendingCatchUp } from './state.js'
 
 /**
  * The interval between sweeps, and thus the precision of deadlines. A lower value means scanning the table
@@ -44,6 +44,25 @@ export function addPending(state: GatewayState, request: RequestId, pending: Pen
   if (state.sweeping) return
   state.sweeping = true
   turn.after(sweepMs, state.self, { type: 'request-sweep-due' })
+}
+
+/** The pause between attempts while replicas catch up. More frequent attempts would slow them down. */
+const catchUpPauseMs = 50
+
+/**
+ * Retries a request that missed its quorum because replicas are catching up. The last attempt leaves time
+ * for the response, so that the client learns the reason instead of a mere timeout.
+ */
+export function awaitCatchUp(
+  state: GatewayState,
+  waiting: Pick<PendingCatchUp, 'envelope' | 'tries' | 'details'>,
+  turn: Turn,
+): void {
+  const { deadline } = waiting.envelope
+  const resumesAt = turn.now + catchUpPauseMs
+  if (deadline !== 0 && resumesAt + 2 * sweepMs >= deadline)
+    fail(waiting, 'unavailable', waiting.details, turn)
+  else addPending(state, nextRequest(state), { type: 'catch-up', ...waiting, resumesAt }, turn)
 }
 
 /** Sends the client an error, using the failure message that matches its request. */

@@ -3,7 +3,9 @@
 // acknowledged write. The client then reads the keys and discards outdated entries.
 //
 // A node cannot contribute while it is still building its list, or while other nodes store hints for it. The
-// gateway then tries other nodes, or retries after a pause, until the deadline.
+// gateway then tries other nodes, or retries after a pause, until the deadline. Waiting is futile on full
+// disks, so the gateway then adds the entries of the hints (hints-first.ts), and accepts incomplete replicas
+// if all n of them have responded.
 
 import type { ErrorCode } from '../../base/errors.js'
 import type { Millis, NodeId, Partition, RequestId } from '../../base/units.js'
@@ -18,8 +20,9 @@ import type { Ring } from '../../core/ring/ring.js'
 import { isAlive, isReadable } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { hintedReplicas } from './count.js'
+import { collectHints, hasFullDisk, sourcesAmong } from './hints-first.js'
 import { addPending, fail, isPastDeadline, type RequestKind } from './pending-requests.js'
-import type { GatewayState, PendingRange } from './state.js'
+import type { GatewayState, HintQuery, HintSource, PendingRange } from './state.js'
 
 /** The pause before retrying nodes that could not contribute. */
 const pauseMs: Millis = 50
@@ -34,12 +37,48 @@ export function range(
   if (ring === undefined) return fail({ envelope }, 'unavailable', {}, turn)
   const partitions = Array.from({ length: ring.partitions }, (_, partition) => partition)
   const hinted = hintedReplicas(ring, { partitions, n: envelope.message.n }, turn)
-  const resumesAt = Number.POSITIVE_INFINITY
-  const pending = { type: 'range', envelope, ring, hinted, resumesAt, building } as const
-  const request = nextRequest(state)
-  const asked: PendingRange = { ...pending, waiting: new Map(), answers: new Map() }
-  addPending(state, request, asked, turn)
-  settleRange(state, request, asked, turn)
+  const { r: _r, ...wanted } = envelope.message
+  const sources = undeliverableHints(state, ring, envelope.message, hinted, turn)
+  // The lists cannot count hints, so the client must read the keys.
+  if (sources.length > 0 && wanted.limit === 0) return respondWithCount(envelope, -1, turn)
+  const query: HintQuery = {
+    messageFor: (owner) => ({ ...wanted, type: 'fetch-hint-entries', owner }),
+    proceed(responses, later) {
+      const hintPages = responses.flatMap((each) => (each?.type === 'entries-fetched' ? pageOf(each) : []))
+      const hasHints = sources.length > 0 && hintPages.length === sources.length
+      const pending: PendingRange = {
+        type: 'range',
+        envelope,
+        ring,
+        hinted: hasHints ? new Map() : hinted,
+        hintPages,
+        resumesAt: Number.POSITIVE_INFINITY,
+        building,
+        waiting: new Map(),
+        answers: new Map(),
+      }
+      const request = nextRequest(state)
+      addPending(state, request, pending, later)
+      settleRange(state, request, pending, later)
+    },
+  }
+  collectHints(state, envelope, sources, query, turn)
+}
+
+/** Returns the sources of all hints if a partition cannot reach its quorum until a full disk has space. */
+function undeliverableHints(
+  state: GatewayState,
+  ring: Ring,
+  { n, r }: Range,
+  hinted: PendingRange['hinted'],
+  turn: Turn,
+): HintSource[] {
+  const isBlocked = [...hinted.values()].some((owners) => n - owners.length < r && hasFullDisk(state, owners))
+  return isBlocked ? sourcesAmong(ring, ring.nodes, ring.nodes, turn) : []
+}
+
+function pageOf({ entries, isCut }: EntriesFetched): Page {
+  return { entries: textsIn(entries), isCut }
 }
 
 export function entriesFetched(
@@ -168,7 +207,11 @@ function nodesToAsk(
         missing--
       }
     }
-    if (missing > 0) isStuck = true
+    if (missing <= 0) continue
+    const replicas = list.slice(0, slots)
+    const isIncluded = (node: NodeId) => chosen.has(node) || isOfRing(answers.get(node), ring)
+    if (!hasFullDisk(state, replicas) || !replicas.every(isIncluded) || slots - (lacking?.length ?? 0) < r)
+      isStuck = true
   }
   // Counts are compared across nodes, so query all of them.
   if (limit === 0)
@@ -176,12 +219,16 @@ function nodesToAsk(
   return isStuck ? 'none' : chosen
 }
 
+function isOfRing(answer: EntriesFetched | ErrorCode | undefined, ring: Ring): boolean {
+  return typeof answer === 'object' && answer.epoch === ring.epoch
+}
+
 /** Whether the node used the same ring and was missing no write of the partition. */
 function isComplete(answer: EntriesFetched | ErrorCode, ring: Ring, partition: Partition): boolean {
   return typeof answer !== 'string' && answer.epoch === ring.epoch && !answer.lacking.includes(partition)
 }
 
-function answerRange({ envelope, answers }: PendingRange, turn: Turn): void {
+function answerRange({ envelope, answers, hintPages }: PendingRange, turn: Turn): void {
   const fetched = [...answers.values()].filter((answer) => typeof answer !== 'string')
   const [first, ...others] = fetched as [EntriesFetched, ...EntriesFetched[]]
   const { limit, isReverse } = envelope.message
@@ -190,8 +237,8 @@ function answerRange({ envelope, answers }: PendingRange, turn: Turn): void {
     ({ entries, isCut }) => isCut === first.isCut && Buffer.compare(entries, first.entries) === 0,
   )
   let { entries, isCut } = first
-  if (!isSame) {
-    const pages = fetched.map((each): Page => ({ entries: textsIn(each.entries), isCut: each.isCut }))
+  if (!isSame || hintPages.length > 0) {
+    const pages = [...fetched.map(pageOf), ...hintPages]
     const united = mergeEntryPages(pages, limit, isReverse)
     entries = listOf(united.entries)
     isCut = united.isCut
@@ -237,7 +284,10 @@ function answerCount({ envelope, ring, hinted, answers }: PendingRange, turn: Tu
   )
   const count = agreed === undefined ? -1 : (agreed[0] as number)
   const isMaximum = known.every((other) => (other[0] as number) <= count)
-  const client = envelope.from as Address<'client'>
-  const answer = { entries: Buffer.alloc(0), isCut: false, count: isMaximum ? count : -1 }
-  turn.send(client, { type: 'range-answered', ...answer }, envelope.request)
+  respondWithCount(envelope, isMaximum ? count : -1, turn)
+}
+
+function respondWithCount({ from, request }: Envelope<Range>, count: number, turn: Turn): void {
+  const answer = { type: 'range-answered', entries: Buffer.alloc(0), isCut: false, count } as const
+  turn.send(from as Address<'client'>, answer, request)
 }

@@ -12,17 +12,17 @@ import { acceptsWrites, hasDiedOrRestarted, isReadable } from '../active-prefere
 import type { Turn } from '../actor.js'
 import { askDecider } from './ask-decider.js'
 import { putByCoordinator } from './coordinated-put.js'
-import { fail } from './pending-requests.js'
+import { awaitCatchUp, fail } from './pending-requests.js'
 import type { GatewayState, PendingRead } from './state.js'
 
 export function settleRead(state: GatewayState, request: RequestId, pending: PendingRead, turn: Turn): void {
   if (pending.answered) return settleRepair(state, request, pending, turn)
   const { tally, envelope } = pending
-  const verdict = isExact(envelope.message) ? exactVerdict(tally) : readVerdict(tally)
+  const verdict = isExact(envelope.message) ? exactVerdict(tally, pending.behind) : readVerdict(tally)
   if (verdict === 'waiting' || (verdict === 'enough' && mayBeAbsentEverywhere(state, pending, turn))) return
   if (mustAwaitPrimaries(state, pending)) return
   if (verdict === 'enough' || maySufficeForPut(pending)) conclude(state, pending, turn)
-  else failUnavailable(pending, turn)
+  else missQuorum(state, pending, turn)
   // A failed read also repairs. Otherwise one corrupt copy would fail every later read with r = n.
   pending.answered = true
   pending.restDue = turn.now + repairWaitMs
@@ -88,24 +88,30 @@ function conclude(state: GatewayState, pending: PendingRead, turn: Turn): void {
   putByCoordinator(state, envelope as Envelope<Put>, turn, { read })
 }
 
-function failUnavailable(pending: PendingRead, turn: Turn): void {
-  const { r, incomplete } = pending.tally
+/** Fails the request, unless replicas that are catching up can still complete its quorum. */
+function missQuorum(state: GatewayState, pending: PendingRead, turn: Turn): void {
+  const { envelope, choice, tally, behind } = pending
+  const { n, r, pr, incomplete, failed, primariesAnswered, primariesLost } = tally
   const details = {
     needed: r,
     reached: reachedOf(pending),
-    incomplete: countBits(incomplete),
+    incomplete: countBits(incomplete | behind),
     of: pending.replicas.length,
   }
-  fail(pending, 'unavailable', details, turn)
+  const isCatchingUp = (behind | (incomplete & primariesAnswered & ~tally.complete)) !== 0
+  const canRecover = n - countBits(failed) >= r && n - countBits(primariesLost) >= pr
+  if (isCatchingUp && canRecover)
+    awaitCatchUp(state, { envelope, details, tries: choice && choice.tries + 1 }, turn)
+  else fail(pending, 'unavailable', details, turn)
 }
 
 /**
  * Counts the nodes that have responded or still may, since the verdict can be certain before all responses
  * are in. Each fallback counts once.
  */
-function reachedOf({ tally, hintReads }: PendingRead): number {
+function reachedOf({ tally, hintReads, behind }: PendingRead): number {
   const { n, primariesLost, incomplete, primariesAnswered } = tally
-  const primaries = n - countBits(primariesLost | (incomplete & primariesAnswered))
+  const primaries = n - countBits(primariesLost | behind | (incomplete & primariesAnswered))
   const fallbacks = hintReads.filter(({ answered, hasHint }) => hasHint || !answered).map(({ node }) => node)
   return primaries + Math.min(countBits(primariesLost), new Set(fallbacks).size)
 }

@@ -18,9 +18,10 @@ import { decodeObject } from '../../core/versions/object-codec.js'
 import { isAlive, isHealthy } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { hintReadsFailed, readHints, slotsWithHints } from './hint-reads.js'
+import { collectHints, hintSources } from './hints-first.js'
 import { addPending } from './pending-requests.js'
 import { settleRead } from './read-verdict.js'
-import type { DeciderChoice, GatewayState, PendingRead } from './state.js'
+import type { DeciderChoice, GatewayState, HintQuery, PendingRead } from './state.js'
 
 /**
  * How long to wait for other replicas if one that has responded may be missing writes that are still stored
@@ -33,6 +34,9 @@ const hintedWaitMs = 50
  */
 const absentWaitMs = 400
 
+/** The merge of the hints that were read first, and the deadline for messages that carry it. */
+type CollectedHints = Pick<PendingRead, 'object' | 'travelEnd'>
+
 /** Starts a quorum read. If `choice` is given, the result goes to that decider (decided.ts). */
 export function readReplicas(
   state: GatewayState,
@@ -41,6 +45,7 @@ export function readReplicas(
   r: number,
   turn: Turn,
   choice?: DeciderChoice,
+  collected?: CollectedHints,
 ): void {
   const { message } = envelope
   const partition = partitionOf(ring, message.hash)
@@ -49,6 +54,12 @@ export function readReplicas(
   // Results for an exact bucket depend on primaries only.
   const isForExact = isExact(message)
   const hinted = slotsWithHints(replicas, turn)
+  if (hinted !== 0 && !isForExact && collected === undefined) {
+    const proceed = (hints: CollectedHints, later: Turn) =>
+      readReplicas(state, state.ring ?? ring, envelope, r, later, choice, hints)
+    const sources = hintSources(state, ring, replicas, r, turn)
+    return collectHints(state, envelope, sources, hintQuery(message, turn, proceed), turn)
+  }
   const pending: PendingRead = {
     type: 'read',
     envelope,
@@ -56,8 +67,8 @@ export function readReplicas(
     tally: readTally(replicas.length, r, pr, isForExact ? 0 : hinted),
     replicas,
     generations: replicas.map((node) => generationOf(state, node)),
-    object: undefined,
-    travelEnd: turn.travelEnd,
+    object: collected?.object,
+    travelEnd: (collected ?? turn).travelEnd,
     hintReads: [],
     hasHints: hinted !== 0,
     first: undefined,
@@ -65,9 +76,10 @@ export function readReplicas(
     answered: false,
     restDue: turn.now + (isForExact ? absentWaitMs : hintedWaitMs),
     answers: [],
-    differ: false,
+    differ: collected?.object !== undefined,
     damaged: 0,
     refused: 0,
+    behind: 0,
   }
   const request = nextRequest(state)
   const query = { type: 'fetch', key: message.key, hash: message.hash } as const
@@ -85,6 +97,29 @@ export function readReplicas(
   settleRead(state, request, pending, turn)
 }
 
+function hintQuery(
+  { key, hash, conflicts }: Get | Put,
+  { travelEnd }: Turn,
+  proceed: (hints: CollectedHints, turn: Turn) => void,
+): HintQuery {
+  return {
+    messageFor: (owner) => ({ type: 'fetch-hint', owner, key, hash }),
+    proceed(responses, turn) {
+      let object: PendingRead['object']
+      for (const response of responses) {
+        if (response?.type !== 'hint-fetched' || response.object === undefined) continue
+        try {
+          object = merge(object, decodeObject(response.object, hash), conflicts)
+        } catch (error) {
+          // No replica will ever store a corrupt hint.
+          onlyMalformed(error)
+        }
+      }
+      proceed({ object, travelEnd }, turn)
+    },
+  }
+}
+
 export function fetched(state: GatewayState, envelope: Envelope, message: Fetched, turn: Turn): void {
   const pending = state.pending.get(envelope.request)
   if (pending?.type !== 'read') return
@@ -92,6 +127,7 @@ export function fetched(state: GatewayState, envelope: Envelope, message: Fetche
   if (slot < 0) return
   if (mergeResponse(pending, slot, message)) {
     if (pending.fastest === 0) pending.fastest = envelope.from.node
+    if (!message.complete) pending.behind |= 1 << slot
     noteRead(pending.tally, slot, isExact(pending.envelope.message) ? message.intact : message.complete)
   } else {
     pending.refused |= 1 << slot

@@ -5,11 +5,13 @@
 // A slot is the index of a primary in the key's preference list, and also that primary's bit in a quorum
 // tally.
 
-import type { ErrorCode } from '../../base/errors.js'
+import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { NumberMap } from '../../base/number-map.js'
 import type { Incarnation, Key, Millis, NodeId, Partition, RequestId } from '../../base/units.js'
+import type { Page } from '../../core/indexing/pages.js'
 import type { Address } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
+import type { FetchHint, FetchHintEntries, FetchHintPage, HintFetched } from '../../core/protocol/hint.js'
 import type { Tally } from '../../core/protocol/key-list.js'
 import type { NodeView } from '../../core/protocol/nodes.js'
 import type { PageFetched, ReplicaSum, Scan } from '../../core/protocol/pages.js'
@@ -20,6 +22,7 @@ import type { Level, PriorRead, Put } from '../../core/protocol/write.js'
 import { type ReadTally, WriteTally } from '../../core/quorum/tally.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { StoredObject, Timestamp } from '../../core/versions/object.js'
+import type { Turn } from '../actor.js'
 import type { LogRotation } from './log-writers.js'
 import type { PutSeries } from './put-series.js'
 import type { UnseenWrites } from './unseen-writes.js'
@@ -81,6 +84,8 @@ export interface PendingRead extends QueriedReplicas {
   damaged: number
   /** A bitmask of the slots whose primary was not queried or responded with an error. */
   refused: number
+  /** A bitmask of the slots whose primary responded while it was catching up. */
+  behind: number
 }
 
 /**
@@ -295,6 +300,8 @@ export interface PendingRange {
   readonly hinted: PendingTally['hinted']
   /** The start count of each node that has yet to respond. */
   readonly waiting: Map<NodeId, number>
+  /** The entries of the hints that were collected first. */
+  readonly hintPages: readonly Page[]
   /** The responses so far: each node's page, or the reason why it has none. */
   readonly answers: Map<NodeId, EntriesFetched | ErrorCode>
   /** The progress of each node that is building the list, in percent. It is kept across retries. */
@@ -306,7 +313,46 @@ export interface PendingRange {
   resumesAt: Millis
 }
 
+/** The hints that one node stores for another. */
+export interface HintSource {
+  readonly keeper: NodeId
+  readonly owner: NodeId
+}
+
+export type HintResponse = HintFetched | PageFetched | EntriesFetched
+
+export interface HintQuery {
+  messageFor(owner: NodeId): FetchHint | FetchHintPage | FetchHintEntries
+  /** Continues the request. A source that could not be read has the response undefined. */
+  proceed(responses: readonly (HintResponse | undefined)[], turn: Turn): void
+}
+
+/** A request that collects hints before it reads the primaries (hints-first.ts). */
+export interface PendingHints {
+  readonly type: 'hints'
+  readonly envelope: Envelope<Get | Put | Scan | Range>
+  readonly query: HintQuery
+  readonly sources: readonly HintSource[]
+  /** Indexed like `sources`. The first source without an entry is being queried. */
+  readonly responses: (HintResponse | undefined)[]
+  /** The start count of that source's keeper. */
+  readonly generation: number
+}
+
+/** A request that has had no effect, and starts over once its replicas have had time to catch up. */
+export interface PendingCatchUp {
+  readonly type: 'catch-up'
+  readonly envelope: Envelope<Get | Put | Scan>
+  readonly resumesAt: Millis
+  /** The number of the next attempt, if the request goes to a decider. */
+  readonly tries: number | undefined
+  /** The details of the error if no time is left. */
+  readonly details: ErrorDetails
+}
+
 export type Pending =
+  | PendingHints
+  | PendingCatchUp
   | PendingRead
   | PendingAttempt
   | PendingDecision

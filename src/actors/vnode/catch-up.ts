@@ -44,11 +44,9 @@ export function startCatchUp(state: VnodeState, turn: Turn): void {
       : 'may be missing recent writes, and fetches them',
     `, partition ${self.partition} from nodes ${peers.map(({ node }) => node).join(' ')}`,
   )
-  state.catchingUp = startWalk(
-    state,
-    { copiesPages: hasLostAll, place, peers, waitsForFailed: hasLostAll },
-    turn,
-  )
+  // On a full disk, the node cannot store the missing writes, so it must not give up on any peer either.
+  const waitsForFailed = hasLostAll || turn.log === 'failed'
+  state.catchingUp = startWalk(state, { copiesPages: hasLostAll, place, peers, waitsForFailed }, turn)
 }
 
 /**

@@ -39,6 +39,11 @@ export function answerWithoutWrite(
 ): PutAnswered | PutFailed | undefined {
   const failure = conditionFailure(state, message, local, turn)
   if (failure !== undefined || !isRead(message)) return failure
+  return getAnswer(message, local, turn)
+}
+
+/** Builds the response to a get, which carries the object. */
+export function getAnswer(message: Put, local: StoredObject | undefined, turn: Turn): PutAnswered {
   return {
     ...readAnswer(message, local, turn),
     result: local && copyBytes(encodeObject(local, message.hash)),
@@ -190,9 +195,7 @@ function answerAbsent(
   answer: PutAnswered | PutFailed,
   turn: Turn,
 ): void {
-  const dot = { actor: state.actor, counter: ++state.counter }
-  const nothing = { dot, stamp: 0, expires: 0, deleted: true, encoding: 0, value: Buffer.alloc(0) }
-  const object = renewed(state, message, { clock: [], siblings: [nothing] }, turn)
+  const object = renewed(state, message, newTombstone(state), turn)
   if (!raiseWord(state, envelope, turn)) return refuseAsNonDecider(envelope, turn)
   const readResponse = isRead(message) ? answerWithoutWrite(state, message, object, turn) : undefined
   const context = contextOf(object)
@@ -203,6 +206,13 @@ function answerAbsent(
     { local: undefined, object, context, list, answer: readResponse ?? answer },
     turn,
   )
+}
+
+/** Returns a tombstone that still needs its timestamp and mode from `renewed`. */
+export function newTombstone(state: VnodeState): StoredObject {
+  const dot = { actor: state.actor, counter: ++state.counter }
+  const nothing = { dot, stamp: 0, expires: 0, deleted: true, encoding: 0, value: Buffer.alloc(0) }
+  return { clock: [], siblings: [nothing] }
 }
 
 function isOfEarlierTerm({ term }: VnodeState, local: StoredObject): boolean {
@@ -230,7 +240,7 @@ function keepCopy(state: VnodeState, { key, hash }: Put, local: StoredObject, tu
  * result also gets the bucket's current mode, because the bucket may have had siblings before it became
  * exact.
  */
-function renewed(
+export function renewed(
   state: VnodeState,
   { conflicts, n, level }: Put,
   local: StoredObject,

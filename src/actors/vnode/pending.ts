@@ -9,9 +9,9 @@ import type { Signature } from '../../core/merkle/tree.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { FetchPage } from '../../core/protocol/pages.js'
 import type { FetchListing } from '../../core/protocol/sync.js'
-import type { Level, PutAnswered, PutFailed } from '../../core/protocol/write.js'
+import type { Level, Put, PutAnswered, PutFailed } from '../../core/protocol/write.js'
 import type { WriteTally } from '../../core/quorum/tally.js'
-import type { Context, Timestamp } from '../../core/versions/object.js'
+import type { Context, StoredObject, Timestamp } from '../../core/versions/object.js'
 import { nextRequest } from '../actor.js'
 import type { PageWalk } from '../page-walk.js'
 import type { LeftoverRun, Transfer } from './handoff/state.js'
@@ -106,7 +106,28 @@ type PendingListing =
   | { readonly type: 'listing'; readonly envelope: Envelope<FetchListing> }
   | { readonly type: 'own-listing'; readonly run: SyncRun }
 
+/** One primary's `logged-fetched`, decoded. */
+interface LoggedCopy {
+  readonly logged: StoredObject | undefined
+  readonly latest: Timestamp
+  readonly intact: boolean
+}
+
+/** The exact gets of one key that wait for all primaries, because of full disks (unwritable-get.ts). */
+export interface UnwritableGet {
+  readonly type: 'unwritable-get'
+  /** The first of the gets, and the envelopes of all of them. */
+  readonly message: Put
+  readonly waiting: Envelope[]
+  readonly primaries: readonly NodeId[]
+  readonly answers: Map<NodeId, LoggedCopy>
+  /** The start of the term in which the primaries were queried. */
+  readonly term: Timestamp
+  readonly askedAt: Millis
+}
+
 export type Pending =
+  | UnwritableGet
   | PendingPut
   | PendingWalk
   | SyncObject

@@ -33,6 +33,7 @@ import { contextOfEarlier, originalTimestamp, withEarlier } from './earlier-atte
 import { successorFor } from './handoff/giver.js'
 import { isAmong, newActor, type VnodeState } from './state.js'
 import { decides, raiseWord, refuseAsNonDecider } from './term.js'
+import { awaitsRestart, isUnwritable, refuseForNow, startUnwritableGet } from './unwritable-get.js'
 
 const nothing = Buffer.alloc(0)
 
@@ -56,8 +57,14 @@ export function put(state: VnodeState, envelope: Envelope, message: Put, turn: T
   if (!isPrimary && isOperation(message, local)) {
     return refuse(envelope, 'unavailable', { needed: message.w, reached: 0, of: replicas.length }, turn)
   }
-  // A node with a full disk still serves reads that need no write.
   const writesNothing = isRead(message) && needsNoWrite(state, message, local, turn)
+  if (isRead(message) && !writesNothing) {
+    if (isUnwritable(state, replicas, message.w))
+      return startUnwritableGet(state, envelope, message, replicas, turn)
+    // The supervisor is about to report this node's disk, or the nodes are restarting after space was freed.
+    if (turn.log === 'failed' || awaitsRestart(state, replicas, message.w))
+      return refuseForNow(state, envelope, turn)
+  }
   const refusal = writesNothing ? undefined : refusalBeforeWrite(state, message, list, local, turn)
   if (refusal !== undefined) return refuse(envelope, refusal.code, refusal.details, turn)
   const answer = isDecided(message) ? answerWithoutWrite(state, message, local, turn) : undefined

@@ -3,7 +3,7 @@
 
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { PageFailed, PageFetched, RowsRead } from '../../core/protocol/pages.js'
-import type { Fetched, FetchFailed } from '../../core/protocol/read.js'
+import type { Fetched, FetchFailed, LoggedFetched } from '../../core/protocol/read.js'
 import type { ListingRead, Synced } from '../../core/protocol/sync.js'
 import type { Replicated, ReplicateFailed } from '../../core/protocol/write.js'
 import type { Turn } from '../actor.js'
@@ -25,8 +25,10 @@ import {
   ownListingRead,
 } from './sync/compare-listings.js'
 import { answerListing } from './sync/run.js'
+import { abandonUnwritableGet, loggedFetched } from './unwritable-get.js'
 
 type VnodeResponse =
+  | LoggedFetched
   | Replicated
   | ReplicateFailed
   | Fetched
@@ -48,6 +50,11 @@ const relay: Handler<RelayedRequest, VnodeResponse> = (state, envelope, pending,
 
 const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
   put: { replicated: versionStored, 'replicate-failed': versionRefused },
+  'unwritable-get': {
+    'logged-fetched': loggedFetched,
+    'fetch-failed': (state, { request }, get, _response, turn) =>
+      abandonUnwritableGet(state, request, get, turn),
+  },
   'peer-walk': {
     'page-fetched'(state, envelope, { walk }, page, turn) {
       storePage(state, envelope, walk, page, turn)

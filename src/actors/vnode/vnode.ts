@@ -43,6 +43,7 @@ import { isAmong, noTerm, notePeerSynced, type VnodeState, walkOf } from './stat
 import { listingFetched, pushObject } from './sync/compare-listings.js'
 import { fetchHashes, fetchListing } from './sync/run.js'
 import { comparisonFailed, hashesFetched, sync, syncDue, syncPeerChanged } from './sync/sync.js'
+import { abandonUnwritableGets, fetchLogged, pin } from './unwritable-get.js'
 
 export const vnodeActor: ObjectActor<VnodeState, VnodeMessage> = {
   start(self: Address, turn: Turn): VnodeState {
@@ -85,6 +86,8 @@ export const vnodeActor: ObjectActor<VnodeState, VnodeMessage> = {
         return message.fallbackFor === 0 ? message.key : hintKey(message.fallbackFor, message.key)
       case 'replicate':
       case 'fetch':
+      case 'fetch-logged':
+      case 'pin':
       case 'push-object':
       case 'request-reap-vote':
       case 'reap':
@@ -105,6 +108,7 @@ export const vnodeActor: ObjectActor<VnodeState, VnodeMessage> = {
       case 'replicated':
       case 'replicate-failed':
       case 'fetched':
+      case 'logged-fetched':
       case 'fetch-failed':
       case 'page-fetched':
       case 'page-failed':
@@ -116,6 +120,10 @@ export const vnodeActor: ObjectActor<VnodeState, VnodeMessage> = {
         return putSweepDue(state, turn)
       case 'fetch':
         return fetch(state, envelope, message, turn)
+      case 'fetch-logged':
+        return fetchLogged(state, envelope, message, turn)
+      case 'pin':
+        return pin(state, envelope, message, turn)
       case 'fetch-page':
         return fetchPage(state, envelope, message, turn)
       case 'catch-up-due':
@@ -199,6 +207,7 @@ export function ringChanged(state: VnodeState, message: RingChanged, turn: Turn)
   const { ring } = message
   const { partition } = state.self
   state.ring = ring
+  abandonUnwritableGets(state, turn)
   const isMoving = ring.change !== undefined && ring.change.moved[partition] === 0
   state.preference = preferenceList(ring, partition)
   if (!isMoving) {
@@ -222,6 +231,7 @@ export function nodesChanged(state: VnodeState, message: NodesChanged, turn: Tur
   for (const view of message.nodes) nodes[view.node] = view
   state.nodes = nodes
   replicasChanged(state, turn)
+  abandonUnwritableGets(state, turn)
   if (receiversChanged(state)) catchUpDuringChange(state, turn)
   giverChanged(state, turn)
   syncPeerChanged(state, turn)

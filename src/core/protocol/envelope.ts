@@ -33,7 +33,16 @@ import type {
   TransferProgress,
   TransferRetryDue,
 } from './handoff.js'
-import type { DropHints, FetchHint, HintFetched, HintsDue, PauseHints, StoreHint } from './hint.js'
+import type {
+  DropHints,
+  FetchHint,
+  FetchHintEntries,
+  FetchHintPage,
+  HintFetched,
+  HintsDue,
+  PauseHints,
+  StoreHint,
+} from './hint.js'
 import type {
   AccountsFailed,
   AccountsFetched,
@@ -76,7 +85,18 @@ import type {
   RangeAnswered,
   RangeFailed,
 } from './range.js'
-import type { Fetch, Fetched, FetchFailed, Get, GetAnswered, GetFailed, RequestSweepDue } from './read.js'
+import type {
+  Fetch,
+  Fetched,
+  FetchFailed,
+  FetchLogged,
+  Get,
+  GetAnswered,
+  GetFailed,
+  LoggedFetched,
+  Pin,
+  RequestSweepDue,
+} from './read.js'
 import type { CheckHints, HintsChecked, Reap, ReapDue, ReapVoted, RequestReapVote } from './reap.js'
 import type {
   AntiEntropyDue,
@@ -138,6 +158,8 @@ export type DispatcherMessage =
   | PersistMembership
   | FetchAccounts
   | FetchEntries
+  | FetchHintPage
+  | FetchHintEntries
   | Explain
   | WatchMessage
 
@@ -170,6 +192,9 @@ export type VnodeMessage =
   | ReplicateFailed
   | PutSweepDue
   | Fetch
+  | FetchLogged
+  | LoggedFetched
+  | Pin
   | FetchPage
   | PageFetched
   | PageFailed

@@ -9,8 +9,11 @@
 //                                                  <--replicated--       then the keeper deletes the hint
 //     A read while it is down:      gateway --fetch-hint--> hinted handoff
 //                                           <--hint-fetched | fetch-failed--
+//     A listing or a range:         gateway --fetch-hint-page | fetch-hint-entries--> dispatcher
 
 import type { Key, NodeId } from '../../base/units.js'
+import type { Scan } from './pages.js'
+import type { EntriesQuery } from './range.js'
 import type { Level } from './write.js'
 
 /**
@@ -47,6 +50,18 @@ export interface HintFetched {
    * Undefined if there is no hint. The key may still exist, because the owner may have an earlier version.
    */
   readonly object: Uint8Array | undefined
+}
+
+/** Gateway to a keeper's dispatcher, during a listing. The response is `page-fetched` or `page-failed`. */
+export interface FetchHintPage extends Pick<Scan, 'partition' | 'prefix' | 'after' | 'begunAt'> {
+  readonly type: 'fetch-hint-page'
+  readonly owner: NodeId
+}
+
+/** Gateway to a keeper's dispatcher, for a range. The response is `entries-fetched` or `entries-failed`. */
+export interface FetchHintEntries extends EntriesQuery {
+  readonly type: 'fetch-hint-entries'
+  readonly owner: NodeId
 }
 
 /** Hinted handoff's timer for delivering hints to healthy owners. */

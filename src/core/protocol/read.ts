@@ -7,7 +7,7 @@
 
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Key, NodeId } from '../../base/units.js'
-import type { Conflicts, StoredObject } from '../versions/object.js'
+import type { Conflicts, StoredObject, Timestamp } from '../versions/object.js'
 
 /** Client to gateway. The response is `get-answered` or `get-failed`. */
 export interface Get {
@@ -59,8 +59,8 @@ export interface Fetched {
    */
   readonly complete: boolean
   /**
-   * False while the replica may be missing writes that it had logged. Writes that were never logged do not
-   * matter to exact buckets.
+   * False while the replica may be missing writes that it had logged. Every acknowledged write of an
+   * exact bucket was logged.
    */
   readonly intact: boolean
 }
@@ -68,6 +68,37 @@ export interface Fetched {
 export interface FetchFailed {
   readonly type: 'fetch-failed'
   readonly code: ErrorCode
+}
+
+/**
+ * Decider to all primaries, for an exact get on full disks (actors/vnode/unwritable-get.ts). The response is
+ * `logged-fetched` or `fetch-failed`.
+ */
+export interface FetchLogged {
+  readonly type: 'fetch-logged'
+  readonly key: Key
+  readonly hash: number
+  readonly n: number
+  /** The epoch of the decider's ring. */
+  readonly epoch: number
+}
+
+export interface LoggedFetched {
+  readonly type: 'logged-fetched'
+  /** The encoded object that the primary has logged or pinned last, or undefined if there is none. */
+  readonly logged: Uint8Array | undefined
+  /** The timestamp of its current object, which may exist only in memory, or 0 if there is none. */
+  readonly latest: Timestamp
+  /** As in `fetched`. */
+  readonly intact: boolean
+}
+
+/** Decider to all primaries: store this version, even on a full disk. There is no response. */
+export interface Pin {
+  readonly type: 'pin'
+  readonly key: Key
+  readonly hash: number
+  readonly object: Uint8Array
 }
 
 /** The gateway's timer for failing requests whose deadline has passed. */

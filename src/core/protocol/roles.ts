@@ -54,6 +54,9 @@ const roles: { readonly [T in MessageType]: Role<Extract<Message, { readonly typ
   fetch: { ...promptRequest, refusal: fetchFailed },
   fetched: answer,
   'fetch-failed': answer,
+  'fetch-logged': { ...promptRequest, refusal: fetchFailed },
+  'logged-fetched': answer,
+  pin: notice,
   'request-sweep-due': local,
   // pages.ts
   scan: { ...request, refusal: (code) => ({ type: 'scan-failed', code, details: {} }) },
@@ -82,6 +85,8 @@ const roles: { readonly [T in MessageType]: Role<Extract<Message, { readonly typ
   'store-hint': { ...promptRequest, refusal: replicateFailed },
   'fetch-hint': { ...promptRequest, refusal: fetchFailed },
   'hint-fetched': answer,
+  'fetch-hint-page': { ...promptRequest, refusal: (code) => ({ type: 'page-failed', code }) },
+  'fetch-hint-entries': { ...promptRequest, refusal: (code) => ({ type: 'entries-failed', code }) },
   'hints-due': local,
   'pause-hints': notice,
   'drop-hints': notice,

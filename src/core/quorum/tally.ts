@@ -173,11 +173,17 @@ export function readVerdict(tally: ReadTally): ReadVerdict {
   return 'lost'
 }
 
-/** Decides a read in an exact bucket, for which only r complete responses are enough. */
-export function exactVerdict({ n, r, complete, incomplete, failed }: ReadTally): ReadVerdict {
-  if (countBits(complete) >= r) return 'enough'
-  const open = ((1 << n) - 1) & ~(complete | incomplete | failed)
-  return countBits(complete | open) >= r ? 'waiting' : 'lost'
+/**
+ * Decides a read in an exact bucket, for which only r complete responses are enough. The slots in `behind`
+ * have every write that they logged, but are catching up. They count only once all n slots have responded,
+ * because a get on full disks may have reported a version that only one primary has logged.
+ */
+export function exactVerdict({ n, r, complete, incomplete, failed }: ReadTally, behind = 0): ReadVerdict {
+  const all = (1 << n) - 1
+  const open = all & ~(complete | incomplete | failed)
+  const caughtUp = complete & ~behind
+  if (countBits((complete | incomplete) === all ? complete : caughtUp) >= r) return 'enough'
+  return countBits((failed === 0 ? complete : caughtUp) | open) >= r ? 'waiting' : 'lost'
 }
 
 export function countBits(mask: number): number {

@@ -116,6 +116,8 @@ export class SimNode {
   /** The storage of the current incarnation. */
   storage: DispatcherStorage | undefined
   meta: Meta | undefined
+  /** While this is set, a full node does not restart, and a new process opens the store read-only. */
+  staysFull = false
   private readonly world: SimNodeWorld
   /** The object buffer, which outlives the thread. */
   memory: SharedArrayBuffer | undefined
@@ -176,7 +178,7 @@ export class SimNode {
         wall: world.wall(),
         incarnation: world.draws.incarnation(node, start),
         damage: undefined,
-        full: undefined,
+        full: this.staysFull && !isLeft ? new Error('ENOSPC: no space left on device') : undefined,
         begun: (_incarnation: Incarnation, sequence: number) => {
           this.noteHighWater(sequence, true)
           this.newborn = false
@@ -185,8 +187,9 @@ export class SimNode {
       recover(sources, (outcome) => {
         // If the disk fails here, it has crashed, and this incarnation has died with it.
         if (this.closed || start !== this.starts || !('incarnationInfo' in outcome)) return
-        this.run(outcome, memory, !isLeft)
+        this.run(outcome, memory, { logged: !isLeft, full: sources.full })
         ready()
+        if (sources.full !== undefined) world.full(this, sources.full.message)
       })
     })
   }
@@ -194,7 +197,7 @@ export class SimNode {
   private run(
     { verdict, incarnationInfo: begun, ...found }: Recovered,
     memory: ObjectBuffer,
-    logged: boolean,
+    disk: Pick<DispatcherStorage, 'logged' | 'full'>,
   ): void {
     this.verdict = verdict
     const { world } = this
@@ -235,7 +238,7 @@ export class SimNode {
         highWater: {
           note: (_incarnation, noted, isOnDisk) => this.noteHighWater(noted, isOnDisk),
         },
-        logged,
+        ...disk,
         ...found,
       },
       peers: () => world.sequences(),
@@ -258,11 +261,12 @@ export class SimNode {
     this.world.wake(this)
   }
 
-  /** Kills the thread. Its memory is kept for the next incarnation. */
+  /** Kills the thread. Its memory is kept for the next incarnation, unless it started read-only. */
   die(): void {
     if (this.closed) return
     if (this.dispatcher !== undefined && this.storage !== undefined)
       this.storage.memory.isNodeComplete = !this.dispatcher.catchingUp
+    if (this.dispatcher !== undefined && this.storage?.full !== undefined) this.memory = undefined
     this.closed = true
     this.dispatcher = undefined
     // Pending commits may or may not take effect, and the next incarnation gets no callback for them.

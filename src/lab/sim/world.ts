@@ -282,9 +282,11 @@ export class World implements SimNodeWorld {
     this.schedule(fullNoticeMs, () => {
       if (isSame()) this.notifySupervisor({ type: 'node-full', node: node.node })
     })
-    this.schedule(fullMs, () => {
-      if (isSame()) this.died(node, reason)
-    })
+    const retry = () => {
+      if (isSame() && node.staysFull) this.schedule(fullMs, retry)
+      else if (isSame()) this.died(node, reason)
+    }
+    this.schedule(fullMs, retry)
   }
 
   /** Kills a node's thread. The supervisor restarts it. */

@@ -76,6 +76,7 @@ class Batch {
   /** Set when the batch starts: all objects whose rows it writes, and whether they finish a flush. */
   readonly taken: Taken[] = []
   endsFlush = false
+  record: Uint8Array | undefined
 }
 
 /** A component that keeps its own rows in step with the object rows (runtime/lists). */
@@ -264,6 +265,17 @@ export class Journal {
     return !this.isCommitting && this.next.gates.length === 0 && this.redo.bytes === 0
   }
 
+  /** True if all writes so far are fsynced. */
+  get isSynced(): boolean {
+    return this.idle && this.unsyncedSince === 0
+  }
+
+  /** Returns the records that did not reach the log. Call it at most once, after the journal has failed. */
+  unloggedRecords(): Uint8Array[] {
+    const failed = this.committing?.record
+    return [failed && copyBytes(failed), this.redo.take()].filter((record) => record !== undefined)
+  }
+
   /** Starts a batch if one is due and none is in flight. */
   pump(): void {
     if (this.isCommitting || this.failed !== undefined || this.commitLast()) return
@@ -337,6 +349,7 @@ export class Journal {
     this.follower?.addWrites(batch.deletions, batch.taken, writes)
     for (const [row, value] of batch.otherRows) writes.push({ row, value })
     const logged = this.redo.take()
+    batch.record = logged
     if (logged !== undefined) {
       this.flush.noteLogged(logged.length)
       writes.push({ row: redoRow(this.sequence + 1), value: logged })

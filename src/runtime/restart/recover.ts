@@ -5,7 +5,7 @@
 //
 // Invariant: an incarnation's number is on disk before it issues its first dot.
 
-import { copyBytes, Malformed } from '../../base/bytes.js'
+import { copyBytes } from '../../base/bytes.js'
 import type { Incarnation, Key, Millis, Partition } from '../../base/units.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { latestTimestamp as latestStampOf, modeOf } from '../../core/versions/encoded-object.js'
@@ -14,9 +14,9 @@ import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { encodeMeta, type Meta, metaRow } from '../../storage/meta.js'
 import { type Adopted, assess, stampFloorOf, type Verdict } from '../../storage/recovery.js'
-import { type RedoVisitor, readRedo, redoBounds } from '../../storage/redo-log/redo-record.js'
+import { type RedoVisitor, redoBounds, walkRedo } from '../../storage/redo-log/redo-record.js'
 import { objectRow } from '../../storage/row-keys.js'
-import type { Done, Row, RowKey, Store, Write } from '../../storage/store.js'
+import type { Done, Store, Write } from '../../storage/store.js'
 import { unsoundRow } from '../../storage/tree-rows.js'
 import { accountsRow, decodeAccounts, type RowAccounts, type StoredAccounts } from '../accounts/account.js'
 import { Trees } from '../commit/trees.js'
@@ -197,17 +197,14 @@ function readAccounts(
 }
 
 function recoveredOf(
-  { full, copies }: RecoverySources,
+  { copies }: RecoverySources,
   verdict: Verdict,
   { incarnation, stampFloor, sequence }: Meta,
   summaries: Summaries,
   accounts: StoredAccounts | undefined,
 ): Recovered {
   const { lacksSince } = verdict
-  // On a full disk, the node cannot store the writes that it may be missing. It therefore stays incomplete,
-  // even if its peers' disks are full too.
-  const since = full === undefined ? (lacksSince ?? 0) : 0
-  const catchUp = lacksSince === undefined ? undefined : { since, copies }
+  const catchUp = lacksSince === undefined ? undefined : { since: lacksSince, copies }
   return { verdict, incarnationInfo: { incarnation, stampFloor, catchUp }, ...summaries, sequence, accounts }
 }
 
@@ -224,13 +221,6 @@ function recoveredOf(
 // it was, are written directly to their rows. Their partitions are marked unsound, so restore-trees.ts
 // rereads them.
 
-/**
- * The number of rows in the first page, which is small because a batch can be megabytes. Later pages are
- * sized to about `pageBytes`.
- */
-const pageRowsFirst = 16
-const pageRowsMax = 1024
-const pageBytes = 2 * 1024 * 1024
 const batchRows = 1024
 /** The share of memory that restored objects may fill. New writes are refused only far beyond it. */
 const roomShare = 1 / 4
@@ -250,33 +240,15 @@ export type RedoRestored = (error: Error | undefined, damage: Error | undefined)
 export function restoreRedo(sources: RedoSources, done: RedoRestored): void {
   if (sources.memory.isLogRestored) return done(undefined, undefined)
   const found = new RestoredRecords(sources)
-  let damage: Error | undefined
-  const page = (before: RowKey, limit: number): void => {
-    const take = (error: Error | undefined, rows: readonly Row[]) => {
-      if (error !== undefined) return done(error, undefined)
-      let bytes = 0
-      for (const { value } of rows) {
-        bytes += value.length
-        try {
-          readRedo(value, found)
-        } catch (failure) {
-          if (!(failure instanceof Malformed)) throw failure
-          damage ??= failure
-        }
-      }
-      const last = rows.at(-1)
-      if (rows.length === limit && last !== undefined)
-        return page(last.row, Math.min(pageRowsMax, Math.max(1, Math.floor((pageBytes * limit) / bytes))))
-      found.placeExcess(sources.store, () =>
-        writeRows(sources.store, found.writes, (failure) => {
-          if (failure === undefined) sources.memory.isLogRestored = true
-          done(failure, damage)
-        }),
-      )
-    }
-    sources.store.walk(redoBounds.after, before, limit, take, true)
-  }
-  page(redoBounds.before, pageRowsFirst)
+  walkRedo(sources.store, found, (error, damage) => {
+    if (error !== undefined) return done(error, undefined)
+    found.placeExcess(sources.store, () =>
+      writeRows(sources.store, found.writes, (failure) => {
+        if (failure === undefined) sources.memory.isLogRestored = true
+        done(failure, damage)
+      }),
+    )
+  })
 }
 
 interface LoggedObject {

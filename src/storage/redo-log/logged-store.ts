@@ -83,10 +83,11 @@ export async function openLoggedStore(rows: Rows, files: LogFiles, fileBytes?: n
   }
   const log = await openLog(files, found, marks.neededFrom, fileBytes)
   const logged = contentsOf(files, found, marks)
-  if (reason === undefined) return { store: new LoggedStore(rows, log, marks, logged), damage: undefined }
+  if (reason === undefined)
+    return { store: new LoggedStore(rows, files, log, marks, logged), damage: undefined }
   const marksAfterReport = { ...marks, reportedTo: log.last, rowBatches }
   const damage = new RingspunError('storage-failed', reason, { reason })
-  return { store: new LoggedStore(rows, log, marks, logged, marksAfterReport), damage }
+  return { store: new LoggedStore(rows, files, log, marks, logged, marksAfterReport), damage }
 }
 
 /**
@@ -99,6 +100,7 @@ export async function openToRead(rows: Rows, files: LogFiles, full: Error): Prom
   if (found.isCorrupt || found.found.some(({ note }) => note.rowBatches > marks.rowBatches)) throw full
   const store = new LoggedStore(
     rows,
+    files,
     viewLog(files, found, marks.neededFrom),
     marks,
     contentsOf(files, found, marks),
@@ -138,7 +140,7 @@ interface LogContents {
   records: { readonly row: RowKey; readonly number: number }[]
   /**
    * The bytes of the records that earlier incarnations left. They are read only before this incarnation's
-   * first write.
+   * first write. After a failed write, all records are located again on demand.
    */
   earlier: EarlierRecords | undefined
   meta: Uint8Array | undefined
@@ -153,7 +155,10 @@ interface Job {
 
 class LoggedStore implements Store {
   private readonly rows: Rows
+  private readonly files: LogFiles
   private readonly log: EntryLog
+  /** The last entry that was written without an error. */
+  private lastAppended: number
   private readonly logged: LogContents
   private marks: Marks
   /**
@@ -171,9 +176,18 @@ class LoggedStore implements Store {
   private closed = false
   private reading = 0
 
-  constructor(rows: Rows, log: EntryLog, marks: Marks, logged: LogContents, marksAfterReport?: Marks) {
+  constructor(
+    rows: Rows,
+    files: LogFiles,
+    log: EntryLog,
+    marks: Marks,
+    logged: LogContents,
+    marksAfterReport?: Marks,
+  ) {
     this.rows = rows
+    this.files = files
     this.log = log
+    this.lastAppended = log.last
     this.marks = marks
     this.logged = logged
     this.marksAfterReport = marksAfterReport
@@ -223,6 +237,7 @@ class LoggedStore implements Store {
     const { log, logged } = this
     writeEntry(log.beginEntry(), this.marks.rowBatches, entry)
     log.append(job.level === 'disk', (error) => {
+      if (error === undefined) this.lastAppended = log.last
       if (entry.record !== undefined) logged.records.push({ row: entry.record.row, number: log.last })
       // The caller may reuse the bytes after `done`.
       if (entry.meta !== undefined) logged.meta = copyBytes(entry.meta)
@@ -343,6 +358,11 @@ class LoggedStore implements Store {
   walk(after: RowKey, before: RowKey, limit: number, done: WalkDone, backwards = false): void {
     if (this.closing !== undefined) return defer(() => done(closedError(), []))
     if (limit < 1 || after >= before) return defer(() => done(undefined, []))
+    try {
+      if (this.failed !== undefined && after === redoBounds.after) this.logged.earlier ??= this.findRecords()
+    } catch (error) {
+      return defer(() => done(error as Error, []))
+    }
     const { meta, earlier } = this.logged
     const more: (Row | LoggedRecord)[] = earlier?.between(after, before, limit, backwards) ?? []
     if (meta !== undefined && metaRow > after && metaRow < before) more.push({ row: metaRow, value: meta })
@@ -361,6 +381,15 @@ class LoggedStore implements Store {
     }
     this.reading++
     this.rows.walk(after, before, limit, merge, backwards)
+  }
+
+  /** Locates the records that the next incarnation would replay. Throws if any of them are missing. */
+  private findRecords(): LogContents['earlier'] {
+    const { files, marks } = this
+    const found = findLog(files, { ...marks, syncedTo: this.lastAppended }, readEntryNote)
+    if (!found.isCorrupt) return contentsOf(files, found, marks).earlier
+    const reason = 'entries of the redo log are missing'
+    throw new RingspunError('storage-failed', reason, { reason })
   }
 
   private readEnded(): void {

@@ -14,7 +14,7 @@ import { crc32 } from 'node:zlib'
 import { Malformed, Reader, type Writer } from '../../base/bytes.js'
 import type { Key } from '../../base/units.js'
 import { sequenceName } from '../row-keys.js'
-import type { RowKey } from '../store.js'
+import type { Row, RowKey, Store } from '../store.js'
 
 /**
  * `object` means that the key now has this object, and `deleted` that it has none. `row` means that its row
@@ -69,6 +69,43 @@ export function readRedo(row: Uint8Array, visitor: RedoVisitor): void {
     reader.at = starts[at] as number
     visit(reader, visitor)
   }
+}
+
+/**
+ * The number of rows in the first page, which is small because a batch can be megabytes. Later pages are
+ * sized to about `pageBytes`.
+ */
+const pageRowsFirst = 16
+const pageRowsMax = 1024
+const pageBytes = 2 * 1024 * 1024
+
+/** Visits all changes in a store's log, newest first. `damage` is set if a corrupt record was skipped. */
+export function walkRedo(
+  store: Store,
+  visitor: RedoVisitor,
+  done: (error: Error | undefined, damage: Error | undefined) => void,
+): void {
+  let damage: Error | undefined
+  const page = (before: RowKey, limit: number): void => {
+    const take = (error: Error | undefined, rows: readonly Row[]) => {
+      if (error !== undefined) return done(error, undefined)
+      let bytes = 0
+      for (const { value } of rows) {
+        bytes += value.length
+        try {
+          readRedo(value, visitor)
+        } catch (failure) {
+          if (!(failure instanceof Malformed)) throw failure
+          damage ??= failure
+        }
+      }
+      const last = rows.at(-1)
+      if (rows.length < limit || last === undefined) return done(undefined, damage)
+      page(last.row, Math.min(pageRowsMax, Math.max(1, Math.floor((pageBytes * limit) / bytes))))
+    }
+    store.walk(redoBounds.after, before, limit, take, true)
+  }
+  page(redoBounds.before, pageRowsFirst)
 }
 
 /** Returns the offsets of the changes. */

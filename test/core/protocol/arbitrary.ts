@@ -172,6 +172,27 @@ export const generators = {
     intact: fc.boolean(),
   }),
   'fetch-failed': fc.record({ type: fc.constant('fetch-failed'), code }),
+  'fetch-logged': fc.record({ type: fc.constant('fetch-logged'), key, hash: u32, n: small, epoch: whole }),
+  'logged-fetched': fc.record({
+    type: fc.constant('logged-fetched'),
+    logged: optional(bytes),
+    latest: whole,
+    intact: fc.boolean(),
+  }),
+  pin: fc.record({ type: fc.constant('pin'), key, hash: u32, object: bytes }),
+  'fetch-hint-page': fc.record({
+    type: fc.constant('fetch-hint-page'),
+    owner: small,
+    partition: small,
+    prefix: binary(10),
+    after: binary(10),
+    begunAt: millis,
+  }),
+  'fetch-hint-entries': fc.record({
+    type: fc.constant('fetch-hint-entries'),
+    owner: small,
+    ...entriesWanted,
+  }),
   scan: fc.record({
     type: fc.constant('scan'),
     partition: small,

@@ -77,6 +77,32 @@ describe.each(availableStores)('with the store %s', (store) => {
     expect((await bucket.get('key 1')).value).toBe('second')
   })
 
+  test('exact gets and new ranges ignore unlogged writes, before and after a restart on the full disk', async () => {
+    const { Cluster, options, cluster, flag } = await openedWithPuts(store)
+    const patient = { timeout: 30_000 }
+    const stock = cluster.bucket('stock', { exact: true })
+    await Promise.all(keys.map((key) => stock.put(key, 'in a row', patient)))
+    await cluster.admin.flush()
+    await Promise.all(keys.slice(100).map((key) => stock.put(key, 'in the log', patient)))
+    writeFileSync(flag, '')
+    await Promise.allSettled(keys.map((key) => stock.put(key, 'in memory')))
+    const expectLogged = async (from: ClusterClass) => {
+      const found = await Promise.all(keys.map((key) => from.bucket('stock').get(key, patient)))
+      expect(found.map(({ value }) => value)).toEqual(
+        keys.map((_, at) => (at < 100 ? 'in a row' : 'in the log')),
+      )
+      const things = from.bucket('things')
+      expect((await things.range({ limit: 1_000, ...patient })).entries).toHaveLength(keys.length)
+      expect(await things.count(patient)).toBe(keys.length)
+      expect(await things.count({ from: 'key', ...patient })).toBe(keys.length)
+    }
+    await expectLogged(cluster)
+    await cluster.close().catch(() => {})
+    const again = await Cluster.open(options)
+    onTestFinished(() => again.close().catch(() => {}))
+    await expectLogged(again)
+  })
+
   test('a cluster that is closed after space was freed reopens with every write', async () => {
     const { Cluster, options, cluster, flag } = await fullAfterPuts(store)
     rmSync(flag)

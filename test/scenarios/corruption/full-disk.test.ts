@@ -3,11 +3,14 @@
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
+import { internalKey, keyOf } from '../../../src/lab/sim/client.js'
 import type { World } from '../../../src/lab/sim/world.js'
 import type { Store } from '../../../src/storage/store.js'
 import {
+  answerOf,
   drainHints,
   glance,
+  hintsOf,
   keyLedBy,
   mustPut,
   nodeOf,
@@ -19,6 +22,7 @@ import {
 } from '../../lab/sim/helpers.js'
 import { Workload } from '../../lab/sim/workload.js'
 import { runs, seeds } from '../../support/runs.js'
+import { byPlace, keys, place } from '../ranges/helpers.js'
 
 const lastWins = { conflicts: 'last-write-wins' } as const
 
@@ -126,5 +130,120 @@ describe('a full disk', () => {
       expect(workload.finish().lost, `seed ${seed}`).toEqual([])
     }
     expect(times).toBeGreaterThan(runs(30) - 6)
+  })
+})
+
+/** Starts a world whose disks stay full until `free` is called. */
+function fillable(seed: number, nodes: number) {
+  const full = new Set<number>()
+  const world = startWorld({ seed, nodes, wrapStore: disks((node) => full.has(node)) })
+  const all = [...world.nodes.keys()]
+  const fill = (some: readonly number[] = all) => {
+    for (const node of some) {
+      full.add(node)
+      nodeOf(world, node).staysFull = true
+    }
+  }
+  const free = () => {
+    full.clear()
+    for (const node of all) nodeOf(world, node).staysFull = false
+    world.pass(5_000)
+    settle(world)
+  }
+  const crash = () => {
+    fill()
+    world.crashAndRestart('process', 0)
+    untilKnown(world, all)
+  }
+  return { world, fill, free, crash }
+}
+
+describe('an exact get on full disks', () => {
+  const exact = { ...lastWins, exact: true, w: 2, dw: 2, pw: 2 } as const
+  const names = Array.from({ length: 12 }, (_, index) => `k${index}`)
+  const readAll = (world: World) => names.map((key) => values(world, key, exact).join())
+
+  it('succeeds although its own write is the first to find the disks full', () => {
+    const { world, fill } = fillable(1, 3)
+    mustPut(world, 'k', 'old', exact)
+    world.crashAndRestart('process', 0)
+    settle(world)
+    fill()
+    expect(values(world, 'k', exact)).toEqual(['old'])
+  })
+
+  it.each(['space is freed', 'the process dies', 'the process restarts on the full disks'])(
+    'settles the writes that were in flight, and the outcome stands when %s',
+    (then) => {
+      const outcomes = new Set<string>()
+      for (const seed of [1, 2, 3, 4, ...seeds(5, 60)]) {
+        const { world, fill, free, crash } = fillable(seed, 3)
+        for (const key of names.slice(4)) mustPut(world, key, 'old', exact)
+        world.pass(seed % 3 === 0 ? 30_000 : 100)
+        // In three of four runs, one node can still log the writes.
+        fill([1, 2, 3].filter((node) => node !== seed % 4))
+        const writes = names.map((key) => world.client.put(key, 'new', exact))
+        for (const write of writes) expect(answerOf(world, write).type).toBe('put-failed')
+        const first = readAll(world)
+        expect(first.slice(4)).not.toContain('')
+        for (const value of first) outcomes.add(value)
+        if (then === 'the process dies') world.crashAndRestart('process', 0)
+        else if (then !== 'space is freed') crash()
+        if (then !== 'the process dies') expect(readAll(world), `seed ${seed}`).toEqual(first)
+        free()
+        expect(readAll(world), `seed ${seed}`).toEqual(first)
+      }
+      expect([...outcomes].sort()).toEqual(['', 'new', 'old'])
+    },
+  )
+})
+
+/** Lists all keys as a backup does. */
+function strictListing(world: World, n: number, r: number): string[] {
+  const found: string[] = []
+  const query = {
+    ...lastWins,
+    prefix: internalKey(''),
+    limit: 50,
+    begunAt: world.now(),
+    isStrict: true,
+    n,
+    r,
+  } as const
+  for (let partition = 0; partition < world.ring.partitions; partition++) {
+    for (let after: string | undefined = ''; after !== undefined; ) {
+      const page = answerOf(world, world.client.scan({ ...query, partition, after }))
+      if (page.type !== 'scan-answered') return expect.fail(JSON.stringify(page))
+      found.push(...page.rows.map(({ key }) => keyOf(key)))
+      after = page.next
+    }
+  }
+  return found.sort()
+}
+
+describe.each([
+  { nodes: 3, n: 3, quorum: 2, firstFull: [1] },
+  { nodes: 3, n: 1, quorum: 1, firstFull: [1, 2] },
+  { nodes: 5, n: 3, quorum: 2, firstFull: [1, 2, 3] },
+])('with n = $n on $nodes nodes whose disks fill one after the other', ({ nodes, n, quorum, firstFull }) => {
+  it('gets, listings and new ranges find the writes that exist only as hints, also after a crash', () => {
+    const { world, fill, crash } = fillable(3, nodes)
+    const names = Array.from({ length: 120 }, (_, index) => `k${1_000 + index}`)
+    const write = { ...lastWins, n, w: quorum, dw: 1 }
+    for (const [at, key] of names.slice(0, 40).entries()) place(world, key, -at, write)
+    fill(firstFull)
+    for (const key of names.slice(0, 40)) put(world, key, 'v', write)
+    untilKnown(world, firstFull)
+    for (const [at, key] of names.entries()) place(world, key, -at, write)
+    expect(hintsOf(world)).not.toEqual({})
+    const expectAll = () => {
+      for (const key of names) expect(values(world, key, { ...lastWins, n, r: quorum })).toHaveLength(1)
+      expect(strictListing(world, n, quorum)).toEqual(names)
+      expect(keys(world, { n, r: quorum })).toEqual(names)
+      expect(keys(world, { ...byPlace, n, r: quorum, limit: 7 })).toEqual(names.toReversed().slice(0, 7))
+    }
+    expectAll()
+    crash()
+    expectAll()
   })
 })

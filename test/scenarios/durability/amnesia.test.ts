@@ -5,11 +5,12 @@
 
 import { describe, expect, it } from 'vitest'
 import { sameObject } from '../../../src/core/versions/read.js'
-import { textsOf } from '../../../src/lab/sim/client.js'
+import { internalKey, textsOf } from '../../../src/lab/sim/client.js'
 import type { World } from '../../../src/lab/sim/world.js'
 import { createMemoryStore } from '../../../src/storage/memory-store.js'
 import { encodeMeta, type Meta, metaRow } from '../../../src/storage/meta.js'
 import {
+  answerOf,
   copyAt,
   fetchFrom,
   get,
@@ -180,6 +181,34 @@ describe('a restart without data loss', () => {
 })
 
 describe('a node that catches up', () => {
+  it('is awaited by the gets, exact requests and listings that need it for their quorum', () => {
+    const world = filled(8, 'disk')
+    const exact = {
+      conflicts: 'last-write-wins',
+      exact: true,
+      w: 2,
+      dw: 2,
+      pw: 2,
+      timeoutMs: 60_000,
+    } as const
+    takeDown(world, [1, 3])
+    nodeOf(world, 1).wipe()
+    world.spawn(1)
+    world.pass(100)
+    const page = { partition: 0, prefix: internalKey(''), after: '', limit: 9, begunAt: world.now() }
+    const requests = [
+      world.client.get('k1', { timeoutMs: 60_000 }),
+      world.client.get('exact', exact),
+      world.client.put('other', 'v', exact),
+      world.client.scan({ ...page, conflicts: 'siblings', r: 2 }, 60_000),
+    ]
+    world.pass(2_000)
+    expect(requests.filter(({ answer }) => answer !== undefined)).toEqual([])
+    world.start()
+    const types = requests.map((request) => answerOf(world, request).type)
+    expect(types).toEqual(['get-answered', 'get-answered', 'put-answered', 'scan-answered'])
+  })
+
   it('retries lost requests, and completes soon after the links are repaired', () => {
     for (const seed of seeds(1, 20)) {
       const world = filled(200 + seed, 'os')
