@@ -1,5 +1,5 @@
 # Lists the keys of a backup by bucket, as an example of a program in another language: python3 backup-keys.py FILE
-# docs/operations/backup.md has the format.
+# docs/internals/backup-format.md has the format.
 import json, struct, sys, zlib
 
 def length(rows, at):

@@ -21,11 +21,6 @@ const labels = {
   'rocksdb binding, sync batches': 'RocksDB alone, batched',
   'nats kv, 3 replicas': 'NATS KV, 3 replicas',
   'etcd, 3 members': 'etcd, 3 members',
-  'in-process, dw 1': "in-process, `'disk'`, `dw: 1` (default)",
-  'in-process, dw 0': "in-process, `'disk'`, `dw: 0`",
-  'in-process, memory': "in-process, `'memory'`",
-  'Redis protocol, dw 0': 'Redis protocol through `ioredis`, `dw: 0`',
-  'redis-server': 'Redis through `ioredis`, not fsynced',
 }
 
 /** Three significant digits. */
@@ -37,9 +32,8 @@ function markdown(titles, rows) {
   return [line(titles), `|${'---|'.repeat(titles.length)}`, ...rows.map(line)].join('\n')
 }
 
-export function tablesOf({ baseline, peers, durable, server, cache, copies, exact, jobs }) {
+export function tablesOf({ peers, durable, server, cache, copies, exact, jobs }) {
   return {
-    glance: glanceTable(baseline.results),
     reads: peersTable(peers.results, 'get', 'ringspun r=2'),
     writes: peersTable(peers.results, 'put', 'ringspun dw=0'),
     durable: durableTable(durable.results),
@@ -55,18 +49,6 @@ export function tablesOf({ baseline, peers, durable, server, cache, copies, exac
         .map((one, at) => [at + 1, number(one['entries held']), `${one['hits %'].toFixed(1)}%`]),
     ),
   }
-}
-
-function glanceTable(results) {
-  const columns = ['put', 'get'].flatMap((operation) => [1, 64, 256].map((inFlight) => [operation, inFlight]))
-  const find = (setup, [operation, inFlight]) =>
-    results.find((one) => one.setup === setup && one.operation === operation && one.inFlight === inFlight)
-  return markdown(
-    ['Configuration', ...columns.map((column) => column.join(', '))],
-    Object.keys(labels)
-      .filter((setup) => find(setup, columns[0]))
-      .map((setup) => [labels[setup], ...columns.map((column) => number(find(setup, column)?.perSecond))]),
-  )
 }
 
 /** ringspun runs again beside NATS and etcd, so each ratio uses the ringspun rounds of the same pass. */

@@ -17,7 +17,6 @@ const page = `${root}/docs/reference/performance.md`
 function benchmarks(traces) {
   const withTraces = traces === undefined ? [] : ['--traces', traces]
   return {
-    baseline: ['--seconds', '1'],
     peers: ['--depths', '64', '--bytes', '100,1024', '--seconds', '1.5'],
     durable: ['--depths', '1,64', '--seconds', '1.5'],
     server: ['--requests', '200000'],
@@ -35,7 +34,7 @@ export async function run({ options }) {
       execFileSync(process.execPath, [`${root}/bench/main.mjs`, name, ...args], { stdio: 'inherit' })
     results[name] = JSON.parse(readFileSync(`${root}/bench/results/${name}.json`, 'utf8'))
   }
-  const tables = { setup: describeSetup(results.baseline.machine), ...tablesOf(results) }
+  const tables = { setup: describeSetup(results.peers.machine), ...tablesOf(results) }
   let text = readFileSync(page, 'utf8')
   for (const [name, table] of Object.entries(tables)) {
     const section = new RegExp(`(?<=<!-- ${name} -->\\n)[^]*?(?=<!-- /${name} -->)`)

@@ -113,10 +113,10 @@ export interface BucketProperties {
    */
   readonly ttl: Millis
   /**
-   * The bucket's memory budget in bytes across all nodes, at least 1 MiB. It counts the key, the value and 28
-   * bytes for every replica. The bucket evicts its own values to stay within the budget, and never takes
-   * memory from another bucket. All budgets together can reserve three quarters of the nodes' memory. With 0,
-   * the bucket shares the unreserved memory.
+   * The bucket's memory budget in bytes across all nodes, at least 1 MiB. It counts the key, the value and
+   * the overhead of every replica. The bucket evicts its own values to stay within the budget, and never
+   * takes memory from another bucket. All budgets together can reserve three quarters of the nodes' memory.
+   * With 0, the bucket shares the unreserved memory.
    * @defaultValue 0
    */
   readonly memory?: number
@@ -267,14 +267,14 @@ export interface Bucket<T, Index extends string = string> extends DataTypes, Ran
   entries<K extends keyof KeyTypes = 'bytes'>(options?: ScanOptions<K>): AsyncIterable<ListedEntry<T, K>>
   /**
    * Counts the keys in the bucket or in a range. Counting the whole bucket does not read the keys, but
-   * counting with only a `prefix` visits all of them. So does counting a bucket that transactions have used.
+   * counting with only a `prefix` visits all of them. So does counting during a transaction in the bucket.
    */
   count(options?: RangeBounds<Index>): Promise<number>
   /**
-   * Removes all keys with one small disk write, and returns how many there were. Once it resolves, no thread
-   * can find them. It works even if nodes are down, but the count then omits keys with too few available
-   * replicas. With a `prefix`, it deletes the keys one by one, so some may have been deleted after an
-   * indeterminate error.
+   * Removes all keys in one atomic step, and returns how many there were. Once it resolves, no thread can
+   * find them. It works even if nodes are down, but the count then omits keys with too few available
+   * replicas. With a `prefix`, in a bucket with a home, or once 4,096 other buckets have been cleared, it
+   * deletes the keys one by one, so some may have been deleted after an indeterminate error.
    */
   clear(options?: PrefixOptions): Promise<number>
 }
@@ -297,7 +297,8 @@ export interface ClusterOptions extends Partial<Omit<BucketProperties, 'exact' |
   readonly dir?: string
   /**
    * The number of nodes (worker threads), from 1 to 64. It applies when the directory is created; use
-   * `admin.plan` to add or remove nodes later.
+   * `admin.plan` to add or remove nodes later. With a `dir` and more than three nodes in your own process,
+   * set `UV_THREADPOOL_SIZE=16` in the environment.
    * @defaultValue one per core, from 3 to 16, and fewer if memory is short
    */
   readonly nodes?: number

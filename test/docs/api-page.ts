@@ -56,8 +56,14 @@ function renderStatement(text: string, statement: Node): string[] {
   return [fenced(header), ...doc, ...(members.length === 0 ? [] : [members.join('\n')])]
 }
 
+/** These come first, and the other names follow in alphabetical order. */
+const leading = ['Cluster', 'Bucket', 'Cache']
+const rankOf = (name: string) => (leading.includes(name) ? leading.indexOf(name) : leading.length)
+
 function renderEntry(specifier: string, declarations: readonly Declaration[]): string[] {
-  const names = [...new Set(declarations.map(({ name }) => name))].sort((a, b) => a.localeCompare(b, 'en'))
+  const names = [...new Set(declarations.map(({ name }) => name))].sort(
+    (a, b) => rankOf(a) - rankOf(b) || a.localeCompare(b, 'en'),
+  )
   const sections = names.flatMap((name) => {
     const namesakes = declarations.filter((it) => it.name === name)
     const isShown = (it: Node) => namesakes.length === 1 || bare(it).type !== 'TSTypeAliasDeclaration'
@@ -75,14 +81,17 @@ export function apiReference(): string {
   return [...entryPoints()].flatMap(([specifier, found]) => renderEntry(specifier, found)).join('\n\n')
 }
 
-/** Renders the options that these interfaces declare, one list item each, without their types. */
-export function optionsList(...interfaces: string[]): string {
+const advancedOptions = ['partitions', 'hash', 'gossipEveryMs', 'routing', 'clockEntries']
+
+/** Renders the common or the advanced options that these interfaces declare, without their types. */
+export function optionsList(interfaces: readonly string[], isAdvanced: boolean): string {
   const declarations = entryPoints().get('ringspun') ?? []
   const items = new Map<string | undefined, string>()
   for (const name of interfaces) {
     const { text, statements } = declarations.find((it) => it.name === name) as Declaration
     for (const member of childrenOf(bodyOf(statements[0] as Node), 'body')) {
       const option = nameOf(member['key'])
+      if (advancedOptions.includes(option as string) !== isAdvanced) continue
       // A later interface may narrow the type of an option that is already listed.
       if (!items.has(option)) items.set(option, docBefore(text, member.start).paragraphs.join(' '))
     }

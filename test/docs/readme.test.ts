@@ -52,12 +52,14 @@ describe('the tables', () => {
       read: ['ReadOptions'],
       write: ['WriteOptions'],
       put: ['PutOptions'],
+      update: ['UpdateOptions'],
+      advanced: ['ClusterOptions', 'BucketProperties'],
       delete: ['DeleteOptions'],
       listing: ['PrefixOptions', 'ScanOptions', 'PageOptions'],
     }).map(([name, interfaces]) => ({
       page: 'docs/reference/options.md',
       name,
-      table: () => optionsList(...interfaces),
+      table: () => optionsList(interfaces, name === 'advanced'),
     })),
   ]
 

@@ -1,4 +1,4 @@
-// The frames of a backup. docs/operations/backup.md specifies the format for other programs. The
+// The frames of a backup. docs/internals/backup-format.md specifies the format for other programs. The
 // frames are written and compressed by client/operator/backup.ts, and read by cli/backup-file.ts.
 //
 //     ringspun backup 1 LF     the number is the format version
