@@ -92,7 +92,7 @@ describe.each(availableStores)('with the store %s', (store) => {
         keys.map((_, at) => (at < 100 ? 'in a row' : 'in the log')),
       )
       const things = from.bucket('things')
-      expect((await things.range({ limit: 1_000, ...patient })).entries).toHaveLength(keys.length)
+      expect((await things.range({ limit: 500, ...patient })).entries).toHaveLength(keys.length)
       expect(await things.count(patient)).toBe(keys.length)
       expect(await things.count({ from: 'key', ...patient })).toBe(keys.length)
     }
