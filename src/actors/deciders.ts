@@ -6,7 +6,8 @@
 // Invariant: every change of a word raises its timestamp or removes its node. No value of a word occurs
 // twice, so a node that finds the word as it left it has been the only decider since.
 
-import type { Millis, NodeId, Partition } from '../base/units.js'
+import type { Key, Millis, NodeId, Partition } from '../base/units.js'
+import type { ExactQuorums } from '../core/quorum/transition.js'
 import type { Timestamp } from '../core/versions/object.js'
 
 /**
@@ -43,6 +44,8 @@ export interface Deciders {
   publishSettled(partition: Partition, word: DeciderWord): void
   /** Returns the term if it was published as settled at this word. */
   settledAt(partition: Partition, word: DeciderWord): SettledTerm | undefined
+  /** Returns the quorums that deciders require for the key's bucket, if the cluster manages them. */
+  quorumsOf(key: Key): ExactQuorums | undefined
 }
 
 const nodeBits = 7n

@@ -2,8 +2,8 @@
 // the queues' bucket, so it works in any process and does not load BullMQ.
 
 import type { Millis } from '../base/units.js'
-import type { Bucket, BucketProperties, Cluster } from '../client/api.js'
-import { indexes } from './bullmq-queue/records.js'
+import type { Bucket, Cluster } from '../client/api.js'
+import { holdsQueues } from '../client/internal-buckets.js'
 
 /** The lists of the index that make up each state. A job that is ending has not finished yet. */
 const listsOfState = {
@@ -32,10 +32,6 @@ export interface QueuesStatus {
 const queuesMax = 100
 /** `status` is most needed when the cluster is unwell, so it does not wait long for the counts. */
 const patienceMs: Millis = 3_000
-
-function holdsQueues({ exact, indexes: declared }: BucketProperties): boolean {
-  return exact === true && declared?.['places']?.join() === indexes.places.join()
-}
 
 /** Does not reject: if a request fails, the result has the queues that were counted before it. */
 export async function queuesStatus(cluster: Pick<Cluster, 'bucket' | 'buckets'>): Promise<QueuesStatus> {

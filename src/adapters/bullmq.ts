@@ -5,8 +5,8 @@ import { RingspunError } from '../base/errors.js'
 import type { Cluster } from '../client/api.js'
 import { connectionThatRefusesRedis, markAsGuarded, warnOfDefaultRedis } from './bullmq-connection.js'
 import { RingspunBackend } from './bullmq-queue/backend.js'
+import { openStore } from './bullmq-queue/open-bucket.js'
 import { SharedQueues } from './bullmq-queue/shared-queue.js'
-import { JobStore } from './bullmq-queue/store.js'
 import { Wire } from './bullmq-queue/wire.js'
 import { checkPeerVersion } from './peer-versions.js'
 
@@ -43,7 +43,7 @@ export async function bullmq(
   const cluster = await given
   if (typeof cluster?.subscribe !== 'function')
     throw new RingspunError('option-invalid', 'bullmq takes a cluster: pass what Cluster.open returns')
-  const store = new JobStore(cluster, settings?.bucket ?? 'bullmq')
+  const store = await openStore(cluster, settings?.bucket ?? 'bullmq')
   const wire = new Wire(cluster, store.tag)
   await wire.open()
   const queues = new SharedQueues(store, wire)

@@ -117,6 +117,8 @@ export const limits = {
   transactionKeysMax: 256,
   /** Maximum size of all keys of one transaction. Its new values together are limited by `valueBytesMax`. */
   transactionKeyBytesMax: 60 * KiB,
+  /** Maximum number of internal exact buckets: those of queues, and four for locks and transactions. */
+  managedBucketsMax: 4096,
   /** How long the `id` of a committed transaction is remembered. */
   transactionIdMs: 86_400_000 as Millis,
   /** Maximum number of buckets that have taken part in a transaction. */

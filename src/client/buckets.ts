@@ -10,17 +10,31 @@ import { RingspunError } from '../base/errors.js'
 import { cacheBucketPrefix, generationMax } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
 import type { CopiesChanged } from '../core/protocol/raise-copies.js'
+import type { ExactQuorums } from '../core/quorum/transition.js'
 import type { Conflicts } from '../core/versions/object.js'
 import { corruptFile, type DataDirectory, bucketsFile as file } from '../storage/data-directory.js'
-import { isTransactionBucket } from '../transactions/ports.js'
 import type { BucketProperties } from './api.js'
 import { BucketGenerations } from './bucket-generations.js'
 import { checkMemories, nodeLimits } from './bucket-memory.js'
-import { cacheProperties, isPlainCache } from './cache/bucket-properties.js'
 import { memoryForLimits } from './default-sizes.js'
 import { areSameIndexes, type Indexes } from './indexes.js'
-import { checkBucketName, isBucketName, isCacheBucket, isReservedName, isStoredName } from './keys.js'
-import { type ClusterSettings, checkBucketOptions, checkProperties, majorityExact } from './options.js'
+import {
+  cacheProperties,
+  type Demand,
+  isManaged,
+  isPlainCache,
+  managedProperties,
+  wantedQuorums,
+} from './internal-buckets.js'
+import {
+  checkBucketName,
+  isBucketName,
+  isCacheBucket,
+  isDatabaseBucket,
+  isReservedName,
+  isStoredName,
+} from './keys.js'
+import { type ClusterSettings, checkBucketOptions, checkProperties } from './options.js'
 
 /**
  * A key in the file that is not a bucket name. `{ named: true }` means that the file lists every bucket with
@@ -76,6 +90,9 @@ export class Buckets {
   /** Called after the mode of an existing bucket has changed. */
   modeChanged: (name: string, from: Conflicts, to: Conflicts) => void = () => {}
 
+  /** Only the owning thread knows this. Other threads estimate it until they receive its decision. */
+  demand = (): Demand => ({ nodes: this.settings.nodes, n: this.settings.defaults.n, transactional: [] })
+
   constructor(settings: ClusterSettings, directory: DataDirectory | undefined) {
     this.settings = settings
     this.directory = directory
@@ -111,11 +128,17 @@ export class Buckets {
     const known = this.effective.get(name)
     if (known !== undefined) return known
     if (!isStoredName(name)) checkBucketName(name)
+    if (isManaged(name)) return this.set(name, { exact: true })
     const first = this.firstProperties(name)
     const effective = this.apply(name, first)
     if (first.conflicts !== undefined && this.isListed(name))
       this.storeOrRevert(name, undefined, () => this.store())
     return effective
+  }
+
+  /** Returns the properties that a bucket has or would get. Unlike `get`, it never creates the bucket. */
+  inspect(name: string): BucketProperties {
+    return this.effective.get(name) ?? this.resolve(name, this.firstProperties(name))
   }
 
   /** Returns whether a bucket has ever been used, in this process or an earlier one. */
@@ -151,14 +174,47 @@ export class Buckets {
    */
   private firstProperties(name: string): Partial<BucketProperties> {
     if (isCacheBucket(name)) return cacheProperties
-    if (isTransactionBucket(name))
-      return {
-        ...majorityExact(this.settings.defaults.n, this.settings.diskless),
-        conflicts: 'last-write-wins',
-      }
+    if (isManaged(name)) return this.firstManaged(name, {})
+    if (isDatabaseBucket(name)) return { conflicts: 'last-write-wins' }
     const { conflicts } = this.settings.defaults
     if (name === 'default' || (conflicts === 'siblings' && !this.areAllNamed)) return {}
     return { conflicts }
+  }
+
+  private firstManaged(name: string, asked: Partial<BucketProperties>): BucketProperties {
+    const quorums = wantedQuorums(name, asked, this.demand())
+    return managedProperties(quorums, this.settings.diskless === undefined)
+  }
+
+  /**
+   * Removes the quorums from a change to a managed bucket, and completes its first properties. A bucket that
+   * is not exact yet has only been read, so it starts over.
+   */
+  private withManaged(name: string, asked: Partial<BucketProperties>): Partial<BucketProperties> {
+    const { n: _n, r: _r, w: _w, dw: _dw, ...others } = asked
+    if (this.isManaged(name)) return others
+    // Four places are kept for locks and transactions.
+    if (!isManaged(name) && this.managed().length + 4 >= limits.managedBucketsMax) {
+      const reason = `bucket ${name} cannot hold queues: the limit of such buckets is reached`
+      throw new RingspunError('option-invalid', reason, { option: 'bucket', limit: limits.managedBucketsMax })
+    }
+    if (this.effective.get(name)?.exact) return others
+    return { ...this.firstManaged(name, asked), ...definedOf(others), exact: true }
+  }
+
+  /** Whether the bucket exists, and the cluster chooses its quorums. */
+  isManaged(name: string): boolean {
+    const properties = this.effective.get(name)
+    return properties?.exact === true && isManaged(name, properties)
+  }
+
+  managed(): string[] {
+    return this.names().filter((name) => this.isManaged(name))
+  }
+
+  /** Stores one step of a managed bucket's transition (managed-quorums.ts). */
+  setQuorums(name: string, { n, r, w }: ExactQuorums): void {
+    this.set(name, { n, r, w, dw: w }, true)
   }
 
   /** Whether buckets.json needs an entry for the bucket. */
@@ -256,18 +312,20 @@ export class Buckets {
    * the owning thread has already accepted the change, even if this thread used the bucket with other
    * properties before it was notified.
    */
-  set(name: string, properties: Partial<BucketProperties>, isDecided = false): BucketProperties {
+  set(name: string, asked: Partial<BucketProperties>, isDecided = false): BucketProperties {
     if (!isStoredName(name)) checkBucketName(name)
+    const isInternal = !isDecided && (this.isManaged(name) || isManaged(name, asked))
+    const properties = isInternal ? this.withManaged(name, asked) : asked
     if (!this.isChange(name, properties)) return this.get(name)
-    if (!isDecided) this.checkExact(name, properties)
+    const startsOver = isInternal && this.effective.get(name)?.exact !== true
+    if (!isDecided && !startsOver) this.checkExact(name, properties)
     if (properties.home === 'all') this.checkHome(name)
     // An exact bucket uses last-write-wins, whatever the default is.
     const first = properties.exact === true ? {} : this.firstProperties(name)
     const before = this.given.get(name)
     const wasListed = this.isListed(name)
     const { conflicts: mode, home } = this.effective.get(name) ?? {}
-    // An option with the value undefined counts as omitted.
-    const wanted = Object.fromEntries(Object.entries(properties).filter(([, value]) => value !== undefined))
+    const wanted = definedOf(properties)
     const { nodes, memory } = this.settings
     if (properties.memory)
       checkMemories(this.effective, name, properties.memory, memoryForLimits(nodes, memory))
@@ -281,7 +339,8 @@ export class Buckets {
       if (wasListed || this.isListed(name)) this.store()
       if (properties.indexes !== undefined) this.storeIndexes()
     })
-    if (mode !== undefined && mode !== effective.conflicts) this.modeChanged(name, mode, effective.conflicts)
+    if (!startsOver && mode !== undefined && mode !== effective.conflicts)
+      this.modeChanged(name, mode, effective.conflicts)
     this.changed(name, wanted)
     return this.get(name)
   }
@@ -341,14 +400,20 @@ export class Buckets {
   }
 
   private apply(name: string, given: Partial<BucketProperties>): BucketProperties {
-    const { defaults, nodes, diskless } = this.settings
-    const conflicts = name === 'default' || given.exact === true ? 'last-write-wins' : 'siblings'
-    const base = fitDefaults({ ...defaults, conflicts }, given)
-    // The object is frozen because callers receive it, and modifying it would affect later requests.
-    const effective = Object.freeze(checkProperties(given, base, nodes, diskless))
+    const effective = this.resolve(name, given)
     this.given.set(name, given)
     this.effective.set(name, effective)
     return effective
+  }
+
+  private resolve(name: string, given: Partial<BucketProperties>): BucketProperties {
+    const { defaults, nodes, diskless } = this.settings
+    const conflicts = name === 'default' || given.exact === true ? 'last-write-wins' : 'siblings'
+    const base = isCacheBucket(name) ? cacheProperties : fitDefaults({ ...defaults, conflicts }, given)
+    // A managed bucket also uses the nodes that have joined since the cluster was opened.
+    const nMax = isManaged(name, given) ? limits.nodesMax : nodes
+    // The object is frozen because callers receive it, and modifying it would affect later requests.
+    return Object.freeze(checkProperties(given, base, nMax, diskless))
   }
 
   /** Lists the application's buckets, without those of caches and Redis databases. */
@@ -381,6 +446,17 @@ export class Buckets {
     for (const { n } of this.effective.values()) most = Math.max(most, n)
     return most
   }
+
+  /** The fewest nodes that the cluster may have. Managed buckets adapt to any number. */
+  nodesMin(): number {
+    const fixed = this.names().filter((name) => !this.isManaged(name))
+    return fixed.reduce((most, name) => Math.max(most, this.get(name).n), this.settings.defaults.n)
+  }
+}
+
+/** An option with the value undefined counts as omitted. */
+function definedOf(properties: Partial<BucketProperties>): Partial<BucketProperties> {
+  return Object.fromEntries(Object.entries(properties).filter(([, value]) => value !== undefined))
 }
 
 /** Returns true if the quorums are well-formed numbers, which then merely do not fit this cluster. */

@@ -13,11 +13,12 @@ import type { CacheOptions } from './cache/api.js'
 import { type OpenedCache, openCache } from './cache/open-cache.js'
 import type { ClientThread } from './client-thread.js'
 import type { ClusterCore } from './core.js'
+import { locksBucket } from './internal-buckets.js'
 import { checkBucketName } from './keys.js'
 import type { HeldLock, LockOptions } from './lock/api.js'
-import { Locks, locksBucket } from './lock/lock.js'
+import { Locks } from './lock/lock.js'
 import type { WithCounters } from './operator/status.js'
-import { checkBucketOptions, majorityExact } from './options.js'
+import { checkBucketOptions } from './options.js'
 import type { TransactionOptions } from './transactions/api.js'
 import { type Change, updateKeys } from './transactions/update.js'
 import { publish, subscribe } from './watch/messaging.js'
@@ -63,16 +64,18 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
   }
 
   lock<R>(name: string, work: (lock: HeldLock) => R | Promise<R>, options: LockOptions = {}): Promise<R> {
-    this.locks ??= new Locks(this.core, () => {
-      const first = majorityExact(this.options.n, this.core.diskless)
-      return this.bucket(locksBucket, this.hasBucket(locksBucket) ? { exact: true } : first)
-    })
+    this.locks ??= new Locks(this.core, () => this.bucket(locksBucket, { exact: true }))
     return this.locks.run(name, work, options)
   }
 
   /** Returns whether a bucket has ever been used, in this process or an earlier one. */
   hasBucket(name: string): boolean {
     return this.buckets_.has(name)
+  }
+
+  /** Returns the properties that a bucket has or would get, without creating it. */
+  inspectBucket(name: string): BucketProperties {
+    return this.buckets_.inspect(name)
   }
 
   buckets(): readonly { readonly name: string; readonly properties: BucketProperties }[] {

@@ -6,6 +6,7 @@ import { gossipDefaults } from '../actors/gossip/gossip.js'
 import { RingspunError } from '../base/errors.js'
 import { cacheBucketPrefix } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
+import { sleep } from '../base/retry.js'
 import { collectSharedMemorySoon } from '../base/system/shared-memory.js'
 import type { NodeId } from '../base/units.js'
 import type { Change } from '../core/membership/change.js'
@@ -16,9 +17,11 @@ import { travelMsOf } from '../core/protocol/reap.js'
 import type { Ring } from '../core/ring/ring.js'
 import { type BucketMode, latestModes } from '../runtime/background/bucket-modes.js'
 import type { Dispatcher } from '../runtime/dispatcher.js'
+import { DeciderTable } from '../runtime/shared/decider-table.js'
 import { Generations } from '../runtime/shared/generations.js'
+import { LockTable } from '../runtime/shared/lock-table.js'
 import { ServingTable } from '../runtime/shared/serving-table.js'
-import { now, setImmediate, setTimeout } from '../runtime/threads/clock.js'
+import { now, setImmediate, threadClock } from '../runtime/threads/clock.js'
 import type { RemoteControl } from '../runtime/threads/control.js'
 import { Machine } from '../runtime/threads/machine.js'
 import type { MachineEvents } from '../runtime/threads/machine-options.js'
@@ -42,6 +45,7 @@ import type { WithDatabases } from './databases.js'
 import type { HostHome } from './home/host-home.js'
 import { declaredIndexes } from './indexes.js'
 import { checkBucketName } from './keys.js'
+import { ManagedQuorums } from './managed-quorums.js'
 import { LocalAdmin } from './operator/admin.js'
 import { LocalFaults } from './operator/faults.js'
 import { fullText, keptModesText, loggedEvents } from './operator/logged-events.js'
@@ -71,6 +75,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   private readonly attached: AttachedThreads
   private readonly serving: ServingTable
   private readonly housekeeping: Housekeeping
+  private readonly managed: ManagedQuorums
   private readonly openedAt = now()
   private closing: Promise<void> | undefined
   directoryLost: (error: RingspunError) => void = () => {}
@@ -110,6 +115,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       machine: this.machine,
       directory,
       copies: copiesMax,
+      nodesMin: () => this.buckets_.nodesMin(),
+      shrinks: () => this.managed.review(),
       bytes: () => this.status().nodes.reduce((sum, node) => sum + node.bufferBytes, 0),
       beginChange: (owners) => this.beginChange(owners),
       issue: (changes) => this.issueChanges(changes),
@@ -143,14 +150,30 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     })
     this.buckets_.generations.confirm = () => this.attached.confirm()
     home?.serve(this, (news) => this.attached.broadcastHome(news))
+    this.managed = this.makeManaged(shared)
     this.followBuckets()
     const transfers = () => this.dispatcher.transfers
     this.admin = new LocalAdmin(this.machine, this, this.membership, copiesMax, transfers)
   }
 
+  private makeManaged(shared: SharedState): ManagedQuorums {
+    const { core, settings, membership, machine } = this
+    return new ManagedQuorums({
+      core,
+      settings,
+      buckets: this.buckets_,
+      transactional: new LockTable(shared.locks).names(),
+      table: new DeciderTable(shared.deciders),
+      nodes: () => membership.replicasMax,
+      areAllUp: () => this.ring.nodes.every((node) => machine.status.state(node) === 'up'),
+      transitionEnded: () => void membership.beginNextChange(),
+    })
+  }
+
   private followBuckets(): void {
     const { home, settings } = this
     this.buckets_.changed = (name, given) => {
+      this.managed.publish(name)
       this.attached.broadcastBucket([name, given])
       if (given.n !== undefined && !name.startsWith(cacheBucketPrefix)) this.sendReplicaCounts()
       if (given.indexes !== undefined) this.sendIndexes()
@@ -184,7 +207,10 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       propertiesOf: (bucket) => this.buckets_.get(bucket),
       beginGeneration: (bucket) => this.buckets_.generations.begin(bucket),
       declareTypes: () => this.declareTypes(),
-      declareTransactional: (bucket) => this.housekeeping.declare(bucket),
+      declareTransactional: (bucket) => {
+        this.managed.cover(bucket)
+        return this.housekeeping.declare(bucket)
+      },
       home: this.home,
       outside: (envelope) => this.receiveOutside(envelope),
       more: {
@@ -307,6 +333,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   private ringStored(ring: Ring, before: Ring): void {
     if (ring.nodes.length !== before.nodes.length) this.sendMemoryLimits()
     this.notifyClaimant({ type: 'ring-persisted', epoch: ring.epoch })
+    if (ring.change === undefined) this.managed.review()
   }
 
   /** The stored ring, including the change in progress if partitions are moving. */
@@ -339,7 +366,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     const until = now() + hintsMsMax
     const hasHints = () => status.counter(node, 'hints') > 0 && status.state(node) === 'up'
     while (hasHints() && now() < until && this.closing === undefined) {
-      await new Promise((resolve) => setTimeout(resolve, hintsPollMs))
+      await sleep(threadClock, hintsPollMs)
     }
     if (hasHints())
       this.settings.log('warn', `node ${node} leaves the cluster with hints that could not be delivered`)
@@ -365,6 +392,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       await this.untilAllUp()
       if (this.buckets_.needsModes) this.keepModes()
       for (const repair of this.directory?.repair() ?? []) this.settings.log('warn', repair)
+      await this.managed.start()
       this.housekeeping.startSweeping()
       await this.home?.start(travelMsOf(this.settings.reapAfterMs))
     } catch (error) {
@@ -389,7 +417,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       if (node !== undefined)
         throw new RingspunError('node-failed', `node ${node} exited repeatedly during startup`, { node })
       // Sleep between polls, because the nodes need the CPUs.
-      await new Promise((resolve) => setTimeout(resolve, 1))
+      await sleep(threadClock, 1)
     }
   }
 
@@ -415,6 +443,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
 
   private async abandon(error?: RingspunError): Promise<void> {
     this.membership.close()
+    this.managed.close()
     this.housekeeping.abandon()
     void this.attached.close(0, error?.message)
     this.core.requests.close(error)
@@ -475,6 +504,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
 
   private async closeAll(): Promise<void> {
     this.membership.close()
+    this.managed.close()
     this.housekeeping.close()
     const left = this.attached.close(closeMsMax)
     // Replication closes only after the last writes of attached threads and this thread's writes in flight,

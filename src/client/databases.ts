@@ -5,7 +5,7 @@
 import type { Bucket, BucketOptions, BucketProperties, Cluster } from './api.js'
 import type { KeyCount } from './bucket/count.js'
 import type { ValueReads } from './bucket/read-object.js'
-import { cacheProperties } from './cache/bucket-properties.js'
+import { cacheProperties } from './internal-buckets.js'
 import { checkBucketName, databaseBucket, isCacheBucket, isDatabaseBucket } from './keys.js'
 import { defaultsOf } from './options.js'
 
@@ -39,7 +39,7 @@ export function propertiesOf(cluster: Cluster, name: string): BucketProperties {
 
 /** Returns the properties that a bucket gets at its first use, unless others are given. */
 export function firstPropertiesOf(defaults: Cluster['options'], name: string): BucketProperties {
-  if (isCacheBucket(name)) return { ...defaultsOf(defaults), ...cacheProperties }
+  if (isCacheBucket(name)) return cacheProperties
   const isDatabase = name === nameOfDatabase(0) || isDatabaseBucket(name)
   return { ...defaultsOf(defaults), conflicts: isDatabase ? 'last-write-wins' : defaults.conflicts }
 }

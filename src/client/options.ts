@@ -350,17 +350,3 @@ export function publicOptions(settings: ClusterSettings, ring: Ring): Cluster['o
     ...(home?.module !== undefined && { home: home.module }),
   }
 }
-
-/** The properties of an exact bucket that ringspun creates for itself, whatever the cluster's quorums are. */
-export function majorityExact(n: number, diskless: Diskless | undefined): Partial<BucketProperties> {
-  const w = Math.floor(n / 2) + 1
-  return {
-    exact: true,
-    n,
-    r: n - w + 1,
-    w,
-    dw: w,
-    durability: diskless === undefined ? 'disk' : 'os',
-    ttl: 0,
-  }
-}

@@ -11,7 +11,6 @@ import { AttachedCluster } from '../client/attach/attached-cluster.js'
 import type { Attachment } from '../client/attach/attachment.js'
 import type { ReopenedCache } from '../client/cache/cache.js'
 import type { ClusterCore } from '../client/core.js'
-import { firstPropertiesOf } from '../client/databases.js'
 import { pollUntil } from '../runtime/threads/poll-until.js'
 import { within } from '../runtime/threads/within.js'
 import type { SharedClusterOptions } from './api.js'
@@ -76,20 +75,22 @@ export class SharedCluster extends AttachedCluster {
   }
 
   private refuseNewCalls(): void {
-    const { core, buckets_: buckets, options } = this
+    const { core, buckets_: buckets } = this
     this.replace({
       requests: core.requests.closedCopy(),
       // A closed handle must not create a bucket in the table that it shares with open ones.
-      propertiesOf: (name) => (buckets.has(name) ? buckets.get(name) : firstPropertiesOf(options, name)),
+      propertiesOf: (name) => buckets.inspect(name),
     })
   }
 
   private async closeHandle(): Promise<void> {
     const { core } = this
-    const haveEnded = core.requests.snapshot()
+    const { requests } = core
     this.isClosed = true
     this.refuseNewCalls()
     for (const end of [...this.onClose]) end()
+    // The subscribers may have asked for a delay.
+    const haveEnded = requests.snapshot()
     const released = core.caches.release(core.requests.refuseNew()).catch(() => {})
     const finished = this.owner.removeHandle(this, () => pollUntil(haveEnded, closeMsMax))
     await Promise.all([finished, within(released, { ms: closeMsMax })])

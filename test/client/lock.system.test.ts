@@ -1,5 +1,6 @@
 // A lock has one owner at a time, outlasts its `ttl` while the work runs, and reports when it is lost.
 
+import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
@@ -151,4 +152,52 @@ test('a process without shared memory takes locks in turn, and its waiters notic
   const waiter = errorOf(() => relayed.lock('taken', () => {}, patient))
   await relayed.close()
   expect(await waiter).toMatchObject({ code: 'closed' })
+})
+
+test('timeout 0 acquires a free lock, and fails with lock-timeout for a held one', async () => {
+  const tryOnce = () => cluster.lock('once', () => 'mine', { timeout: 0 })
+  await cluster.lock('once', () => expectRefused(tryOnce, 'lock-timeout'), patient)
+  expect(await tryOnce()).toBe('mine')
+  await expectRefused(() => cluster.lock('once', () => {}, { timeout: -1 }), 'option-invalid')
+})
+
+test('while the nodes stall, a wait ends with its own error, and a release continues afterwards', async () => {
+  const own = await openSmall()
+  const long = { ...patient, ttl: 600_000 }
+  const stall = () => Promise.all([1, 2, 3].map((node) => own.faults.stall(node, 8_000)))
+  let failures: Promise<unknown[]> | undefined
+  const work = async () => {
+    await stall()
+    const waits = [{ timeout: 0 }, { signal: AbortSignal.timeout(50) }]
+    const wait = (how: object, at: number) =>
+      errorOf(() => own.lock(`free ${at}`, () => {}, { ...long, ...how }))
+    failures = Promise.all(waits.map(wait))
+  }
+  await own.lock('held', work, long)
+  expect(await failures).toMatchObject([
+    { code: 'unavailable', cause: { name: 'RingspunError' } },
+    { code: 'aborted' },
+  ])
+  await expect.poll(() => own.bucket('ringspun.locks').count(patient), patient).toBe(0)
+}, 90_000)
+
+test('work that returns because the cluster is closing releases its lock', async () => {
+  const dir = temporary()
+  const own = await openSmall({ dir })
+  const work = async ({ signal }: { signal: AbortSignal }) => {
+    void own.close()
+    if (!signal.aborted) await once(signal, 'abort')
+    await sleep(20)
+  }
+  await errorOf(() => own.lock('leader', work, { ...patient, ttl: 600_000 }))
+  await own.close()
+  expect(await (await openSmall({ dir })).bucket('ringspun.locks').count(patient)).toBe(0)
+})
+
+test('a claim from before the clock moved backwards ends after its ttl, even for callers that try once', async () => {
+  const locks = cluster.bucket('ringspun.locks')
+  await locks.put('future', `${randomUUID()} 100`, { ttl: 86_400_000 })
+  const tryOnce = () => cluster.lock('future', () => 'mine', { timeout: 0 }).catch(({ code }) => code)
+  expect(await tryOnce()).toBe('lock-timeout')
+  await expect.poll(tryOnce, patient).toBe('mine')
 })

@@ -34,6 +34,11 @@ async function getFromMemory({ key }) {
 }
 
 const orders = {
+  /** The `ttl` exceeds the `timeout`, so the call fails if an earlier release was lost. */
+  lock() {
+    const work = ({ token }) => new Promise((resolve) => setTimeout(resolve, 2, token))
+    return cluster.lock('turns', work, { ttl: 600_000, timeout: 60_000 })
+  },
   async open({ options, from }) {
     if (from !== undefined) process.chdir(from)
     cluster = await Cluster.open({ ...options, log: (level, text) => log.push(`${level} ${text}`) })

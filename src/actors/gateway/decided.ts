@@ -33,6 +33,7 @@ import { fullAmong, nextRequest, type Turn } from '../actor.js'
 import { inLogOrder, nodeIn, timestampIn } from '../deciders.js'
 import { sendToDecider } from './ask-decider.js'
 import { noteUnseen } from './coordinated-put.js'
+import { withQuorums } from './managed-requests.js'
 import { isFinal, readMemory } from './memory-read.js'
 import { addPending, fail, isPastDeadline, type RequestKind, sweepMs } from './pending-requests.js'
 import { readReplicas } from './read.js'
@@ -55,10 +56,12 @@ const spreadCoresMin = 4
 export function decide(
   state: GatewayState,
   ring: Ring,
-  envelope: Envelope<Get | Put>,
+  asked: Envelope<Get | Put>,
   turn: Turn,
   tries = 0,
 ): void {
+  const managed = isExact(asked.message) ? turn.deciders.quorumsOf(asked.message.key) : undefined
+  const envelope = managed === undefined ? asked : withQuorums(asked, managed)
   const { message } = envelope
   const { n, w = n, hash } = message
   const partition = partitionOf(ring, hash)
@@ -87,7 +90,7 @@ export function decide(
       return isAnswered ? undefined : sendToDecider(state, ring, envelope, choice, read, turn)
     }
   }
-  readReplicas(state, ring, envelope, responsesNeeded(state, message, primaries), turn, choice)
+  readReplicas(state, ring, envelope, managed?.r ?? responsesNeeded(state, message, primaries), turn, choice)
 }
 
 /**

@@ -31,6 +31,7 @@ import { get, readKind } from './get.js'
 import { hintFetched } from './hint-reads.js'
 import { hintsAnswered, hintsKind } from './hints-first.js'
 import { startLogRotation } from './log-writers.js'
+import { currentListing } from './managed-requests.js'
 import { scanKind } from './merged-scan.js'
 import { fail, isPastDeadline, type RequestKind, sweepMs } from './pending-requests.js'
 import { PutSeries } from './put-series.js'
@@ -92,19 +93,19 @@ export const gatewayActor: Actor<GatewayState, GatewayMessage> = {
         return decisionFailed(state, envelope.request, decision, message, turn)
       }
       case 'scan':
-        return scan(state, envelope as Envelope<Scan>, turn)
+        return scan(state, currentListing(envelope as Envelope<Scan>, turn), turn)
       case 'page-fetched':
         return pageFetched(state, envelope, message, turn)
       case 'page-failed':
         return pageFailed(state, envelope, turn)
       case 'tally':
-        return tally(state, envelope as Envelope<Tally>, turn)
+        return tally(state, currentListing(envelope as Envelope<Tally>, turn), turn)
       case 'accounts-fetched':
         return accountsFetched(state, envelope, message, turn)
       case 'accounts-failed':
         return accountsFailed(state, envelope, turn)
       case 'range':
-        return range(state, envelope as Envelope<Range>, turn)
+        return range(state, currentListing(envelope as Envelope<Range>, turn), turn)
       case 'entries-fetched':
         return entriesFetched(state, envelope, message, turn)
       case 'entries-failed':

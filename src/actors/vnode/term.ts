@@ -37,7 +37,7 @@ export function decides(
   const word = turn.deciders.read(state.self.partition)
   if (!isPrimary) leaveWhenIdle(state, turn)
   else if (!isOwnWord(state, word)) takeWord(state, message, word, turn)
-  else if (isReadInTerm(state, message)) return true
+  else if (isReadInTerm(state, message) && hasCurrentQuorums(message, turn)) return true
   refuseAsNonDecider(envelope, turn)
   return false
 }
@@ -49,6 +49,12 @@ export function refuseAsNonDecider(envelope: Envelope, turn: Turn): void {
 
 function isOwnWord({ term }: VnodeState, word: DeciderWord): boolean {
   return word === term.word
+}
+
+/** The quorums of a managed bucket may have changed since the gateway read the replicas. */
+function hasCurrentQuorums({ key, exact, n, w }: Put, turn: Turn): boolean {
+  const current = exact ? turn.deciders.quorumsOf(key) : undefined
+  return current === undefined || (current.n === n && current.w === w)
 }
 
 /** Whether the gateway read the replicas after this node took the word. */

@@ -39,8 +39,6 @@ export interface Place {
   readonly turn: number
 }
 
-export const indexes = { places: ['queue', 'list', 'rank', 'turn'] }
-
 /** The fields that BullMQ reads. Progress is stored as JSON text; older records hold it in `progress`. */
 export type JobFields = Pick<JobJson, 'id' | 'name' | 'data' | 'opts' | 'timestamp'> &
   Partial<JobJson> & { readonly progressJson?: string }

@@ -9,8 +9,8 @@ import type { RingspunError } from '../../base/errors.js'
 import { retry } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import type { Bucket, Cluster } from '../../client/api.js'
+import { queueIndexes } from '../../client/internal-buckets.js'
 import { queueClock } from './clock.js'
-import { indexes } from './records.js'
 
 const pauses = { pauseMsMin: 50, pauseMsMax: 50 }
 
@@ -71,7 +71,7 @@ export class JobStore {
 
   constructor(cluster: Pick<Cluster, 'bucket' | 'options'>, bucket: string) {
     this.valueBytesMax = cluster.options.valueBytesMax
-    this.bucket = cluster.bucket(bucket, { exact: true, indexes })
+    this.bucket = cluster.bucket(bucket, { exact: true, indexes: queueIndexes })
   }
 
   /** A timestamp in microseconds that increases strictly within this thread and follows the wall clock. */

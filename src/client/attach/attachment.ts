@@ -116,7 +116,7 @@ export class Attachment {
     this.settings = settings
     this.options = publicOptions(settings, ring)
     this.buckets = new Buckets(settings, undefined)
-    for (const [name, given] of welcome.buckets) this.buckets.set(name, given)
+    for (const [name, given] of welcome.buckets) this.buckets.set(name, given, true)
     this.unstored = this.makeUnstored()
     this.shared = relay?.shared ?? sharedOf(welcome)
     const { thread, generation, messageBytesMax } = welcome

@@ -9,7 +9,7 @@ import { bucketOf } from '../../base/internal-key.js'
 import { type Envelope, PlainEnvelope } from '../../core/protocol/envelope.js'
 import type { BucketProperties } from '../api.js'
 import type { Buckets } from '../buckets.js'
-import { isPlainCache } from '../cache/bucket-properties.js'
+import { isPlainCache } from '../internal-buckets.js'
 import type { Failure } from './handle.js'
 
 type Given = Partial<BucketProperties>
@@ -37,7 +37,7 @@ interface Unstored {
 
 export interface UnstoredPorts {
   readonly buckets: Buckets
-  /** Without a data directory nothing is stored, and no write waits. */
+  /** Without a data directory nothing is stored, and writes wait only for managed quorums. */
   readonly hasDirectory: boolean
   /** Asks the owning thread to store the properties. Never calls back once that thread is gone. */
   readonly store: (name: string, properties: Given, done: (failure: NotStored | undefined) => void) => void
@@ -77,10 +77,11 @@ export class UnstoredBuckets {
 
   /** Returns true if the request has to wait. It is then sent or refused later. */
   intercept(envelope: Envelope): boolean {
-    if (this.unstored.size === 0 || !this.ports.hasDirectory) return false
+    if (this.unstored.size === 0) return false
     const { message } = envelope
     if (message.type !== 'put' && message.type !== 'get') return false
     const name = bucketOf(message.key)
+    if (!this.ports.hasDirectory && !this.ports.buckets.isManaged(name)) return false
     const bucket = this.unstored.get(name)
     if (bucket === undefined || bucket.changes.every(({ properties }) => isPlainCache(name, properties)))
       return false

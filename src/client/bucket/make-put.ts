@@ -46,6 +46,14 @@ const merging = {
   returnPrevious: false,
 } as const
 
+type MergeNeeds = Pick<Put, 'conflicts' | 'n' | 'r' | 'w' | 'dw' | 'pw' | 'level' | 'clockEntriesMax'>
+
+export function mergingPut(key: Pick<Put, 'key' | 'hash'>, value: Uint8Array, needs: MergeNeeds): Put {
+  const encoded = { value, encoding: 0, checksum: crc32(value, key.hash) }
+  const seen = { context: undefined, coordinator: 0 }
+  return new ClientPut(key, merging, encoded, seen, { ...needs, exact: false })
+}
+
 /**
  * Asks the replicas to merge an encoded object into their own. The object keeps its versions, and no event is
  * emitted.
@@ -54,11 +62,9 @@ export function mergeObject(
   core: ClusterCore,
   key: Pick<Put, 'key' | 'hash'>,
   value: Uint8Array,
-  needs: Pick<Put, 'conflicts' | 'n' | 'r' | 'w' | 'dw' | 'level' | 'clockEntriesMax'>,
+  needs: Omit<MergeNeeds, 'pw'>,
 ): Promise<void> {
-  const encoded = { value, encoding: 0, checksum: crc32(value, key.hash) }
-  const seen = { context: undefined, coordinator: 0 }
-  const put = new ClientPut(key, merging, encoded, seen, { ...needs, exact: false, pw: 0 })
+  const put = mergingPut(key, value, { ...needs, pw: 0 })
   // Merges commute, so they bypass the key's write queue.
   const timeoutMs = timeoutOf(noOptions)
   const send = (leftMs: Millis) => core.requests.sendFor(put, leftMs, undefined, () => undefined)

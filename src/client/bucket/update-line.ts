@@ -26,9 +26,10 @@ export class UpdateLine {
   private place: Lease | undefined
   private renewedAt: Millis = 0
 
-  constructor(tables: CacheTables, hash: number) {
+  /** With `arrivedAt`, a thread that has lost its place gets the same one again. */
+  constructor(tables: CacheTables, hash: number, arrivedAt?: Millis) {
     this.tables = tables
-    this.key = { low: hash, high: ~hash, isLine: true }
+    this.key = { low: hash, high: ~hash, isLine: true, arrivedAt }
   }
 
   get isJoined(): boolean {

@@ -11,7 +11,8 @@ export interface LockOptions {
    */
   readonly ttl?: Millis | undefined
   /**
-   * How long to wait for the lock, in milliseconds. It does not limit the work.
+   * How long to wait for another owner to release the lock, in milliseconds. With 0, the call tries once. It
+   * does not limit the work.
    * @defaultValue 5000
    */
   readonly timeout?: Millis | undefined

@@ -1,68 +1,145 @@
-// One owner's claim to a lock: a key of an exact bucket that holds the owner's ID, and expires unless it is
-// renewed.
+// One owner's claim to a lock: a key of an exact bucket that holds the owner's ID and `ttl` as a string, and
+// expires unless it is renewed. Its requests are accepted even while the cluster is closing.
 //
-// Invariant: every write is conditional on the version that was just read, so an owner never overwrites or
-// deletes the claim of another.
+// Invariants: every write is conditional on the version that was just read, so an owner never overwrites or
+// deletes a claim that is in use. The steps of a lease run one at a time, so no write follows the release.
 
 import { randomUUID } from 'node:crypto'
-import type { Millis } from '../../base/units.js'
-import { now } from '../../runtime/threads/clock.js'
-import type { Bucket, RequestOptions } from '../api.js'
-import type { PutResult } from '../bucket/results.js'
+import type { Key, Millis } from '../../base/units.js'
+import type { Context, StoredObject } from '../../core/versions/object.js'
+import { now, wall } from '../../runtime/threads/clock.js'
+import { type ExactKeys, isLive, type Value, valueIn } from '../../transactions/exact-keys.js'
+import { locksBucket } from '../internal-buckets.js'
+import { keyText } from '../keys.js'
+import { encodings } from '../values/codec.js'
+
+export const ttlDefault: Millis = 10_000
+/** The longest pause between two attempts to acquire or renew a lock. */
+export const pollMsMax: Millis = 20
+/** The timeout of one attempt to renew or release a lock. */
+const stepMsMax: Millis = 5_000
+/** An owner stops trusting its lease this share of `ttl` before it expires. */
+const safetyShare = 0.1
+/** Older claims have no `ttl`. Any other value was written by hand, and keeps its expiry. */
+const claimFormat = /^[0-9a-f-]{36}(?: (\d+))?$/
+
+interface Found {
+  readonly key: Key
+  readonly object: StoredObject | undefined
+  /** Undefined if the lock is free. */
+  readonly value: Value | undefined
+  readonly claim: string
+}
 
 export class LockLease {
+  readonly name: string
+  readonly ttl: Millis
+  readonly claim: string
   /** The timestamp of the acquiring write. The writes of an exact key have increasing timestamps. */
   token = 0
   /** The key does not expire before this time, unless the wall clock jumps. */
   validUntil: Millis = 0
   /** Whether `release` found that the claim had disappeared before it was due to expire. */
   wasRevoked = false
-  private readonly owner = randomUUID()
-  private readonly bucket: Bucket<unknown>
-  private readonly name: string
-  private readonly ttl: Millis
+  private readonly keys: ExactKeys
+  private lastStep: Promise<unknown> = Promise.resolve()
   private hasWritten = false
-  private hasDeleted = false
+  private mayHaveDeleted = false
+  private isReleasing = false
 
-  constructor(bucket: Bucket<unknown>, name: string, ttl: Millis) {
-    this.bucket = bucket
+  constructor(keys: ExactKeys, name: string, ttl: Millis) {
+    this.keys = keys
     this.name = name
     this.ttl = ttl
+    this.claim = `${randomUUID()} ${ttl}`
   }
 
-  /** Returns false if another owner has the lock. It is safe to repeat after an indeterminate error. */
-  async acquire(waits: RequestOptions): Promise<boolean> {
-    const { value, context } = await this.bucket.get(this.name, waits)
-    if (value !== undefined && value !== this.owner) return false
-    this.token = await this.write(context, waits)
-    return true
+  get safeUntil(): Millis {
+    return this.validUntil - safetyShare * this.ttl
+  }
+
+  /**
+   * Returns false if another owner has the lock. The `abandoned` claims count as free. It is safe to repeat
+   * after an indeterminate error.
+   */
+  acquire(deadline: Millis, abandoned: ReadonlySet<string>): Promise<boolean> {
+    return this.step(deadline, async (found) => {
+      if (this.isReleasing) return false
+      if (found.value !== undefined && found.claim !== this.claim && !abandoned.has(found.claim)) {
+        await this.shorten(found, found.value, deadline)
+        return false
+      }
+      const written = await this.write(found, deadline)
+      if (written === undefined) return undefined
+      this.token = written.stamp
+      return true
+    })
   }
 
   /** Returns false if the lock has expired or has another owner. */
-  async renew(waits: RequestOptions): Promise<boolean> {
-    const { value, context } = await this.bucket.get(this.name, waits)
-    if (value !== this.owner) return false
-    await this.write(context, waits)
-    return true
+  renew(): Promise<boolean> {
+    const deadline = now() + Math.min(this.ttl / 3, stepMsMax)
+    return this.step(deadline, async (found) => {
+      if (found.claim !== this.claim) return false
+      return (await this.write(found, deadline)) === undefined ? undefined : true
+    })
   }
 
-  async release(waits: RequestOptions): Promise<void> {
+  async release(): Promise<void> {
+    this.isReleasing = true
     if (!this.hasWritten) return
-    const { value, context } = await this.bucket.get(this.name, waits)
-    if (value !== this.owner) {
-      this.wasRevoked = !this.hasDeleted && now() < this.validUntil
-      return
-    }
-    this.hasDeleted = true
-    await this.bucket.delete(this.name, { ...waits, context, condition: 'unchanged' })
+    const deadline = now() + stepMsMax
+    await this.step(deadline, async ({ key, object, claim }) => {
+      const { mayHaveDeleted } = this
+      if (claim !== this.claim) {
+        this.wasRevoked = !mayHaveDeleted && now() < this.safeUntil
+        return true
+      }
+      this.mayHaveDeleted = true
+      if ((await this.keys.replace(key, object, undefined, deadline)) !== undefined) return true
+      this.mayHaveDeleted = mayHaveDeleted
+      return undefined
+    })
   }
 
-  private async write(context: string | undefined, waits: RequestOptions): Promise<number> {
-    const { bucket, name, owner, ttl } = this
+  /** Reads the lock and calls `act`, which returns undefined to start over because the key has changed. */
+  private step(deadline: Millis, act: (found: Found) => Promise<boolean | undefined>): Promise<boolean> {
+    const run = async () => {
+      for (;;) {
+        const result = await act(await this.read(deadline))
+        if (result !== undefined) return result
+      }
+    }
+    const step = this.lastStep.then(run, run)
+    this.lastStep = step
+    return step
+  }
+
+  private async read(deadline: Millis): Promise<Found> {
+    const key = (this.keys.ports.prefixOf(locksBucket) + keyText(this.name)) as Key
+    const object = await this.keys.read(key, deadline)
+    const value = valueIn(object)
+    if (!isLive(value, wall())) return { key, object, value: undefined, claim: '' }
+    return { key, object, value, claim: Buffer.from(value.bytes).toString() }
+  }
+
+  private async write({ key, object }: Found, deadline: Millis): Promise<Context | undefined> {
     const sentAt = now()
+    const value = { encoding: encodings.text, bytes: Buffer.from(this.claim), expires: wall() + this.ttl }
     this.hasWritten = true
-    const result = await bucket.put(name, owner, { ...waits, ttl, context, condition: 'unchanged' })
-    this.validUntil = sentAt + ttl
-    return (result as PutResult<unknown>).stamp
+    const written = await this.keys.replace(key, object, value, deadline)
+    if (written !== undefined) this.validUntil = sentAt + this.ttl
+    return written
+  }
+
+  /**
+   * Makes another owner's claim expire one `ttl` from now, if the wall clock has moved backwards since it was
+   * written. That owner trusts its lease for no longer, and a living one renews it.
+   */
+  private async shorten({ key, object, claim }: Found, value: Value, deadline: Millis): Promise<void> {
+    const parts = claimFormat.exec(claim)
+    if (parts === null) return
+    const expires = wall() + Number(parts[1] ?? ttlDefault)
+    if (value.expires > expires) await this.keys.replace(key, object, { ...value, expires }, deadline)
   }
 }

@@ -16,15 +16,15 @@ import { liveSiblings } from '../../core/versions/read.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import { Rows } from '../../storage/backup/contents.js'
 import { FrameWriter, type Summary } from '../../storage/backup/frames.js'
-import { isTransactionBucket } from '../../transactions/ports.js'
+import { receiptsBucket } from '../../transactions/ports.js'
 import type { Row, Snapshot } from '../../transactions/snapshot.js'
 import { version } from '../../version.js'
 import type { BucketProperties, Cluster, ClusterOptions } from '../api.js'
 import { countPartitions, partitionsFrom } from '../bucket/partition-counts.js'
 import { pagesWithRetries, readPageWithRetries } from '../bucket/scan.js'
 import type { ClusterCore } from '../core.js'
-import { firstPropertiesOf } from '../databases.js'
 import { checkDisk } from '../diskless.js'
+import { isBackedUp } from '../internal-buckets.js'
 import { isBucketName, isDatabaseBucket } from '../keys.js'
 import { noOptions } from '../option-checks.js'
 import { defaultNames } from '../options.js'
@@ -38,6 +38,7 @@ export interface BackedUp {
   readonly ring: Ring
   readonly options: Cluster['options']
   hasBucket(name: string): boolean
+  inspectBucket(name: string): BucketProperties
   /** Returns the explicitly set properties of each bucket. */
   givenProperties(): readonly (readonly [string, Partial<BucketProperties>])[]
 }
@@ -68,7 +69,8 @@ export async function* backupOf(
   const snapshot = await openSnapshot(core, only, { timeout: snapshotMsMax })
   try {
     const stored = await storedBuckets(cluster)
-    const buckets = only === undefined ? stored : [knownBucket(only, cluster, stored)]
+    const buckets =
+      only === undefined ? await backedUp(cluster, stored) : [knownBucket(only, cluster, stored)]
     let keys = 0
     for (const name of buckets) if (isRead(name)) keys += (await livePartitions(cluster, name)).keys
     const { hash, seed } = ring
@@ -80,6 +82,13 @@ export async function* backupOf(
   const { bytes, summary } = writer.end()
   yield bytes
   return { ...summary, bytes: writer.size }
+}
+
+/** Leaves out an empty bucket of transaction IDs, which versions without transactions could not restore. */
+async function backedUp(cluster: BackedUp, stored: readonly string[]): Promise<string[]> {
+  const hasIds =
+    stored.includes(receiptsBucket) && (await livePartitions(cluster, receiptsBucket)).partitions.length > 0
+  return stored.filter((name) => isBackedUp(name) && (hasIds || name !== receiptsBucket))
 }
 
 function knownBucket(name: string, cluster: BackedUp, stored: readonly string[]): string {
@@ -162,9 +171,7 @@ function addPage(rows: Rows, page: readonly Row[], core: ClusterCore): void {
  * its gets use a smaller quorum.
  */
 function quorumOf(cluster: BackedUp, name: string): BucketProperties {
-  // Inspecting a bucket must not count as using it, because an unused bucket can still become exact.
-  const isUsed = cluster.hasBucket(name)
-  const properties = isUsed ? cluster.core.propertiesOf(name) : firstPropertiesOf(cluster.options, name)
+  const properties = cluster.inspectBucket(name)
   const { n, r, w } = properties
   return { ...properties, r: Math.max(r, n - w + 1) }
 }
@@ -234,7 +241,7 @@ export async function storedBuckets(cluster: BackedUp): Promise<string[]> {
       for await (const name of bucketsIn(cluster, next)) names.add(name)
   }
   await Promise.all(Array.from({ length: searchedAtOnce }, search))
-  return [...names].filter((name) => !isTransactionBucket(name)).sort()
+  return [...names].sort()
 }
 
 async function* bucketsIn(cluster: BackedUp, partition: Partition): AsyncGenerator<string> {

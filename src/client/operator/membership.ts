@@ -90,6 +90,10 @@ interface MembershipPorts {
   readonly issue: (changes: readonly Change[]) => Promise<unknown>
   /** Called when a ring from the claimant is on disk. */
   readonly stored: (ring: Ring, before: Ring) => void
+  /** The fewest nodes that the application's buckets need. */
+  readonly nodesMin: () => number
+  /** Asks the managed buckets to fit `replicasMax`. They call `beginNextChange` when they do. */
+  readonly shrinks: () => void
   /** Stops and removes a node. */
   readonly remove: (node: NodeId) => void
   readonly log: (level: 'info' | 'warn' | 'error', text: string) => void
@@ -190,6 +194,8 @@ export class Membership {
   async beginNextChange(): Promise<void> {
     if (this.closed || this.startsNodes || this.isChanging) return
     const { history, ports } = this
+    const members = membersOf(history).length
+    if (members < ports.copies() && members >= ports.nodesMin()) return ports.shrinks()
     const now = { history: this.settled, ring: this.ring }
     const owners = nextOwners(now, history, rebalance, ports.copies())
     if (owners === undefined) {
@@ -207,6 +213,12 @@ export class Membership {
     }
     this.settled = history
     ports.beginChange(owners)
+  }
+
+  /** The most replicas that a bucket can have now. A ring change moves only those that it started with. */
+  get replicasMax(): number {
+    const { owners, change } = this.ring
+    return Math.min(change?.copies ?? new Set(owners).size, membersOf(this.history).length)
   }
 
   private get isChanging(): boolean {
@@ -246,7 +258,7 @@ export class Membership {
       ring: this.ring,
     })
     if (target === undefined) throw new RingspunError('membership-invalid', 'no node would be left')
-    const copies = this.ports.copies()
+    const copies = this.ports.nodesMin()
     const members = membersOf(history)
     if (members.length < copies) {
       const reason = `${copies} replicas need as many nodes, but only ${members.length} would be left`

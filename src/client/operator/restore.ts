@@ -19,6 +19,7 @@ import { version } from '../../version.js'
 import type { BucketOptions, ClusterOptions } from '../api.js'
 import { mergeObject } from '../bucket/make-put.js'
 import type { LocalCluster } from '../cluster.js'
+import { isBackedUp, isManaged } from '../internal-buckets.js'
 import { describe } from '../keys.js'
 import { openCluster } from '../open-cluster.js'
 import { checkClusterOptions } from '../options.js'
@@ -38,11 +39,13 @@ export interface BucketSurvey extends BackupBucket {
 export async function beginRestore(
   dir: string,
   { hash, seed, options: kept }: BackupHead,
-  buckets: readonly BucketSurvey[],
+  surveyed: readonly BucketSurvey[],
   given: RestoreOptions,
 ): Promise<Restore> {
   const options = { ...fitting({ ...keptOptions(kept), ...given }), dir }
   const { nodes, memory } = checkClusterOptions(options)
+  // Older backups contain the locks that were held.
+  const buckets = surveyed.filter(({ name }) => isBackedUp(name))
   const misfits = buckets.flatMap((bucket) => misfitsOf(bucket, nodes, memory))
   if (misfits.length > 0) throw cannotRestore(misfits)
   openDataDirectory(dir, { nodes, partitions: options.partitions, hash, seed }, version).close()
@@ -70,7 +73,7 @@ function misfitsOf({ name, properties, largest }: BucketSurvey, nodes: number, m
   const quorum = ['n', 'r', 'w', 'dw'].find(
     (each) => Number.isInteger(properties[each]) && Number(properties[each]) > nodes,
   )
-  if (quorum !== undefined) {
+  if (quorum !== undefined && !isManaged(name, properties)) {
     const needed = Number(properties[quorum])
     misfits.push(`bucket ${name} has ${quorum} = ${needed} and needs --nodes ${needed} or more`)
   }
@@ -121,6 +124,7 @@ export class Restore {
 
   /** Writes the objects of a decompressed frame. */
   async add(bucket: string, bytes: Uint8Array): Promise<void> {
+    if (!isBackedUp(bucket)) return
     const rows: BackupRow[] = []
     const write = (row: BackupRow) =>
       this.write(bucket, row).catch((error: unknown) => {
@@ -146,10 +150,11 @@ export class Restore {
     const key = (bucketPrefix(bucket) + text) as Key
     const hash = core.hash(key)
     const object = decodeObject(stored, hash)
-    const n = Math.min(copiesOf(object), options.nodes)
+    const { conflicts, exact, n: bucketN } = core.propertiesOf(bucket)
+    // An exact bucket needs all its replicas at once, and a managed one may have more than in the backup.
+    const n = exact ? bucketN : Math.min(copiesOf(object), options.nodes)
     const placed = n === copiesOf(object) ? object : withPlace(object, false, n)
     if (object.siblings.some(({ type }) => type !== undefined)) await core.declareTypes()
-    const { conflicts } = core.propertiesOf(bucket)
     const needs = { conflicts, n, r: n, w: n, dw: 0, level: 'disk', clockEntriesMax } as const
     const encoded = encodeObject(placed, hash)
     await writeWithRetries(() => mergeObject(core, { key, hash }, encoded, needs))

@@ -5,7 +5,8 @@
 
 import type { Deciders, DeciderWord, SettledTerm } from '../../actors/deciders.js'
 import { deciderWord, timestampIn } from '../../actors/deciders.js'
-import type { Millis, NodeId, Partition } from '../../base/units.js'
+import type { Key, Millis, NodeId, Partition } from '../../base/units.js'
+import type { ExactQuorums } from '../../core/quorum/transition.js'
 import type { Timestamp } from '../../core/versions/object.js'
 
 /** An interruption of an access: another node takes the ownership word, or the thread stalls for `ms`. */
@@ -34,6 +35,10 @@ export class InterruptedDeciders implements Deciders {
     const isReplaced = this.table.replace(partition, seen, next)
     this.interrupt(partition)
     return isReplaced
+  }
+
+  quorumsOf(key: Key): ExactQuorums | undefined {
+    return this.table.quorumsOf(key)
   }
 
   publishTerm(partition: Partition, since: Timestamp, strayUntil: Millis): void {

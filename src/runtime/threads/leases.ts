@@ -69,6 +69,8 @@ export interface LeaseKey {
   readonly high: number
   /** True if the key names a line, in which every thread gets a lease. */
   readonly isLine?: boolean
+  /** Orders the thread in the line. The default is the time at which it gets its place. */
+  readonly arrivedAt?: Millis | undefined
 }
 
 /** One acquisition of a slot. */
@@ -165,7 +167,7 @@ export class Leases {
     if (at === undefined) {
       at = this.take({ low: line.low + (thread % setsPerLine), high: line.high + thread }, msMax)?.at
       if (at === undefined) return undefined
-      Atomics.store(words, at + arrivalWord, (now() * arrivalsPerMs) | 0 || 1)
+      Atomics.store(words, at + arrivalWord, ((line.arrivedAt ?? now()) * arrivalsPerMs) | 0 || 1)
     } else this.doubles[(at + deadlineWord) / 2] = now() + msMax
     let ahead: Lease | undefined
     for (const place of this.placesIn(line)) {
