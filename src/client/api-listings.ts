@@ -57,25 +57,26 @@ export interface PageOptions<K extends keyof KeyTypes = 'bytes'> extends ScanOpt
   readonly values?: boolean | undefined
 }
 
-/** One entry of a listing or range. */
-export interface ListedEntry<T, K extends keyof KeyTypes = 'bytes'> {
+/** One entry of a listing or range. `Missing` is `never` if the entry is known to have a value. */
+export interface ListedEntry<T, K extends keyof KeyTypes = 'bytes', Missing = undefined> {
   /** The key, in the type selected by `keyType`. */
   readonly key: KeyTypes[K]
   /** All current values of the key. There are several after concurrent writes. */
   readonly values: readonly T[]
   /** The key's value. Throws `too-many-siblings` if the key has siblings that differ. */
-  readonly value: T | undefined
+  readonly value: T | Missing
 }
 
 /** One page of a listing. */
-export interface ScanPage<T, K extends keyof KeyTypes = 'bytes'> {
-  readonly entries: readonly ListedEntry<T, K>[]
+export interface ScanPage<T, K extends keyof KeyTypes = 'bytes', Missing = undefined> {
+  readonly entries: readonly ListedEntry<T, K, Missing>[]
   /** The cursor to pass for the next page, or `undefined` if this is the last page. */
   readonly cursor: string | undefined
 }
 
 /** One page of a range. */
-export interface RangePage<T, K extends keyof KeyTypes = 'bytes'> extends ScanPage<T, K> {
+export interface RangePage<T, K extends keyof KeyTypes = 'bytes', Missing = undefined>
+  extends ScanPage<T, K, Missing> {
   /** A trace of the request. Present only if the `explain` option was set. */
   readonly explanation?: Explanation
 }
@@ -178,8 +179,15 @@ export interface RangeOptions<K extends keyof KeyTypes = 'bytes', Index extends 
 }
 
 /** Await it to get one page, or iterate over it to get the entries of this page and all later ones. */
-export type RangeResult<T, K extends keyof KeyTypes = 'bytes'> = Promise<RangePage<T, K>> &
-  AsyncIterable<ListedEntry<T, K>>
+export type RangeResult<T, K extends keyof KeyTypes = 'bytes', Missing = undefined> = Promise<
+  RangePage<T, K, Missing>
+> &
+  AsyncIterable<ListedEntry<T, K, Missing>>
+
+// `range`, `scan`, `entries` and `update` each have a precise overload, followed by a general one. TypeScript
+// ignores type parameters when it compares overloads, so if the precision comes from a type parameter, a
+// wrapper or mock only has to implement the general form. Both overloads declare that parameter, because the
+// arguments of such a mock would otherwise lose their inferred types.
 
 /** The range queries of a bucket. */
 export interface Ranges<T, Index extends string = string> {
@@ -194,5 +202,11 @@ export interface Ranges<T, Index extends string = string> {
    * for await (const { key, value } of orders.range({ from: '2026-12', to: '2027', keyType: 'text' }))
    *   console.log(key, value)
    */
-  range<K extends keyof KeyTypes = 'bytes'>(options?: RangeOptions<K, Index>): RangeResult<T, K>
+  range<K extends keyof KeyTypes = 'bytes', Missing extends undefined = never>(
+    options?: RangeOptions<K, Index> & { readonly values?: true | undefined },
+  ): RangeResult<T, K, Missing>
+  /** With `values: false`, the entries have no value. */
+  range<K extends keyof KeyTypes = 'bytes', _Missing extends undefined = never>(
+    options?: RangeOptions<K, Index>,
+  ): RangeResult<T, K>
 }

@@ -138,14 +138,14 @@ export interface UpdateOptions extends Omit<PutOptions, 'context' | 'condition' 
   readonly tries?: number | undefined
 }
 
-/** The result of `update`. */
-export interface UpdateResult<T> {
+/** The result of `update`. `Missing` is `never` if the update always writes a value. */
+export interface UpdateResult<T, Missing = undefined> {
   /** A trace of the request. Present only if the `explain` option was set. */
   readonly explanation?: Explanation
   /** False if the update function returned `undefined`, which leaves the key unchanged. */
   readonly written: boolean
   /** The key's value after the update, or `undefined` if it has none. */
-  readonly value: T | undefined
+  readonly value: T | Missing
   /** The context of that value, for a later conditional write. */
   readonly context: ContextToken | undefined
   /** The number of attempts that the update took. */

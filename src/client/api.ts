@@ -210,7 +210,13 @@ export interface Bucket<T, Index extends string = string> extends DataTypes, Ran
    * indeterminate error, the change may have been applied.
    * @example const { written } = await stock.update('lamp', (left = 0) => (left > 0 ? left - 1 : undefined))
    */
-  update(
+  update<Change extends (value: T | undefined) => T | undefined | Promise<T | undefined>>(
+    key: KeyInput,
+    change: Change,
+    options?: UpdateOptions,
+  ): Promise<UpdateResult<T, undefined extends Awaited<ReturnType<Change>> ? undefined : never>>
+  /** The general form, for wrappers and mocks of a bucket. */
+  update<_Change extends (value: T | undefined) => T | undefined | Promise<T | undefined>>(
     key: KeyInput,
     change: (value: T | undefined) => T | undefined | Promise<T | undefined>,
     options?: UpdateOptions,
@@ -254,7 +260,13 @@ export interface Bucket<T, Index extends string = string> extends DataTypes, Ran
    * Returns one page of entries, in no particular order. A key that exists throughout the scan is returned
    * exactly once.
    */
-  scan<K extends keyof KeyTypes = 'bytes'>(options?: PageOptions<K>): Promise<ScanPage<T, K>>
+  scan<K extends keyof KeyTypes = 'bytes', Missing extends undefined = never>(
+    options?: PageOptions<K> & { readonly values?: true | undefined },
+  ): Promise<ScanPage<T, K, Missing>>
+  /** With `values: false`, the entries have no value. */
+  scan<K extends keyof KeyTypes = 'bytes', _Missing extends undefined = never>(
+    options?: PageOptions<K>,
+  ): Promise<ScanPage<T, K>>
   /**
    * Iterates over all keys in no particular order, fetching them a page at a time.
    * @example for await (const key of users.keys({ prefix: 'an', keyType: 'text' })) console.log(key)
@@ -264,7 +276,13 @@ export interface Bucket<T, Index extends string = string> extends DataTypes, Ran
    * Iterates over all entries in no particular order, fetching them a page at a time.
    * @example for await (const { key, value } of users.entries({ keyType: 'text' })) console.log(key, value)
    */
-  entries<K extends keyof KeyTypes = 'bytes'>(options?: ScanOptions<K>): AsyncIterable<ListedEntry<T, K>>
+  entries<K extends keyof KeyTypes = 'bytes', Missing extends undefined = never>(
+    options?: ScanOptions<K>,
+  ): AsyncIterable<ListedEntry<T, K, Missing>>
+  /** The general form, for wrappers and mocks of a bucket. */
+  entries<K extends keyof KeyTypes = 'bytes', _Missing extends undefined = never>(
+    options?: ScanOptions<K>,
+  ): AsyncIterable<ListedEntry<T, K>>
   /**
    * Counts the keys in the bucket or in a range. Counting the whole bucket does not read the keys, but
    * counting with only a `prefix` visits all of them. So does counting during a transaction in the bucket.
