@@ -1,5 +1,5 @@
-// One pipelined connection to a Redis server. All requests from one turn of the event loop are sent together,
-// and the replies arrive in the same order.
+// One pipelined connection to a Redis server. The requests from one turn of the event loop are sent in
+// batches, and the replies arrive in the same order.
 //
 // A broken connection is reopened. Its requests in flight fail, but may have taken effect.
 
@@ -10,8 +10,7 @@ import { clearInterval, clearTimeout, now, setInterval, setTimeout } from '../..
 import { dial, failureOf } from '../dial.js'
 import { type Reply, ReplyError, ReplyReader } from '../resp/reply-reader.js'
 import { nameOf, type RedisAddress } from './address.js'
-
-type Word = string | Uint8Array
+import { RequestWriter, type Word } from './request-writer.js'
 
 /** The error for a request that gets no reply because the connection is broken. */
 class ConnectionError extends Error {
@@ -24,9 +23,15 @@ class ConnectionError extends Error {
   }
 }
 
-interface Waiting {
-  readonly resolve: (reply: Reply) => void
-  readonly reject: (error: Error) => void
+/** Receives the result of a request. Unlike a promise, it can be reused and needs no microtask. */
+export interface Receiver<T> {
+  resolve(result: T): void
+  reject(error: unknown): void
+}
+
+/** Fails a request that cannot be sent. The delay keeps callers from retrying in a tight loop. */
+export function refuseLater(receiver: Receiver<never>): void {
+  setTimeout(() => receiver.reject(new ConnectionError('refused')), reconnectMs)
 }
 
 /** A user that may not run PING has still logged in successfully. */
@@ -42,7 +47,9 @@ function describeRefusal({ message }: ReplyError, password: string): string {
 
 const silentMsDefault: Millis = 10_000
 const reconnectMs: Millis = 100
-const outBytes = 64 * 1024
+const batchBytesMax = 48 * 1024
+/** A smaller batch is not worth a system call of its own. */
+const batchRequestsMin = 16
 
 export class Pipe {
   private readonly address: RedisAddress
@@ -53,11 +60,10 @@ export class Pipe {
    * The requests awaiting a reply. A ring buffer would save little, because the array is emptied whenever all
    * replies have arrived.
    */
-  private waiting: Waiting[] = []
+  private waiting: Receiver<Reply>[] = []
   private answered = 0
-  private out: Buffer = Buffer.allocUnsafe(outBytes)
-  private outLength = 0
-  private readonly spares: Buffer[] = []
+  private readonly writer = new RequestWriter()
+  private unsent = 0
   private receivedAt: Millis = 0
   private watch: NodeJS.Timeout | undefined
   private retry: NodeJS.Timeout | undefined
@@ -86,16 +92,24 @@ export class Pipe {
 
   /** Sends a request. Rejects with a `ReplyError` if the server replies with an error. */
   send(words: readonly Word[]): Promise<Reply> {
-    return new Promise((resolve, reject) => {
-      if (this.socket === undefined) {
-        // The delay keeps callers from retrying in a tight loop.
-        setTimeout(() => reject(new ConnectionError('refused')), reconnectMs)
-        return
-      }
-      if (this.waiting.length === this.answered) this.receivedAt = now()
-      this.waiting.push({ resolve, reject })
-      this.write(words)
-    })
+    return new Promise((resolve, reject) => this.request(words, { resolve, reject }))
+  }
+
+  /** Like `send`, with a receiver that must not throw. The words are copied before the call returns. */
+  request(words: readonly Word[], receiver: Receiver<Reply>): void {
+    if (this.socket === undefined) {
+      refuseLater(receiver)
+      return
+    }
+    const inFlight = this.waiting.push(receiver) - this.answered
+    if (inFlight === 1) this.receivedAt = now()
+    this.writer.add(words)
+    const unsent = ++this.unsent
+    // Half of the requests in flight are sent early, so that the server works on one half while the caller
+    // handles the other. With a single batch, each side would be idle while the other one works.
+    if ((unsent >= batchRequestsMin && 2 * unsent >= inFlight) || this.writer.length >= batchBytesMax)
+      this.flush()
+    else if (unsent === 1) process.nextTick(this.flush)
   }
 
   close(): void {
@@ -112,6 +126,7 @@ export class Pipe {
       const reason = `cannot connect to ${nameOf(this.address)}: ${failureOf(error)}`
       throw new RingspunError('server-unreachable', reason)
     })
+    if (this.isClosed) return void socket.destroy()
     const reader = new ReplyReader((reply) => this.take(reply), this.itemsMax)
     socket.on('data', (chunk) => {
       this.receivedAt = now()
@@ -151,11 +166,12 @@ export class Pipe {
 
   private broken(): void {
     this.socket = undefined
-    this.outLength = 0
+    this.writer.length = 0
+    this.unsent = 0
     const lost = this.waiting.slice(this.answered)
     this.waiting = []
     this.answered = 0
-    for (const { reject } of lost) reject(new ConnectionError('indeterminate'))
+    for (const receiver of lost) receiver.reject(new ConnectionError('indeterminate'))
     this.reconnectLater()
   }
 
@@ -175,45 +191,9 @@ export class Pipe {
       this.socket?.destroy()
   }
 
-  private write(words: readonly Word[]): void {
-    if (this.outLength === 0) process.nextTick(() => this.flush())
-    let text = `*${words.length}\r\n`
-    for (const word of words) {
-      if (typeof word === 'string') {
-        text += `$${Buffer.byteLength(word)}\r\n${word}\r\n`
-      } else {
-        this.writeText(`${text}$${word.length}\r\n`)
-        this.writeBytes(word)
-        text = '\r\n'
-      }
-    }
-    this.writeText(text)
-  }
-
-  private writeText(text: string): void {
-    // A UTF-16 code unit takes at most three bytes in UTF-8.
-    if (text.length * 3 > this.out.length - this.outLength) {
-      this.writeBytes(Buffer.from(text))
-      return
-    }
-    this.outLength += this.out.write(text, this.outLength)
-  }
-
-  private writeBytes(bytes: Uint8Array): void {
-    if (bytes.length > this.out.length - this.outLength) this.flush()
-    if (bytes.length > this.out.length) {
-      this.socket?.write(Buffer.from(bytes))
-      return
-    }
-    this.out.set(bytes, this.outLength)
-    this.outLength += bytes.length
-  }
-
-  private flush(): void {
-    if (this.outLength === 0 || this.socket === undefined) return
-    const sent = this.out
-    this.socket.write(sent.subarray(0, this.outLength), () => this.spares.push(sent))
-    this.out = this.spares.pop() ?? Buffer.allocUnsafe(outBytes)
-    this.outLength = 0
+  private readonly flush = (): void => {
+    if (this.unsent === 0 || this.socket === undefined) return
+    this.unsent = 0
+    this.writer.flushTo(this.socket)
   }
 }

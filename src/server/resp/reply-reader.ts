@@ -29,7 +29,7 @@ export type Reply = string | number | null | Buffer | ReplyError | readonly Repl
 
 const [carriageReturn, lineFeed] = [13, 10]
 const [colon, dollar, asterisk, minus, plus] = [58, 36, 42, 45, 43]
-const kinds = [colon, dollar, asterisk, minus, plus]
+const [letterO, letterK] = [79, 75]
 
 /** The limit for a status, an error or a length. */
 const lineBytesMax = 1024 * 1024
@@ -43,6 +43,13 @@ const opened = Symbol('opened')
 
 function malformed(): never {
   throw new ReplyError('ERR the server does not speak the Redis protocol')
+}
+
+/** Most lines are so short that a loop finds their end faster than a call into Node.js. */
+function findLineFeed(bytes: Buffer, start: number): number {
+  const near = Math.min(bytes.length, start + 12)
+  for (let at = start; at < near; at++) if (bytes[at] === lineFeed) return at
+  return bytes.indexOf(lineFeed, near)
 }
 
 export class ReplyReader {
@@ -104,13 +111,16 @@ export class ReplyReader {
   private next(start: number): Reply | typeof incomplete | typeof opened {
     const { bytes } = this
     const kind = bytes[start] as number
-    if (!kinds.includes(kind)) malformed()
-    const end = bytes.indexOf(lineFeed, start) - 1
+    if (kind !== dollar && kind !== plus && kind !== colon && kind !== asterisk && kind !== minus) malformed()
+    const end = findLineFeed(bytes, start) - 1
     if ((end < 0 ? bytes.length : end + 1) - start > lineBytesMax) malformed()
     if (end < 0) return incomplete
     if (bytes[end] !== carriageReturn) malformed()
     this.at = end + 2
-    if (kind === plus) return bytes.toString('latin1', start + 1, end)
+    if (kind === plus) {
+      const isOk = end === start + 3 && bytes[start + 1] === letterO && bytes[start + 2] === letterK
+      return isOk ? 'OK' : bytes.toString('latin1', start + 1, end)
+    }
     if (kind === minus) return new ReplyError(bytes.toString('utf8', start + 1, end))
     const number = this.integer(start + 1, end)
     if (kind === colon) return number
