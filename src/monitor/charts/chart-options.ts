@@ -1,7 +1,7 @@
 // Converts a plot into echarts options. The text is large enough for a phone, axes have titles, and the
 // legend is above the plot.
 
-import type { Axis, GridPlot, Plot, Series, SeriesPlot } from './plot.js'
+import type { Axis, GridPlot, Mark, Plot, Series, SeriesPlot } from './plot.js'
 import { colour, palette } from './style.js'
 
 type Options = Readonly<Record<string, unknown>>
@@ -27,6 +27,10 @@ export function tick(value: number): string {
   if (Math.abs(value) >= 1e6) return `${Number((value / 1e6).toPrecision(3))}M`
   if (Math.abs(value) >= 1e3) return `${Number((value / 1e3).toPrecision(3))}k`
   return String(Number(value.toPrecision(3)))
+}
+
+function ninesTick(nines: number): string {
+  return `${(100 - 100 / 10 ** nines).toFixed(Math.max(0, nines - 2))}%`
 }
 
 /** Returns the width available to each category name below a plot. */
@@ -60,13 +64,14 @@ function axisOptions(axis: Axis, where: 'bottom' | 'left' | 'right', width = 0):
       ...text('quiet'),
       ...(scale === 'names'
         ? { interval: 0, ...(names && isBottom && { width: nameWidth(names, width), overflow: 'break' }) }
-        : { hideOverlap: true, formatter: (value: number) => tick(value) }),
+        : { hideOverlap: true, formatter: scale === 'nines' ? ninesTick : tick }),
     },
     // A vertical axis stays at the edge, even if x is negative.
     axisLine: { show: isBottom, onZero: isBottom, lineStyle: { color: colour('quiet') } },
     axisTick: { show: false },
     splitLine: { show: where === 'left', lineStyle: { color: colour('rule') } },
     splitNumber: 5,
+    ...(scale === 'nines' && { minInterval: 1 }),
   }
 }
 
@@ -90,7 +95,7 @@ const symbols = ['circle', 'rect', 'triangle', 'diamond', 'circle', 'rect'] as c
 /** A line with more points than this is drawn without symbols. */
 const symbolsMax = 16
 
-function seriesOptions({ x, y, right, series }: SeriesPlot, { width }: Size): Options {
+function seriesOptions({ x, y, right, series, marks = [] }: SeriesPlot, { width }: Size): Options {
   const top = 8 + legendLines(series, width - 16) * legendLineHeight
   return {
     ...common,
@@ -107,7 +112,21 @@ function seriesOptions({ x, y, right, series }: SeriesPlot, { width }: Size): Op
     xAxis: axisOptions(x, 'bottom', width),
     yAxis:
       right === undefined ? axisOptions(y, 'left') : [axisOptions(y, 'left'), axisOptions(right, 'right')],
-    series: series.map(drawn),
+    series: [...series.map(drawn), ...(marks.length === 0 ? [] : [drawnMarks(marks)])],
+  }
+}
+
+function drawnMarks(marks: readonly Mark[]): Options {
+  return {
+    type: 'line',
+    // Points without a value are invisible, but extend the axis to include the marks.
+    data: marks.map(({ x }) => [x, null]),
+    markLine: {
+      symbol: 'none',
+      lineStyle: { color: colour('quiet'), type: 'dashed' },
+      label: { ...text('ink'), position: 'insideEndTop', rotate: 0, offset: [-2, 18], formatter: '{b}' },
+      data: marks.map(({ x, label }) => ({ xAxis: x, name: label })),
+    },
   }
 }
 

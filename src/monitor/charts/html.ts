@@ -17,6 +17,7 @@ body{margin:0 auto;max-width:748px;padding:24px 16px 64px;background:var(--chart
 h1{font-size:28px;line-height:1.25;margin:0 0 8px}
 h2{font-size:21px;line-height:1.3;margin:56px 0 4px}
 p{margin:8px 0}
+h2,p,li{overflow-wrap:anywhere}
 .quiet{color:var(--chart-quiet);font-size:14px}
 a{color:var(--chart-1)}
 table{border-collapse:collapse;width:100%;font-size:14px;margin:12px 0}

@@ -4,8 +4,8 @@
 export interface Axis {
   /** The axis title, with its unit in parentheses: `latency (ms)`. */
   readonly title: string
-  /** Defaults to 'linear'. */
-  readonly scale?: 'linear' | 'log' | 'names'
+  /** Defaults to 'linear'. On the scale 'nines', the values 1, 2 and 3 are labeled 90%, 99% and 99.9%. */
+  readonly scale?: 'linear' | 'log' | 'names' | 'nines'
   /** The categories for the scale 'names'. A value on that axis is an index into this list. */
   readonly names?: readonly string[]
   /** The axis range. By default it fits the values, and a linear scale includes 0. */
@@ -31,6 +31,12 @@ export interface Series {
   readonly isRight?: boolean
 }
 
+/** A vertical line with a short label, which marks an event. */
+export interface Mark {
+  readonly x: number
+  readonly label: string
+}
+
 export interface SeriesPlot {
   readonly type: 'series'
   /** The plot's label for screen readers. */
@@ -40,6 +46,7 @@ export interface SeriesPlot {
   /** The right-hand axis, if any series uses one. */
   readonly right?: Axis
   readonly series: readonly Series[]
+  readonly marks?: readonly Mark[]
 }
 
 /** A heat map: the darker a cell, the greater its value. */
