@@ -1,30 +1,96 @@
-// Formats the output of `ringspun load`: the progress display, a table that fits into 100 columns, and a CSV
+// Formats the output of `ringspun load`: the progress display, tables and notes, the verdict, and a CSV
 // file with one row per second.
 
 import type { Latencies } from '../lab/load/measured.js'
-import type { Phase } from '../lab/load/options.js'
-import type { LoadReport, Row } from '../lab/load/report.js'
+import type { ClientSettings, Phase } from '../lab/load/options.js'
+import type { Check, LoadReport, Row, Step, Verdict } from '../lab/load/report.js'
 import { withoutCredentials } from '../server/redis-client/address.js'
 import { canShowProgress, clearProgress, printError, showProgress } from './output.js'
 import { duration, table } from './table.js'
 
 const targetWidth = 26
+const lineWidth = 100
+
+interface Table {
+  readonly titles: readonly string[]
+  readonly rows: readonly (readonly string[])[]
+}
+
+const latencyTitles = ['MEAN', 'P50', 'P99', 'P99.9', 'P99.99', 'MAX']
+const operationTitles = ['OPERATION', 'PER SECOND', ...latencyTitles]
 
 export function render(reports: readonly LoadReport[]): string[] {
   const isAlone = reports.length === 1
-  const rows = reports.flatMap((report) => rowsOf(report).map((row) => (isAlone ? row.slice(1) : row)))
-  const titles = ['TARGET', 'OPERATION', 'PER SECOND', 'MEAN', 'P50', 'P99', 'P99.9', 'P99.99', 'MAX']
+  const rows = reports.flatMap((report) => {
+    const { target } = report
+    const shown = target.length > targetWidth ? `${target.slice(0, targetWidth - 1)}…` : target
+    return operationTable(report).rows.map((row) => (isAlone ? row : [shown, ...row]))
+  })
+  const sections = reports.flatMap((report) => {
+    const steps = stepTable(report)
+    return [
+      '',
+      ...(isAlone ? [] : [`on ${report.target}`]),
+      ...(steps.rows.length === 0 ? [] : [...table(steps.titles, steps.rows), '']),
+      ...notesOf(report),
+      ...verdictLines(report).flatMap(foldWarning),
+    ]
+  })
+  return [...table(isAlone ? operationTitles : ['TARGET', ...operationTitles], rows), ...sections]
+}
+
+/** Moves the remedy of a long warning to its own line. A problem stays on one line, for scripts to find. */
+function foldWarning(line: string): string[] {
+  const [, warning, remedy] = /^(WARNING: .*:) (.*)$/.exec(line) ?? []
+  return warning === undefined || line.length <= lineWidth ? [line] : [warning, `  ${remedy}`]
+}
+
+/** Returns the worst verdict of the runs. A run against `empty:` counts only if it failed or is alone. */
+export function verdictOf(reports: readonly LoadReport[]): Verdict {
+  if (reports.some(({ verdict }) => verdict === 'failed')) return 'failed'
+  if (reports.some(({ problems }) => problems.length > 0)) return 'not-verified'
+  return reports.some(({ verdict }) => verdict === 'passed') ? 'passed' : 'not-verified'
+}
+
+export function exitCodeOf(reports: readonly LoadReport[]): number {
+  if (reports.every(({ problems }) => problems.length === 0)) return 0
+  return verdictOf(reports) === 'failed' ? 1 : 2
+}
+
+export function problemLines({ verdict, problems }: LoadReport): string[] {
+  return problems.map((problem) => `${verdict === 'failed' ? 'FAILED' : 'NOT VERIFIED'}: ${problem}`)
+}
+
+export function verdictLines(report: LoadReport): string[] {
+  const { verdict, problems, warnings } = report
+  const summary =
+    verdict === 'passed'
+      ? "PASSED: every checked read met the target's guarantees"
+      : 'NOT VERIFIED: the target stores nothing'
   return [
-    ...table(isAlone ? titles.slice(1) : titles, rows),
-    ...reports.flatMap((report) => ['', ...(isAlone ? [] : [`on ${report.target}`]), ...notesOf(report)]),
+    ...(problems.length === 0 ? [summary] : problemLines(report)),
+    ...warnings.map((warning) => `WARNING: ${warning}`),
   ]
 }
 
-function rowsOf({ target, latencies, seconds, perSecond: rate }: LoadReport): string[][] {
+/** Has one row per step of a stepped rate or per trial of a search, and otherwise none. */
+export function stepTable({ steps = [], search }: LoadReport): Table {
+  const titles = ['RATE', 'PER SECOND', 'FAILED', 'UNSENT', 'P50', 'P99', 'P99.9', 'MAX', 'GENERATOR BUSY']
+  const row = ({ latencies: { p50, p99, p999, max }, ...step }: Step) => [
+    ...[step.rate, step.perSecond, step.failed, step.unsent].map(perSecond),
+    ...[p50, p99, p999, max].map(milliseconds),
+    percent(step.busy, 0),
+  ]
+  if (search === undefined) return { titles, rows: steps.map(row) }
+  return {
+    titles: [...titles, 'SLA'],
+    rows: search.trials.map((trial) => [...row(trial), trial.holds ? 'met' : 'missed']),
+  }
+}
+
+export function operationTable({ latencies, failedByType, seconds, perSecond: rate }: LoadReport): Table {
   const { all, ...kinds } = latencies
-  const shown = target.length > targetWidth ? `${target.slice(0, targetWidth - 1)}…` : target
   const row = (kind: string, of: Latencies, each: number) => [
-    shown,
     kind,
     perSecond(each),
     ...[of.mean, of.p50, of.p99, of.p999, of.p9999, of.max].map(milliseconds),
@@ -32,34 +98,28 @@ function rowsOf({ target, latencies, seconds, perSecond: rate }: LoadReport): st
   const entries = Object.entries(kinds) as [string, Latencies][]
   const share = (of: Latencies) => (all.count === 0 ? 0 : (rate * of.count) / all.count)
   const own = entries.filter(([, of]) => of.count > 0).map(([kind, of]) => row(kind, of, share(of)))
-  return seconds === 0 || own.length === 1 ? own : [...own, row('all', all, rate)]
+  for (const kind of Object.keys(failedByType))
+    if (!(kind in kinds)) own.push([kind, '0', ...latencyTitles.map(() => '-')])
+  return {
+    titles: operationTitles,
+    rows: seconds === 0 || own.length === 1 ? own : [...own, row('all', all, rate)],
+  }
 }
 
-function notesOf(report: LoadReport): string[] {
-  const {
-    note,
-    operations,
-    failed,
-    errors,
-    unsent,
-    lateness,
-    check,
-    versions,
-    events,
-    sla,
-    problems,
-    processor,
-  } = report
+export function notesOf(report: LoadReport): string[] {
+  const { note, operations, failed, errors, unsent, lateness, check, versions, events, sla } = report
+  const { processor, generator, hitRatio, search, errorExamples } = report
   const counts = `${operations.toLocaleString('en-US')} operations measured, ${failed.toLocaleString('en-US')} failed`
   const from = report.arrivals === undefined ? '' : ', from when an operation was due'
   const lines = [`${counts}; latencies in milliseconds${from}`]
-  if (note !== undefined) lines.unshift(note)
+  if (note !== undefined) lines.unshift(...note.split('\n').filter((line) => line !== ''))
   for (const [code, count] of Object.entries(errors))
-    lines.push(`  ${code}: ${count.toLocaleString('en-US')}`)
+    lines.push(`  ${code}: ${count.toLocaleString('en-US')} (${errorExamples[code]?.slice(0, 200)})`)
+  if (hitRatio !== undefined) lines.push(`hit ratio ${percent(hitRatio, 2)}`)
   const { none, one, two, more } = versions
   const reads = none + one + two + more
   if (reads > 0) {
-    const share = (count: number) => `${((100 * count) / reads).toFixed(3)} %`
+    const share = (count: number) => percent(count / reads, 3)
     lines.push(
       `reads with no version ${share(none)}, one ${share(one)}, two ${share(two)}, more ${share(more)}`,
     )
@@ -70,6 +130,7 @@ function notesOf(report: LoadReport): string[] {
       : ''
     lines.push(`each operation takes ${processor.clients.toFixed(2)} µs of CPU time in client threads${all}`)
   }
+  lines.push(`the generator was ${percent(generator.busy, 0)} busy, in its busiest client thread`)
   if (unsent > 0) lines.push(`${unsent.toLocaleString('en-US')} operations were due but never sent`)
   if (lateness !== undefined) {
     lines.push(
@@ -82,16 +143,23 @@ function notesOf(report: LoadReport): string[] {
   for (const { text, holds, ms } of sla) {
     if (holds) lines.push(`${text} is met: ${milliseconds(ms)} ms`)
   }
-  if (check !== undefined) lines.push(checkLine(check))
-  if (check !== undefined && check.crowded > 0) {
-    const keys = check.crowded.toLocaleString('en-US')
-    lines.push(`${keys} more keys had too many concurrent writes: only their existence was checked`)
-  }
-  if (check !== undefined && check.overwritten > 0) {
+  if (search?.rate !== undefined)
+    lines.push(`the highest rate that meets the service level is ${perSecond(search.rate)} per second`)
+  return check === undefined ? lines : [...lines, ...checkLines(check)]
+}
+
+function checkLines(check: Check): string[] {
+  const [reads, stale, corrupt] = [check.reads, check.staleReads, check.corruptReads].map(perSecond)
+  const lines = [checkLine(check), `${reads} reads checked: ${stale} stale, ${corrupt} corrupt`]
+  if (check.untrackedReads > 0)
+    lines.push(`${perSecond(check.untrackedReads)} more reads were of keys outside the verified sample`)
+  if (check.crowded > 0)
+    lines.push(`${perSecond(check.crowded)} keys were not checked, because too many writes were unresolved`)
+  if (check.overwritten > 0) {
     const keys = check.overwritten.toLocaleString('en-US')
     lines.push(`in ${keys} keys, a concurrent write overwrote another writer's change; siblings prevent this`)
   }
-  return [...lines, ...problems.map((problem) => `FAILED: ${problem}`)]
+  return lines
 }
 
 /** A stall or an isolation lasts for a while, so it is reported as started rather than done. */
@@ -99,15 +167,7 @@ function outcomeOf(event: string, ms: number): string {
   return /\b(stall|isolate)\b/i.test(event) ? 'started' : `done in ${milliseconds(ms)} ms`
 }
 
-function checkLine({
-  writes,
-  keys,
-  lost,
-  uncertain,
-  unreadable,
-  evictions,
-  examples,
-}: NonNullable<LoadReport['check']>): string {
+function checkLine({ writes, keys, lost, uncertain, unreadable, evictions, examples }: Check): string {
   const written = `${writes.toLocaleString('en-US')} acknowledged writes (incl. setup and warm-up)`
   const all = `${written}, ${keys.toLocaleString('en-US')} keys read back`
   if (lost > 0 || unreadable > 0) return all
@@ -135,7 +195,7 @@ export function csvOf(reports: readonly LoadReport[]): string {
 // Otherwise, a new line is printed every second.
 
 /** Formats milliseconds with about three digits. */
-function milliseconds(ms: number): string {
+export function milliseconds(ms: number): string {
   if (ms >= 100) return String(Math.round(ms))
   return ms.toFixed(ms >= 10 ? 1 : ms >= 1 ? 2 : 3)
 }
@@ -144,23 +204,35 @@ export function perSecond(rate: number): string {
   return Math.round(rate).toLocaleString('en-US')
 }
 
+export function percent(share: number, digits: number): string {
+  return `${(100 * share).toFixed(digits)} %`
+}
+
 export class LoadProgress {
   private readonly targets: readonly string[]
   private readonly isQuiet: boolean
-  private leftMs: number
+  private readonly settings: ClientSettings
+  /** The progress of each target's current run. */
+  private readonly done = new Map<number, { ms: number; operations: number }>()
 
-  constructor(targets: readonly string[], seconds: number, isQuiet: boolean) {
+  constructor(targets: readonly string[], settings: ClientSettings, isQuiet: boolean) {
     this.targets = targets.map(withoutCredentials)
     this.isQuiet = isQuiet
-    this.leftMs = seconds * 1000 * targets.length
+    this.settings = settings
   }
 
-  show(target: number, { second, ms, perSecond: rate, latencies, failed }: Row): void {
-    if (second >= 0) this.leftMs = Math.max(0, this.leftMs - ms)
+  show(target: number, { second, ms, operations, perSecond: rate, latencies, failed }: Row): void {
+    const before = second > 0 ? this.done.get(target) : undefined
+    const done = { ms: ms + (before?.ms ?? 0), operations: operations + (before?.operations ?? 0) }
+    this.done.set(target, done)
+    const { hasDuration, durationMs } = this.settings
+    const position = hasDuration
+      ? `${duration(Math.max(0, durationMs - done.ms))} left`
+      : `${perSecond(done.operations)} done`
     const { p50, p99, p999 } = latencies
     const shown = [
       ...(this.targets.length === 1 ? [] : [this.targets[target] ?? '']),
-      second < 0 ? 'warm-up' : `${duration(this.leftMs)} left`,
+      second < 0 ? 'warm-up' : position,
       `${perSecond(rate)}/s`,
       `p50 ${milliseconds(p50)}`,
       `p99 ${milliseconds(p99)}`,
@@ -174,7 +246,8 @@ export class LoadProgress {
    * Shows a phase that produces no per-second rows. A workload may write fewer initial keys than `keys`, or
    * none.
    */
-  showPhase(target: number, phase: Phase, keys: number): void {
+  showPhase(target: number, phase: Phase): void {
+    const { keys } = this.settings
     if (phase === 'measure') return
     const shown = phase === 'write' ? `writing up to ${perSecond(keys)} keys` : 'verifying the written keys'
     this.say(this.targets.length === 1 ? shown : `${this.targets[target]}  ${shown}`)

@@ -4,13 +4,13 @@
 import { availableParallelism } from 'node:os'
 import type { ClusterStatus } from '../client/api-reports.js'
 import { runLoad } from '../lab/load/load.js'
-import type { LoadOptions } from '../lab/load/options.js'
+import { checkLoadOptions, type LoadOptions } from '../lab/load/options.js'
 import type { LoadReport, Row } from '../lab/load/report.js'
 import { type Costs, type Division, divide, type Prediction, predict } from '../lab/load/scale.js'
 import { parseClusterUrl } from '../lab/load/targets/in-process.js'
 import { Cluster } from '../processes/open.js'
 import { UsageError } from './arguments.js'
-import { LoadProgress, perSecond } from './load-report.js'
+import { exitCodeOf, LoadProgress, perSecond, problemLines } from './load-report.js'
 import { print, printJson } from './output.js'
 import { table } from './table.js'
 
@@ -54,7 +54,7 @@ export async function showScale(
       calculated,
     })
   } else print(render(measured, calculated))
-  return measured.every(({ report }) => report.problems.length === 0) ? 0 : 1
+  return exitCodeOf(measured.map(({ report }) => report))
 }
 
 async function measure(
@@ -64,12 +64,13 @@ async function measure(
   division: Division | undefined,
   isQuiet: boolean,
 ): Promise<Measurement> {
+  const { client } = checkLoadOptions({ ...options, target })
   const cluster = await Cluster.open({
     ...parseClusterUrl(target),
     ...(division && { nodes: division.nodes }),
   })
   const threads = division?.clients ?? options.threads ?? 1
-  const progress = new LoadProgress([target], options.seconds ?? 10, isQuiet)
+  const progress = new LoadProgress([target], client, isQuiet)
   const warmUpSeconds = Math.max(1, options.warmUpSeconds ?? 1)
   try {
     // The node counters are sampled per row, which excludes the preparation and the verification after the
@@ -125,6 +126,6 @@ function render(
       `${costs.nodes.toFixed(1)} µs in nodes,`,
     `and involves ${copies.toFixed(2)} replicas; the busiest node has ${costs.imbalance.toFixed(2)} times the mean load`,
     'calculated: an upper bound that ignores contention for memory, disk and CPU caches',
-    ...measured.flatMap(({ report }) => report.problems.map((problem) => `FAILED: ${problem}`)),
+    ...measured.flatMap(({ report }) => problemLines(report)),
   ]
 }

@@ -1,9 +1,11 @@
 // `ringspun load`: runs a workload against a cluster or a server, shows its progress, and prints a table of
-// results. The exit code is 0 only if no acknowledged write is missing and all service levels are met.
+// results. The exit code gives the verdict.
 
 import { writeFileSync } from 'node:fs'
+import { extname } from 'node:path'
 import type { LoadOptions } from '../lab/load/options.js'
 import type { LoadReport } from '../lab/load/report.js'
+import { version } from '../version.js'
 import {
   type Arguments,
   integerOption,
@@ -15,8 +17,9 @@ import {
 } from './arguments.js'
 import { type Http, httpOptions, readHttp } from './http.js'
 import { LoadPage } from './load-page.js'
-import { csvOf, LoadProgress, render } from './load-report.js'
+import { csvOf, exitCodeOf, LoadProgress, render, verdictOf } from './load-report.js'
 import { print, printJson } from './output.js'
+import { checkWritable, describeMachine } from './report-file.js'
 
 const options: readonly Option[] = [
   {
@@ -29,11 +32,19 @@ const options: readonly Option[] = [
   {
     name: 'workload',
     value: 'NAME',
-    help: 'workload name or module, optionally followed by :PARAMETER=VALUE,...',
+    help: 'workload name, YCSB file or module, optionally followed by :PARAMETER=VALUE,...',
     default: 'ycsb-a',
+  },
+  {
+    name: 'command',
+    value: 'TEXT',
+    help: "a Redis command template with an optional weight, such as '9 GET __key__'; repeatable",
+    isRepeatable: true,
   },
   { name: 'list', help: 'list the workloads and their parameters' },
   { name: 'seconds', value: 'S', help: 'how long to measure each target', default: '10' },
+  { name: 'requests', value: 'N', help: 'end the run after N operations' },
+  { name: 'one-pass', help: 'end the run after one pass through the trace' },
   { name: 'warm-up', value: 'S', help: 'warm-up time before measuring starts', default: '1' },
   { name: 'threads', value: 'T', help: 'client threads', default: '1' },
   { name: 'in-flight', value: 'N', help: 'operations in flight per thread', default: '64' },
@@ -52,18 +63,23 @@ const options: readonly Option[] = [
     help: 'exit with 1 unless this service level is met, such as p99.9=20ms@5000rps; repeatable',
     isRepeatable: true,
   },
+  { name: 'search', help: 'find the highest rate that meets every --sla' },
+  { name: 'no-verify', help: 'do not check reads, which saves CPU time' },
   { name: 'scale', help: 'estimate the throughput on 4, 16 and 64 cores' },
   ...httpOptions,
   { name: 'csv', value: 'FILE', help: 'write one CSV row per second' },
+  { name: 'html', value: 'FILE', help: 'write a self-contained report with charts' },
+  { name: 'compare', value: 'FILE', help: 'add an earlier run, saved from --json, to the --html report' },
+  { name: 'hdr-log', value: 'FILE', help: 'write latency histograms in the HdrHistogram log format' },
   { name: 'json', help: 'print JSON, and no progress' },
   { name: 'help', help: 'show this help' },
 ]
 
 const help = `Usage: ringspun load [--target URL] [--workload NAME] [OPTIONS]
 
-Measures throughput and latency, then checks that no acknowledged write is missing. A target is one of:
+Measures throughput and latency, and checks every read against the acknowledged writes. A target is one of:
   cluster:                 a new cluster in this process; cluster:?nodes=4&dir=./data&w=3 sets options of Cluster.open
-  redis://HOST:PORT        a server: ringspun serve, Redis, Valkey. The run uses only its own keys and deletes them afterwards
+  redis://HOST:PORT        ringspun serve, Redis, Valkey or a Redis Cluster. The run uses its own keys and deletes them
   rediss://default@HOST    a server with TLS (&ca=FILE names the CA), with the password in RINGSPUN_PASSWORD
   empty:                   responds immediately, to measure the generator itself
 
@@ -72,13 +88,15 @@ ${optionLines(options)}
 
 Rates: 5000 (at random intervals), fixed:5000, 1000..8000 (ramp), 1000,2000,4000 (steps), sine:1000..8000/60s
 Events: kill, wipe, stall, isolate, heal, join, leave: '10s stall node 2 for 500ms'
+Placeholders in commands: __key__ (a key of the run), __data__ (a value), __rand_int__ (a number below --keys)
 
 Examples:
   ringspun load --seconds 30 --event '10s kill node 2'
   ringspun load --target redis://127.0.0.1:6379 --target redis://127.0.0.1:7379
   ringspun load --sla p99.9=20ms@5000rps
+  ringspun load --workload ycsb-a:reads=0.9,size=100..4000 --search --sla p99.9=20ms --html report.html
 
-Exit codes: 0 when no acknowledged write is missing and every --sla is met; 1 otherwise; 64 invalid options; 69 no server.`
+Exit codes: 0 passed; 1 failed; 2 not verified; 64 invalid options; 69 no server.`
 
 function secondsOption(given: Arguments, name: string, min: number): number | undefined {
   const text = given[name]
@@ -98,44 +116,75 @@ function rateOfLevels(levels: readonly string[]): string | undefined {
   return most === 0 ? undefined : String(most)
 }
 
-function loadOptions(given: Arguments): Omit<LoadOptions, 'target'> {
-  const inFlight = integerOption(given, 'in-flight', 1, 65_536)
+type CommonOptions = Omit<LoadOptions, 'target'>
+
+/** Omits the options that the user did not give, because their defaults depend on the others. */
+function loadOptions(given: Arguments): CommonOptions {
   const sla = listOption(given, 'sla')
-  const arrivals = given['rate'] === undefined ? rateOfLevels(sla) : String(given['rate'])
-  return {
-    ...(given['workload'] !== undefined && { workload: String(given['workload']) }),
-    seconds: secondsOption(given, 'seconds', 0.1) ?? 10,
-    warmUpSeconds: secondsOption(given, 'warm-up', 0) ?? 1,
-    seed: integerOption(given, 'seed', 0, 2 ** 32 - 1) ?? 1,
-    threads: integerOption(given, 'threads', 1, 64) ?? 1,
-    keys: integerOption(given, 'keys', 1, 100_000_000) ?? 10_000,
+  const all: { readonly [Name in keyof CommonOptions]: CommonOptions[Name] | undefined } = {
+    workload: given['workload']?.toString(),
+    commands: listOption(given, 'command'),
+    requests: integerOption(given, 'requests', 1, Number.MAX_SAFE_INTEGER),
+    onePass: given['one-pass'] === true,
+    seconds: secondsOption(given, 'seconds', 0.1),
+    warmUpSeconds: secondsOption(given, 'warm-up', 0),
+    seed: integerOption(given, 'seed', 0, 2 ** 32 - 1),
+    threads: integerOption(given, 'threads', 1, 64),
+    inFlight: integerOption(given, 'in-flight', 1, 65_536),
+    arrivals: given['rate']?.toString() ?? rateOfLevels(sla),
+    keys: integerOption(given, 'keys', 1, 100_000_000),
     events: listOption(given, 'event'),
     sla,
-    ...(inFlight !== undefined && { inFlight }),
-    ...(arrivals !== undefined && { arrivals }),
+    verify: given['no-verify'] !== true,
+    histogramLog: given['hdr-log']?.toString(),
   }
+  return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined))
+}
+
+const conflicts = { scale: ['http', 'search', 'html', 'hdr-log', 'one-pass'], search: ['http'] }
+
+function checkConflicts(given: Arguments): void {
+  for (const [name, others] of Object.entries(conflicts)) {
+    const other = others.find((each) => given[name] !== undefined && given[each] !== undefined)
+    if (other !== undefined) throw new UsageError(`--${other} cannot be combined with --${name}`)
+  }
+  if (given['compare'] !== undefined && given['html'] === undefined)
+    throw new UsageError('--compare needs --html, which names the file for the comparison')
 }
 
 async function run(args: readonly string[]): Promise<number> {
   const given = readArguments(args, options)
   if (given['list'] === true) return list()
+  checkConflicts(given)
   const targets = listOption(given, 'target')
   const common = loadOptions(given)
   const isJson = given['json'] === true
   const http = readHttp(given)
   if (given['scale'] === true) {
-    if (http !== undefined) throw new UsageError('--http cannot be combined with --scale')
     const { showScale } = await import('./load-scale.js')
     return showScale(targets, common, isJson)
   }
-  const csv = given['csv'] === undefined ? undefined : String(given['csv'])
-  if (csv !== undefined) writeFileSync(csv, '')
-  const reports = await measure(targets.length === 0 ? ['cluster:'] : targets, common, isJson, http)
-  if (csv !== undefined) writeFileSync(csv, csvOf(reports))
-  const holds = reports.every(({ problems }) => problems.length === 0)
-  if (isJson) printJson({ holds, reports })
+  const [csv, html, compare] = ['csv', 'html', 'compare'].map((name) => given[name]?.toString())
+  for (const path of [csv, html]) if (path !== undefined) checkWritable(path)
+  const earlier = compare === undefined ? [] : (await import('./load-html.js')).readReports(compare)
+  const mode = { isQuiet: isJson, isSearch: given['search'] === true, http }
+  const reports = await measure(targets.length === 0 ? ['cluster:'] : targets, common, mode)
+  const exitCode = exitCodeOf(reports)
+  if (isJson) printJson({ holds: exitCode === 0, verdict: verdictOf(reports), reports })
   else print(render(reports))
-  return holds ? 0 : 1
+  if (csv !== undefined) writeFileSync(csv, csvOf(reports))
+  if (html !== undefined) {
+    const { renderHtml } = await import('./load-html.js')
+    const origin = `Written by ringspun ${version} on ${new Date().toUTCString()}. Generator: ${describeMachine()}.`
+    writeFileSync(html, renderHtml([...earlier, ...reports], origin))
+  }
+  return exitCode
+}
+
+/** Gives each target after the first its own file: `run.hlog`, `run-2.hlog` and so on. */
+function numbered(path: string, target: number): string {
+  const extension = extname(path)
+  return target === 0 ? path : `${path.slice(0, path.length - extension.length)}-${target + 1}${extension}`
 }
 
 /**
@@ -143,12 +192,13 @@ async function run(args: readonly string[]): Promise<number> {
  */
 async function measure(
   targets: readonly string[],
-  common: Omit<LoadOptions, 'target'>,
-  isQuiet: boolean,
-  http: Http | undefined,
+  common: CommonOptions,
+  { isQuiet, isSearch, http }: { isQuiet: boolean; isSearch: boolean; http: Http | undefined },
 ): Promise<LoadReport[]> {
-  const { runByTurns } = await import('../lab/load/load.js')
-  const progress = new LoadProgress(targets, common.seconds ?? 0, isQuiet)
+  const { runByTurns, searchRate } = await import('../lab/load/index.js')
+  const { checkLoadOptions } = await import('../lab/load/options.js')
+  const { client } = checkLoadOptions({ ...common, target: targets[0] as string })
+  const progress = new LoadProgress(targets, client, isQuiet)
   const interruption = new AbortController()
   const interrupt = () => {
     if (interruption.signal.aborted) process.exit(130)
@@ -158,20 +208,24 @@ async function measure(
   process.on('SIGINT', interrupt)
   process.on('SIGTERM', interrupt)
   const page = new LoadPage(http)
+  const runs = targets.map(
+    (target, at): LoadOptions => ({
+      ...common,
+      ...(common.histogramLog && { histogramLog: numbered(common.histogramLog, at) }),
+      target,
+      signal: interruption.signal,
+      onPhase: (phase) => progress.showPhase(at, phase),
+      onRow: (row) => {
+        progress.show(at, row)
+        page.show(at, row)
+      },
+    }),
+  )
   try {
-    return await runByTurns(
-      targets.map((target, at) => ({
-        ...common,
-        target,
-        signal: interruption.signal,
-        onPhase: (phase) => progress.showPhase(at, phase, common.keys ?? 0),
-        onRow: (row) => {
-          progress.show(at, row)
-          page.show(at, row)
-        },
-      })),
-      (opened) => page.open(opened),
-    )
+    if (!isSearch) return await runByTurns(runs, (opened) => page.open(opened))
+    const reports: LoadReport[] = []
+    for (const each of runs) reports.push(await searchRate(each))
+    return reports
   } finally {
     progress.end()
     await page.close()
@@ -182,7 +236,9 @@ async function measure(
 
 async function list(): Promise<number> {
   const { workloads } = await import('../lab/load/workload-source.js')
-  const lines = Object.entries(workloads).flatMap(([name, { about, parameters = {} }]) => [
+  const { commandsWorkload } = await import('../lab/load/workloads/commands.js')
+  const all = { ...workloads, [commandsWorkload.name]: commandsWorkload }
+  const lines = Object.entries(all).flatMap(([name, { about, parameters = {} }]) => [
     `${name.padEnd(12)}${about}`,
     ...Object.entries(parameters).map(([parameter, meaning]) => `${' '.repeat(14)}${parameter}: ${meaning}`),
   ])

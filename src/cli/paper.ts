@@ -1,19 +1,8 @@
 // `ringspun paper`: repeats the experiments of the Dynamo paper, prints the paper's results beside the local
 // ones, and writes an HTML page with plots.
 
-import {
-  accessSync,
-  closeSync,
-  constants,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  openSync,
-  rmSync,
-  statfsSync,
-  writeFileSync,
-} from 'node:fs'
-import { availableParallelism, cpus, tmpdir, totalmem } from 'node:os'
+import { accessSync, constants, mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { withJsonNames } from '../lab/paper/json-names.js'
 import { amount, type Lesson, paperAmount } from '../lab/paper/lesson.js'
@@ -29,6 +18,7 @@ import {
   UsageError,
 } from './arguments.js'
 import { canShowProgress, clearProgress, print, printError, printJson, showProgress } from './output.js'
+import { checkWritable, describeMachine } from './report-file.js'
 import { duration, table } from './table.js'
 
 const options: readonly Option[] = [
@@ -77,11 +67,9 @@ function diskDirectory(given: Arguments): string {
   return statfsSync(tmpdir()).type === memoryFileSystem ? process.cwd() : tmpdir()
 }
 
-function describeMachine(dir: string): string {
-  const model = cpus()[0]?.model.trim() ?? 'unknown processor'
-  const memory = Math.round(totalmem() / 2 ** 30)
+function describeMachineAndDisk(dir: string): string {
   const disk = statfsSync(dir).type === memoryFileSystem ? ', files in memory: no disk was measured' : ''
-  return `${model}, ${availableParallelism()} cores, ${memory} GiB, ${process.platform}, Node.js ${process.versions.node}${disk}`
+  return describeMachine() + disk
 }
 
 /**
@@ -94,13 +82,10 @@ function checkOutput(out: string, figures: string | undefined, parent: string): 
       mkdirSync(folder, { recursive: true })
       accessSync(folder, constants.W_OK)
     }
-    const isNew = !existsSync(out)
-    closeSync(openSync(out, 'a'))
-    // The file is removed again, so that an aborted run does not leave an empty page behind.
-    if (isNew) rmSync(out)
   } catch (error) {
     throw new UsageError(`cannot write the output: ${(error as Error).message}`)
   }
+  checkWritable(out)
 }
 
 async function run(args: readonly string[]): Promise<number> {
@@ -134,7 +119,15 @@ async function run(args: readonly string[]): Promise<number> {
     const done = await runLessons(chosen, laboratory, (lesson) => progress.begin(lesson))
     progress.end()
     const missing = chosen.filter(({ id }) => !done.some((each) => each.id === id)).map(({ id }) => id)
-    const report = { version, date, machine: describeMachine(dir), isQuick, seed, missing, lessons: done }
+    const report = {
+      version,
+      date,
+      machine: describeMachineAndDisk(dir),
+      isQuick,
+      seed,
+      missing,
+      lessons: done,
+    }
     const isJson = given['json'] === true
     // The report is printed before any file is written, in case the disk has filled up.
     if (isJson) printJson(withJsonNames(report))

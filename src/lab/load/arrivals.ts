@@ -128,7 +128,7 @@ export class Schedule {
 // The following functions parse and validate arrival rates: "5000", "1000..8000" (ramp), "1000,2000,4000"
 // (steps), "sine:1000..8000" and "sine:1000..8000/60s". The prefix "fixed:" selects even intervals.
 
-const perSecondMax = 10_000_000
+export const perSecondMax = 10_000_000
 const form =
   '5000, 1000..8000 (ramp), 1000,2000,4000 (steps), sine:1000..8000 or sine:1000..8000/60s, with the prefix fixed: for even intervals'
 

@@ -10,23 +10,27 @@
 
 import type { RecordableHistogram } from 'node:perf_hooks'
 import type { Random } from '../../base/random.js'
+import { sleep } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
-import { clearTimeout, now, setImmediate, setTimeout } from '../../runtime/threads/clock.js'
+import { clearTimeout, now, setImmediate, setTimeout, threadClock } from '../../runtime/threads/clock.js'
 import type { Schedule } from './arrivals.js'
+import type { IntervalRecorder } from './histogram-log.js'
 import {
-  type Kind,
   type Measured,
   newHistogram,
   newMeasured,
   noteWrong,
   recordMillis,
   resetMeasured,
+  threadBusyMs,
   threadMicros,
 } from './measured.js'
 import type { WakeUps } from './metronome.js'
 import type { Part } from './options.js'
-import { foundBy, type OperationResult, type Performer, type Slot } from './perform.js'
-import type { Moment, Operation, Workload } from './workload.js'
+import { type Session, Slot, type SlotOwner } from './perform.js'
+import type { StepCounts, Steps } from './steps.js'
+import { failureOf } from './targets/connection.js'
+import { type AnyWorkload, isWorkloadFailure, type Moment, type Operation } from './workload.js'
 
 /**
  * The loop yields to the event loop after this many operations, because the target may complete all of them
@@ -43,11 +47,18 @@ const lateMsMax: Millis = 1_000
  */
 export type ReportSecond = (second: number, ms: Millis, measured: Measured) => Promise<void>
 
+/** The number of operations that a client may send in the whole run, and that it has sent so far. */
+export interface Quota {
+  readonly total: number
+  used: number
+}
+
 interface LoopSettings {
-  readonly workload: Workload
-  /** False if the target stores nothing, in which case its responses are not checked. */
-  readonly isChecked: boolean
-  readonly performer: Performer
+  readonly workload: AnyWorkload
+  readonly session: Session
+  readonly quota: Quota
+  readonly steps: Steps | undefined
+  readonly recorder: IntervalRecorder | undefined
   /** The maximum number of operations in flight. */
   readonly inFlight: number
   /** The arrival times of an open loop. Undefined for a closed loop. */
@@ -58,6 +69,8 @@ interface LoopSettings {
   readonly random: Random
   /** The duration of the whole run. */
   readonly durationMs: Millis
+  /** False if the quota alone ends the run, so that its duration has to be estimated. */
+  readonly hasDuration: boolean
   readonly part: Part
   readonly reportSecond: ReportSecond
 }
@@ -67,17 +80,21 @@ export interface PartResult {
   readonly micros: number
   /** The number of operations that were due but never sent, because too many others were still in flight. */
   readonly unsent: number
+  /** The number of operations that were sent late for the same reason. */
+  readonly queued: number
+  readonly steps: readonly StepCounts[]
+  readonly lastSecond: number
+  /** Whether the client has used up its quota. */
+  readonly isFinished: boolean
 }
 
-interface OpenSlot extends Slot {
-  intended: Millis
-  readonly answered: (result: OperationResult) => void
-  readonly failed: (error: unknown) => void
+function typeOf({ operation }: Slot): string {
+  return operation.type === 'command' ? operation.name : operation.type
 }
 
-export class ClientLoop {
+export class ClientLoop implements SlotOwner {
   private readonly settings: LoopSettings
-  private readonly free: OpenSlot[] = []
+  private readonly free: Slot[] = []
   private readonly moment: { elapsedMs: Millis; durationMs: Millis }
   private measured = newMeasured()
   private readonly spares: Measured[] = []
@@ -94,6 +111,14 @@ export class ClientLoop {
   /** The number of operations sent since the loop last yielded to the event loop. */
   private sent = 0
   private isPaused = false
+  /** Set while operations are being sent, because some complete synchronously. */
+  private isSending = false
+  /** The time at which the last operation completed. */
+  private time: Millis = 0
+  /** The last time at which all slots were in use. */
+  private fullUntil: Millis = 0
+  private queued = 0
+  private busyMsBefore: Millis = 0
   private onDone: () => void = () => {}
   /** The first error that the workload threw. */
   private failure: { readonly error: unknown } | undefined
@@ -108,7 +133,7 @@ export class ClientLoop {
     this.firstSecond = Math.floor(fromMs / 1000)
     this.second = this.firstSecond - Math.ceil(warmUpMs / 1000)
     this.secondBegan = startAt + fromMs - warmUpMs
-    for (let i = 0; i < settings.inFlight; i++) this.free.push(this.newSlot())
+    for (let i = 0; i < settings.inFlight; i++) this.free.push(new Slot(settings.session, this))
   }
 
   /**
@@ -116,7 +141,9 @@ export class ClientLoop {
    * later.
    */
   async run(): Promise<PartResult> {
-    await new Promise((resolve) => setTimeout(resolve, Math.max(0, this.secondBegan - now())))
+    // A timer can fire early, which would make a very short run appear to end before it started.
+    while (now() < this.secondBegan) await sleep(threadClock, this.secondBegan - now())
+    this.busyMsBefore = threadBusyMs()
     this.microsBefore = threadMicros()
     await new Promise<void>((resolve) => {
       this.onDone = resolve
@@ -130,7 +157,16 @@ export class ClientLoop {
     this.endSecond(now())
     const micros = threadMicros() - this.microsBefore
     await this.reported
-    return { micros, unsent: this.unsent }
+    const { queued, isFinished } = this
+    const unsent = isFinished ? 0 : this.skipUnsent()
+    return {
+      micros,
+      unsent,
+      queued,
+      steps: this.settings.steps?.counts ?? [],
+      lastSecond: this.second - 1,
+      isFinished,
+    }
   }
 
   /**
@@ -159,53 +195,68 @@ export class ClientLoop {
     this.pump(now())
   }
 
-  private get unsent(): number {
-    const { schedule } = this.settings
+  succeeded(slot: Slot): void {
+    const { operation, found, ended } = slot
+    const { schedule, recorder, workload } = this.settings
+    const type = typeOf(slot)
+    recordMillis(this.histogramOf(type), ended - slot.intended)
+    recorder?.record(type, ended - slot.intended)
+    if (schedule !== undefined) this.noteArrival(slot)
+    try {
+      if (found !== undefined) this.noteRead(operation as Operation, found.values)
+      workload.ended?.(operation as Operation)
+    } catch (error) {
+      this.fail(error)
+    }
+    this.release(slot)
+  }
+
+  failed(slot: Slot, error: unknown): void {
+    const { code } = failureOf(error)
+    try {
+      if (isWorkloadFailure(code)) throw error
+      this.noteFailure(slot, code, (error as Error).message)
+      this.settings.workload.ended?.(slot.operation as Operation)
+    } catch (thrown) {
+      this.fail(thrown)
+    }
+    this.release(slot)
+  }
+
+  /** Operations of the warm-up do not count toward the quota. */
+  private get isFinished(): boolean {
+    const { used, total } = this.settings.quota
+    return used >= total && (this.second >= 0 || total === 0)
+  }
+
+  /** Skips the operations that are still due in this part, and returns their number. */
+  private skipUnsent(): number {
+    const { schedule, steps } = this.settings
     let count = 0
-    for (; schedule !== undefined && this.startAt + schedule.next < this.endAt; schedule.advance()) count++
+    for (; schedule !== undefined && this.startAt + schedule.next < this.endAt; schedule.advance()) {
+      const step = steps?.at(schedule.next)
+      if (step !== undefined) step.unsent++
+      count++
+    }
     return count
   }
 
-  private newSlot(): OpenSlot {
-    const slot: OpenSlot = {
-      operation: { type: 'get', key: '' },
-      intended: 0,
-      began: 0,
-      hasWritten: false,
-      mark: 0,
-      ttl: undefined,
-      answered: (result) => {
-        const ended = now()
-        try {
-          this.succeeded(slot, result, ended)
-        } catch (error) {
-          this.fail(error)
-        }
-        this.free.push(slot)
-        this.pump(ended)
-      },
-      failed: (error) => {
-        const ended = now()
-        try {
-          this.failed(slot, error, ended)
-        } catch (thrown) {
-          this.fail(thrown)
-        }
-        this.free.push(slot)
-        this.pump(ended)
-      },
-    }
-    return slot
+  private release(slot: Slot): void {
+    if (this.free.push(slot) === 1 && !this.isSending) this.fullUntil = slot.ended
+    this.pump(slot.ended)
   }
 
   private pump(time: Millis): void {
-    if (this.isPaused) return
+    this.time = time
+    if (this.isPaused || this.isSending) return
+    this.isSending = true
     try {
-      this.sendAll(time)
+      this.sendAll()
     } catch (error) {
       this.fail(error)
       if (this.free.length === this.settings.inFlight) this.onDone()
     }
+    this.isSending = false
   }
 
   /** Records the error and stops drawing operations. */
@@ -216,12 +267,12 @@ export class ClientLoop {
   }
 
   /** Sends operations until no slot is free or no operation is due. */
-  private sendAll(from: Millis): void {
+  private sendAll(): void {
     const { free } = this
-    const { schedule, inFlight, wakeUps } = this.settings
-    let time = from
+    const { schedule, inFlight, wakeUps, workload, quota, hasDuration } = this.settings
     while (free.length > 0) {
-      if (time >= this.endAt && this.isOver(time)) {
+      const { time } = this
+      if (this.isFinished || (time >= this.endAt && this.isOver(time))) {
         if (free.length === inFlight) this.onDone()
         return
       }
@@ -234,10 +285,16 @@ export class ClientLoop {
       if (++this.sent > turnOperationsMax) return this.pause()
       schedule?.advance()
       this.moment.elapsedMs = intended - this.startAt
+      if (!hasDuration && this.second >= 0 && this.moment.elapsedMs > 0)
+        this.moment.durationMs = (this.moment.elapsedMs * quota.total) / (quota.used + 1)
       if (schedule !== undefined && !this.isWanted()) continue
-      const slot = free[free.length - 1] as OpenSlot
+      const operation = workload.draw(this.moment as Moment)
+      const slot = free.pop() as Slot
       slot.intended = intended
-      time = this.send(slot, time)
+      slot.began = time
+      quota.used++
+      if (intended < this.fullUntil && this.second >= 0) this.queued++
+      slot.perform(operation)
     }
   }
 
@@ -264,53 +321,19 @@ export class ClientLoop {
     })
   }
 
-  /**
-   * Sends one operation and returns the current time. The slot stays free if the operation completes
-   * synchronously.
-   */
-  private send(slot: OpenSlot, time: Millis): Millis {
-    slot.operation = this.settings.workload.draw(this.moment as Moment)
-    slot.began = time
-    let result: OperationResult | Promise<OperationResult>
-    try {
-      result = this.settings.performer.perform(slot)
-    } catch (error) {
-      const ended = now()
-      this.failed(slot, error, ended)
-      return ended
-    }
-    if (result instanceof Promise) {
-      this.free.pop()
-      result.then(slot.answered, slot.failed)
-      return time
-    }
-    const ended = now()
-    this.succeeded(slot, result, ended)
-    return ended
-  }
-
-  private succeeded(slot: OpenSlot, result: OperationResult, ended: Millis): void {
-    const { operation } = slot
-    recordMillis(this.histogramOf(operation.type), ended - slot.intended)
-    if (this.settings.schedule !== undefined) this.noteLateness(slot)
-    this.settings.performer.succeeded(slot, ended)
-    const found = foundBy(operation, result)
-    if (found !== undefined) this.noteRead(operation, found.values)
-    this.settings.workload.ended?.(operation)
-  }
-
-  private failed(slot: OpenSlot, error: unknown, ended: Millis): void {
+  private noteFailure(slot: Slot, code: string, message: string): void {
     const { measured } = this
-    const { code } = this.settings.performer.failed(slot, error)
-    const { type } = slot.operation
+    const type = typeOf(slot)
     measured.failed[type] = (measured.failed[type] ?? 0) + 1
     measured.errors[code] = (measured.errors[code] ?? 0) + 1
+    measured.errorExamples[code] ??= message
     measured.failures ??= newHistogram()
-    recordMillis(measured.failures, ended - slot.intended)
-    this.settings.workload.ended?.(slot.operation)
+    recordMillis(measured.failures, slot.ended - slot.intended)
+    const step = this.settings.steps?.at(slot.intended - this.startAt)
+    if (step !== undefined) step.failed++
   }
 
-  private histogramOf(kind: Kind): RecordableHistogram {
+  private histogramOf(kind: string): RecordableHistogram {
     const { latencies } = this.measured
     let histogram = latencies[kind]
     if (histogram === undefined) {
@@ -320,9 +343,13 @@ export class ClientLoop {
     return histogram
   }
 
-  private noteLateness({ began, intended }: OpenSlot): void {
+  private noteArrival({ intended, began, ended }: Slot): void {
     this.measured.lateness ??= newHistogram()
     recordMillis(this.measured.lateness, began - intended)
+    const due = this.settings.steps?.at(intended - this.startAt)
+    if (due !== undefined) recordMillis(due.latencies, ended - intended)
+    const current = this.settings.steps?.at(ended - this.startAt)
+    if (current !== undefined) current.completed++
   }
 
   private noteRead(operation: Operation, values: readonly Uint8Array[]): void {
@@ -333,8 +360,8 @@ export class ClientLoop {
     else if (length === 0) versions.none++
     else if (length === 2) versions.two++
     else versions.more++
-    const { workload, isChecked } = this.settings
-    const wrong = isChecked ? workload.check?.(operation, values) : undefined
+    const { workload, session } = this.settings
+    const wrong = session.connection.stores ? workload.check?.(operation, values) : undefined
     if (wrong !== undefined) noteWrong(measured, wrong)
   }
 
@@ -350,6 +377,13 @@ export class ClientLoop {
 
   private endSecond(time: Millis): void {
     const { measured, second } = this
+    const { recorder, quota, inFlight } = this.settings
+    const busyMs = threadBusyMs()
+    measured.busy = Math.min(1, (busyMs - this.busyMsBefore) / (time - this.secondBegan))
+    this.busyMsBefore = busyMs
+    measured.encoded = recorder?.take() ?? []
+    // The operations in flight at the end of the warm-up are measured, so they count toward the quota.
+    if (second === -1) quota.used = inFlight - this.free.length
     this.measured = this.spares.pop() ?? newMeasured()
     const reported = this.settings.reportSecond(second, time - this.secondBegan, measured).then(() => {
       resetMeasured(measured)

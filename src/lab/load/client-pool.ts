@@ -8,6 +8,7 @@ import { Piscina } from 'piscina'
 import { RingspunError } from '../../base/errors.js'
 import type { ClientControl } from './client.js'
 import type { ClientTask } from './client-thread.js'
+import type { LedgerMemory } from './ledger/key-table.js'
 import type { ClientSettings } from './options.js'
 import type { Address } from './targets/connection.js'
 
@@ -20,6 +21,7 @@ export function startClientThreads(
   settings: ClientSettings,
   workload: string,
   address: Address,
+  memory: LedgerMemory | undefined,
   metronomes: readonly MessagePort[],
 ): ClientThreads {
   const { clients: count } = settings
@@ -35,7 +37,7 @@ export function startClientThreads(
   const clients = Array.from({ length: count }, (_, client) => {
     const { port1, port2 } = new MessageChannel()
     const metronome = metronomes[client]
-    const task: ClientTask = { client, settings, workload, address, port: port2, metronome }
+    const task: ClientTask = { client, settings, workload, address, memory, port: port2, metronome }
     const transferList = metronome === undefined ? [port2] : [port2, metronome]
     // The task completes normally only after `close`.
     const died = new Promise<never>((_, reject) => {
@@ -66,8 +68,7 @@ function controlOf(remote: Remote<ClientControl>, died: Promise<never>): ClientC
     prepare: () => call(remote.prepare()),
     run: (part, reportSecond) => call(remote.run(part, proxy(reportSecond))),
     end: () => notify(remote.end()),
-    ledger: () => call(remote.ledger()),
-    check: (share, settles) => call(remote.check(share, settles)),
+    check: (hasEvicted) => call(remote.check(hasEvicted)),
     close: (cleaning) => call(remote.close(cleaning)),
   }
 }

@@ -5,16 +5,18 @@ import { type Endpoint, expose } from 'comlink'
 import '../../runtime/threads/control.js'
 import type { Millis } from '../../base/units.js'
 import { Client, type ClientControl } from './client.js'
+import type { LedgerMemory } from './ledger/key-table.js'
 import type { ClientSettings } from './options.js'
 import type { Address } from './targets/connection.js'
 import { connectTo } from './targets/open.js'
-import { findWorkload } from './workload-source.js'
+import { makeWorkload } from './workload-source.js'
 
 export interface ClientTask {
   readonly client: number
   readonly settings: ClientSettings
   readonly workload: string
   readonly address: Address
+  readonly memory: LedgerMemory | undefined
   /** The port on which the calling thread controls this client. */
   readonly port: MessagePort
   /** The port on which the metronome wakes the client of an open loop. */
@@ -27,13 +29,15 @@ export function runClient({
   settings,
   workload,
   address,
+  memory,
   port,
   metronome,
 }: ClientTask): Promise<void> {
   const own = new Client({
     client,
     settings,
-    makeWorkload: async (made) => (await findWorkload(workload, made.parameters)).make(made),
+    memory,
+    makeWorkload: (made) => makeWorkload(workload, settings.templates, made),
     connect: (bucket) => connectTo(address, bucket),
   })
   metronome?.on('message', (sentAt: Millis) => own.tick(sentAt))
@@ -42,8 +46,7 @@ export function runClient({
       prepare: () => own.prepare(),
       run: (part, reportSecond) => own.run(part, reportSecond),
       end: () => own.end(),
-      ledger: () => own.ledger(),
-      check: (share, settles) => own.check(share, settles),
+      check: (hasEvicted) => own.check(hasEvicted),
       close: async (cleaning) => {
         try {
           await own.close(cleaning)

@@ -7,22 +7,37 @@ import type { Random } from '../../base/random.js'
 import { retry } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import type { BucketProperties } from '../../client/api.js'
-import { now, threadClock } from '../../runtime/threads/clock.js'
+import { threadClock } from '../../runtime/threads/clock.js'
 import type { Schedule } from './arrivals.js'
-import { ClientLoop, type PartResult, type ReportSecond } from './client-loop.js'
-import { type Fault, findFaults, findUncontained } from './ledger/check.js'
-import { Ledger, type LedgerReport, Marker } from './ledger/ledger.js'
+import { ClientLoop, type PartResult, type Quota, type ReportSecond } from './client-loop.js'
+import type { IntervalRecorder } from './histogram-log.js'
+import { type Findings, readBack } from './ledger/check.js'
+import { KeyTable, type LedgerMemory } from './ledger/key-table.js'
+import { Ledger } from './ledger/ledger.js'
+import { Marker } from './ledger/marks.js'
+import { WriteSample } from './ledger/write-sample.js'
 import { WakeUps } from './metronome.js'
 import { type ClientSettings, type Part, randomOf, scheduleOf, shareRandomOf } from './options.js'
-import { Performer, type Slot } from './perform.js'
-import type { Connection } from './targets/connection.js'
-import { asWorkloadError, type Workload, type WorkloadSettings, workloadError } from './workload.js'
+import { performOnce, type Session } from './perform.js'
+import { Steps } from './steps.js'
+import { type Connection, failureOf, type Guarantees } from './targets/connection.js'
+import {
+  type AnyWorkload,
+  asWorkloadError,
+  isWorkloadFailure,
+  type Operation,
+  type WorkloadSettings,
+  workloadError,
+} from './workload.js'
 
 /** The properties of the target that the client found during preparation. */
 export interface Prepared {
   readonly stores: boolean
-  readonly evicts: boolean
-  /** The properties of the bucket that holds the run's keys. */
+  readonly guarantees: Guarantees
+  readonly isCache: boolean
+  /** The actual properties of the bucket, if the target reports them. */
+  readonly properties: BucketProperties | undefined
+  /** The requested properties of the bucket that holds the run's keys. */
   readonly bucket: Partial<BucketProperties>
   /** The workload's note to the user. */
   readonly note: string | undefined
@@ -43,19 +58,17 @@ export interface ClientControl {
   run(part: Part, reportSecond: ReportSecond): Promise<PartResult>
   /** Stops the preparation or the run early. */
   end(): void
-  ledger(): Promise<LedgerReport>
-  /**
-   * Reads back a share of the keys. With `settles`, a write may be hidden temporarily, so failed checks are
-   * retried.
-   */
-  check(share: LedgerReport, settles: boolean): Promise<readonly Fault[]>
+  /** Reads back a share of the keys. Call it only for a verified run, and after all clients have stopped. */
+  check(hasEvicted: boolean): Promise<Findings>
   close(cleaning: CleanupScope): Promise<void>
 }
 
 interface ClientParts {
   readonly client: number
   readonly settings: ClientSettings
-  readonly makeWorkload: (settings: WorkloadSettings) => Workload | Promise<Workload>
+  readonly makeWorkload: (settings: WorkloadSettings) => AnyWorkload | Promise<AnyWorkload>
+  /** Undefined if the run is not verified. */
+  readonly memory: LedgerMemory | undefined
   readonly connect: (bucket: Partial<BucketProperties>) => Promise<Connection>
 }
 
@@ -63,10 +76,11 @@ const initialWritesInFlight = 64
 
 export class Client implements ClientControl {
   private readonly parts: ClientParts
-  private workload!: Workload
+  private workload!: AnyWorkload
   private connection!: Connection
-  private performer!: Performer
-  private ledger_!: Ledger
+  private session!: Session
+  private quota!: Quota
+  private recorder: IntervalRecorder | undefined
   private schedule: Schedule | undefined
   private shareRandom!: Random
   private wakeUps: WakeUps | undefined
@@ -89,11 +103,15 @@ export class Client implements ClientControl {
     if (typeof this.workload?.draw !== 'function') {
       throw workloadError('make must return an object with a draw function')
     }
+    this.quota = { total: this.operationsMax(), used: 0 }
     const bucket = { ...this.workload.bucket, ...settings.bucket }
     this.connection = await connect(bucket)
-    const isMerging = this.workload.contains !== undefined
-    this.ledger_ = new Ledger(isMerging, this.connection.keepsSiblings)
-    this.performer = new Performer(this.connection, new Marker(client, this.isMarked), this.ledger_)
+    if (settings.templates.length > 0 && this.connection.command === undefined) {
+      const reason = 'commands need a server with the Redis protocol: use a redis:// target'
+      throw new RingspunError('option-invalid', reason, { option: 'commands' })
+    }
+    this.session = this.newSession()
+    if (settings.logsHistograms) this.recorder = new (await import('./histogram-log.js')).IntervalRecorder()
     this.schedule = scheduleOf(settings, client)
     if (settings.latenciesFrom === 'release') this.wakeUps = new WakeUps()
     this.shareRandom = shareRandomOf(settings, client)
@@ -103,27 +121,42 @@ export class Client implements ClientControl {
         () => this.end(),
       )
     }
-    const { stores, evicts } = this.connection
-    return { stores, evicts, bucket, note: this.workload.note }
+    const { stores, guarantees, properties } = this.connection
+    const { note, isCache = false } = this.workload
+    return { stores, guarantees, properties, isCache, bucket, note }
+  }
+
+  private newSession(): Session {
+    const { connection } = this
+    const { client, settings, memory } = this.parts
+    if (memory === undefined || !connection.stores)
+      return { connection, ledger: undefined, sample: undefined }
+    const isMerging = this.workload.contains !== undefined
+    const marker = new Marker(client, settings.clients, this.workload.marks === true && !isMerging)
+    const ledger = new Ledger(new KeyTable(memory, settings.clients > 1), marker, connection.guarantees)
+    return { connection, ledger, sample: isMerging ? new WriteSample() : undefined }
+  }
+
+  /** Returns this client's share of the requests. A trace may be too short to give every client one. */
+  private operationsMax(): number {
+    const { requests = Number.POSITIVE_INFINITY, isOnePass, clients } = this.parts.settings
+    const { length } = this.workload
+    const share = Math.max(0, Math.ceil((requests - this.parts.client) / clients))
+    if (!isOnePass) return length === 0 ? 0 : share
+    if (length !== undefined) return Math.min(length, share)
+    const reason = 'one pass needs a workload with a trace, such as cache:trace=requests.csv'
+    throw new RingspunError('option-invalid', reason, { option: 'onePass' })
   }
 
   /** Writes every 64th entry of this client's share, starting with entry `first`. */
   private async writeInitial(first: number): Promise<void> {
     const { client, settings } = this.parts
     const step = settings.clients * initialWritesInFlight
-    const slot: Slot = {
-      operation: { type: 'scan', entries: 0 },
-      began: 0,
-      hasWritten: false,
-      mark: 0,
-      ttl: undefined,
-    }
     for (let index = first * settings.clients + client; index < settings.keys; index += step) {
       if (this.isEnding) return
       const entry = this.workload.initial?.(index)
       if (entry === undefined) return
-      slot.operation = { type: 'put', ...entry }
-      await this.put(slot)
+      await this.put({ type: 'put', ...entry })
     }
   }
 
@@ -131,20 +164,12 @@ export class Client implements ClientControl {
    * Writes one initial entry. It retries, because a busy target may refuse some writes of a large initial
    * load.
    */
-  private async put(slot: Slot): Promise<void> {
+  private async put(operation: Operation): Promise<void> {
     let tries = 0
     // The target may be any store, so its errors do not say whether they are temporary.
-    const isRetryable = () => !this.isEnding && ++tries < triesMax
-    const attempt = async () => {
-      slot.began = now()
-      try {
-        await this.performer.perform(slot)
-        this.performer.succeeded(slot, now())
-      } catch (error) {
-        this.performer.failed(slot, error)
-        throw error
-      }
-    }
+    const isRetryable = (error: unknown) =>
+      !this.isEnding && !isWorkloadFailure(failureOf(error).code) && ++tries < triesMax
+    const attempt = () => performOnce(this.session, operation)
     try {
       await retry(threadClock, { deadline: Number.POSITIVE_INFINITY, pauseMsMax: 125, isRetryable }, attempt)
     } catch (error) {
@@ -156,12 +181,15 @@ export class Client implements ClientControl {
   }
 
   async run(part: Part, reportSecond: ReportSecond): Promise<PartResult> {
-    const { inFlight, durationMs } = this.parts.settings
-    const { workload, performer, schedule } = this
+    const { inFlight, durationMs, hasDuration, arrivals } = this.parts.settings
+    const { workload, session, quota, recorder, schedule } = this
     this.loop = new ClientLoop({
       workload,
-      isChecked: this.connection.stores,
-      performer,
+      session,
+      quota,
+      recorder,
+      steps: Steps.of(arrivals, durationMs),
+      hasDuration,
       inFlight,
       schedule,
       wakeUps: this.wakeUps,
@@ -171,7 +199,8 @@ export class Client implements ClientControl {
       reportSecond,
     })
     const { loop } = this
-    return this.isEnding ? { micros: 0, unsent: 0 } : withWorkloadErrors(() => loop.run())
+    if (this.isEnding) return { micros: 0, unsent: 0, queued: 0, steps: [], lastSecond: -1, isFinished: true }
+    return withWorkloadErrors(() => loop.run())
   }
 
   /**
@@ -188,35 +217,16 @@ export class Client implements ClientControl {
     this.loop?.end()
   }
 
-  async ledger(): Promise<LedgerReport> {
-    return this.ledger_.report()
-  }
-
-  async check(share: LedgerReport, settles: boolean): Promise<readonly Fault[]> {
-    if (!this.connection.stores) return []
-    const { connection, workload } = this
-    const isMerging = workload.contains !== undefined
-    const faults =
-      isMerging && connection.keepsSiblings ? [] : await findFaults(connection, share, this.isMarked, settles)
-    if (!isMerging) return faults
-    const { kept } = this.ledger_
-    const uncontained = await findUncontained(
+  check(hasEvicted: boolean): Promise<Findings> {
+    const { connection, ledger, sample } = this.session
+    const { workload } = this
+    return readBack({
       connection,
+      ledger: ledger as Ledger,
       workload,
-      kept,
-      share.deletes,
-      settles && connection.keepsSiblings,
-    )
-    if (connection.keepsSiblings) return uncontained
-    // A last-write-wins target is allowed to drop concurrent writes. The unreadable keys are already in
-    // `faults`.
-    const read = uncontained.filter(({ kind }) => kind !== 'unreadable')
-    return [...faults, ...read.map((fault) => ({ ...fault, kind: 'overwritten' as const }))]
-  }
-
-  private get isMarked(): boolean {
-    const { marks, contains } = this.workload
-    return marks === true && contains === undefined
+      sample: sample?.writes ?? [],
+      hasEvicted,
+    })
   }
 
   async close(cleaning: CleanupScope): Promise<void> {

@@ -13,7 +13,7 @@ const draws = {
   sequential: (_random: Random, items: number) => sequential(items),
 } as const satisfies Record<string, (random: Random, items: number, exponent: number) => Draw>
 
-type Popularity = keyof typeof draws
+export type Popularity = keyof typeof draws
 
 export const popularities = Object.keys(draws) as readonly Popularity[]
 

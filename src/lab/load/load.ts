@@ -1,5 +1,5 @@
 // `runLoad` and `runByTurns` run workloads against clusters and servers. They report throughput, latencies
-// and divergent versions, and whether any acknowledged write is missing afterwards.
+// and divergent versions, and whether any acknowledged write was lost.
 
 import { checkLoadOptions, type LoadOptions } from './options.js'
 import type { LoadReport } from './report.js'
@@ -20,6 +20,8 @@ export async function runLoad(options: LoadOptions): Promise<LoadReport> {
 
 /** When runs take turns, each is measured in at most this many parts. */
 const turnsMax = 5
+/** The length of a turn if the duration of a run is not known in advance. */
+const openTurnMs = 2_000
 
 /**
  * Measures several runs in turns of a few seconds, so that other load on the machine affects all of them
@@ -51,13 +53,17 @@ export async function runByTurns(
   }
   return reports.map((report, at) => {
     const leftover = leftovers[at]
-    return leftover === undefined ? report : { ...report, problems: [...report.problems, leftover] }
+    return leftover === undefined
+      ? report
+      : { ...report, verdict: 'failed', problems: [...report.problems, leftover] }
   })
 }
 
 async function measureByTurns(runs: readonly LoadRun[]): Promise<void> {
   const longest = Math.max(...runs.map(({ settings }) => settings.client.durationMs))
-  const turnMs = runs.length === 1 ? longest : Math.ceil(longest / turnsMax / 1000) * 1000
+  const haveDurations = runs.every(({ settings }) => settings.client.hasDuration)
+  const sharedTurnMs = haveDurations ? Math.ceil(longest / turnsMax / 1000) * 1000 : openTurnMs
+  const turnMs = runs.length === 1 ? longest : sharedTurnMs
   for (let fromMs = 0; fromMs < longest; fromMs += turnMs) {
     for (const run of runs) {
       const { durationMs, warmUpMs } = run.settings.client

@@ -3,7 +3,7 @@
 // These merge without loss, and recording a value takes 35 nanoseconds.
 
 import { readFileSync } from 'node:fs'
-import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
+import { createHistogram, performance, type RecordableHistogram } from 'node:perf_hooks'
 import type { Millis } from '../../base/units.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import type { Operation } from './workload.js'
@@ -16,15 +16,41 @@ export const kinds: readonly Kind[] = ['get', 'put', 'update', 'delete', 'fill',
  * one hour.
  */
 const nanosMin = 16
-const nanosMax = 3_600_000_000_000
+export const nanosMax = 3_600_000_000_000
 
 export function newHistogram(): RecordableHistogram {
   return createHistogram({ lowest: nanosMin, highest: nanosMax, figures: 3 })
 }
 
-export function recordMillis(histogram: RecordableHistogram, ms: Millis): void {
+export function nanosOf(ms: Millis): number {
   const nanos = Math.floor(ms * 1e6)
-  histogram.record(nanos < 1 ? 1 : nanos > nanosMax ? nanosMax : nanos)
+  return nanos < 1 ? 1 : nanos > nanosMax ? nanosMax : nanos
+}
+
+export function recordMillis(histogram: RecordableHistogram, ms: Millis): void {
+  histogram.record(nanosOf(ms))
+}
+
+/** A point of a latency distribution. */
+export interface Percentile {
+  readonly percentile: number
+  readonly ms: Millis
+}
+
+/** Returns ten points for each further nine, as far into the tail as there are values. */
+export function distributionOf(histogram: RecordableHistogram): Percentile[] {
+  const points: Percentile[] = []
+  for (let step = 1; 10 ** (step / 10) <= histogram.count; step++) {
+    const percentile = 100 - 100 / 10 ** (step / 10)
+    points.push({ percentile, ms: histogram.percentile(percentile) / 1e6 })
+  }
+  return points
+}
+
+/** One client's histogram of one operation type, in the encoding of the HdrHistogram log. */
+export interface EncodedHistogram {
+  readonly type: string
+  readonly base64: string
 }
 
 /** Returns the latency at a percentile, counting `failed` additional requests as infinitely slow. */
@@ -73,20 +99,26 @@ export interface Versions {
  * histograms, which can also be sent between threads.
  */
 export interface Measured {
-  /** One histogram per operation type, created on first use. */
-  readonly latencies: { [kind in Kind]?: RecordableHistogram }
+  /** One histogram per operation type or command template, created on first use. */
+  readonly latencies: Record<string, RecordableHistogram>
   /** The latencies of failed requests. */
   failures: RecordableHistogram | undefined
   /** How long after their scheduled time the requests of an open loop were sent. */
   lateness: RecordableHistogram | undefined
   /** The number of failed requests per operation type. */
-  failed: { [kind in Kind]?: number }
+  failed: Record<string, number>
   /** The number of failed requests per error code. */
   errors: Record<string, number>
   readonly versions: Versions
   /** The number of results that failed the workload's check. `wrongExamples` has the first few reasons. */
   wrong: number
   wrongExamples: string[]
+  /** The first message for each error code. */
+  errorExamples: Record<string, string>
+  /** The fraction of the second in which the thread was not idle. In a sum, it is the highest fraction. */
+  busy: number
+  /** The histograms for the log, if one was requested. `addMeasured` does not add them. */
+  encoded: readonly EncodedHistogram[]
 }
 
 export function newMeasured(): Measured {
@@ -99,6 +131,9 @@ export function newMeasured(): Measured {
     versions: { none: 0, one: 0, two: 0, more: 0 },
     wrong: 0,
     wrongExamples: [],
+    errorExamples: {},
+    busy: 0,
+    encoded: [],
   }
 }
 
@@ -112,6 +147,7 @@ export function resetMeasured(measured: Measured): void {
   measured.lateness?.reset()
   measured.failed = {}
   measured.errors = {}
+  measured.errorExamples = {}
   Object.assign(measured.versions, { none: 0, one: 0, two: 0, more: 0 })
   measured.wrong = 0
   measured.wrongExamples = []
@@ -125,7 +161,7 @@ export function noteWrong(measured: Measured, reason: string): void {
 }
 
 export function addMeasured(sum: Measured, more: Measured): void {
-  for (const [kind, histogram] of Object.entries(more.latencies) as [Kind, RecordableHistogram][]) {
+  for (const [kind, histogram] of Object.entries(more.latencies)) {
     if (histogram.count === 0) continue
     sum.latencies[kind] ??= newHistogram()
     sum.latencies[kind].add(histogram)
@@ -136,10 +172,11 @@ export function addMeasured(sum: Measured, more: Measured): void {
     sum[name] ??= newHistogram()
     sum[name].add(histogram)
   }
-  for (const [kind, count] of Object.entries(more.failed) as [Kind, number][])
-    sum.failed[kind] = (sum.failed[kind] ?? 0) + count
+  for (const [kind, count] of Object.entries(more.failed)) sum.failed[kind] = (sum.failed[kind] ?? 0) + count
   for (const [code, count] of Object.entries(more.errors)) sum.errors[code] = (sum.errors[code] ?? 0) + count
   for (const name of ['none', 'one', 'two', 'more'] as const) sum.versions[name] += more.versions[name]
+  sum.errorExamples = { ...more.errorExamples, ...sum.errorExamples }
+  sum.busy = Math.max(sum.busy, more.busy)
   sum.wrong += more.wrong
   sum.wrongExamples = [...sum.wrongExamples, ...more.wrongExamples].slice(0, examplesMax)
 }
@@ -160,6 +197,15 @@ export function threadMicros(): number {
   } catch {
     return Number.NaN
   }
+}
+
+/**
+ * Returns how long the calling thread's event loop has not been idle. Unlike CPU time, this includes waiting
+ * for a core, which delays requests just as much. CPU time is the fallback for runtimes that do not measure
+ * it.
+ */
+export function threadBusyMs(): Millis {
+  return performance.eventLoopUtilization?.().active || threadMicros() / 1000 || 0
 }
 
 // The offset of the wall clock from the monotonic clock. Last-write-wins uses the wall clock, so an earlier

@@ -7,9 +7,11 @@ import type { Millis } from '../../base/units.js'
 import type { BucketProperties } from '../../client/api.js'
 import type { Shape } from '../../client/option-checks.js'
 import {
+  checkFlag,
   checkOptions,
   integer,
   invalidOption,
+  nonEmptyString,
   numberIn,
   oneOf,
   onUse,
@@ -22,7 +24,8 @@ import type { Row } from './report.js'
 import { parseServiceLevel, type ServiceLevel } from './service-level.js'
 import type { TargetInput } from './targets/connection.js'
 import type { Workload, WorkloadKind } from './workload.js'
-import { parseWorkload, workloadDefault } from './workload-source.js'
+import { findYcsbFile, parseWorkload, workloadDefault } from './workload-source.js'
+import { commandsWorkload, parseTemplate, type Template } from './workloads/commands.js'
 
 /** Receives one second's metrics, and the latencies of its successful operations in nanoseconds. */
 export type OnRow = (row: Row, latencies: RecordableHistogram) => void
@@ -36,22 +39,31 @@ export interface LoadOptions {
    */
   readonly target: TargetInput
   /**
-   * The name of a built-in workload (see `ringspun load --list`), or the path of a module that exports
-   * `workload`, optionally with parameters: `'cart:robots=0.1'`. A workload object runs in the calling
-   * thread, because functions cannot be sent to other threads.
+   * The name of a built-in workload (see `ringspun load --list`), or the path of a YCSB workload file or of a
+   * module that exports `workload`, optionally with parameters: `'cart:robots=0.1'`. A workload object runs
+   * in the calling thread, because functions cannot be sent to other threads.
    * @defaultValue 'ycsb-a'
    */
   readonly workload?: string | Workload | WorkloadKind
   /** The workload's parameters, as listed by `ringspun load --list`. */
   readonly parameters?: Readonly<Record<string, string | number>>
   /**
+   * Redis command templates to send instead of a workload, each with an optional weight, such as
+   * `['9 HGET __key__ name', 'HSET __key__ name __data__']`. Their replies are not verified.
+   */
+  readonly commands?: readonly string[]
+  /** Ends the run after this many measured operations, summed over all threads. */
+  readonly requests?: number
+  /** Ends the run after one pass through the workload's trace. */
+  readonly onePass?: boolean
+  /**
    * How long to measure, in seconds: more than 0, and up to 86,400.
-   * @defaultValue 10
+   * @defaultValue 10, or 86400 with `requests` or `onePass`
    */
   readonly seconds?: number
   /**
    * How long to run before measuring, in seconds, so that code is compiled and connections are open.
-   * @defaultValue 1
+   * @defaultValue 1, or 0 with `requests` or `onePass`
    */
   readonly warmUpSeconds?: number
   /**
@@ -96,6 +108,13 @@ export interface LoadOptions {
   readonly sla?: readonly string[]
   /** Bucket properties for a cluster target. They override those of the workload. */
   readonly bucket?: Partial<BucketProperties>
+  /**
+   * Whether to check reads. Without verification, the generator needs less CPU time, and no run passes.
+   * @defaultValue true
+   */
+  readonly verify?: boolean
+  /** The path of a file for each second's latency histograms, in the HdrHistogram log format. */
+  readonly histogramLog?: string
   /** Called when the run starts writing the initial keys, measuring, and verifying. */
   readonly onPhase?: (phase: Phase) => void
   /** Called once per second with that second's metrics. */
@@ -106,6 +125,8 @@ export interface LoadOptions {
 
 export type Phase = 'write' | 'measure' | 'read-back'
 
+const secondsMax = 86_400
+
 export const loadShape: Shape<LoadOptions> = {
   target: satisfying(
     'a cluster, its options, or a URL',
@@ -113,7 +134,13 @@ export const loadShape: Shape<LoadOptions> = {
   ),
   workload: onUse,
   parameters: onUse,
-  seconds: numberIn(0.01, 86_400),
+  commands: satisfying(
+    'an array of strings',
+    (all) => Array.isArray(all) && all.every((each) => typeof each === 'string'),
+  ),
+  requests: integer(1, Number.MAX_SAFE_INTEGER),
+  onePass: checkFlag,
+  seconds: numberIn(0.01, secondsMax),
   warmUpSeconds: numberIn(0, 3600),
   seed: integer(0, 2 ** 32 - 1),
   threads: integer(1, 64),
@@ -124,6 +151,8 @@ export const loadShape: Shape<LoadOptions> = {
   events: onUse,
   sla: onUse,
   bucket: onUse,
+  verify: checkFlag,
+  histogramLog: nonEmptyString('the path of a file'),
   onPhase: onUse,
   onRow: onUse,
   signal: onUse,
@@ -168,12 +197,63 @@ export interface RunSettings {
   readonly onRow: OnRow
 }
 
-export function checkLoadOptions(options: LoadOptions): RunSettings {
-  checkOptionNames(options)
-  const { seconds = 10, warmUpSeconds = 1, seed = 1, threads = 1, keys = 10_000, arrivals } = options
-  loadShape.target('target', options.target)
-  const { workload, parameters } = checkWorkload(options.workload ?? workloadDefault, options.parameters)
+/** Fills in the options that a YCSB workload file sets and the caller does not. */
+function withFileDefaults(
+  options: LoadOptions,
+  path: string,
+  parameters: ClientSettings['parameters'],
+): LoadOptions {
+  const file = findYcsbFile(path, parameters)
+  if (file === undefined) return options
+  const { recordcount, operationcount, maxexecutiontime, threadcount, target } = file.settings
+  const hasEnd = options.seconds !== undefined || options.requests !== undefined
+  const given = Object.entries(options).filter(([, value]) => value !== undefined)
+  return {
+    ...(recordcount > 0 && { keys: recordcount }),
+    ...(operationcount > 0 && !hasEnd && { requests: operationcount }),
+    ...(maxexecutiontime > 0 && !hasEnd && { seconds: maxexecutiontime }),
+    ...(threadcount > 0 && { inFlight: Math.ceil(threadcount / (options.threads ?? 1)) }),
+    ...(target > 0 && { arrivals: `fixed:${target}` }),
+    ...Object.fromEntries(given),
+    target: options.target,
+  }
+}
+
+function checkCombination(client: ClientSettings, workload: RunSettings['workload']): void {
+  const refuse = (option: string, reason: string) => new RingspunError('option-invalid', reason, { option })
+  if (client.templates.length > 0 && workload !== commandsWorkload.name)
+    throw refuse(
+      'commands',
+      'commands replace the workload: omit it, or set parameters as in commands:size=64',
+    )
+  if (client.templates.length === 0 && workload === commandsWorkload.name)
+    throw refuse('commands', "the workload commands needs templates, such as --command 'GET __key__'")
+  if (client.isOnePass && client.warmUpMs > 0)
+    throw refuse(
+      'warmUpSeconds',
+      'one pass through a trace has no warm-up, which would use up part of the trace',
+    )
+  if (!client.hasDuration && typeof client.arrivals?.rate === 'object')
+    throw refuse('seconds', 'a rate that changes during the run needs a duration: set seconds')
+}
+
+export function checkLoadOptions(given: LoadOptions): RunSettings {
+  checkOptionNames(given)
+  loadShape.target('target', given.target)
+  const templates = (given.commands ?? []).map(parseTemplate)
+  const preset = templates.length > 0 ? commandsWorkload.name : workloadDefault
+  const { workload, parameters } = checkWorkload(given.workload ?? preset, given.parameters)
+  const options = typeof workload === 'string' ? withFileDefaults(given, workload, parameters) : given
+  const { seed = 1, threads = 1, keys = 10_000, arrivals, requests, onePass = false } = options
+  const isCounted = requests !== undefined || onePass
+  const { seconds = isCounted ? secondsMax : 10, warmUpSeconds = isCounted ? 0 : 1 } = options
   const client: ClientSettings = {
+    templates,
+    requests,
+    isOnePass: onePass,
+    hasDuration: !isCounted || options.seconds !== undefined,
+    isVerified: options.verify !== false && templates.length === 0,
+    logsHistograms: options.histogramLog !== undefined,
     durationMs: seconds * 1000,
     warmUpMs: warmUpSeconds * 1000,
     seed,
@@ -185,6 +265,7 @@ export function checkLoadOptions(options: LoadOptions): RunSettings {
     parameters,
     bucket: options.bucket ?? {},
   }
+  checkCombination(client, workload)
   const { sla = [], onPhase = () => {}, onRow = () => {} } = options
   const events = (options.events ?? []).map(parseEvent)
   const late = events.find(({ atMs }) => atMs >= client.durationMs)
@@ -207,6 +288,13 @@ export interface ClientSettings {
   readonly latenciesFrom: 'due' | 'release'
   readonly warmUpMs: Millis
   readonly durationMs: Millis
+  /** False if only a number of requests ends the run, in which case `durationMs` is just an upper bound. */
+  readonly hasDuration: boolean
+  readonly requests: number | undefined
+  readonly isOnePass: boolean
+  readonly templates: readonly Template[]
+  readonly isVerified: boolean
+  readonly logsHistograms: boolean
   /** Bucket properties that override those of the workload. */
   readonly bucket: Partial<BucketProperties>
 }

@@ -1,120 +1,171 @@
-// Executes operations on a target. An operation that can complete synchronously does so, without a promise.
+// Executes operations on a target. Each slot performs one operation at a time, and is itself the receiver of
+// its requests, so an operation needs no promise or closure.
 //
-// Every write is recorded in the ledger, either with the time of its acknowledgement or as indeterminate.
+// Invariant: the ledger learns of every read and write before it is sent, and again when it has completed.
 
 import type { Millis } from '../../base/units.js'
 import { describe } from '../../client/keys.js'
-import { deleteMark, type Ledger, type Marker } from './ledger/ledger.js'
-import { type Connection, type Failure, type Found, failureOf } from './targets/connection.js'
-import { asWorkloadError, isWorkloadFailure, type Operation, workloadError } from './workload.js'
+import { now, setTimeout } from '../../runtime/threads/clock.js'
+import type { Receiver } from '../../server/redis-client/pipe.js'
+import { type Ledger, Ticket } from './ledger/ledger.js'
+import type { WriteSample } from './ledger/write-sample.js'
+import { type Connection, type Found, failureOf, type Scanned } from './targets/connection.js'
+import { asWorkloadError, Command, type Operation, workloadError } from './workload.js'
 
-/**
- * The versions that an operation read, if its type reads a key. For other types the value is meaningless,
- * because converting it would cost another promise.
- */
-export type OperationResult = unknown
-
-export function foundBy({ type }: Operation, result: OperationResult): Found | undefined {
-  return type === 'get' || type === 'update' || type === 'fill' ? (result as Found) : undefined
+/** The parts that all slots of a client share. */
+export interface Session {
+  readonly connection: Connection
+  /** Undefined if the run is not verified. */
+  readonly ledger: Ledger | undefined
+  /** Defined if the run is verified and the workload merges values. */
+  readonly sample: WriteSample | undefined
 }
 
-/** The state of one operation in flight. The slot is reused for the next operation. */
-export interface Slot {
-  operation: Operation
-  /** When the operation was sent. */
-  began: Millis
-  /** Whether the operation has sent a write. If so, `mark` and `ttl` describe that write. */
-  hasWritten: boolean
-  mark: number
-  ttl: Millis | undefined
+/** Is notified when a slot's operation has completed, which may be before `perform` returns. */
+export interface SlotOwner {
+  succeeded(slot: Slot): void
+  failed(slot: Slot, error: unknown): void
 }
 
-export class Performer {
-  private readonly connection: Connection
-  private readonly marker: Marker
-  private readonly ledger: Ledger
+/** Performs one operation outside the measured loop. */
+export function performOnce(session: Session, operation: Operation): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    const slot = new Slot(session, { succeeded: resolve, failed: (_, error) => reject(error) })
+    slot.began = now()
+    slot.perform(operation)
+  })
+}
 
-  constructor(connection: Connection, marker: Marker, ledger: Ledger) {
-    this.connection = connection
-    this.marker = marker
-    this.ledger = ledger
+export class Slot implements Receiver<unknown> {
+  operation: Operation | Command = { type: 'get', key: '' }
+  /** When the operation was due and when it was sent, which the owner sets, and when it completed. */
+  intended: Millis = Number.NaN
+  began: Millis = Number.NaN
+  ended: Millis = Number.NaN
+  /** The versions that the operation has read, if it reads a key. */
+  found: Found | undefined
+  private readonly session: Session
+  private readonly owner: SlotOwner
+  private readonly ticket = new Ticket()
+  private request: 'read' | 'write' | 'other' = 'other'
+  private key = ''
+
+  constructor(session: Session, owner: SlotOwner) {
+    this.session = session
+    this.owner = owner
   }
 
-  perform(slot: Slot): OperationResult | Promise<OperationResult> {
-    const { operation } = slot
-    slot.hasWritten = false
-    const fault = operationFault(operation)
-    if (fault !== undefined) throw workloadError(fault)
-    switch (operation.type) {
-      case 'get':
-        return this.connection.get(operation.key)
-      case 'put':
-        return this.write(slot, operation.key, operation.value, operation.ttl, undefined, undefined)
-      case 'delete':
-        slot.hasWritten = true
-        slot.mark = deleteMark
-        slot.ttl = undefined
-        return this.connection.delete(operation.key)
-      case 'scan':
-        return this.connection.scan(operation.entries)
-      case 'update': {
-        const found = this.connection.get(operation.key)
-        const change = (read: Found) =>
-          this.write(slot, operation.key, applyChange(operation, read.values), undefined, read.context, read)
-        return found instanceof Promise ? found.then(change) : change(found)
-      }
-      case 'fill': {
-        const found = this.connection.get(operation.key)
-        const fill = (read: Found) => {
-          if (read.values.length > 0) return read
-          return delay(operation.originMs).then(() =>
-            this.write(slot, operation.key, operation.value, operation.ttl, undefined, read),
-          )
-        }
-        return found instanceof Promise ? found.then(fill) : fill(found)
-      }
+  perform(operation: Operation | Command): void {
+    this.operation = operation
+    this.found = undefined
+    this.request = 'other'
+    try {
+      if (operation instanceof Command) this.session.connection.command?.(operation, this)
+      else this.start(operation)
+    } catch (error) {
+      this.reject(error)
     }
   }
 
-  /** Records an operation that succeeded. */
-  succeeded(slot: Slot, ended: Millis): void {
-    if (slot.hasWritten) this.note(slot, ended)
+  resolve(result: unknown): void {
+    const { request, ticket, key } = this
+    const { ledger, sample } = this.session
+    const operation = this.operation as Operation
+    this.ended = now()
+    this.request = 'other'
+    if (request === 'read') {
+      const found = result as Found
+      this.found = found
+      ledger?.endRead(ticket, key, found.values, this.ended)
+      if (operation.type === 'update') {
+        this.writeAfterRead(operation, found)
+        return
+      }
+      if (operation.type === 'fill' && found.values.length === 0) {
+        this.fetchFromOrigin(operation, found)
+        return
+      }
+    } else if (request === 'write') {
+      ledger?.endWrite(ticket, 'acknowledged', this.ended)
+      sample?.add({ key, operation, began: this.began })
+    }
+    this.owner.succeeded(this)
   }
 
-  /**
-   * Records an operation that failed. Rethrows an error that came from the workload rather than the target.
-   */
-  failed(slot: Slot, error: unknown): Failure {
-    const failure = failureOf(error)
-    if (isWorkloadFailure(failure.code)) throw error
-    if (slot.hasWritten && failure.outcome === 'indeterminate') this.note(slot, Number.POSITIVE_INFINITY)
-    return failure
+  reject(error: unknown): void {
+    const { ledger } = this.session
+    this.ended = now()
+    if (this.request === 'read') ledger?.cancelRead(this.ticket)
+    if (this.request === 'write') ledger?.endWrite(this.ticket, failureOf(error).outcome, this.ended)
+    this.owner.failed(this, error)
   }
 
-  private note(slot: Slot, ended: Millis): void {
-    const { operation } = slot
-    if (operation.type === 'scan') return
-    this.ledger.note(operation.key, slot.mark, slot.ttl, slot.began, ended, operation)
+  private start(operation: Operation): void {
+    const fault = operationFault(operation)
+    if (fault !== undefined) throw workloadError(fault)
+    if (operation.type === 'scan') {
+      this.scan(operation.entries)
+      return
+    }
+    const { connection, ledger } = this.session
+    const { key } = operation
+    this.key = key
+    if (operation.type === 'put') this.put(operation.value, operation.ttl, undefined)
+    else if (operation.type === 'delete') {
+      ledger?.startDelete(this.ticket, key, now())
+      this.request = 'write'
+      connection.delete(key, this)
+    } else {
+      ledger?.startRead(this.ticket, key, this.began)
+      this.request = 'read'
+      connection.get(key, this)
+    }
   }
 
-  private write(
-    slot: Slot,
-    key: string,
-    value: Uint8Array,
-    ttl: Millis | undefined,
-    context: string | undefined,
-    read: Found | undefined,
-  ): OperationResult | Promise<OperationResult> {
-    const marked = this.marker.mark(value)
-    slot.hasWritten = true
-    slot.mark = this.marker.last
-    slot.ttl = ttl ?? this.connection.ttl
-    const written = this.connection.put(key, marked, ttl, context)
-    if (read === undefined) return written
-    return written === undefined ? read : written.then(() => read)
+  private put(value: Uint8Array, ttl: Millis | undefined, context: string | undefined): void {
+    const { connection, ledger } = this.session
+    const expiry = ttl ?? (connection.properties?.ttl || undefined)
+    const marked = ledger?.startPut(this.ticket, this.key, value, expiry, now()) ?? value
+    this.request = 'write'
+    connection.put(this.key, marked, ttl, context, this)
+  }
+
+  private fetchFromOrigin(operation: Fill, found: Found): void {
+    setTimeout(() => this.writeAfterRead(operation, found), operation.originMs)
+  }
+
+  private writeAfterRead(operation: Update | Fill, { values, context }: Found): void {
+    try {
+      if (operation.type === 'fill') this.put(operation.value, operation.ttl, undefined)
+      else this.put(applyChange(operation, values), undefined, context)
+    } catch (error) {
+      this.reject(error)
+    }
+  }
+
+  private scan(entries: number): void {
+    const page = this.session.connection.scan(entries)
+    if (page === undefined) this.resolve(undefined)
+    else
+      page
+        .then((scanned) => this.readAll(scanned))
+        .then(
+          () => this.resolve(undefined),
+          (error) => this.reject(error),
+        )
+  }
+
+  private readAll(scanned: readonly Scanned[]): Promise<unknown> {
+    const reads: Promise<unknown>[] = []
+    for (const { key, values } of scanned) {
+      if (values === undefined) reads.push(performOnce(this.session, { type: 'get', key }))
+      else this.session.ledger?.inspect(key, values)
+    }
+    return Promise.all(reads)
   }
 }
 
+type Fill = Extract<Operation, { readonly type: 'fill' }>
 type Update = Extract<Operation, { readonly type: 'update' }>
 
 /**
@@ -131,10 +182,6 @@ function applyChange({ key, change }: Update, values: readonly Uint8Array[]): Ui
   const fault = valueFault(key, value)
   if (fault !== undefined) throw workloadError(fault)
   return value
-}
-
-function delay(ms: Millis): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms))
 }
 
 // Validation runs before every operation, so it allocates nothing for a valid one.

@@ -1,8 +1,9 @@
 // The results of a run, as plain data.
 
 import type { Millis } from '../../base/units.js'
+import type { BucketProperties } from '../../client/api.js'
 import type { Arrivals } from './arrivals.js'
-import type { Kind, Latencies, Versions } from './measured.js'
+import type { Kind, Latencies, Percentile, Versions } from './measured.js'
 import type { ServiceLevelResult } from './service-level.js'
 
 /** The measurements of one second of the run. */
@@ -19,23 +20,44 @@ export interface Row {
   /** The latencies of all operation types together. */
   readonly latencies: Latencies
   readonly versions: Versions
+  /** The fraction of this second in which the busiest client thread was not idle. */
+  readonly busy: number
 }
 
-/** The result of the verification after the run, which looks for missing acknowledged writes. */
+/** The measurements at one request rate. */
+export interface Step {
+  /** The requested operations per second. */
+  readonly rate: number
+  /** The successful operations per second. */
+  readonly perSecond: number
+  readonly operations: number
+  readonly failed: number
+  readonly unsent: number
+  readonly latencies: Latencies
+  /** The fraction of the time in which the busiest client thread was not idle. */
+  readonly busy: number
+}
+
+/** One run of a search for the highest rate. */
+export interface Trial extends Step {
+  /** Whether the target kept up with the rate, and met every service level. */
+  readonly holds: boolean
+}
+
+/** A run is 'not-verified' if it found no fault, but could not confirm that the target keeps its writes. */
+export type Verdict = 'passed' | 'failed' | 'not-verified'
+
+/** The result of checking every read during the run, and of reading the keys back afterwards. */
 export interface Check {
   /** The number of acknowledged writes, including the initial keys and the warm-up. */
   readonly writes: number
   /**
-   * The number of keys that were read back, excluding `crowded`. Beyond 100,000 keys, a random sample is
-   * read.
+   * The number of keys that were read back, excluding `crowded`. Beyond 1,048,576 keys, a sample is read.
    */
   readonly keys: number
-  /**
-   * The number of keys whose last writes overlapped so much that any value could be correct. Only their
-   * existence is checked.
-   */
+  /** The number of keys that went unchecked because the generator had no memory to record their writes. */
   readonly crowded: number
-  /** The number of keys that are certainly missing an acknowledged write. */
+  /** The number of keys for which a read proved that an acknowledged write was missing or corrupt. */
   readonly lost: number
   /**
    * The number of keys that may be missing a write through no fault of the target: the key could not be read,
@@ -53,6 +75,22 @@ export interface Check {
   readonly examples: readonly string[]
   /** The number of values that the target evicted during the run. */
   readonly evictions: number
+  /** How often a value disappeared without a delete or expiry. Each eviction explains one disappearance. */
+  readonly disappearances: number
+  /** How many of the `uncertain` keys showed an older value in a run in which the clock was adjusted. */
+  readonly reordered: number
+  /** The number of reads that were checked against the writes, including the warm-up and the read-back. */
+  readonly reads: number
+  /** The number of reads that showed the effect of a write. */
+  readonly confirmedReads: number
+  /** The number of reads of keys outside the sample, which were checked only for corruption. */
+  readonly untrackedReads: number
+  /** The number of reads of a value that was never written to its key. */
+  readonly corruptReads: number
+  /** The number of reads that missed an acknowledged write, excluding misses on a target that evicted. */
+  readonly staleReads: number
+  /** Whether the target's guarantees allow stale reads: if r + w <= n, or if a node failed or was slow. */
+  readonly allowsStaleReads: boolean
 }
 
 export interface EventReport {
@@ -75,6 +113,8 @@ export interface ProcessorTime {
 export interface LoadReport {
   readonly target: string
   readonly workload: string
+  /** The workload parameters that the user set. */
+  readonly parameters: Readonly<Record<string, string | number>>
   /** The workload's note about the run. */
   readonly note: string | undefined
   readonly seed: number
@@ -83,19 +123,30 @@ export interface LoadReport {
   /** The request schedule of an open loop. Undefined for a closed loop. */
   readonly arrivals: Arrivals | undefined
   readonly keys: number
+  /** The properties of the measured bucket, if the target is a cluster in this process. */
+  readonly bucket: BucketProperties | undefined
   /** The measured duration, in seconds. */
   readonly seconds: number
   readonly operations: number
   readonly failed: number
   /** The number of successful operations per second. */
   readonly perSecond: number
+  /** The number of failed operations per operation type or command template. */
+  readonly failedByType: Readonly<Record<string, number>>
+  /** The first message for each error code. */
+  readonly errorExamples: Readonly<Record<string, string>>
   /** The number of failed operations per error code. */
   readonly errors: Readonly<Record<string, number>>
   /**
    * The latencies in milliseconds, measured from when an operation was sent, or in an open loop from when it
-   * was due.
+   * was due. There is one entry per operation type or command template.
    */
-  readonly latencies: Readonly<Partial<Record<Kind, Latencies>>> & { readonly all: Latencies }
+  readonly latencies: Readonly<Partial<Record<Kind, Latencies>>> & {
+    readonly all: Latencies
+    readonly [template: string]: Latencies
+  }
+  /** The latency distribution of all successful operations. */
+  readonly distribution: readonly Percentile[]
   /** The latencies of the failed operations. */
   readonly failures: Latencies | undefined
   /** How late the generator sent the operations of an open loop. The latencies include this delay. */
@@ -105,41 +156,33 @@ export interface LoadReport {
    * flight.
    */
   readonly unsent: number
+  /** The number of open-loop operations that were sent late because too many others were in flight. */
+  readonly queued: number
+  /** The fraction of reads that found a value. Undefined unless the workload is a cache. */
+  readonly hitRatio: number | undefined
   /** The number of reads that found no version, one, two, or more. */
   readonly versions: Versions
   /** The number of results that failed the workload's check. `wrongExamples` has the first few reasons. */
   readonly wrong: number
   readonly wrongExamples: readonly string[]
   readonly processor: ProcessorTime
+  /** The fraction of the time in which the busiest client thread was not idle, and whether that mattered. */
+  readonly generator: { readonly busy: number; readonly isBottleneck: boolean }
   readonly rows: readonly Row[]
+  /** One entry per step of a stepped rate. Undefined for other rates. */
+  readonly steps: readonly Step[] | undefined
+  /** The result of `searchRate`: the highest rate that held, if any, and all trials in order of rate. */
+  readonly search?: { readonly rate: number | undefined; readonly trials: readonly Trial[] }
   readonly events: readonly EventReport[]
   readonly sla: readonly ServiceLevelResult[]
-  /** The result of the verification. Undefined for a target that stores nothing. */
+  /** The result of the verification. Undefined for `empty:`, with `commands`, and with `verify: false`. */
   readonly check: Check | undefined
+  readonly verdict: Verdict
   /**
-   * One sentence per reason why the run failed: lost writes, wrong results, missed service levels or failed
-   * events. Empty if the run passed.
+   * One sentence per reason why the run did not pass, such as lost writes, failed operations or a missed
+   * service level. For the target `empty:`, the lack of verification is not listed.
    */
   readonly problems: readonly string[]
-}
-
-export function problemsOf(report: Omit<LoadReport, 'problems'>): string[] {
-  const { check, wrong, wrongExamples, events, sla, operations, failed } = report
-  const problems: string[] = []
-  if (check !== undefined && check.lost > 0) {
-    problems.push(`${check.lost} keys are missing an acknowledged write: ${check.examples[0]}`)
-  }
-  if (check !== undefined && check.unreadable > 0) {
-    problems.push(`${check.unreadable} keys could not be read back: ${check.examples[0]}`)
-  }
-  if (wrong > 0) problems.push(`${wrong} results were wrong: ${wrongExamples[0]}`)
-  for (const { text, error } of events) if (error !== undefined) problems.push(`event "${text}": ${error}`)
-  for (const { text, holds, ms, perSecond } of sla) {
-    if (holds) continue
-    const latency =
-      ms === Number.POSITIVE_INFINITY ? 'too many requests failed' : `the latency was ${ms.toFixed(3)} ms`
-    problems.push(`${text} is not met: ${latency} at ${Math.round(perSecond)} operations per second`)
-  }
-  if (operations === failed) problems.push('no operation succeeded')
-  return problems
+  /** Caveats that do not affect the verdict, such as a generator that limited the result. */
+  readonly warnings: readonly string[]
 }

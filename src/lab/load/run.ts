@@ -4,7 +4,7 @@
 //     open:    opens the target and starts the clients
 //     prepare: each client connects and writes its share of the keys
 //     measure: the clients report every second, in one or more parts
-//     finish:  merges the ledgers, and each client reads back a share of the keys
+//     finish:  each client reads back a share of the keys, and the run gets its verdict
 //     close:   deletes the run's keys
 
 import { RingspunError } from '../../base/errors.js'
@@ -13,15 +13,19 @@ import { now } from '../../runtime/threads/clock.js'
 import { allOrStop, Client, type ClientControl, type Prepared } from './client.js'
 import { startClientThreads } from './client-pool.js'
 import { EventTimers } from './event-timers.js'
-import { checkLedgers } from './ledger/check-all.js'
+import type { HistogramLog } from './histogram-log.js'
+import { combineFindings } from './ledger/check-all.js'
+import { createLedgerMemory } from './ledger/key-table.js'
 import { wallOffset } from './measured.js'
 import { type Metronome, startMetronome } from './metronome.js'
 import { checkLoadOptions, type LoadOptions, type RunSettings } from './options.js'
-import { type LoadReport, problemsOf } from './report.js'
+import type { Check, EventReport, LoadReport } from './report.js'
+import { Steps } from './steps.js'
 import type { Target } from './targets/connection.js'
 import { openTarget } from './targets/open.js'
 import { Totals } from './totals.js'
-import { findWorkload, workloadNameOf } from './workload-source.js'
+import { judgeRun } from './verdict.js'
+import { findWorkload, makeWorkload, workloadNameOf } from './workload-source.js'
 
 /** A part starts after this delay, so that all clients can start at the same moment. */
 const leadMs: Millis = 20
@@ -35,12 +39,17 @@ export class LoadRun {
   private readonly totals: Totals
   private readonly events: EventTimers
   private prepared: readonly Prepared[] = []
-  private evictedBefore = 0
-  private evictions = 0
+  private readonly log: HistogramLog | undefined
   private offsetBefore = 0
   private isEnded = false
 
-  private constructor(settings: RunSettings, target: Target, metronome: Metronome | undefined) {
+  private constructor(
+    settings: RunSettings,
+    target: Target,
+    metronome: Metronome | undefined,
+    log: HistogramLog | undefined,
+  ) {
+    this.log = log
     this.settings = settings
     this.target = target
     this.metronome = metronome
@@ -48,28 +57,27 @@ export class LoadRun {
     this.clients = clients
     this.endClients = end
     this.events = new EventTimers(settings.events, (action) => target.act(action))
-    this.totals = new Totals(clients.length, (row, latencies) => {
-      target.evictions().then(
-        (count) => {
-          this.evictions = count
-        },
-        () => {},
-      )
+    const onRow: RunSettings['onRow'] = (row, latencies) => {
+      target.observe().catch(() => {})
       settings.onRow(row, latencies)
-    })
+    }
+    const { arrivals, durationMs } = settings.client
+    this.totals = new Totals(clients.length, onRow, Steps.of(arrivals, durationMs), log)
   }
 
   static async open(options: LoadOptions): Promise<LoadRun> {
     const settings = checkLoadOptions(options)
     // An unknown workload fails before anything is opened.
-    if (typeof settings.workload === 'string')
+    if (typeof settings.workload === 'string' && settings.client.templates.length === 0)
       await findWorkload(settings.workload, settings.client.parameters)
+    const { histogramLog: path } = options
+    const log = path === undefined ? undefined : new (await import('./histogram-log.js')).HistogramLog(path)
     const target = await openTarget(options.target)
     let metronome: Metronome | undefined
     try {
       await target.checkEvents(settings.events)
       metronome = settings.client.arrivals && (await startMetronome(settings.client))
-      return new LoadRun(settings, target, metronome)
+      return new LoadRun(settings, target, metronome, log)
     } catch (error) {
       await metronome?.end()
       await target.close()
@@ -79,12 +87,11 @@ export class LoadRun {
 
   async prepare(): Promise<void> {
     this.settings.onPhase('write')
+    this.offsetBefore = wallOffset()
     this.prepared = await allOrStop(
       this.clients.map((client) => client.prepare()),
       () => this.end(),
     )
-    this.evictedBefore = await this.target.evictions()
-    this.offsetBefore = wallOffset()
   }
 
   /**
@@ -101,12 +108,16 @@ export class LoadRun {
     this.events.start(part)
     try {
       const results = await allOrStop(
-        this.clients.map((client) =>
-          client.run(part, async (second, ms, measured) => this.totals.add(second, ms, measured)),
-        ),
+        this.clients.map(async (client) => {
+          const result = await client.run(part, async (second, ms, measured) =>
+            this.totals.add(second, ms, measured),
+          )
+          this.totals.addResult(result)
+          return result
+        }),
         () => this.end(),
       )
-      for (const result of results) this.totals.addResult(result)
+      if (results.every(({ isFinished }) => isFinished)) this.isEnded = true
     } finally {
       this.totals.closeAll()
       await this.events.stop()
@@ -122,30 +133,66 @@ export class LoadRun {
   async finish(): Promise<LoadReport> {
     this.settings.onPhase('read-back')
     const events = await this.events.finish()
-    this.evictions = Math.max(this.evictions, await this.target.evictions().catch(() => 0))
-    const evicts = this.prepared.some((each) => each.evicts)
-    const check = this.prepared.some(({ stores }) => stores)
-      ? await checkLedgers(this.clients, {
-          evictions: evicts ? this.evictions - this.evictedBefore : 0,
-          wallShiftMs: Math.abs(wallOffset() - this.offsetBefore),
-        })
-      : undefined
     const { client, workload, sla } = this.settings
+    const prepared = this.prepared[0] as Prepared
+    const check = prepared.stores && client.isVerified ? await this.check(prepared, events) : undefined
+    const measured = this.totals.report(sla)
+    const { none, one, two, more } = measured.versions
+    const hits = one + two + more
+    const isCache = prepared.isCache || measured.latencies.fill !== undefined
     const { seed, clients, inFlight, arrivals, keys } = client
     const report = {
       target: this.target.name,
       workload: workloadNameOf(workload),
-      note: this.prepared[0]?.note,
+      parameters: client.parameters,
+      note: prepared.note,
       seed,
       threads: clients,
       inFlight,
       arrivals,
       keys,
-      ...this.totals.report(sla),
+      bucket: prepared.properties,
+      ...measured,
+      hitRatio: isCache && hits + none > 0 ? hits / (hits + none) : undefined,
       events,
       check,
     }
-    return { ...report, problems: problemsOf(report) }
+    const unchecked =
+      client.templates.length > 0
+        ? 'the generator cannot know the correct replies to command templates'
+        : 'verification was turned off'
+    const { verdict, problems, warnings } = judgeRun(report, prepared.stores ? unchecked : undefined)
+    return { ...report, verdict, problems, warnings: [...warnings, ...this.unusedOptions(prepared, events)] }
+  }
+
+  private async check({ guarantees }: Prepared, events: readonly EventReport[]): Promise<Check> {
+    const hasEvicted = guarantees.evicts && (await this.target.observe()).evictions > 0
+    const findings = await Promise.all(this.clients.map((client) => client.check(hasEvicted)))
+    // The target may also evict while the keys are read back.
+    const { evictions, wasDegraded } = await this.target.observe()
+    const faults = this.settings.events.filter(
+      ({ action }) => !['join', 'leave', 'heal'].includes(action.type),
+    )
+    return combineFindings(findings, guarantees, {
+      evictions,
+      wasDegraded: wasDegraded || faults.some(({ text }) => events.some((event) => event.text === text)),
+      wallShiftMs: Math.abs(wallOffset() - this.offsetBefore),
+    })
+  }
+
+  /** Returns a warning for each option that did not have its effect. */
+  private unusedOptions({ properties }: Prepared, events: readonly EventReport[]): string[] {
+    const warnings = this.settings.events
+      .filter(({ text }) => !events.some((event) => event.text === text))
+      .map(({ text }) => `the run ended before the event "${text}"`)
+    if (
+      properties === undefined &&
+      Object.keys(this.settings.client.bucket).some((name) => name !== 'conflicts')
+    )
+      warnings.push(
+        'the bucket properties were not applied, because the target is not a cluster in this process',
+      )
+    return this.log?.problem === undefined ? warnings : [...warnings, this.log.problem]
   }
 
   /** Closes the clients and the target. Returns a description of any cleanup problem, or undefined. */
@@ -199,8 +246,9 @@ function startClients(
   metronome: Metronome | undefined,
 ): { clients: readonly ClientControl[]; end(): Promise<void> } {
   const ports = metronome?.ports ?? []
+  const memory = settings.isVerified ? createLedgerMemory(settings.keys) : undefined
   if (typeof workload === 'string' && target.address !== undefined) {
-    return startClientThreads(settings, workload, target.address, ports)
+    return startClientThreads(settings, workload, target.address, memory, ports)
   }
   if (settings.clients > 1) {
     const reason =
@@ -212,10 +260,8 @@ function startClients(
   const client = new Client({
     client: 0,
     settings,
-    makeWorkload: async (made) => {
-      if (typeof workload === 'string') return (await findWorkload(workload, made.parameters)).make(made)
-      return 'make' in workload ? workload.make(made) : workload
-    },
+    memory,
+    makeWorkload: (made) => makeWorkload(workload, settings.templates, made),
     connect: (bucket) => target.connect(bucket),
   })
   ports[0]?.on('message', (sentAt: Millis) => client.tick(sentAt))

@@ -3,15 +3,27 @@
 import type { RecordableHistogram } from 'node:perf_hooks'
 import type { Millis } from '../../base/units.js'
 import type { PartResult } from './client-loop.js'
-import { addMeasured, histogramOfAll, latenciesOf, type Measured, newMeasured } from './measured.js'
+import type { HistogramLog } from './histogram-log.js'
+import {
+  addMeasured,
+  distributionOf,
+  type EncodedHistogram,
+  histogramOfAll,
+  latenciesOf,
+  type Measured,
+  newMeasured,
+} from './measured.js'
 import type { OnRow, Part } from './options.js'
 import type { LoadReport, Row } from './report.js'
 import { judgeServiceLevel, type ServiceLevel, type ServiceLevelResult } from './service-level.js'
+import type { Steps } from './steps.js'
+import { busyMax, isLate } from './verdict.js'
 
 type MeasuredReport = Omit<
   LoadReport,
   | 'target'
   | 'workload'
+  | 'parameters'
   | 'note'
   | 'seed'
   | 'threads'
@@ -20,12 +32,17 @@ type MeasuredReport = Omit<
   | 'keys'
   | 'events'
   | 'check'
+  | 'bucket'
+  | 'hitRatio'
+  | 'verdict'
   | 'problems'
+  | 'warnings'
 >
 
 /** A second that not all clients have reported yet. */
 interface OpenSecond {
   readonly measured: Measured
+  readonly encoded: EncodedHistogram[]
   reports: number
   ms: Millis
 }
@@ -42,31 +59,44 @@ export class Totals {
   private readonly onRow: OnRow
   private clientMicros = 0
   private unsent = 0
+  private queued = 0
+  private readonly steps: Steps | undefined
+  private readonly log: HistogramLog | undefined
+  /** The last second of each client that has finished the current part. */
+  private lastSeconds: number[] = []
   /** The CPU time of the process, from the first to the last measured second of each part. */
   private processMicros = 0
   private lastUsage = process.cpuUsage()
   private readonly open = new Map<number, OpenSecond>()
 
-  constructor(clients: number, onRow: OnRow) {
+  constructor(clients: number, onRow: OnRow, steps?: Steps, log?: HistogramLog) {
+    this.steps = steps
+    this.log = log
     this.clients = clients
     this.onRow = onRow
   }
 
   begin({ untilMs }: Part): void {
     this.seconds = Math.ceil(untilMs / 1000)
+    this.lastSeconds = []
     this.lastUsage = process.cpuUsage()
   }
 
   add(second: number, ms: Millis, measured: Measured): void {
     let open = this.open.get(second)
     if (open === undefined) {
-      open = { measured: newMeasured(), reports: 0, ms: 0 }
+      open = { measured: newMeasured(), encoded: [], reports: 0, ms: 0 }
       this.open.set(second, open)
     }
     addMeasured(open.measured, measured)
     open.ms = Math.max(open.ms, ms)
     open.reports++
-    if (open.reports === this.clients) this.close(second, open)
+    open.encoded.push(...measured.encoded)
+    for (const [each, pending] of this.open) {
+      const finished = this.lastSeconds.filter((last) => last < each).length
+      if (pending.reports + finished < this.clients) break
+      this.close(each, pending)
+    }
   }
 
   /** Closes the seconds that are still open because some clients stopped earlier than others. */
@@ -74,7 +104,10 @@ export class Totals {
     for (const [second, open] of [...this.open].sort(([a], [b]) => a - b)) this.close(second, open)
   }
 
-  addResult({ micros, unsent }: PartResult): void {
+  addResult({ micros, unsent, queued, steps, lastSecond }: PartResult): void {
+    this.lastSeconds.push(lastSecond)
+    this.steps?.add(steps)
+    this.queued += queued
     this.clientMicros += micros
     this.unsent += unsent
   }
@@ -90,16 +123,22 @@ export class Totals {
     const succeeded = rows.reduce((total, row) => total + row.latencies.count, 0)
     const seconds = ms / 1000
     const perSecond = ms === 0 ? 0 : succeeded / seconds
-    return {
+    const busy = ms === 0 ? 0 : rows.reduce((total, row) => total + row.busy * row.ms, 0) / ms
+    const steps = this.steps?.report(rows)
+    const report = {
       seconds,
       operations,
       failed,
       perSecond,
+      failedByType: sum.failed,
       errors: sum.errors,
+      errorExamples: sum.errorExamples,
       latencies: { ...Object.fromEntries(kinds), all },
+      distribution: distributionOf(histogram),
       failures: sum.failures && latenciesOf(sum.failures),
       lateness: sum.lateness && latenciesOf(sum.lateness),
       unsent: this.unsent,
+      queued: this.queued,
       versions: sum.versions,
       wrong: sum.wrong,
       wrongExamples: sum.wrongExamples,
@@ -108,8 +147,11 @@ export class Totals {
         process: this.processMicros / Math.max(1, operations),
       },
       rows,
+      steps,
       sla: levels.map((level) => this.judge(level, histogram, perSecond, seconds)),
     }
+    const isSaturated = busy >= busyMax || steps?.some((step) => step.busy >= busyMax)
+    return { ...report, generator: { busy, isBottleneck: isSaturated || isLate(report) } }
   }
 
   /**
@@ -133,20 +175,23 @@ export class Totals {
     return judgeServiceLevel(level, own, failed + Math.round(unsent * share), rate, seconds)
   }
 
-  private close(second: number, { measured, ms }: OpenSecond): void {
+  private close(second: number, { measured, encoded, ms }: OpenSecond): void {
     this.open.delete(second)
     const { user, system } = process.cpuUsage(this.lastUsage)
     this.lastUsage = process.cpuUsage()
     if (second >= 0 && second < this.seconds) this.processMicros += user + system
-    if (second >= 0) addMeasured(this.sum, measured)
+    if (second >= 0) {
+      addMeasured(this.sum, measured)
+      this.log?.append(second, ms, encoded)
+    }
     if (second >= this.seconds) return
     const histogram = histogramOfAll(measured)
     const latencies = latenciesOf(histogram)
     const failed = measured.failures?.count ?? 0
     const { count } = latencies
-    const { versions } = measured
+    const { versions, busy } = measured
     const perSecond = (count * 1000) / ms
-    const row: Row = { second, ms, operations: count + failed, failed, perSecond, latencies, versions }
+    const row: Row = { second, ms, operations: count + failed, failed, perSecond, latencies, versions, busy }
     if (second >= 0) this.rows.push(row)
     this.onRow(row, histogram)
   }

@@ -1,12 +1,14 @@
-// Finds a built-in workload by name, or loads a workload from the user's module.
+// Finds a built-in workload by name, or loads a workload from a YCSB file or the user's module.
 
 import { pathToFileURL } from 'node:url'
 import { closest } from '../../base/closest.js'
 import { RingspunError } from '../../base/errors.js'
-import type { WorkloadKind } from './workload.js'
+import type { AnyWorkload, Workload, WorkloadKind, WorkloadSettings } from './workload.js'
 import { cache, diurnal, facebook, hotKey } from './workloads/cache.js'
+import { makeCommands, type Template } from './workloads/commands.js'
 import { cart, catalogue, session } from './workloads/services.js'
 import { ycsb } from './workloads/ycsb.js'
+import { readYcsbFile, type YcsbFile } from './workloads/ycsb-file.js'
 
 export const workloadDefault = 'ycsb-a'
 
@@ -14,10 +16,10 @@ type Parameters = Readonly<Record<string, string | number>>
 
 /** Splits a string such as `cart:robots=0.1,users=50` into the workload and its parameters. */
 export function parseWorkload(text: string): { workload: string; parameters: Parameters } {
-  const [, workload = text, list = ''] = /^(.*?):([a-z][\w-]*(?:[=,].*)?)$/i.exec(text) ?? []
+  const [, workload = text, list = ''] = /^(.*?):([a-z][\w-]*(?:(?:\.\w+)?[=,].*)?)$/i.exec(text) ?? []
   const parameters: Record<string, string> = {}
   for (const pair of list === '' ? [] : list.split(',')) {
-    const [, name, value] = /^([\w-]+)=(.*)$/.exec(pair) ?? []
+    const [, name, value] = /^([\w.-]+)=(.*)$/.exec(pair) ?? []
     if (name === undefined || value === undefined) {
       const reason = `the workload ${text}: ${JSON.stringify(pair)} is not PARAMETER=VALUE`
       throw new RingspunError('option-invalid', reason, { option: 'workload' })
@@ -27,8 +29,26 @@ export function parseWorkload(text: string): { workload: string; parameters: Par
   return { workload, parameters }
 }
 
-/** `source` is the name of a built-in workload, or the path of a module that exports `workload`. */
+/** Creates one client's workload. Command templates take the place of `source`. */
+export async function makeWorkload(
+  source: string | Workload | WorkloadKind,
+  templates: readonly Template[],
+  settings: WorkloadSettings,
+): Promise<AnyWorkload> {
+  if (templates.length > 0) return makeCommands(settings, templates)
+  const found = typeof source === 'string' ? await findWorkload(source, settings.parameters) : source
+  return 'make' in found ? found.make(settings) : found
+}
+
+/** A built-in workload takes precedence over a file of the same name. */
+export function findYcsbFile(source: string, parameters: Parameters): YcsbFile | undefined {
+  return Object.hasOwn(workloads, source) ? undefined : readYcsbFile(source, parameters)
+}
+
+/** `source` is a built-in workload's name, or the path of a YCSB file or a module that exports `workload`. */
 export async function findWorkload(source: string, parameters: Parameters): Promise<WorkloadKind> {
+  const file = findYcsbFile(source, parameters)
+  if (file !== undefined) return file.kind
   const kind = /[./\\]/.test(source) ? await load(source) : named(source)
   checkParameters(source, kind, parameters)
   return kind

@@ -34,11 +34,32 @@ export type Operation =
       readonly ttl?: Millis
     }
 
+/** An arbitrary Redis command, which only the workload for command templates draws. */
+export class Command {
+  readonly type = 'command'
+  /** The name of the command's row in the results. */
+  readonly name: string
+  readonly words: readonly (string | Uint8Array)[]
+  /** The positions of the words that are keys of the run, and get its prefix. */
+  readonly keysAt: readonly number[]
+
+  constructor(name: string, words: readonly (string | Uint8Array)[], keysAt: readonly number[]) {
+    this.name = name
+    this.words = words
+    this.keysAt = keysAt
+  }
+}
+
+/** A workload as the client sees it, which may also draw commands. */
+export interface AnyWorkload extends Omit<Workload, 'draw'> {
+  draw(moment: Moment): Operation | Command
+}
+
 /** The position in the run at which an operation is drawn. */
 export interface Moment {
   /** The time since the start of the run, in milliseconds. */
   readonly elapsedMs: Millis
-  /** The duration of the whole run, in milliseconds. */
+  /** The duration of the whole run in milliseconds, or an estimate if a number of requests ends the run. */
   readonly durationMs: Millis
 }
 
@@ -77,9 +98,13 @@ export interface Workload {
   /**
    * Set this if the workload does not read its values. The generator may then replace the last 8 bytes of any
    * value of at least 16 bytes with a mark that identifies the write. This lets the verification distinguish
-   * writes of equal values, without checksums. Ignored if `contains` is defined.
+   * writes of equal values, and old values from corrupt ones. Ignored if `contains` is defined.
    */
   readonly marks?: boolean
+  /** Set this if the workload uses the target as a cache, so that the report gives its hit ratio. */
+  readonly isCache?: boolean
+  /** The number of operations in this client's share of a trace, after which `onePass` ends the run. */
+  readonly length?: number
   /** The bucket properties for a cluster target. Other targets ignore them. */
   readonly bucket?: Partial<BucketProperties>
   /**

@@ -1,32 +1,54 @@
-// Tests the check that no acknowledged write is missing. It must find the writes that a faulty target drops,
+// Tests the check of reads against acknowledged writes. It must find the writes that a faulty target drops,
 // and never blame a correct target.
 
+import assert from 'node:assert/strict'
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
 import { Client } from '../../../src/lab/load/client.js'
-import { checkLedgers } from '../../../src/lab/load/ledger/check-all.js'
-import {
-  deleteMark,
-  faultOf,
-  isCheckable,
-  Ledger,
-  Marker,
-  markOf,
-  mergedReport,
-} from '../../../src/lab/load/ledger/ledger.js'
+import { combineFindings } from '../../../src/lab/load/ledger/check-all.js'
+import { createLedgerMemory, KeyTable } from '../../../src/lab/load/ledger/key-table.js'
+import { Ledger, Tally, Ticket } from '../../../src/lab/load/ledger/ledger.js'
+import { Marker } from '../../../src/lab/load/ledger/marks.js'
+import { checkLoadOptions } from '../../../src/lab/load/options.js'
 import { seeds } from '../../support/runs.js'
 
 const never = Number.POSITIVE_INFINITY
-const write = (key) => ({ type: 'put', key, value: Buffer.alloc(20) })
+const strict = {
+  consistency: 'linearizable',
+  keepsSiblings: false,
+  clockToleranceMs: 0,
+  evicts: true,
+  settleMs: 0,
+}
+const calm = { evictions: 0, wasDegraded: false, wallShiftMs: 0 }
+
+function ledgersOf(memory = createLedgerMemory(1, 128), guarantees = strict) {
+  return [0, 1, 2].map(
+    (client) => new Ledger(new KeyTable(memory, true), new Marker(client, 3, true), guarantees),
+  )
+}
+
+function put(ledger, began, ended, { key = 'key', ttl, outcome = 'acknowledged' } = {}) {
+  const ticket = new Ticket()
+  const value = Buffer.from(ledger.startPut(ticket, key, Buffer.alloc(20), ttl, began))
+  ledger.endWrite(ticket, outcome, ended)
+  return value
+}
+
+function read(ledger, values, at, key = 'key') {
+  const ticket = new Ticket()
+  ledger.startRead(ticket, key, at)
+  return ledger.endRead(ticket, key, values, at + 1)
+}
 
 describe('marks', () => {
   it('identify each write, and leave the buffer of the workload unchanged', () => {
     const value = Buffer.from('a value of the workload')
-    const [one, other] = [new Marker(1, true), new Marker(700, true)]
+    const [one, other] = [new Marker(1, 64, true), new Marker(63, 64, true)]
     const marks = [one, one, other].map((marker) => {
-      const marked = marker.mark(value)
+      const marked = Buffer.from(marker.mark(7, value))
       expect(marked).toHaveLength(value.length)
-      expect(markOf(marked, true)).toBe(marker.last)
+      expect(one.fingerprintOf(7, marked)).toBe(marker.last)
       return marker.last
     })
     expect(new Set(marks).size).toBe(3)
@@ -34,118 +56,198 @@ describe('marks', () => {
   })
 
   it('are checksums for values that are too short to hold a mark', () => {
-    const short = new Marker(1, true)
-    expect(short.mark(Buffer.from('ab'))).toEqual(Buffer.from('ab'))
-    expect(markOf(Buffer.from('ab'), true)).toBe(short.last)
-    expect(markOf(Buffer.from('ac'), true)).not.toBe(short.last)
+    const short = new Marker(0, 1, true)
+    expect(short.mark(7, Buffer.from('ab'))).toEqual(Buffer.from('ab'))
+    expect(short.fingerprintOf(7, Buffer.from('ab'))).toBe(short.last)
+    expect(short.fingerprintOf(7, Buffer.from('ac'))).not.toBe(short.last)
+  })
+
+  it.each([16, 17, 35, 1002, 16_385])('cover the key and every one of %i bytes', (length) => {
+    const marker = new Marker(0, 1, true)
+    const value = Buffer.from(marker.mark(7, Buffer.alloc(length)))
+    const isCorrupt = (keyHash) => marker.isCorrupt(value, marker.fingerprintOf(keyHash, value))
+    expect([isCorrupt(7), isCorrupt(8)]).toEqual([false, true])
+    for (let at = 0; at < length; at++) {
+      value[at] ^= 1 << (at % 8)
+      assert(isCorrupt(7), `byte ${at}`)
+      value[at] ^= 1 << (at % 8)
+    }
   })
 })
 
-/**
- * Generates a history in which clients write, delete and let values expire at overlapping times. Some writes
- * get no response, and take effect late or never. The write that takes effect last wins. Returns the key's
- * record in the ledger, and the writes that took effect, in order.
- */
-function history(seed, most = 12) {
-  const random = seededRandom(seed)
-  const ledgers = [new Ledger(false), new Ledger(false), new Ledger(false)]
-  const writes = Array.from({ length: 1 + randomBelow(random, most) }, (_, number) => {
-    const began = random() * 300
-    const ended = began + random() * 60
-    const isUncertain = random() < 0.15
-    const isDelete = random() < 0.2
-    const happens = isUncertain ? began + random() * 500 : began + random() * (ended - began)
-    return {
-      began,
-      ended: isUncertain ? never : ended,
-      // The clocks of two threads may count the same millisecond differently.
-      stamp: isUncertain && random() < 0.5 ? -1 : happens + random(),
-      mark: isDelete ? deleteMark : number + 1,
-      ttl: !isDelete && random() < 0.2 ? random() * 1000 : undefined,
-      client: randomBelow(random, 3),
-    }
-  })
-  const order = [...writes].sort((a, b) => Math.min(a.ended, 900) - Math.min(b.ended, 900))
-  for (const { client, mark, ttl, began, ended } of order) {
-    ledgers[client].note('key', mark, ttl, began, ended, write('key'))
-  }
-  const record = mergedReport(ledgers.map((ledger) => ledger.report())).keys.get('key')
-  const stored = writes.filter(({ stamp }) => stamp >= 0).sort((a, b) => a.stamp - b.stamp)
-  return { record, stored }
+interface Write {
+  began: number
+  ended: number
+  outcome: string
+  expires: number
+  value?: Buffer
 }
 
-const marksAt = (last, at) =>
-  last === undefined || last.mark === deleteMark || (last.ttl !== undefined && last.began + last.ttl <= at)
-    ? []
-    : [last.mark]
+/**
+ * Runs a history in which three clients read, write and delete one key at overlapping times. Some writes are
+ * refused, and some get no response and take effect late or never. A correct target also evicts. A faulty one
+ * returns any value, and each verdict is compared with a search through all writes.
+ */
+function checkHistory(seed, most, isFaulty) {
+  const random = seededRandom(seed)
+  const ledgers = ledgersOf()
+  const [steps, writes] = [[], []]
+  let stored: Write | undefined
+  let evictions = 0
+  const addRead = (ledger, ticket, began, happens, ended) => {
+    let found: Write | undefined
+    steps.push([began, () => ledger.startRead(ticket, 'key', began)])
+    const look = () => {
+      if (isFaulty)
+        found = writes.filter(({ value }) => value).sort((a, b) => b.began - a.began)[
+          randomBelow(random, 1 + most / 4)
+        ]
+      else found = stored?.expires > happens ? stored : undefined
+    }
+    const end = () => {
+      if (isFaulty && found === undefined) return ledger.cancelRead(ticket)
+      const anomaly = ledger.endRead(ticket, 'key', found?.value ? [found.value] : [], ended)
+      if (!isFaulty)
+        return assert(anomaly === undefined || (anomaly === 'missing' && evictions > 0), `seed ${seed}`)
+      const acknowledged = writes.filter((each) => each.outcome === 'acknowledged' && each.ended < began)
+      const isReplaced =
+        found.outcome === 'acknowledged' && acknowledged.some((each) => each.began > found.ended)
+      const isRefused = found.outcome === 'refused' && found.ended < ended
+      assert.equal(anomaly, isReplaced || isRefused ? 'older' : undefined, `seed ${seed}`)
+    }
+    steps.push([happens, look], [ended, end])
+  }
+  const addWrite = (ledger, ticket, began, happens, ended) => {
+    const outcome = ['refused', 'indeterminate'][randomBelow(random, 12)] ?? 'acknowledged'
+    const ttl = random() < 0.1 ? random() * 100 : undefined
+    const write = { began, ended, outcome, expires: happens + (ttl ?? never) }
+    const start = () => {
+      if (random() < 0.1) ledger.startDelete(ticket, 'key', began)
+      else write.value = Buffer.from(ledger.startPut(ticket, 'key', Buffer.alloc(20), ttl, began))
+    }
+    const apply = () => {
+      if (outcome !== 'refused') stored = write
+    }
+    writes.push(write)
+    const delay = outcome === 'indeterminate' ? random() * 500 : 0
+    steps.push(
+      [began, start],
+      [happens + delay, apply],
+      [ended, () => ledger.endWrite(ticket, outcome, ended)],
+    )
+  }
+  const evict = () => {
+    if (stored?.value) evictions++
+    stored = undefined
+  }
+  for (let left = 1 + randomBelow(random, most); left > 0; left--) {
+    const began = 10 + random() * 300
+    const ms = 0.01 + random() ** 3 * 100
+    const add = random() < 0.5 ? addRead : addWrite
+    add(ledgers[randomBelow(random, 3)], new Ticket(), began, began + random() * ms, began + ms)
+    if (seed % 2 === 0 && random() < 0.1) steps.push([began, evict])
+  }
+  for (const [, step] of steps.sort(([a], [b]) => a - b)) step()
+  assert(ledgers.reduce((sum, { tally }) => sum + tally.disappearances, 0) <= evictions, `seed ${seed}`)
+}
 
 describe('the record of a key', () => {
   it('never blames a target that keeps the last write', () => {
-    for (const seed of seeds(1, 20_000)) {
-      const { record, stored } = history(seed)
-      expect(faultOf(record, marksAt(stored.at(-1), 1000), 1000), `seed ${seed}`).toBeUndefined()
-    }
+    for (const seed of seeds(1, 20_000)) checkHistory(seed, 24, false)
   })
 
   it('never blames a correct target, even for a heavily contended key', () => {
-    for (const seed of seeds(1, 1_000)) {
-      const { record, stored } = history(seed, 600)
-      expect(faultOf(record, marksAt(stored.at(-1), 1000), 1000), `seed ${seed}`).toBeUndefined()
-    }
+    for (const seed of seeds(1, 1_000)) checkHistory(seed, 1200, false)
   })
 
-  it('becomes checkable again after a burst of concurrent writes', () => {
-    const ledger = new Ledger(false)
-    for (let mark = 1; mark <= 100; mark++) ledger.note('key', mark, undefined, 50, 100 + mark, write('key'))
-    const record = ledger.report().keys.get('key')
-    expect(isCheckable(record)).toBe(false)
-    expect(faultOf(record, [1], 300)).toBeUndefined()
-    expect(faultOf(record, [], 300)).toMatch(/missing/)
-    ledger.note('key', 101, undefined, 5000, 5001, write('key'))
-    expect(isCheckable(record)).toBe(true)
-    expect(faultOf(record, [101], 9000)).toBeUndefined()
-    expect(faultOf(record, [100], 9000)).toMatch(/value older/)
-    expect(faultOf(record, [], 9000)).toMatch(/missing/)
+  it('rejects exactly the reads that a search through all writes rejects', () => {
+    for (const seed of seeds(1, 2_000)) checkHistory(seed, 100, true)
+  })
+
+  it('stays checkable during and after a burst of concurrent writes', () => {
+    const [ledger] = ledgersOf()
+    const before = put(ledger, 10, 20)
+    const burst = Array.from({ length: 100 }, (_, at) => put(ledger, 50, 100 + at))
+    expect(read(ledger, [burst[0]], 300)).toBeUndefined()
+    expect(read(ledger, [before], 300)).toBe('older')
+    expect(read(ledger, [put(ledger, 5000, 5001)], 9000)).toBeUndefined()
+    expect(read(ledger, [burst[99]], 9000)).toBe('older')
+    expect(read(ledger, [], 9000)).toBe('missing')
   })
 
   it('detects a dropped write that no other write could have replaced', () => {
-    const ledger = new Ledger(false)
-    ledger.note('key', 1, undefined, 0, 10, write('key'))
-    ledger.note('key', 2, undefined, 100, 110, write('key'))
-    const record = ledger.report().keys.get('key')
-    expect(faultOf(record, [2], 200)).toBeUndefined()
-    expect(faultOf(record, [1], 200)).toMatch(/value older/)
-    expect(faultOf(record, [], 200)).toMatch(/missing/)
-    // After this indeterminate delete, the key may be absent.
-    ledger.note('key', deleteMark, undefined, 150, never, write('key'))
-    expect(faultOf(record, [], 200)).toBeUndefined()
+    const [one, other, reader] = ledgersOf()
+    const [first, second] = [put(one, 1, 10), put(other, 100, 110)]
+    expect(read(reader, [second], 200)).toBeUndefined()
+    expect(read(reader, [first], 200)).toBe('older')
+    expect(read(reader, [], 200)).toBe('missing')
+    expect(read(reader, [second], 210)).toBe('reappeared')
+    // While this delete has no response, the key may be absent.
+    one.startDelete(new Ticket(), 'key', 250)
+    expect(read(reader, [], 300)).toBeUndefined()
+  })
+
+  it('lets the earlier of two nearly simultaneous writes win if clocks order them', () => {
+    const [ledger] = ledgersOf(undefined, { ...strict, clockToleranceMs: 5 })
+    const values = [put(ledger, 10, 11), put(ledger, 20, 21), put(ledger, 22, 23)]
+    expect(values.map((value) => read(ledger, [value], 50))).toEqual(['older', undefined, undefined])
   })
 
   it('expects a value until it expires', () => {
-    const ledger = new Ledger(false)
-    ledger.note('key', 1, 500, 0, 10, write('key'))
-    const record = ledger.report().keys.get('key')
-    expect(faultOf(record, [], 100)).toMatch(/missing/)
-    expect(faultOf(record, [], 600)).toBeUndefined()
+    const [ledger] = ledgersOf()
+    put(ledger, 1, 10, { ttl: 500 })
+    expect(read(ledger, [], 100)).toBe('missing')
+    expect(read(ledger, [], 600)).toBeUndefined()
   })
 })
 
 describe('the ledger', () => {
-  it('samples the same subset of keys in every client when there are too many', () => {
-    const ledgers = [new Ledger(false), new Ledger(false)]
-    for (let at = 0; at < 250_000; at++) {
-      for (const ledger of at < 90_000 ? ledgers : ledgers.slice(0, 1)) {
-        ledger.note(`key${at}`, at + 1, undefined, 0, 1, write(`key${at}`))
-      }
-    }
-    const [large, small] = ledgers.map((ledger) => ledger.report())
-    expect(large.keys.size).toBeGreaterThan(40_000)
-    expect(large.keys.size).toBeLessThanOrEqual(100_000)
-    expect(small.keys.size).toBe(90_000)
-    const all = mergedReport([large, small])
-    expect(all).toMatchObject({ writes: 340_000, mask: large.mask })
-    expect([...all.keys.keys()].sort()).toEqual([...large.keys.keys()].sort())
+  it.each([100, 1000])('tracks the same subset of 1000 keys in every client if it expects %i', (expected) => {
+    const [writer, reader] = ledgersOf(createLedgerMemory(expected, 128))
+    const keys = Array.from({ length: 1000 }, (_, at) => `key${at}`)
+    const [first] = keys.map((key) => put(writer, 1, 2, { key }))
+    expect(writer.ownKeys.length).toBeGreaterThan(80)
+    expect(writer.ownKeys.length).toBeLessThanOrEqual(128)
+    expect(keys.filter((key) => read(reader, [], 10, key) === 'missing')).toEqual(writer.ownKeys)
+    expect(keys.filter((key) => read(reader, [first], 10, key) === 'corrupt')).toHaveLength(999)
   })
+
+  it('reuses its memory while reads overlap, and stops checking a key only if the memory runs out', () => {
+    const [ledger] = ledgersOf()
+    const readers = [new Ticket(), new Ticket()]
+    for (let time = 1; time < 10_000; time++) {
+      ledger.startRead(readers[time % 2], 'key', time)
+      put(ledger, time, time + 0.5)
+      ledger.cancelRead(readers[1 - (time % 2)])
+    }
+    expect(ledger.historyOf('key').isCrowded).toBe(false)
+    const values = Array.from({ length: 2000 }, () =>
+      put(ledger, 20_000, 20_001, { outcome: 'indeterminate' }),
+    )
+    expect(read(ledger, [values.at(-1)], 30_000)).toBeUndefined()
+    expect(ledger.historyOf('key').isCrowded).toBe(true)
+  })
+})
+
+it.each([
+  ['older', 'seen', { consistency: 'linearizable' }, { wasDegraded: true, evictions: 9, wallShiftMs: 99 }, 2],
+  ['older', 'seen', { consistency: 'quorum' }, {}, 2],
+  ['older', 'seen', { consistency: 'quorum' }, { wasDegraded: true }, 0],
+  ['older', 'seen', { consistency: 'eventual' }, {}, 0],
+  ['older', 'persistent', { consistency: 'eventual' }, { evictions: 9 }, 2],
+  ['older', 'persistent', { clockToleranceMs: 5 }, { wallShiftMs: 99 }, 0],
+  ['corrupt', 'seen', { consistency: 'eventual' }, { evictions: 9 }, 2],
+  ['missing', 'seen', {}, { evictions: 1 }, 1],
+  ['missing', 'seen', {}, { evictions: 2 }, 0],
+  ['missing', 'seen', { evicts: false }, { evictions: 2 }, 2],
+])('of two keys that are %s (%s) on %j with %j, %i count as lost', (kind, when, promises, events, lost) => {
+  const findings = {
+    tally: new Tally(),
+    seen: [],
+    persistent: [],
+    [when]: ['a', 'b'].map((key) => ({ key, kind })),
+  }
+  expect(combineFindings([findings], { ...strict, ...promises }, { ...calm, ...events }).lost).toBe(lost)
 })
 
 /**
@@ -154,19 +256,16 @@ describe('the ledger', () => {
  */
 function connectionTo(store, drops = () => false) {
   return {
-    keepsSiblings: false,
+    guarantees: strict,
     stores: true,
-    evicts: false,
-    settleMs: 0,
-    get: (key) => ({ values: store.has(key) ? [store.get(key)] : [] }),
-    put: async (key, value) => {
+    get: (key, receiver) => receiver.resolve({ values: store.has(key) ? [store.get(key)] : [] }),
+    put: async (key, value, _ttl, _context, receiver) => {
       const copy = Buffer.from(value)
       await null
       if (!drops(key)) store.set(key, copy)
+      receiver.resolve()
     },
-    delete: async (key) => {
-      store.delete(key)
-    },
+    delete: (key, receiver) => receiver.resolve(store.delete(key)),
     scan: () => undefined,
     cleanUp: async () => store.clear(),
     close: async () => {},
@@ -183,15 +282,8 @@ async function runUntil(client, isDone) {
 }
 
 async function lostBy(drops, connect = connectionTo) {
-  const settings = {
-    seed: 3,
-    clients: 2,
-    keys: 100,
-    parameters: {},
-    inFlight: 8,
-    bucket: {},
-    durationMs: 100,
-  }
+  const settings = checkLoadOptions({ target: 'empty:', seed: 3, threads: 2, keys: 100, inFlight: 8 }).client
+  const memory = createLedgerMemory(100, 4096)
   const store = new Map()
   const value = Buffer.alloc(40, 'x')
   const drawn = [0, 0]
@@ -200,6 +292,7 @@ async function lostBy(drops, connect = connectionTo) {
       new Client({
         client,
         settings,
+        memory,
         makeWorkload: ({ random, keys }) => ({
           marks: true,
           initial: (index) => ({ key: `key${index}`, value }),
@@ -218,7 +311,8 @@ async function lostBy(drops, connect = connectionTo) {
   )
   for (const client of clients) await client.prepare()
   await Promise.all(clients.map((client, at) => runUntil(client, () => drawn[at] >= 10_000)))
-  return checkLedgers(clients, { evictions: 0, wallShiftMs: 0 })
+  const findings = await Promise.all(clients.map((client) => client.check(false)))
+  return combineFindings(findings, connect(store).guarantees, calm)
 }
 
 describe('a run', () => {
@@ -246,28 +340,22 @@ describe('a run', () => {
   it('reads all replicas before it blames a target that normally reads only one', async () => {
     const stale = (store) => ({
       ...connectionTo(store),
-      settleMs: 500,
-      get: () => ({ values: [] }),
+      guarantees: { ...strict, consistency: 'eventual', settleMs: 500 },
+      get: (_key, receiver) => receiver.resolve({ values: [] }),
       getFromAll: async (key) => ({ values: store.has(key) ? [store.get(key)] : [] }),
     })
     expect(await lostBy(() => false, stale)).toMatchObject({ keys: 100, lost: 0, uncertain: 0 })
   })
 
   it('counts an update that a concurrent writer has overwritten', async () => {
-    const settings = {
-      seed: 3,
-      clients: 1,
-      keys: 1,
-      parameters: {},
-      inFlight: 4,
-      bucket: {},
-      durationMs: 200,
-    }
+    const settings = checkLoadOptions({ target: 'empty:', seed: 3, keys: 1, inFlight: 4 }).client
+    const memory = createLedgerMemory(1, 128)
     const store = new Map()
     let number = 0
     const client = new Client({
       client: 0,
       settings,
+      memory,
       makeWorkload: () => ({
         draw: () => {
           if (number === 200) return { type: 'get', key: 'all' }
@@ -280,7 +368,7 @@ describe('a run', () => {
     })
     await client.prepare()
     await runUntil(client, () => number === 200)
-    const found = await checkLedgers([client], { evictions: 0, wallShiftMs: 0 })
+    const found = combineFindings([await client.check(false)], strict, calm)
     expect(found).toMatchObject({ lost: 0, uncertain: 0, overwritten: 1, examples: [] })
   })
 })

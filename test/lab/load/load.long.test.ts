@@ -4,15 +4,14 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { runByTurns, runLoad } from '../../../dist/lab/load/index.js'
-import { ReplyReader } from '../../../dist/server/resp/reply-reader.js'
 import { Connection, expectRefused, ringspun, serve, temporary } from '../../cli/helpers.js'
 import { keysLeft, openCluster } from '../../runtime/threads/cluster-helpers.js'
+import { startMock } from './mock-server.js'
 
 const short = { seconds: 1, warmUpSeconds: 0.2, keys: 500 }
 
@@ -31,6 +30,7 @@ describe('a cluster', () => {
     expect(report).toMatchObject({
       workload: 'ycsb-a',
       threads: 2,
+      verdict: 'passed',
       problems: [],
       check: { lost: 0, uncertain: 0 },
     })
@@ -42,6 +42,16 @@ describe('a cluster', () => {
     expect(await keysLeft(cluster)).toBe(0)
     // The report is plain data.
     expect(structuredClone(report)).toEqual(report)
+  })
+
+  test('gives each run a bucket with the properties that it asked for', async () => {
+    const target = await openCluster({ nodes: 3 })
+    for (const bucket of [{ exact: true }, { memory: 2 ** 21 }, { indexes: { byName: ['name'] } }, {}]) {
+      const report = await runLoad({ target, bucket, keys: 20, requests: 200 })
+      const { exact, memory, indexes } = report.bucket
+      expect({ exact, memory, indexes }).toEqual(bucket)
+      expect(report.verdict).toBe('passed')
+    }
   })
 
   test('receives every request that is due, and the versions of concurrent writers are counted', async () => {
@@ -140,20 +150,7 @@ describe('a server on loopback', () => {
   })
 
   test('that exits during the run fails the check, but still yields a report', async () => {
-    const sockets = new Set()
-    const server = createServer((socket) => {
-      sockets.add(socket)
-      const reader = new ReplyReader(([name]) => socket.write(String(name) === 'GET' ? '$-1\r\n' : '+OK\r\n'))
-      socket.on('data', (chunk) => reader.push(chunk))
-      socket.on('error', () => {})
-    })
-    await once(server.listen(0, '127.0.0.1'), 'listening')
-    const end = () => {
-      server.close()
-      for (const socket of sockets) socket.destroy()
-    }
-    onTestFinished(end)
-    const target = `redis://127.0.0.1:${server.address().port}`
+    const { target, end } = await startMock()
     const options = { target, workload: 'cart', seconds: 60, warmUpSeconds: 0, keys: 50 }
     // The server exits once operations have succeeded, and the run stops once others have failed.
     const enough = new AbortController()
@@ -270,6 +267,19 @@ describe('the command', () => {
     const connection = await Connection.open(serving.port)
     expect(await connection.say('DBSIZE')).toBe(0)
     await serving.end('SIGTERM')
+  })
+
+  test('exits with status 2 if nothing was verified, and compares that run with the next', () => {
+    const [json, html] = ['before.json', 'report.html'].map((name) => join(temporary(), name))
+    const before = ringspun('load', '--no-verify', '--requests', '100', '--keys', '10', '--json')
+    expect(before.status).toBe(2)
+    expect(JSON.parse(before.stdout)).toMatchObject({ holds: false, verdict: 'not-verified' })
+    writeFileSync(json, before.stdout)
+    expect(
+      ringspun('load', '--target', 'empty:', '--requests', '100', '--compare', json, '--html', html).status,
+    ).toBe(0)
+    expect(readFileSync(html, 'utf8')).toMatch(/A: ycsb-a on cluster:.*B: ycsb-a on empty:.*B \/ A/s)
+    expectRefused(run('--compare', html, '--html', html), 64, /is not the output of/)
   })
 
   test('exits with status 1 if a service level is missed, and with 64 for invalid options', () => {

@@ -44,6 +44,22 @@ describe.each(Object.keys(workloads))('%s', (name) => {
     }
   })
 
+  it('takes the share of reads, the key distribution and the value sizes as parameters', async () => {
+    const quiet = { catalogue: { refreshes: 0 }, 'hot-key': { share: 0 } }[name]
+    const drawnWith = async (keys: string) =>
+      drawn(await make(name, { ...quiet, reads: 0.25, keys, exponent: 3, size: '300:3/400..410' }), 3000)
+    const [even, skewed] = [await drawnWith('uniform'), await drawnWith('zipf')]
+    expect(shareOf(even, ({ type }) => type === 'put' || type === 'update')).toBeCloseTo(0.75, 1)
+    const sizes = even.flatMap((each) =>
+      each.type === 'put' ? each.value.length : each.type === 'update' ? each.change([]).length : [],
+    )
+    expect(sizes.filter((size) => size === 300).length / sizes.length).toBeCloseTo(0.75, 1)
+    expect([new Set(sizes).size, Math.max(...sizes)]).toEqual([12, 410])
+    // Scans and inserts choose no existing key.
+    if (name !== 'ycsb-e')
+      expect(new Set(skewed.map(keyOf)).size).toBeLessThan(new Set(even.map(keyOf)).size - 200)
+  })
+
   it('gives each initial key a distinct name', async () => {
     const { initial } = await make(name)
     if (initial === undefined) return
@@ -80,6 +96,8 @@ describe('invalid parameters', () => {
     ['cart', { robots: 'many' }, 'robots of workload cart must be a number from 0 to 1, got "many"'],
     ['cart', { robots: '' }, 'robots of workload cart must be a number from 0 to 1, got ""'],
     ['cart', { writers: '2.5' }, 'writers of workload cart must be an integer from 2 to 1000, got "2.5"'],
+    ['ycsb-a', { size: '9..5' }, /^size of workload ycsb-a must be a size from 1 to/],
+    ['session', { reads: 1, writes: 1 }, /give only one of them/],
     ['session', { keys: 'zip' }, /^keys of workload session must be one of scrambled-zipf, zipf, /],
   ])('are refused: %s %j', async (name, parameters, message) => {
     await expect(make(name, parameters as Record<string, string>)).rejects.toThrow(message)
@@ -197,6 +215,9 @@ describe('the cache workload', () => {
       { type: 'delete' },
       { type: 'fill' },
     ])
-    expect(workload.note).toBe('1 values are larger than 1048576 bytes, and are truncated to that size')
+    expect(workload.note?.split('\n')).toEqual([
+      expect.stringContaining('key column "key"'),
+      '1 values are larger than 1048576 bytes, and are truncated to that size',
+    ])
   })
 })

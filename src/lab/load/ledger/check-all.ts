@@ -1,14 +1,14 @@
-// Verifies the writes after a run. It merges the ledgers of all clients, has each client read back a share of
-// the keys, and classifies the faults that they find.
+// Combines the findings of all clients, and decides which anomalies break the target's guarantees.
+//
+// Invariant: an eviction explains the disappearance of one key, and never an older or corrupt value.
 
 import type { Millis } from '../../../base/units.js'
-import type { ClientControl } from '../client.js'
 import type { Check } from '../report.js'
-import { isCheckable, type LedgerReport, mergedReport } from './ledger.js'
+import type { Guarantees, Observations } from '../targets/connection.js'
+import type { Fault, Findings } from './check.js'
+import { describeAnomaly, type Tally } from './ledger.js'
 
-interface Circumstances {
-  /** The number of values that the target evicted during the run. */
-  readonly evictions: number
+interface Circumstances extends Observations {
   /** How far the wall clock was adjusted during the run. */
   readonly wallShiftMs: Millis
 }
@@ -16,35 +16,54 @@ interface Circumstances {
 const wallShiftMsMax: Millis = 3
 const examplesMax = 10
 
-export async function checkLedgers(
-  clients: readonly ClientControl[],
-  { evictions, wallShiftMs }: Circumstances,
-): Promise<Check> {
-  const all = mergedReport(await Promise.all(clients.map((client) => client.ledger())))
-  const shares = clients.map((): LedgerReport => ({ ...all, keys: new Map() }))
-  let at = 0
-  for (const [key, record] of all.keys) shares[at++ % shares.length]?.keys.set(key, record)
-  const settles = evictions === 0
-  const found = await Promise.all(
-    clients.map((client, index) => client.check(shares[index] as LedgerReport, settles)),
-  )
-  const findings = found.flat()
-  const faults = findings.filter(({ kind }) => kind !== 'overwritten')
-  const isProven = (kind: string) =>
-    kind === 'unreadable' ? false : evictions === 0 && (kind !== 'older' || wallShiftMs <= wallShiftMsMax)
-  const unreadable = new Set(faults.filter(({ kind }) => kind === 'unreadable').map(({ key }) => key))
-  const read = [...all.keys].filter(([key]) => !unreadable.has(key))
-  const crowded = read.filter(([, record]) => !isCheckable(record)).length
-  const lost = faults.filter(({ kind }) => isProven(kind))
+export function combineFindings(
+  findings: readonly Findings[],
+  { consistency, keepsSiblings, clockToleranceMs, evicts }: Guarantees,
+  { evictions, wasDegraded, wallShiftMs }: Circumstances,
+): Check {
+  const sum = (name: keyof Tally) => findings.reduce((total, { tally }) => total + tally[name], 0)
+  const allowsStaleReads = consistency === 'eventual' || (consistency === 'quorum' && wasDegraded)
+  const faults = findings.flatMap(({ seen, persistent }) => [
+    ...persistent,
+    ...seen.filter(({ kind }) => kind === 'corrupt' || !allowsStaleReads),
+  ])
+  // Each key counts once, under the first heading that takes it.
+  const taken = new Set<string>()
+  const take = (...kinds: Fault['kind'][]) =>
+    faults.filter(({ key, kind }) => kinds.includes(kind) && !taken.has(key) && taken.add(key))
+
+  const broken = keepsSiblings ? take('corrupt', 'uncontained') : take('corrupt')
+  const outdated = take('older', 'unexpected', 'reappeared')
+  const isClockAtFault = clockToleranceMs > 0 && wallShiftMs > wallShiftMsMax
+  const reordered = isClockAtFault ? outdated : []
+  const missing = take('missing')
+  const disappearances = allowsStaleReads ? missing.length : Math.max(missing.length, sum('disappearances'))
+  const explained = evicts ? evictions : 0
+  const unexplained = missing.splice(0, Math.max(0, disappearances - explained))
+  const lost = [...broken, ...(isClockAtFault ? [] : outdated), ...unexplained]
+  const unreadable = take('unreadable')
+  const uncertain = [...unreadable, ...reordered, ...missing]
   return {
-    writes: all.writes,
-    keys: read.length - crowded,
-    crowded,
+    writes: sum('writes'),
+    keys: findings.reduce((total, { keys }) => total + keys, 0),
+    crowded: findings.reduce((total, { crowded }) => total + crowded, 0),
     lost: lost.length,
-    uncertain: faults.length - lost.length,
-    unreadable: unreadable.size,
-    overwritten: findings.length - faults.length,
-    examples: faults.slice(0, examplesMax).map(({ key, reason }) => `${key} ${reason}`),
-    evictions,
+    uncertain: uncertain.length,
+    unreadable: unreadable.length,
+    overwritten: take('uncontained').length,
+    examples: [...lost, ...uncertain].slice(0, examplesMax).map(describeFault),
+    evictions: explained,
+    disappearances,
+    reordered: reordered.length,
+    reads: sum('reads'),
+    confirmedReads: sum('confirmed'),
+    untrackedReads: sum('untracked'),
+    corruptReads: sum('corrupt'),
+    staleReads: sum('stale') + (explained === 0 ? sum('misses') : 0),
+    allowsStaleReads,
   }
+}
+
+function describeFault(fault: Fault): string {
+  return 'reason' in fault ? `${fault.key} ${fault.reason}` : describeAnomaly(fault.key, fault.kind)
 }

@@ -1,109 +1,141 @@
-// Reads the written keys back after a run, and finds acknowledged writes that are missing.
+// Reads one client's share of the keys back after a run, and collects the keys with anomalies.
 //
-// A restarting node or an undelivered hint may hide a write temporarily. A key is therefore reported only if
-// the write is still missing after the target's settling time.
+// A restarting node or an undelivered hint may hide a write temporarily. A fault therefore counts as
+// persistent only if it is still there after the target's settling time.
 
+import { sleep } from '../../../base/retry.js'
 import type { Millis } from '../../../base/units.js'
-import { now, setTimeout } from '../../../runtime/threads/clock.js'
+import { now, threadClock } from '../../../runtime/threads/clock.js'
 import type { Connection, Found } from '../targets/connection.js'
-import type { Workload } from '../workload.js'
-import { faultOf, type KeptWrite, type LedgerReport, markOf } from './ledger.js'
+import type { Operation, Workload } from '../workload.js'
+import { type Anomaly, type Ledger, type Tally, Ticket } from './ledger.js'
+import type { SampledWrite } from './write-sample.js'
 
-export interface Fault {
-  readonly key: string
-  /**
-   * 'older' means that the key has a value that an acknowledged write had replaced. 'unreadable' means that
-   * the read failed, which proves nothing. 'overwritten' means that a concurrent writer replaced a write
-   * without reading it.
-   */
-  readonly kind: FaultKind
-  readonly reason: string
+/**
+ * 'unreadable' means that the read failed. 'uncontained' means that the value of a workload that merges does
+ * not contain an acknowledged write.
+ */
+export type Fault =
+  | { readonly key: string; readonly kind: Anomaly }
+  | { readonly key: string; readonly kind: 'unreadable' | 'uncontained'; readonly reason: string }
+
+/** The result of one client's verification. It can be sent between threads. */
+export interface Findings {
+  readonly tally: Tally
+  /** The number of keys that were read back. */
+  readonly keys: number
+  readonly crowded: number
+  /** The anomalies of all reads, during and after the run. */
+  readonly seen: readonly Fault[]
+  /** The faults that remained at the end. */
+  readonly persistent: readonly Fault[]
 }
 
-type FaultKind = 'missing' | 'older' | 'unreadable' | 'overwritten'
+interface ReadBack {
+  readonly connection: Connection
+  readonly ledger: Ledger
+  readonly workload: Pick<Workload, 'contains'>
+  readonly sample: readonly SampledWrite[]
+  /** Whether the target has evicted values, in which case it is pointless to wait for a missing key. */
+  readonly hasEvicted: boolean
+}
 
 const readsInFlight = 64
 const pauseMs: Millis = 250
+/** After this many failed reads in a row, the target counts as unreachable for the rest of a pass. */
+const failuresInRowMax = 4 * readsInFlight
 
-/** Describes what is wrong with a key's versions at time `at`, or returns undefined if they are correct. */
-type Judge = (key: string, values: readonly Uint8Array[], at: Millis) => string | undefined
+export async function readBack(parts: ReadBack): Promise<Findings> {
+  const { ledger } = parts
+  let crowded = 0
+  const keys = ledger.ownKeys.filter((key) => {
+    const history = ledger.historyOf(key)
+    if (history?.isCrowded) crowded++
+    return history?.isWritten && !history.isCrowded
+  })
+  const faults = await findPersistent(parts, keys, async (key, read) => {
+    const ticket = new Ticket()
+    ledger.startRead(ticket, key, now())
+    const { values } = await read(key)
+    const kind = ledger.endRead(ticket, key, values, now())
+    return kind && { key, kind }
+  })
+  const seen: Fault[] = ledger.ownKeys.flatMap(
+    (key) => ledger.historyOf(key)?.anomalies.map((kind) => ({ key, kind })) ?? [],
+  )
+  if (ledger.corruptKey !== undefined) seen.push({ key: ledger.corruptKey, kind: 'corrupt' })
+  const unreadable = faults.filter(({ kind }) => kind === 'unreadable').length
+  const persistent = [...faults, ...(await findUncontained(parts))]
+  return { tally: ledger.tally, keys: keys.length - unreadable, crowded, seen, persistent }
+}
 
-export function findFaults(
-  connection: Connection,
-  { keys }: LedgerReport,
-  isMarked: boolean,
-  settles: boolean,
-): Promise<readonly Fault[]> {
-  return findPersistentFaults(connection, [...keys.keys()], settles, (key, values, at) => {
-    const record = keys.get(key)
-    if (record === undefined) return undefined
-    const marks = values.map((value) => markOf(value, isMarked))
-    return faultOf(record, marks, at)
+/** Each sampled write must be contained in its key's value, unless a later delete may have removed it. */
+function findUncontained(parts: ReadBack): Promise<readonly Fault[]> {
+  const { ledger, workload, sample } = parts
+  const writes = new Map<string, Operation[]>()
+  for (const { key, operation, began } of sample) {
+    const history = ledger.historyOf(key)
+    if (history === undefined || history.isCrowded || began <= history.removedAt) continue
+    const known = writes.get(key)
+    if (known === undefined) writes.set(key, [operation])
+    else known.push(operation)
+  }
+  return findPersistent(parts, [...writes.keys()], async (key, read) => {
+    const { values } = await read(key)
+    const missing = writes.get(key)?.filter((write) => workload.contains?.(values, write) === false)
+    if (!missing?.length) return undefined
+    // A key that was evicted and written again has lost its earlier contents.
+    if (values.length === 0 || ledger.historyOf(key)?.anomalies.includes('missing'))
+      return { key, kind: 'missing' }
+    return { key, kind: 'uncontained', reason: `is missing ${missing.length} acknowledged writes` }
   })
 }
 
-/**
- * Checks a workload that merges values: each sampled write must be contained in its key's value, unless a
- * later delete may have removed it.
- */
-export function findUncontained(
-  connection: Connection,
-  workload: Workload,
-  kept: readonly KeptWrite[],
-  deletes: ReadonlyMap<string, Millis>,
-  settles: boolean,
-): Promise<readonly Fault[]> {
-  const writes = new Map<string, KeptWrite[]>()
-  for (const write of kept) {
-    if (write.began <= (deletes.get(write.key) ?? Number.NEGATIVE_INFINITY)) continue
-    const known = writes.get(write.key)
-    if (known === undefined) writes.set(write.key, [write])
-    else known.push(write)
+type Read = (key: string) => Promise<Found>
+type Judge = (key: string, read: Read) => Promise<Fault | undefined>
+
+async function findPersistent(parts: ReadBack, keys: readonly string[], judge: Judge): Promise<Fault[]> {
+  const { connection } = parts
+  const get: Read = (key) => new Promise((resolve, reject) => connection.get(key, { resolve, reject }))
+  const getFromAll: Read = (key) => connection.getFromAll?.(key) ?? get(key)
+  let faults = await findOnce(get, keys, judge)
+  for (const until = now() + connection.guarantees.settleMs; now() < until; ) {
+    const suspects = faults.filter((fault) => maySettle(parts, fault)).map(({ key }) => key)
+    if (suspects.length === 0) break
+    await sleep(threadClock, pauseMs)
+    const certain = faults.filter((fault) => !maySettle(parts, fault))
+    faults = [...certain, ...(await findOnce(getFromAll, suspects, judge))]
   }
-  return findPersistentFaults(connection, [...writes.keys()], settles, (key, values) => {
-    const missing = writes
-      .get(key)
-      ?.filter(({ operation }) => workload.contains?.(values, operation) === false)
-    return missing?.length ? `is missing ${missing.length} acknowledged writes` : undefined
-  })
+  return faults
 }
 
-async function findPersistentFaults(
-  connection: Connection,
-  keys: readonly string[],
-  settles: boolean,
-  judge: Judge,
-): Promise<readonly Fault[]> {
-  const until = now() + (settles ? connection.settleMs : 0)
-  let suspects = keys
-  let read: Read = (key) => connection.get(key)
-  for (;;) {
-    const faults = await findOnce(read, suspects, judge)
-    if (faults.length === 0 || now() >= until) return faults
-    suspects = faults.map(({ key }) => key)
-    read = (key) => connection.getFromAll?.(key) ?? connection.get(key)
-    await new Promise((resolve) => setTimeout(resolve, pauseMs))
-  }
+function maySettle({ connection: { guarantees }, hasEvicted }: ReadBack, { kind }: Fault): boolean {
+  if (kind === 'unreadable') return true
+  if (kind === 'corrupt' || guarantees.consistency === 'linearizable') return false
+  if (kind === 'uncontained') return guarantees.keepsSiblings
+  return kind !== 'missing' || !hasEvicted
 }
-
-type Read = (key: string) => Found | Promise<Found>
 
 async function findOnce(read: Read, keys: readonly string[], judge: Judge): Promise<Fault[]> {
   const faults: Fault[] = []
   let next = 0
+  let failuresInRow = 0
+  let reason = ''
   const readSome = async () => {
-    while (next < keys.length) {
+    while (next < keys.length && failuresInRow < failuresInRowMax) {
       const key = keys[next++] as string
       try {
-        const { values } = await read(key)
-        const reason = judge(key, values, now())
-        if (reason !== undefined)
-          faults.push({ key, kind: values.length === 0 ? 'missing' : 'older', reason })
+        const fault = await judge(key, read)
+        if (fault !== undefined) faults.push(fault)
+        failuresInRow = 0
       } catch (error) {
-        faults.push({ key, kind: 'unreadable', reason: `cannot be read: ${(error as Error).message}` })
+        failuresInRow++
+        reason = `cannot be read: ${(error as Error).message}`
+        faults.push({ key, kind: 'unreadable', reason })
       }
     }
   }
   await Promise.all(Array.from({ length: readsInFlight }, readSome))
+  for (const key of keys.slice(next)) faults.push({ key, kind: 'unreadable', reason })
   return faults
 }

@@ -1,349 +1,358 @@
-// Records the writes of one client, so that the verification after the run can detect a missing acknowledged
-// write. Memory is bounded: when there are too many keys, the ledger drops a pseudorandom half of them, which
-// is the same half in every client.
+// Records the writes of all client threads, and checks each read against them as it arrives.
+//
+// A key's floor is the start time of its latest acknowledged write. Any write that was acknowledged before
+// the floor has certainly been replaced. A read notes the floor when it starts, and must return a write that
+// ended at or after it. A write in flight or without a response has not ended, so it may appear at any time.
+//
+// Each key has a list of its writes, newest first. A replaced write must stay in the list while an earlier
+// read may still return it. Reads are therefore counted in two alternating epochs: once the previous epoch
+// has no reads left, no read has a floor below the one at which the current epoch started.
+//
+// Invariant: a linearizable target produces no anomaly, except for at most one disappearance per eviction.
 
-import { crc32 } from '../../../base/crc.js'
+import type { Outcome } from '../../../base/errors.js'
 import type { Millis } from '../../../base/units.js'
-import type { Operation } from '../workload.js'
+import type { Guarantees } from '../targets/connection.js'
+import { type KeyTable, keyTime, keyWord, none, writeTime, writeWord } from './key-table.js'
+import type { Marker } from './marks.js'
 
-const keysMax = 100_000
-const keptWritesMax = 50_000
+const reasons = {
+  corrupt: 'has a value that was never written to it: truncated, torn, altered or from another key',
+  older: 'has a value older than the last acknowledged write, or from a refused write',
+  unexpected: 'has a value that is older than the last acknowledged write, or corrupt',
+  reappeared: 'was missing, and then reappeared without being written',
+  missing: 'is missing',
+} as const
 
-/** An acknowledged write of a workload that merges its values. */
-export interface KeptWrite {
-  readonly key: string
-  readonly operation: Operation
-  readonly began: Millis
+/** What is wrong with a read. Without a mark, an old value and a corrupt one are both 'unexpected'. */
+export type Anomaly = keyof typeof reasons
+
+export function describeAnomaly(key: string, anomaly: Anomaly): string {
+  return `${key} ${reasons[anomaly]}`
 }
 
-/** The ledger of one client, or the merged ledger of all clients. It can be sent between threads. */
-export interface LedgerReport {
-  /** The number of acknowledged writes. */
-  readonly writes: number
-  /** Only keys whose hash has none of these bits set were kept. */
-  readonly mask: number
-  readonly keys: Map<string, KeyRecord>
-  /** For each key, the time at which its last delete completed. */
-  readonly deletes: Map<string, Millis>
+/** `crowded` means that a write to the key could not be recorded, so that any value may be correct. */
+const flag = {
+  epoch: 1,
+  crowded: 2,
+  corrupt: 4,
+  older: 8,
+  unexpected: 16,
+  reappeared: 32,
+  missing: 64,
+} as const
+/** The anomalies, most serious first. */
+const anomalies = Object.keys(reasons) as Anomaly[]
+
+const never = Number.POSITIVE_INFINITY
+/** The `goneFrom` of a delete. For a put, `goneFrom` is the earliest time at which its value may expire. */
+const deleted = 0
+/** Targets round expiry times to milliseconds, and their clocks may run slightly faster than ours. */
+const expiryToleranceMs: Millis = 5
+const clockRateMin = 0.999
+
+/** The ledger's state for one request in flight. It can be reused for the next request. */
+export class Ticket {
+  record = none
+  keyHash = 0
+  write = none
+  epoch = 0
+  began: Millis = Number.NaN
+  floor: Millis = Number.NaN
+  /** The start of the latest miss that had completed when this read started. */
+  missBegan: Millis = Number.NaN
 }
 
-function hashOf(key: string): number {
-  let hash = 0x811c9dc5
-  for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193)
-  // Mix the bits, because the low bits after the last step depend only on the last characters.
-  hash ^= hash >>> 15
-  return Math.imul(hash, 0x2c1b3c6d) >>> 8
+/** The counts of one client thread. */
+export class Tally {
+  /** Acknowledged writes. */
+  writes = 0
+  /** Reads that were compared with the writes. */
+  reads = 0
+  /** Reads that showed the effect of a write. */
+  confirmed = 0
+  /** Reads of keys that are not tracked, for which only the mark was checked. */
+  untracked = 0
+  corrupt = 0
+  /** Reads that returned a replaced value. */
+  stale = 0
+  /** Reads that found no value, although no delete or expiry explains that. */
+  misses = 0
+  /** The minimum number of evictions that would explain those misses. */
+  disappearances = 0
 }
 
 export class Ledger {
-  /** A sample of the acknowledged writes, for checking that merged values contain them. */
-  readonly kept: KeptWrite[] = []
-  private readonly keys = new Map<string, KeyRecord>()
-  private readonly deletes = new Map<string, Millis>()
-  private readonly keepsWrites: boolean
-  private readonly deletesMayMiss: boolean
-  private writes = 0
-  private mask = 0
-  /** One in every `stride` writes is added to `kept`. */
-  private stride = 1
+  readonly tally = new Tally()
+  /** The first corrupt key that was untracked or in a listing. The records remember all others. */
+  corruptKey: string | undefined
+  private readonly table: KeyTable
+  private readonly words: Int32Array
+  private readonly times: Float64Array
+  private readonly marker: Marker
+  private readonly guarantees: Guarantees
+  private readonly fingerprints: number[] = []
 
-  /**
-   * `deletesMayMiss` means that a delete removes only the versions that a read sees, so it proves nothing
-   * about later reads.
-   */
-  constructor(keepsWrites: boolean, deletesMayMiss = false) {
-    this.keepsWrites = keepsWrites
-    this.deletesMayMiss = deletesMayMiss
+  constructor(table: KeyTable, marker: Marker, guarantees: Guarantees) {
+    this.table = table
+    this.words = table.words
+    this.times = table.times
+    this.marker = marker
+    this.guarantees = guarantees
   }
 
-  /** Records a write. `ended` is Infinity for an indeterminate write, which may still take effect. */
-  note(
+  /** Records a put before it is sent, and returns the bytes to send. */
+  startPut(
+    ticket: Ticket,
     key: string,
-    mark: number,
+    value: Uint8Array,
     ttl: Millis | undefined,
-    began: Millis,
-    ended: Millis,
-    operation: Operation,
-  ): void {
-    const isAcknowledged = ended !== Number.POSITIVE_INFINITY
-    if (isAcknowledged) this.writes++
-    if (this.mask !== 0 && (hashOf(key) & this.mask) !== 0) return
-    let record = this.keys.get(key)
-    if (record === undefined) {
-      record = newRecord()
-      this.keys.set(key, record)
-      if (this.keys.size > keysMax) this.halve()
+    time: Millis,
+  ): Uint8Array {
+    ticket.record = this.table.find(key)
+    ticket.began = time
+    const marked = this.marker.mark(this.table.hash, value)
+    this.addWrite(ticket, this.marker.last, ttl === undefined ? never : time + ttl * clockRateMin)
+    return marked
+  }
+
+  startDelete(ticket: Ticket, key: string, time: Millis): void {
+    ticket.record = this.table.find(key)
+    ticket.began = time
+    this.addWrite(ticket, 0, deleted)
+  }
+
+  endWrite({ record, write, began }: Ticket, outcome: Outcome | 'acknowledged', time: Millis): void {
+    if (outcome === 'acknowledged') this.tally.writes++
+    if (write === none) return
+    const { times } = this
+    const ended = outcome === 'acknowledged' ? time : outcome === 'refused' ? -never : never
+    this.table.lock(record)
+    const goneFrom = times[write + writeTime.goneFrom]
+    times[write + writeTime.ended] = ended
+    if (goneFrom !== never) this.raise(record + keyTime.removedAt, ended)
+    // Among siblings, a delete removes only the versions that it sees, so it rules out no earlier write.
+    if (outcome === 'acknowledged' && (goneFrom !== deleted || !this.guarantees.keepsSiblings))
+      this.raise(record + keyTime.floor, began - this.guarantees.clockToleranceMs)
+    this.table.unlock(record)
+  }
+
+  /** Records a read before it is sent. `endRead` or `cancelRead` must follow. */
+  startRead(ticket: Ticket, key: string, time: Millis): void {
+    const { table, times } = this
+    const record = table.find(key)
+    ticket.record = record
+    ticket.keyHash = table.hash
+    ticket.began = time
+    if (record === none) return
+    table.lock(record)
+    ticket.epoch = this.flagsOf(record) & flag.epoch
+    ticket.floor = times[record + keyTime.floor] as Millis
+    ticket.missBegan = times[record + keyTime.missBegan] as Millis
+    this.countReader(ticket, 1)
+    table.unlock(record)
+  }
+
+  cancelRead(ticket: Ticket): void {
+    if (ticket.record === none) return
+    this.table.lock(ticket.record)
+    this.countReader(ticket, -1)
+    this.table.unlock(ticket.record)
+  }
+
+  /** Checks the values that a read returned, and remembers any anomaly. */
+  endRead(ticket: Ticket, key: string, values: readonly Uint8Array[], time: Millis): Anomaly | undefined {
+    const { record } = ticket
+    let anomaly: Anomaly | undefined = this.areIntact(ticket.keyHash, values) ? undefined : 'corrupt'
+    if (record === none) {
+      this.tally.untracked++
+      if (anomaly !== undefined) this.corruptKey ??= key
+      return anomaly
     }
-    const goneFrom = mark === deleteMark ? 0 : ttl === undefined ? Number.POSITIVE_INFINITY : began + ttl
-    // Merged siblings are checked by their contents instead, so they need no candidates.
-    if (!this.keepsWrites || !this.deletesMayMiss) {
-      const isCertain = isAcknowledged && (mark !== deleteMark || !this.deletesMayMiss)
-      if (isCertain) noteWrite(record, mark, ended, goneFrom, began)
-      else noteWrite(record, mark, Number.POSITIVE_INFINITY, goneFrom, Number.NEGATIVE_INFINITY)
+    this.table.lock(record)
+    if ((this.flagsOf(record) & flag.crowded) !== 0) this.tally.untracked++
+    else {
+      this.tally.reads++
+      anomaly ??= values.length === 0 ? this.checkMiss(ticket, time) : this.checkValues(ticket, values, time)
     }
-    if (!this.keepsWrites) return
-    if (goneFrom !== Number.POSITIVE_INFINITY)
-      this.deletes.set(key, Math.max(this.deletes.get(key) ?? 0, ended))
-    else if (isAcknowledged && this.writes % this.stride === 0) this.keep({ key, operation, began })
+    if (anomaly !== undefined) this.setFlag(record, flag[anomaly])
+    this.countReader(ticket, -1)
+    this.table.unlock(record)
+    return anomaly
   }
 
-  report(): LedgerReport {
-    return { writes: this.writes, mask: this.mask, keys: this.keys, deletes: this.deletes }
+  /** Checks an entry of a listing. Its key was unknown when the request started, so only its mark counts. */
+  inspect(key: string, values: readonly Uint8Array[]): void {
+    this.table.find(key)
+    if (!this.areIntact(this.table.hash, values)) this.corruptKey ??= key
   }
 
-  private halve(): void {
-    this.mask = this.mask * 2 + 1
-    for (const key of this.keys.keys()) if ((hashOf(key) & this.mask) !== 0) this.keys.delete(key)
+  /** This thread's share of the keys. */
+  get ownKeys(): readonly string[] {
+    return this.table.ownKeys
   }
 
-  private keep(write: KeptWrite): void {
-    this.kept.push(write)
-    if (this.kept.length <= keptWritesMax) return
-    let left = 0
-    for (let at = 0; at < this.kept.length; at += 2) this.kept[left++] = this.kept[at] as KeptWrite
-    this.kept.length = left
-    this.stride *= 2
-  }
-}
-
-export function mergedReport(reports: readonly LedgerReport[]): LedgerReport {
-  const mask = reports.reduce((most, each) => Math.max(most, each.mask), 0)
-  const keys = new Map<string, KeyRecord>()
-  const deletes = new Map<string, Millis>()
-  let writes = 0
-  for (const report of reports) {
-    writes += report.writes
-    for (const [key, record] of report.keys) {
-      if (mask !== 0 && (hashOf(key) & mask) !== 0) continue
-      const known = keys.get(key)
-      keys.set(key, known === undefined ? record : mergedRecord(known, record))
+  /** Summarizes a key's record. Call it only when no write is in flight. */
+  historyOf(key: string): KeyHistory | undefined {
+    const record = this.table.find(key)
+    if (record === none) return undefined
+    const flags = this.flagsOf(record)
+    return {
+      isWritten: this.words[2 * record + keyWord.newest] !== none,
+      isCrowded: (flags & flag.crowded) !== 0,
+      anomalies: anomalies.filter((anomaly) => (flags & flag[anomaly]) !== 0),
+      removedAt: this.times[record + keyTime.removedAt] as Millis,
     }
-    for (const [key, ended] of report.deletes) deletes.set(key, Math.max(deletes.get(key) ?? 0, ended))
   }
-  return { writes, mask, keys, deletes }
-}
 
-// The ledger's record of one key, and the check of the key's final versions against that record.
-//
-// Invariant: a correct target is never reported as faulty. Writes from different clients may overlap, in
-// which case either may be the last. A write without a response may take effect at any later time. A write
-// therefore counts as lost only if the key shows neither that write nor any write that may have replaced it,
-// that is, one that completed after it started.
+  /** Checks the marks of the values, and leaves their fingerprints in `fingerprints`. */
+  private areIntact(keyHash: number, values: readonly Uint8Array[]): boolean {
+    for (let at = 0; at < values.length; at++) {
+      const value = values[at] as Uint8Array
+      const fingerprint = this.marker.fingerprintOf(keyHash, value)
+      this.fingerprints[at] = fingerprint
+      if (!this.marker.isCorrupt(value, fingerprint)) continue
+      this.tally.corrupt++
+      return false
+    }
+    return true
+  }
 
-/** A write that may be the last write to its key. */
-interface Candidate {
-  /** Identifies the value (see `markOf`). It is `deleteMark` for a delete. */
-  mark: number
-  /** When the write was acknowledged, or Infinity if it may still take effect. */
-  ended: Millis
+  private checkValues(ticket: Ticket, values: readonly Uint8Array[], time: Millis): Anomaly | undefined {
+    const { record, floor, missBegan } = ticket
+    const { consistency, keepsSiblings } = this.guarantees
+    // An evicted value cannot come back, unless the replicas evict independently.
+    const from = consistency === 'linearizable' && missBegan > floor ? missBegan : floor
+    for (let at = 0; at < values.length; at++) {
+      if (!this.hasPut(record, this.fingerprints[at] as number, from)) continue
+      this.tally.confirmed++
+      return undefined
+    }
+    // The latest sibling may have expired or been deleted, while an older one remains.
+    if (keepsSiblings && this.goneFrom(ticket) <= time + expiryToleranceMs) return undefined
+    this.tally.stale++
+    if (this.hasPut(record, this.fingerprints[0] as number, floor)) return 'reappeared'
+    return this.marker.hasMark(values[0] as Uint8Array) ? 'older' : 'unexpected'
+  }
+
+  private checkMiss(ticket: Ticket, time: Millis): Anomaly | undefined {
+    const { record, floor, began } = ticket
+    if (floor === 0) return undefined
+    const goneFrom = this.goneFrom(ticket)
+    if (goneFrom === deleted) this.tally.confirmed++
+    if (goneFrom <= time + expiryToleranceMs) return undefined
+    this.tally.misses++
+    this.raise(record + keyTime.missBegan, began)
+    // One eviction explains all misses until the key has certainly been written again.
+    if (floor > (this.times[record + keyTime.missEnded] as Millis)) {
+      this.tally.disappearances++
+      this.times[record + keyTime.missEnded] = time
+    }
+    return 'missing'
+  }
+
+  /** Whether a put of this value ended at or after `from`. */
+  private hasPut(record: number, fingerprint: number, from: Millis): boolean {
+    const { words, times } = this
+    for (let write = this.newestOf(record); write !== none; write = this.olderThan(write)) {
+      if (words[2 * write + writeWord.fingerprint] !== fingerprint) continue
+      if ((times[write + writeTime.ended] as Millis) >= from) return true
+    }
+    return false
+  }
+
+  /** Returns the earliest time from which one of the writes that a read may see leaves the key empty. */
+  private goneFrom({ record, floor }: Ticket): Millis {
+    const { times } = this
+    let earliest = never
+    for (let write = this.newestOf(record); write !== none; write = this.olderThan(write)) {
+      if ((times[write + writeTime.ended] as Millis) < floor) continue
+      earliest = Math.min(earliest, times[write + writeTime.goneFrom] as Millis)
+      if (earliest === deleted) break
+    }
+    return earliest
+  }
+
+  private addWrite(ticket: Ticket, fingerprint: number, goneFrom: Millis): void {
+    const { table, words, times } = this
+    const { record } = ticket
+    ticket.write = none
+    if (record === none) return
+    table.lock(record)
+    const untilPrune = words[2 * record + keyWord.untilPrune] as number
+    words[2 * record + keyWord.untilPrune] = untilPrune > 1 ? untilPrune - 1 : this.prune(record)
+    const write = table.newWrite()
+    if (write === none) this.setFlag(record, flag.crowded)
+    else {
+      words[2 * write + writeWord.older] = this.newestOf(record)
+      words[2 * write + writeWord.fingerprint] = fingerprint
+      times[write + writeTime.ended] = never
+      times[write + writeTime.goneFrom] = goneFrom
+      words[2 * record + keyWord.newest] = write
+      ticket.write = write
+    }
+    table.unlock(record)
+  }
+
   /**
-   * The time from which this write allows the key to be missing: always for a delete, or once the value
-   * expires.
+   * Frees the writes that no read may return, and starts a new epoch. Returns the number of writes until the
+   * next attempt, which grows with the list so that the cost per write is constant.
    */
-  goneFrom: Millis
-}
-
-interface KeyRecord {
-  /** The start time of the latest acknowledged write, or -Infinity if there is none. */
-  latestBegan: Millis
-  /**
-   * The acknowledged and indeterminate writes that no later write has certainly replaced. Only the 64 that
-   * completed last are kept.
-   */
-  candidates: Candidate[]
-  /** Summarizes the candidates that did not fit: their latest `ended` and their earliest `goneFrom`. */
-  overflow: Omit<Candidate, 'mark'> | undefined
-}
-
-export const deleteMark = 0
-
-/**
- * Last-write-wins uses the clocks of the writing threads. Those count whole milliseconds, so the earlier of
- * two nearly simultaneous writes may win.
- */
-const clockToleranceMs: Millis = 5
-const candidatesMax = 64
-
-function newRecord(): KeyRecord {
-  return { latestBegan: Number.NEGATIVE_INFINITY, candidates: [], overflow: undefined }
-}
-
-/**
- * Adds a candidate. `began` is the start time of an acknowledged write, or -Infinity for an indeterminate
- * write. The object of a superseded candidate is reused, because long-lived objects are expensive to
- * garbage-collect.
- */
-function noteWrite(record: KeyRecord, mark: number, ended: Millis, goneFrom: Millis, began: Millis): void {
-  if (began > record.latestBegan) record.latestBegan = began
-  const { candidates } = record
-  const from = record.latestBegan - clockToleranceMs
-  let kept = 0
-  let free: Candidate | undefined
-  for (let at = 0; at < candidates.length; at++) {
-    const each = candidates[at] as Candidate
-    if (each.ended < from) free = each
-    else if (kept++ !== at) candidates[kept - 1] = each
-  }
-  if (kept === candidatesMax) {
-    replaceEarliest(record, mark, ended, goneFrom)
-    return
-  }
-  if (free === undefined) free = { mark, ended, goneFrom }
-  else {
-    free.mark = mark
-    free.ended = ended
-    free.goneFrom = goneFrom
-  }
-  if (candidates[kept] !== free) candidates[kept] = free
-  if (candidates.length > kept + 1) candidates.length = kept + 1
-}
-
-/** Evicts the candidate that completed first, because it is the first that a later write would rule out. */
-function replaceEarliest(record: KeyRecord, mark: number, ended: Millis, goneFrom: Millis): void {
-  const { candidates } = record
-  candidates.length = candidatesMax
-  let earliest = candidates[0] as Candidate
-  for (const each of candidates) if (each.ended < earliest.ended) earliest = each
-  if (ended <= earliest.ended) {
-    addToOverflow(record, ended, goneFrom)
-    return
-  }
-  addToOverflow(record, earliest.ended, earliest.goneFrom)
-  earliest.mark = mark
-  earliest.ended = ended
-  earliest.goneFrom = goneFrom
-}
-
-function addToOverflow(record: KeyRecord, ended: Millis, goneFrom: Millis): void {
-  const { overflow } = record
-  if (overflow === undefined) {
-    record.overflow = { ended, goneFrom }
-    return
-  }
-  const isOver = !isPossible(record, overflow)
-  if (isOver || ended > overflow.ended) overflow.ended = ended
-  if (isOver || goneFrom < overflow.goneFrom) overflow.goneFrom = goneFrom
-}
-
-type Overflow = NonNullable<KeyRecord['overflow']>
-
-function mergedOverflow(one: Overflow, other: Overflow): Overflow {
-  return { ended: Math.max(one.ended, other.ended), goneFrom: Math.min(one.goneFrom, other.goneFrom) }
-}
-
-/** Whether a candidate may be the last write to the key. */
-function isPossible<C extends Overflow>(
-  { latestBegan }: KeyRecord,
-  candidate: C | undefined,
-): candidate is C {
-  return candidate !== undefined && candidate.ended >= latestBegan - clockToleranceMs
-}
-
-/**
- * False if so many writes may be the last that any value could be correct. In that case, only the key's
- * existence can be checked.
- */
-export function isCheckable(record: KeyRecord): boolean {
-  return !isPossible(record, record.overflow)
-}
-
-/** Merges the records of two clients that wrote the same key. */
-function mergedRecord(one: KeyRecord, other: KeyRecord): KeyRecord {
-  return {
-    latestBegan: Math.max(one.latestBegan, other.latestBegan),
-    candidates: [...one.candidates, ...other.candidates],
-    overflow:
-      one.overflow && other.overflow
-        ? mergedOverflow(one.overflow, other.overflow)
-        : (one.overflow ?? other.overflow),
-  }
-}
-
-/**
- * Describes what is wrong with a key that has these versions at time `at`, or returns undefined if they are
- * correct.
- */
-export function faultOf(record: KeyRecord, marks: readonly number[], at: Millis): string | undefined {
-  const { latestBegan, candidates, overflow } = record
-  const possible = candidates.filter((each) => isPossible(record, each))
-  if (marks.length > 0) {
-    if (!isCheckable(record) || possible.some(({ mark }) => marks.includes(mark))) return undefined
-    return 'has a value older than the last acknowledged write'
-  }
-  if (latestBegan === Number.NEGATIVE_INFINITY) return undefined
-  const all = isPossible(record, overflow) ? [...possible, overflow] : possible
-  return all.some(({ goneFrom }) => goneFrom <= at + clockToleranceMs) ? undefined : 'is missing'
-}
-
-// A mark makes each written value unique, so that the verification can tell which write a value came from.
-// The mark is the client and its write number, stored in the value's last eight bytes. Short values, and the
-// values of workloads that read them, are identified by a checksum instead.
-
-/** A shorter value would consist mostly of its mark. */
-const markedBytesMin = 16
-const markBytes = 8
-/** The client takes 16 bits and the write number takes 36, so a mark stays below 2^53. */
-const perClient = 2 ** 36
-
-/** Returns the mark that identifies a value. */
-export function markOf(value: Uint8Array, isMarked: boolean): number {
-  const { length } = value
-  if (!isMarked || length < markedBytesMin) return -1 - crc32(value)
-  const at = length - markBytes
-  const view = new DataView(value.buffer, value.byteOffset + at, markBytes)
-  return view.getUint16(6, true) * perClient + view.getUint16(4, true) * 2 ** 32 + view.getUint32(0, true)
-}
-
-/** Marks copies of values, so that a workload can reuse one value for many writes. */
-export class Marker {
-  /** The mark of the most recently marked value. */
-  last = 0
-  private readonly client: number
-  private readonly isMarking: boolean
-  private number = 0
-  /**
-   * One reusable buffer per length, for short values. The target copies a value before the next one is
-   * marked.
-   */
-  private readonly copies: (Uint8Array | undefined)[] = []
-
-  constructor(client: number, isMarking: boolean) {
-    this.client = client
-    this.isMarking = isMarking
-  }
-
-  mark(value: Uint8Array): Uint8Array {
-    const { length } = value
-    if (!this.isMarking || length < markedBytesMin) {
-      this.last = -1 - crc32(value)
-      return value
+  private prune(record: number): number {
+    const { words, times } = this
+    const flags = this.flagsOf(record)
+    const readers = 2 * record + keyWord.readers
+    const epoch = flags & flag.epoch
+    if (words[readers + 1 - epoch] !== 0) return 0
+    const floor = times[record + keyTime.floor] as Millis
+    const from = words[readers + epoch] === 0 ? floor : (times[record + keyTime.epochFloor] as Millis)
+    times[record + keyTime.epochFloor] = floor
+    words[2 * record + keyWord.flags] = flags ^ flag.epoch
+    let kept = 0
+    let link = 2 * record + keyWord.newest
+    for (let write = words[link] as number; write !== none; write = words[link] as number) {
+      if ((times[write + writeTime.ended] as Millis) >= from) {
+        link = 2 * write + writeWord.older
+        kept++
+      } else {
+        words[link] = this.olderThan(write)
+        this.table.freeWrite(write)
+      }
     }
-    const copy = this.copyOf(value)
-    const number = ++this.number
-    const high = Math.floor(number / 2 ** 32)
-    copy[length - 8] = number
-    copy[length - 7] = number >>> 8
-    copy[length - 6] = number >>> 16
-    copy[length - 5] = number >>> 24
-    copy[length - 4] = high
-    copy[length - 3] = 0
-    copy[length - 2] = this.client
-    copy[length - 1] = this.client >>> 8
-    this.last = this.client * perClient + number
-    return copy
+    return kept >> 1
   }
 
-  private copyOf(value: Uint8Array): Uint8Array {
-    const { length } = value
-    if (length > copiedBytesMax) return Uint8Array.prototype.slice.call(value)
-    let copy = this.copies[length]
-    if (copy === undefined) {
-      copy = new Uint8Array(length)
-      this.copies[length] = copy
-    }
-    copy.set(value)
-    return copy
+  private newestOf(record: number): number {
+    return this.words[2 * record + keyWord.newest] as number
+  }
+
+  private olderThan(write: number): number {
+    return this.words[2 * write + writeWord.older] as number
+  }
+
+  private flagsOf(record: number): number {
+    return this.words[2 * record + keyWord.flags] as number
+  }
+
+  private setFlag(record: number, bit: number): void {
+    this.words[2 * record + keyWord.flags] = this.flagsOf(record) | bit
+  }
+
+  private countReader({ record, epoch }: Ticket, change: number): void {
+    const at = 2 * record + keyWord.readers + epoch
+    this.words[at] = (this.words[at] as number) + change
+  }
+
+  private raise(at: number, time: Millis): void {
+    if (time > (this.times[at] as Millis)) this.times[at] = time
   }
 }
 
-const copiedBytesMax = 4096
+interface KeyHistory {
+  readonly isWritten: boolean
+  readonly isCrowded: boolean
+  /** The anomalies that reads of the key have shown, most serious first. */
+  readonly anomalies: readonly Anomaly[]
+  /** When the last delete or expiring put ended. */
+  readonly removedAt: Millis
+}

@@ -1,6 +1,5 @@
-// The interface between a client thread and a target. A request that can complete synchronously returns its
-// result directly, and any other returns a promise. An operation that is served from memory therefore
-// allocates no promise.
+// The interface between a client thread and a target. Requests deliver their results to a receiver, because a
+// promise for each would limit the generator's throughput. The receiver may be called synchronously.
 
 import { randomBytes } from 'node:crypto'
 import type { Outcome } from '../../../base/errors.js'
@@ -13,7 +12,9 @@ import type {
   ClusterOptions,
 } from '../../../client/api.js'
 import type { RedisAddress } from '../../../server/redis-client/address.js'
+import type { Receiver } from '../../../server/redis-client/pipe.js'
 import type { Action, LoadEvent } from '../events.js'
+import type { Command } from '../workload.js'
 
 /** The result of a read: the key's versions, and the context for a write that replaces them. */
 export interface Found {
@@ -21,21 +22,47 @@ export interface Found {
   readonly context?: string | undefined
 }
 
-export interface Connection {
+/** An entry of a scan. If the target lists only keys, the caller reads the values. */
+export interface Scanned {
+  readonly key: string
+  readonly values?: readonly Uint8Array[]
+}
+
+/** The promises of a target, against which its reads are checked. */
+export interface Guarantees {
+  /**
+   * When a read sees every write that was acknowledged before it started: always ('linearizable'), while all
+   * nodes are healthy ('quorum'), or only after the target has settled ('eventual').
+   */
+  readonly consistency: 'linearizable' | 'quorum' | 'eventual'
   /** Whether the target keeps all concurrent writes to a key. */
   readonly keepsSiblings: boolean
-  /** Whether the target stores values. If not, there is nothing to verify after the run. */
-  readonly stores: boolean
-  /** Whether the target may evict values, in which case a missing key proves nothing. */
+  /** If the target orders writes by timestamps, the earlier of two writes within this time may win. */
+  readonly clockToleranceMs: Millis
   readonly evicts: boolean
-  /**
-   * How long after the run an acknowledged write may take to become visible, while nodes restart and hints
-   * are delivered.
-   */
+  /** How long after the run a write may take to become visible, while nodes restart and deliver hints. */
   readonly settleMs: Millis
-  /** The default time to live, for values that are put without one. */
-  readonly ttl?: Millis | undefined
-  get(key: string): Found | Promise<Found>
+}
+
+/** Returns the guarantees of a ringspun bucket, as stated in docs/reference/guarantees.md. */
+export function guaranteesOf(bucket: Omit<BucketProperties, 'dw' | 'clockEntries' | 'ttl'>): Guarantees {
+  const { exact, n, r, w, conflicts, durability } = bucket
+  return {
+    consistency: exact ? 'linearizable' : r + w > n ? 'quorum' : 'eventual',
+    keepsSiblings: conflicts === 'siblings',
+    clockToleranceMs: exact || conflicts === 'siblings' ? 0 : 5,
+    evicts: durability === 'memory',
+    settleMs: 30_000,
+  }
+}
+
+export interface Connection {
+  readonly guarantees: Guarantees
+  /** Whether the target stores values. If not, there is nothing to verify. */
+  readonly stores: boolean
+  /** The properties of the bucket, if the target is a cluster in this process. */
+  readonly properties?: BucketProperties
+  get(key: string, receiver: Receiver<Found>): void
   /** Reads from all replicas. The replicas that respond to a plain `get` may not have the last write. */
   getFromAll?(key: string): Promise<Found>
   /** Writes a value. The value is copied before the call returns. */
@@ -44,10 +71,13 @@ export interface Connection {
     value: Uint8Array,
     ttl: Millis | undefined,
     context: string | undefined,
-  ): undefined | Promise<unknown>
-  delete(key: string): undefined | Promise<unknown>
+    receiver: Receiver<unknown>,
+  ): void
+  delete(key: string, receiver: Receiver<unknown>): void
+  /** Sends an arbitrary Redis command. Undefined if the target does not speak the Redis protocol. */
+  command?(command: Command, receiver: Receiver<unknown>): void
   /** Reads a page of approximately `entries` entries. */
-  scan(entries: number): undefined | Promise<unknown>
+  scan(entries: number): undefined | Promise<readonly Scanned[]>
   /**
    * Deletes the run's keys that only this connection knows. With `scans`, it also deletes all the run's keys
    * that a scan finds.
@@ -82,6 +112,25 @@ export type Address =
   | { readonly type: 'redis'; readonly server: RedisAddress; readonly prefix: string }
   | { readonly type: 'empty' }
 
+/** The events on the target since it was opened that can explain an anomaly. */
+export interface Observations {
+  readonly evictions: number
+  /** Whether a ringspun node was seen to be down or slow, or to hold hints. */
+  readonly wasDegraded: boolean
+}
+
+/** Sums the growth of one counter per node, allowing for counters that are reset when a node restarts. */
+export class CounterSum<Node> {
+  sum = 0
+  private readonly last = new Map<Node, number>()
+
+  update(node: Node, count: number): void {
+    const last = this.last.get(node) ?? 0
+    this.sum += count >= last ? count - last : count
+    this.last.set(node, count)
+  }
+}
+
 export interface Target {
   /** The name shown in reports. */
   readonly name: string
@@ -95,11 +144,8 @@ export interface Target {
   readonly prefix: string
   /** Connects from the calling thread. */
   connect(bucket: Partial<BucketProperties>): Promise<Connection>
-  /**
-   * Returns the number of evictions since the target was opened. Call it every second, because a node's
-   * counter is reset when it restarts.
-   */
-  evictions(): Promise<number>
+  /** Polls the target. Call it every second, because a node's counters are reset when it restarts. */
+  observe(): Promise<Observations>
   /** Rejects events that this target cannot execute. */
   checkEvents(events: readonly LoadEvent[]): Promise<void>
   act(action: Action): Promise<void>

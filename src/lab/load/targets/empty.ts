@@ -7,13 +7,18 @@ import type { Connection, Found, Target } from './connection.js'
 export function connectToEmpty(): Connection {
   const found: Found = { values: [Buffer.alloc(100, 'x')] }
   return {
-    keepsSiblings: false,
+    guarantees: {
+      consistency: 'eventual',
+      keepsSiblings: false,
+      clockToleranceMs: 0,
+      evicts: false,
+      settleMs: 0,
+    },
     stores: false,
-    evicts: false,
-    settleMs: 0,
-    get: () => found,
-    put: () => undefined,
-    delete: () => undefined,
+    get: (_key, receiver) => receiver.resolve(found),
+    put: (_key, _value, _ttl, _context, receiver) => receiver.resolve(undefined),
+    delete: (_key, receiver) => receiver.resolve(undefined),
+    command: (_command, receiver) => receiver.resolve(undefined),
     scan: () => undefined,
     cleanUp: async () => {},
     close: async () => {},
@@ -27,7 +32,7 @@ export const emptyTarget: Target = {
   isTemporary: true,
   prefix: '',
   connect: async () => connectToEmpty(),
-  evictions: async () => 0,
+  observe: async () => ({ evictions: 0, wasDegraded: false }),
   checkEvents: async (events) => {
     if (events.length === 0) return
     throw new RingspunError('option-invalid', 'events need a cluster: empty: has no nodes', {

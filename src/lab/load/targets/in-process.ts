@@ -3,7 +3,9 @@
 // Each run has its own key prefix, and uses a bucket that is named after its properties. A run therefore
 // leaves no trace for runs with other settings.
 
+import { createHash } from 'node:crypto'
 import { RingspunError } from '../../../base/errors.js'
+import { sleep } from '../../../base/retry.js'
 import type { Millis, NodeId } from '../../../base/units.js'
 import type {
   AttachedCluster,
@@ -11,11 +13,21 @@ import type {
   BucketProperties,
   Cluster,
   ClusterOptions,
-  PutOptions,
 } from '../../../client/api.js'
-import { now, setTimeout } from '../../../runtime/threads/clock.js'
+import { now, threadClock } from '../../../runtime/threads/clock.js'
+import type { Receiver } from '../../../server/redis-client/pipe.js'
 import { type Action, checkEvents } from '../events.js'
-import { type Connection, type Found, newPrefix, type Target } from './connection.js'
+import {
+  type Connection,
+  CounterSum,
+  type Found,
+  type Guarantees,
+  guaranteesOf,
+  newPrefix,
+  type Observations,
+  type Scanned,
+  type Target,
+} from './connection.js'
 
 /** Returns the cluster's default properties, overridden by those that the workload and the caller set. */
 function propertiesFor(
@@ -36,13 +48,24 @@ function propertiesFor(
   }
 }
 
-function dwFor({ dw, w, n, durability }: BucketProperties): number {
+function dwFor({ dw, w, n, durability, exact }: BucketProperties): number {
+  if (exact) return Math.min(w, n)
   return durability === 'memory' ? 0 : Math.min(dw, w, n)
 }
 
+/** The name ends with a hash of all properties, so that it also covers those that it does not spell out. */
 function bucketNameFor(properties: BucketProperties): string {
-  const { conflicts, n, r, w, dw, durability, clockEntries, ttl } = properties
-  return ['load', conflicts, n, r, w, dw, durability, clockEntries, ttl].join(':')
+  const { conflicts, n, r, w, dw, durability } = properties
+  const sorted = Object.entries(properties).sort(([a], [b]) => (a < b ? -1 : 1))
+  const hash = createHash('sha256').update(JSON.stringify(sorted)).digest('hex').slice(0, 12)
+  return ['load', conflicts, n, r, w, dw, durability, hash].join(':')
+}
+
+function forward<T>(result: Promise<T>, receiver: Receiver<T>): void {
+  result.then(
+    (value) => receiver.resolve(value),
+    (error) => receiver.reject(error),
+  )
 }
 
 export async function connectToCluster(
@@ -60,11 +83,9 @@ export async function connectToCluster(
 }
 
 class ClusterConnection implements Connection {
-  readonly keepsSiblings: boolean
   readonly stores = true
-  readonly evicts: boolean
-  readonly settleMs = 30_000
-  readonly ttl: Millis | undefined
+  readonly guarantees: Guarantees
+  readonly properties: BucketProperties
   private readonly bucket: Bucket<Uint8Array>
   private readonly prefix: string
   private readonly end: () => Promise<void>
@@ -74,14 +95,16 @@ class ClusterConnection implements Connection {
     this.bucket = bucket
     this.prefix = prefix
     this.end = end
-    this.keepsSiblings = bucket.properties.conflicts === 'siblings'
-    this.ttl = bucket.properties.ttl === 0 ? undefined : bucket.properties.ttl
-    this.evicts = bucket.properties.durability === 'memory'
+    this.properties = bucket.properties
+    this.guarantees = guaranteesOf(bucket.properties)
   }
 
-  get(key: string): Found | Promise<Found> {
+  get(key: string, receiver: Receiver<Found>): void {
     const name = this.prefix + key
-    return this.bucket.getSync(name) ?? this.bucket.get(name)
+    // In an exact bucket, only `get` is linearizable.
+    const found = this.properties.exact ? undefined : this.bucket.getSync(name)
+    if (found === undefined) forward(this.bucket.get(name), receiver)
+    else receiver.resolve(found)
   }
 
   getFromAll(key: string): Promise<Found> {
@@ -95,21 +118,29 @@ class ClusterConnection implements Connection {
     value: Uint8Array,
     ttl: number | undefined,
     context: string | undefined,
-  ): Promise<unknown> {
-    if (ttl === undefined && context === undefined) return this.bucket.put(this.prefix + key, value)
-    const options: PutOptions = { ttl, context }
-    return this.bucket.put(this.prefix + key, value, options)
+    receiver: Receiver<unknown>,
+  ): void {
+    const options = ttl === undefined && context === undefined ? undefined : { ttl, context }
+    forward(this.bucket.put(this.prefix + key, value, options), receiver)
   }
 
-  delete(key: string): Promise<unknown> {
-    return this.bucket.delete(this.prefix + key)
+  delete(key: string, receiver: Receiver<unknown>): void {
+    forward(this.bucket.delete(this.prefix + key), receiver)
   }
 
-  async scan(entries: number): Promise<void> {
+  async scan(entries: number): Promise<readonly Scanned[]> {
+    const scanned: Scanned[] = []
     for (let left = entries; left > 0; left -= 512) {
-      const page = await this.bucket.scan({ cursor: this.cursor, limit: Math.min(512, left) })
+      const page = await this.bucket.scan({
+        cursor: this.cursor,
+        limit: Math.min(512, left),
+        keyType: 'text',
+      })
       this.cursor = page.cursor
+      for (const { key, values } of page.entries)
+        if (key.startsWith(this.prefix)) scanned.push({ key: key.slice(this.prefix.length), values })
     }
+    return scanned
   }
 
   async cleanUp(scans: boolean): Promise<void> {
@@ -147,7 +178,7 @@ export async function openCluster(options: ClusterOptions, name: string): Promis
 export function targetOfCluster(cluster: Cluster | AttachedCluster, name: string): Target {
   const prefix = newPrefix()
   const own = 'faults' in cluster ? cluster : undefined
-  const evictions = new Evictions(cluster)
+  const observe = observerOf(cluster)
   return {
     name,
     address: own && { type: 'cluster', handle: own.handle(), prefix },
@@ -155,7 +186,7 @@ export function targetOfCluster(cluster: Cluster | AttachedCluster, name: string
     isTemporary: false,
     prefix,
     connect: (bucket) => connectToCluster(cluster, prefix, bucket, false),
-    evictions: async () => evictions.count(),
+    observe: async () => observe(),
     checkEvents: async (events) => {
       if (events.length === 0) return
       if (own !== undefined)
@@ -167,32 +198,30 @@ export function targetOfCluster(cluster: Cluster | AttachedCluster, name: string
       throw new RingspunError('option-invalid', reason, { option: 'events' })
     },
     act: async (action) => {
+      // A node that is killed takes its counters with it.
+      observe()
       if (own !== undefined) await act(own, action)
     },
     close: async () => {},
   }
 }
 
-/** Sums the evictions of all nodes, allowing for counters that are reset when a node restarts. */
-class Evictions {
-  private readonly cluster: AttachedCluster
-  private readonly last = new Map<NodeId, number>()
-  private sum = 0
-
-  constructor(cluster: AttachedCluster) {
-    this.cluster = cluster
-    this.count()
-    this.sum = 0
-  }
-
-  count(): number {
-    for (const { node, evictions } of this.cluster.status().nodes) {
-      const last = this.last.get(node) ?? 0
-      this.sum += evictions >= last ? evictions - last : evictions
-      this.last.set(node, evictions)
+function observerOf(cluster: AttachedCluster): () => Observations {
+  const evictions = new CounterSum<NodeId>()
+  const starts = new CounterSum<NodeId>()
+  let wasUnhealthy = false
+  const observe = () => {
+    for (const status of cluster.status().nodes) {
+      evictions.update(status.node, status.evictions)
+      starts.update(status.node, status.generation)
+      wasUnhealthy ||= status.state !== 'up' || status.hints > 0
     }
-    return this.sum
+    return { evictions: evictions.sum, wasDegraded: wasUnhealthy || starts.sum > 0 }
   }
+  observe()
+  evictions.sum = 0
+  starts.sum = 0
+  return observe
 }
 
 async function act({ admin, faults }: Cluster, action: Action): Promise<void> {
@@ -226,5 +255,5 @@ const pauseMs: Millis = 100
  */
 export async function lastChangeDone(isChanging: () => boolean | Promise<boolean>): Promise<void> {
   const until = now() + waitMsMax
-  while ((await isChanging()) && now() < until) await new Promise((resolve) => setTimeout(resolve, pauseMs))
+  while ((await isChanging()) && now() < until) await sleep(threadClock, pauseMs)
 }

@@ -3,45 +3,30 @@
 
 import { limits } from '../../../base/limits.js'
 import { seededRandom } from '../../../base/random.js'
-import {
-  type Draw,
-  discrete,
-  extremeValueAt,
-  pareto,
-  popularities,
-  popularityDraw,
-  uniform,
-  zipf,
-} from '../draws.js'
+import { type Draw, discrete, extremeValueAt, pareto, popularityDraw } from '../draws.js'
+import { formatOf, formatParameters } from '../trace/parameters.js'
 import { loadTrace, type Trace } from '../trace/trace.js'
 import type { Moment, Operation, Workload, WorkloadSettings } from '../workload.js'
+import { keyParameters, readShare, sizeDraw, sizes, valueDraw, writeShare } from './common.js'
 import {
   cachedNames,
-  choice,
   decimal,
   integer,
   keyNames,
   text,
   Values,
   type ValuesOf,
-  valueBytesMin,
   workloadKind,
 } from './parameters.js'
 
 const parameters = {
+  reads: readShare(1, 'share of lookups, if there is no trace; the others are puts'),
   origin: decimal(20, 0, 60_000, 'latency of the origin, in milliseconds'),
   ttl: integer(0, 0, limits.reapAfterMsMax, 'milliseconds after which a value expires; 0: never'),
-  size: integer(
-    1000,
-    valueBytesMin,
-    limits.valueBytesMaxDefault,
-    'value size in bytes, unless the trace specifies it',
-  ),
-  keys: choice('scrambled-zipf', popularities, 'key distribution, if there is no trace'),
-  exponent: decimal(0.99, 0, 10, "exponent of Zipf's law"),
+  size: sizes('1000', 'value size in bytes, unless the trace specifies it'),
+  ...keyParameters('scrambled-zipf', 'key distribution, if there is no trace'),
   trace: text('', 'the path of a file', 'a file of requests: one key per line, or a table'),
-  columns: text('', 'a dot-separated list of names', 'columns of the table, such as time.key.size'),
-  encoding: text('', 'the name of an encoding', 'encoding of the file, if it is neither UTF-8 nor UTF-16'),
+  ...formatParameters,
   requests: integer(2_000_000, 1, 50_000_000, 'maximum number of requests to read from the file'),
 }
 
@@ -57,37 +42,43 @@ export const cache = workloadKind(
 const bucket = { conflicts: 'last-write-wins', durability: 'memory' } as const
 
 function formulaCache({ random, keys }: WorkloadSettings, parameters: CacheParameters): Workload {
-  const { origin: originMs, ttl, size, exponent } = parameters
-  const values = new Values(random)
+  const { origin: originMs, reads, ttl, size, exponent } = parameters
+  const nextValue = valueDraw(random, size)
   const nameOf = keyNames('page', keys)
   const page = popularityDraw(parameters.keys, random, keys, exponent)
   const expiry = ttl === 0 ? undefined : { ttl }
   return {
     marks: true,
+    isCache: true,
     bucket,
-    draw: () => ({ type: 'fill', key: nameOf(page()), value: values.next(size), originMs, ...expiry }),
+    draw: () =>
+      reads < 1 && random() >= reads
+        ? { type: 'put', key: nameOf(page()), value: nextValue(), ...expiry }
+        : { type: 'fill', key: nameOf(page()), value: nextValue(), originMs, ...expiry },
   }
 }
 
 async function traceCache(run: WorkloadSettings, parameters: CacheParameters): Promise<Workload> {
   const { random, client, clients } = run
-  const { origin: originMs, ttl, trace: file, columns, encoding, requests: requestsMax } = parameters
+  const { origin: originMs, trace: file, requests: requestsMax } = parameters
   const trace = await loadTrace(file, {
-    columns: columns || undefined,
-    encoding: encoding || undefined,
+    ...formatOf(parameters),
     requestsMax,
     client,
     clients,
   })
   const values = new Values(random)
-  const expiry = ttl === 0 ? undefined : { ttl }
+  const drawSize = sizeDraw(random, parameters.size)
   let next = 0
   return {
     marks: true,
+    isCache: true,
     bucket,
+    length: trace.length,
     note: [...trace.notes, ...noteOnSizes(trace)].join('\n'),
     draw(): Operation {
-      const { key, size = parameters.size, operation } = trace.at(next)
+      const { key, size = drawSize(), ttl = parameters.ttl, operation } = trace.at(next)
+      const expiry = ttl === 0 ? undefined : { ttl }
       next = next + 1 === trace.length ? 0 : next + 1
       if (operation === 'delete') return { type: 'delete', key }
       const value = values.next(Math.min(size, limits.valueBytesMaxDefault))
@@ -129,7 +120,8 @@ const etcValueBytesMax = 1_000_000
 const facebookParameters = {
   reads: decimal(0.968, 0, 1, 'share of reads; the default is 30 per write'),
   hits: decimal(0.814, 0, 1, 'share of the reads whose key exists'),
-  exponent: decimal(0.99, 0, 10, "exponent of Zipf's law"),
+  ...keyParameters('zipf'),
+  size: sizes('', 'value size in bytes, instead of the published sizes'),
 }
 
 const usrParameters = {
@@ -169,20 +161,21 @@ function etcCache({ random }: WorkloadSettings): Cache {
 
 function make(
   { random, keys }: WorkloadSettings,
-  { reads, hits, exponent }: ValuesOf<typeof facebookParameters>,
+  { reads, hits, keys: popularity, exponent, size }: ValuesOf<typeof facebookParameters>,
   { keySize, valueSize }: Cache,
 ): Workload {
-  const values = new Values(random)
-  const popular = zipf(random, keys, exponent)
+  const nextValue = valueDraw(random, size || valueSize)
+  const popular = popularityDraw(popularity, random, keys, exponent)
   const nameOf = cachedNames(keys, (index) => `${index}:`.padEnd(keySize(index), 'k'))
   const missingNameOf = cachedNames(keys, (index) => `${index}-`.padEnd(keySize(index), 'k'))
   return {
     marks: true,
+    isCache: true,
     bucket: { conflicts: 'last-write-wins', durability: 'memory' },
-    initial: (index) => ({ key: nameOf(index), value: values.next(valueSize()) }),
+    initial: (index) => ({ key: nameOf(index), value: nextValue() }),
     draw() {
       const index = popular()
-      if (random() >= reads) return { type: 'put', key: nameOf(index), value: values.next(valueSize()) }
+      if (random() >= reads) return { type: 'put', key: nameOf(index), value: nextValue() }
       return { type: 'get', key: random() < hits ? nameOf(index) : missingNameOf(index) }
     },
   }
@@ -198,8 +191,10 @@ function make(
 const diurnalParameters = {
   trough: decimal(0.125, 0.001, 1, 'the lowest load, as a fraction of the peak'),
   requests: integer(8, 1, 1_000_000, 'requests per popular key in each simulated half hour'),
+  ...keyParameters('uniform', 'distribution over the popular keys'),
+  reads: readShare(0.95),
   writes: decimal(0.05, 0, 1, 'share of writes'),
-  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'value size in bytes'),
+  size: sizes('1000'),
 }
 
 /** The number of half hours in a day. */
@@ -217,12 +212,14 @@ export const diurnal = workloadKind(
   'diurnal',
   'one day with a peak at noon (needs --rate): the number of popular keys grows with the load',
   diurnalParameters,
-  ({ random, keys, clients }, { trough, requests, writes, size }) => {
-    const values = new Values(random)
+  (run, { trough, requests, keys: popularity, exponent, reads, writes: given, size }) => {
+    const { random, keys, clients } = run
+    const writes = writeShare(run, reads, given)
+    const nextValue = valueDraw(random, size)
     const nameOf = keyNames('key', keys)
     let window = -1
     let drawn = 0
-    let popular = 1
+    let drawPopular = popularityDraw(popularity, random, 1, exponent)
     let first = 0
 
     /**
@@ -231,7 +228,8 @@ export const diurnal = workloadKind(
      */
     function beginWindow(next: number): void {
       window = next
-      popular = Math.min(keys, Math.max(1, Math.round((drawn * clients) / requests)))
+      const popular = Math.min(keys, Math.max(1, Math.round((drawn * clients) / requests)))
+      drawPopular = popularityDraw(popularity, random, popular, exponent)
       first = (next * 7919) % keys
       drawn = 0
     }
@@ -239,14 +237,14 @@ export const diurnal = workloadKind(
     return {
       marks: true,
       bucket: { conflicts: 'last-write-wins' },
-      initial: (index) => ({ key: nameOf(index), value: values.next(size) }),
+      initial: (index) => ({ key: nameOf(index), value: nextValue() }),
       load: (moment) => loadAt(moment, trough),
       draw({ elapsedMs, durationMs }) {
         const now = Math.floor((elapsedMs * windows) / durationMs)
         if (now !== window) beginWindow(now)
         drawn++
-        const key = nameOf((first + Math.floor(random() * popular)) % keys)
-        return random() < writes ? { type: 'put', key, value: values.next(size) } : { type: 'get', key }
+        const key = nameOf((first + drawPopular()) % keys)
+        return random() < writes ? { type: 'put', key, value: nextValue() } : { type: 'get', key }
       },
     }
   },
@@ -258,26 +256,30 @@ const hotKeyParameters = {
   share: decimal(0.8, 0, 1, 'share of the requests for the hot key during the storm'),
   begin: decimal(0.33, 0, 1, 'start of the storm, as a fraction of the run'),
   end: decimal(0.67, 0, 1, 'end of the storm, as a fraction of the run'),
+  ...keyParameters('uniform', 'distribution of the other requests'),
+  reads: readShare(0.95),
   writes: decimal(0.05, 0, 1, 'share of writes'),
-  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'value size in bytes'),
+  size: sizes('1000'),
 }
 
 export const hotKey = workloadKind(
   'hot-key',
   'a storm on one key in the middle of the run; otherwise, keys are uniformly distributed',
   hotKeyParameters,
-  ({ random, keys }, { share, begin, end, writes, size }) => {
-    const values = new Values(random)
+  (run, { share, begin, end, keys: popularity, exponent, reads, writes: given, size }) => {
+    const { random, keys } = run
+    const writes = writeShare(run, reads, given)
+    const nextValue = valueDraw(random, size)
     const nameOf = keyNames('key', keys)
-    const any = uniform(random, keys)
+    const any = popularityDraw(popularity, random, keys, exponent)
     return {
       marks: true,
       bucket: { conflicts: 'last-write-wins' },
-      initial: (index) => ({ key: nameOf(index), value: values.next(size) }),
+      initial: (index) => ({ key: nameOf(index), value: nextValue() }),
       draw({ elapsedMs, durationMs }) {
         const isStorm = elapsedMs >= begin * durationMs && elapsedMs < end * durationMs
         const key = nameOf(isStorm && random() < share ? 0 : any())
-        return random() < writes ? { type: 'put', key, value: values.next(size) } : { type: 'get', key }
+        return random() < writes ? { type: 'put', key, value: nextValue() } : { type: 'get', key }
       },
     }
   },

@@ -8,7 +8,7 @@ import type { Random } from '../../../base/random.js'
 import { describe } from '../../../client/keys.js'
 import type { Workload, WorkloadKind, WorkloadSettings } from '../workload.js'
 
-interface Parameter<T> {
+export interface Parameter<T> {
   readonly default: T
   /** A one-line description. */
   readonly about: string
@@ -61,7 +61,11 @@ export function text(preset: string, expects: string, about: string): Parameter<
 }
 
 /** Returns the given values, with defaults for the remaining parameters. */
-function readParameters<S extends ParameterTable>(workload: string, table: S, given: Given): ValuesOf<S> {
+export function readParameters<S extends ParameterTable>(
+  workload: string,
+  table: S,
+  given: Given,
+): ValuesOf<S> {
   const values: Record<string, unknown> = {}
   for (const [name, parameter] of Object.entries(table)) values[name] = parameter.default
   for (const [name, value] of Object.entries(given)) {
@@ -88,7 +92,7 @@ function unknownParameter(workload: string, name: string, known: readonly string
 }
 
 /** Describes each parameter and its default, for the help text. */
-function parameterLines(table: ParameterTable): Readonly<Record<string, string>> {
+export function parameterLines(table: ParameterTable): Readonly<Record<string, string>> {
   return Object.fromEntries(
     Object.entries(table).map(([name, parameter]) => [
       name,
@@ -99,9 +103,6 @@ function parameterLines(table: ParameterTable): Readonly<Record<string, string>>
 
 // Values are cheap to produce, because each is a view into one block of random, incompressible bytes. The
 // generator marks only copies, so the block never changes.
-
-/** The smallest value that the generator can mark, and so recognize after the run. */
-export const valueBytesMin = 16
 
 const blockBytes = 1024 * 1024
 /**

@@ -6,23 +6,17 @@
 
 import { limits } from '../../../base/limits.js'
 import type { Random } from '../../../base/random.js'
-import { type Draw, discrete, popularities, popularityDraw, zipf } from '../draws.js'
+import { type Draw, discrete, popularityDraw } from '../draws.js'
 import type { Workload, WorkloadSettings } from '../workload.js'
-import {
-  choice,
-  decimal,
-  integer,
-  keyNames,
-  Values,
-  type ValuesOf,
-  valueBytesMin,
-  workloadKind,
-} from './parameters.js'
+import { keyParameters, readShare, sizeDraw, sizes, valueDraw, writeShare } from './common.js'
+import { decimal, integer, keyNames, type ValuesOf, workloadKind } from './parameters.js'
 
 const parameters = {
   robots: decimal(0.0003, 0, 1, 'share of operations performed by robots'),
   writers: integer(4, 2, 1000, 'maximum number of robots that write to one cart concurrently'),
-  exponent: decimal(0.99, 0, 10, "exponent of Zipf's law for user activity"),
+  reads: readShare(0, 'share of the operations that only view a cart'),
+  ...keyParameters('zipf', 'distribution of user activity'),
+  size: sizes('', 'size in bytes to which a cart is padded'),
 }
 
 /** The number of carts that the robots of one client thread write to. */
@@ -37,13 +31,13 @@ class AddItem {
   item: Item | undefined
   readonly change: (values: readonly Uint8Array[]) => Uint8Array
 
-  constructor(key: string, cart: number, client: number, number: number) {
+  constructor(key: string, cart: number, client: number, number: number, bytesMin: number) {
     this.key = key
     this.cart = cart
     this.change = (values) => {
       const items = mergedItems(cart, values)
       this.item = { order: (items[0]?.order ?? 0) + 1, client, number }
-      return encodeCart(cart, [this.item, ...items.slice(0, itemsMax - 1)])
+      return encodeCart(cart, [this.item, ...items.slice(0, itemsMax - 1)], bytesMin)
     }
   }
 }
@@ -69,7 +63,7 @@ export const cart = workloadKind(
 
 function makeCart(
   run: WorkloadSettings,
-  { robots, writers, exponent }: ValuesOf<typeof parameters>,
+  { robots, writers, reads, keys, exponent, size }: ValuesOf<typeof parameters>,
 ): Workload {
   const { random, client, clients } = run
   /**
@@ -77,7 +71,8 @@ function makeCart(
    * user is busy.
    */
   const own = Math.max(1, Math.floor(run.keys / clients))
-  const drawUser = zipf(random, own, exponent)
+  const drawUser = popularityDraw(keys, random, own, exponent)
+  const drawSize = size === '' ? () => 0 : sizeDraw(random, size)
   /** The carts whose users are waiting for a response. */
   const busy = new Set<number>()
   const nameOf = keyNames('cart', run.keys)
@@ -86,7 +81,7 @@ function makeCart(
   let robotCart = 0
   let robotsLeft = 0
 
-  const add = (number: number) => new AddItem(nameOf(number), number, client, items++)
+  const add = (number: number) => new AddItem(nameOf(number), number, client, items++, drawSize())
 
   /**
    * Picks a cart whose user is idle. If there are more requests in flight than users, a busy user is picked.
@@ -101,6 +96,10 @@ function makeCart(
   return {
     bucket: { conflicts: 'siblings' },
     draw() {
+      if (reads > 0 && random() < reads) {
+        const number = drawUser() * clients + client
+        return { type: 'get', key: nameOf(number), cart: number }
+      }
       if (robotsLeft === 0) {
         robotsLeft = drawGroup()
         if (robotsLeft === 0) {
@@ -114,7 +113,7 @@ function makeCart(
       return add(robotCart)
     },
     ended(operation) {
-      busy.delete((operation as AddItem).cart)
+      if (operation instanceof AddItem) busy.delete(operation.cart)
     },
     check(operation, values) {
       const { cart, key } = operation as AddItem
@@ -141,9 +140,11 @@ export interface Item {
 /** The maximum number of items in a cart. Older items count as bought. */
 export const itemsMax = 20
 
-/** A value consists of 32-bit words: the cart number, followed by three words per item. */
+/** A value consists of 32-bit words: the cart number, three words per item, and any padding. */
 const itemBytes = 12
 const headBytes = 4
+/** The last byte of a cart differs from this one, because no item number gets that high. */
+const paddingByte = 0xff
 
 export function compareItems(a: Item, b: Item): number {
   return b.order - a.order || b.client - a.client || b.number - a.number
@@ -156,20 +157,21 @@ export function mergeCarts(carts: readonly (readonly Item[])[]): readonly Item[]
   return all.filter((item, i) => i === 0 || compareItems(all[i - 1] as Item, item) !== 0).slice(0, itemsMax)
 }
 
-export function encodeCart(cart: number, items: readonly Item[]): Uint8Array {
-  const bytes = Buffer.allocUnsafe(headBytes + items.length * itemBytes)
+export function encodeCart(cart: number, items: readonly Item[], bytesMin = 0): Uint8Array {
+  const bytes = Buffer.allocUnsafe(Math.max(bytesMin, headBytes + items.length * itemBytes))
   let at = bytes.writeUInt32LE(cart)
   for (const { order, client, number } of items) {
     at = bytes.writeUInt32LE(order, at)
     at = bytes.writeUInt32LE(client, at)
     at = bytes.writeUInt32LE(number, at)
   }
-  return bytes
+  return bytes.fill(paddingByte, at)
 }
 
 /** Returns undefined if the bytes are not a valid value of this cart. */
 export function decodeCart(cart: number, value: Uint8Array): readonly Item[] | undefined {
-  const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
+  const length = value.findLastIndex((byte) => byte !== paddingByte) + 1
+  const bytes = Buffer.from(value.buffer, value.byteOffset, length)
   const count = (bytes.length - headBytes) / itemBytes
   if (!Number.isInteger(count) || count < 0 || count > itemsMax || bytes.readUInt32LE() !== cart)
     return undefined
@@ -191,28 +193,30 @@ export function decodeCart(cart: number, value: Uint8Array): readonly Item[] | u
 // renewed.
 
 const sessionParameters = {
+  reads: readShare(0.7),
   writes: decimal(0.3, 0, 1, 'share of the clicks that change the session, and renew it'),
   ttl: integer(1_800_000, 1, limits.reapAfterMsMax, 'milliseconds after which a session expires'),
-  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'session size in bytes'),
-  keys: choice('zipf', popularities, 'distribution of user activity'),
-  exponent: decimal(0.99, 0, 10, "exponent of Zipf's law"),
+  size: sizes('1000', 'session size in bytes'),
+  ...keyParameters('zipf', 'distribution of user activity'),
 }
 
 export const session = workloadKind(
   'session',
   'web sessions: last-write-wins, with expiry',
   sessionParameters,
-  ({ random, keys: users }, { writes, ttl, size, keys, exponent }) => {
-    const values = new Values(random)
+  (run, { reads, writes: given, ttl, size, keys, exponent }) => {
+    const { random, keys: users } = run
+    const writes = writeShare(run, reads, given)
+    const nextValue = valueDraw(random, size)
     const nameOf = keyNames('session', users)
     const user = popularityDraw(keys, random, users, exponent)
     return {
       marks: true,
       bucket: { conflicts: 'last-write-wins' },
-      initial: (index) => ({ key: nameOf(index), value: values.next(size) }),
+      initial: (index) => ({ key: nameOf(index), value: nextValue() }),
       draw() {
         const key = nameOf(user())
-        return random() < writes ? { type: 'put', key, value: values.next(size), ttl } : { type: 'get', key }
+        return random() < writes ? { type: 'put', key, value: nextValue(), ttl } : { type: 'get', key }
       },
     }
   },
@@ -222,19 +226,19 @@ export const session = workloadKind(
 // rewritten while the reads continue.
 
 const catalogueParameters = {
+  reads: readShare(1, 'share of reads, apart from the refreshes'),
   refreshes: integer(1, 0, 1000, 'how often all entries are rewritten, at even intervals'),
   writes: decimal(0.5, 0.001, 1, 'share of writes during a refresh'),
-  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'entry size in bytes'),
-  keys: choice('scrambled-zipf', popularities, 'distribution of product popularity'),
-  exponent: decimal(0.99, 0, 10, "exponent of Zipf's law"),
+  size: sizes('1000', 'entry size in bytes'),
+  ...keyParameters('scrambled-zipf', 'distribution of product popularity'),
 }
 
 export const catalogue = workloadKind(
   'catalogue',
   'products: r = 1 and w = n; read-only except when all entries are refreshed',
   catalogueParameters,
-  ({ random, keys: products, client, clients }, { refreshes, writes, size, keys, exponent }) => {
-    const values = new Values(random)
+  ({ random, keys: products, client, clients }, { reads, refreshes, writes, size, keys, exponent }) => {
+    const nextValue = valueDraw(random, size)
     const nameOf = keyNames('product', products)
     const product = popularityDraw(keys, random, products, exponent)
     let begun = 0
@@ -243,16 +247,21 @@ export const catalogue = workloadKind(
     return {
       marks: true,
       bucket: { conflicts: 'last-write-wins', n: 3, r: 1, w: 3 },
-      initial: (index) => ({ key: nameOf(index), value: values.next(size) }),
+      initial: (index) => ({ key: nameOf(index), value: nextValue() }),
       draw({ elapsedMs, durationMs }) {
         if (begun < refreshes && elapsedMs * refreshes >= (begun + 0.5) * durationMs) {
           begun++
           next = client
         }
-        if (next >= products || random() >= writes) return { type: 'get', key: nameOf(product()) }
+        if (next >= products || random() >= writes) {
+          const key = nameOf(product())
+          return reads < 1 && random() >= reads
+            ? { type: 'put', key, value: nextValue() }
+            : { type: 'get', key }
+        }
         const key = nameOf(next)
         next += clients
-        return { type: 'put', key, value: values.next(size) }
+        return { type: 'put', key, value: nextValue() }
       },
     }
   },

@@ -3,20 +3,20 @@
 // stores keys in order.
 
 import { limits } from '../../../base/limits.js'
-import { type Draw, discrete, latest, popularities, popularityDraw, uniform } from '../draws.js'
-import type { Operation, Workload, WorkloadKind, WorkloadSettings } from '../workload.js'
 import {
-  choice,
-  decimal,
-  integer,
-  keyNames,
-  Values,
-  type ValuesOf,
-  valueBytesMin,
-  workloadKind,
-} from './parameters.js'
+  type Draw,
+  discrete,
+  latest,
+  type Popularity,
+  popularities,
+  popularityDraw,
+  uniform,
+} from '../draws.js'
+import type { Operation, Workload, WorkloadKind, WorkloadSettings } from '../workload.js'
+import { keyParameters, readShare, sizes, valueDraw } from './common.js'
+import { choice, integer, keyNames, type ValuesOf, workloadKind } from './parameters.js'
 
-/** The percentage of each operation type. */
+/** The weight of each operation type. */
 interface Mix {
   readonly read?: number
   readonly update?: number
@@ -25,15 +25,16 @@ interface Mix {
   readonly modify?: number
 }
 
-const parameters = {
-  size: integer(1000, valueBytesMin, limits.valueBytesMaxDefault, 'value size in bytes'),
+export const ycsbParameters = {
+  reads: readShare(1),
+  ...keyParameters('scrambled-zipf'),
   keys: choice('scrambled-zipf', [...popularities, 'latest'], 'key distribution'),
-  exponent: decimal(0.99, 0, 10, "exponent of Zipf's law"),
+  size: sizes('1000'),
 }
 
-const withScans = { ...parameters, scan: integer(100, 1, limits.walkRowsMax, 'maximum entries per scan') }
+const withScans = { ...ycsbParameters, scan: integer(100, 1, limits.walkRowsMax, 'maximum entries per scan') }
 
-const newestFirst = { ...parameters, keys: { ...parameters.keys, default: 'latest' as const } }
+const newestFirst = { ...ycsbParameters, keys: { ...ycsbParameters.keys, default: 'latest' as const } }
 
 export const ycsb = {
   'ycsb-a': kind('ycsb-a', 'half reads, half updates: a session store', { read: 50, update: 50 }),
@@ -47,17 +48,48 @@ export const ycsb = {
   }),
 }
 
-function kind(name: string, about: string, mix: Mix, table: typeof parameters = parameters): WorkloadKind {
-  return workloadKind(name, about, table, (run, values) => make(run, mix, values))
+function kind(name: string, about: string, mix: Mix, table = ycsbParameters): WorkloadKind {
+  const reads = readShare(((mix.read ?? 0) + (mix.scan ?? 0)) / 100)
+  return workloadKind(
+    name,
+    about,
+    { ...table, reads },
+    (run, values: ValuesOf<typeof table> & { scan?: number }) => {
+      const entries = uniform(run.random, values.scan ?? 1)
+      return makeYcsb(run, mix, { ...values, scanLength: () => 1 + entries() })
+    },
+  )
 }
 
-function make(
+/** Rescales a mix, keeping the proportions among its reads and among its writes. */
+function withReadShare({ read = 0, scan = 0, update = 0, insert = 0, modify = 0 }: Mix, reads: number): Mix {
+  const perRead = reads / (read + scan)
+  const perWrite = (1 - reads) / (update + insert + modify)
+  return {
+    ...(read + scan === 0 ? { read: reads } : { read: read * perRead, scan: scan * perRead }),
+    ...(update + insert + modify === 0
+      ? { update: 1 - reads }
+      : { update: update * perWrite, insert: insert * perWrite, modify: modify * perWrite }),
+  }
+}
+
+interface YcsbSettings {
+  /** Replaces the mix's share of reads, if the user has set this parameter. */
+  readonly reads: number
+  readonly keys: Popularity | 'latest' | Draw
+  readonly exponent: number
+  readonly size: string | Draw
+  readonly scanLength: Draw
+}
+
+export function makeYcsb(
   run: WorkloadSettings,
-  mix: Mix,
-  { size, keys, exponent, scan = 1 }: ValuesOf<typeof parameters> & { readonly scan?: number },
+  standard: Mix,
+  { reads, keys, exponent, size, scanLength }: YcsbSettings,
 ): Workload {
   const { random } = run
-  const values = new Values(random)
+  const mix = run.parameters['reads'] === undefined ? standard : withReadShare(standard, reads)
+  const nextValue = valueDraw(random, size)
   const nameOf = keyNames('user', run.keys)
   const inserts = new Inserts(run)
   const inserting = new Map<Operation, number>()
@@ -67,16 +99,16 @@ function make(
     types.map((type) => mix[type] ?? 0),
   )
   const existing: Draw =
-    keys === 'latest'
-      ? latest(random, () => inserts.count, exponent)
-      : popularityDraw(keys, random, run.keys, exponent)
-  const entries = uniform(random, scan)
+    typeof keys === 'function'
+      ? keys
+      : keys === 'latest'
+        ? latest(random, () => inserts.count, exponent)
+        : popularityDraw(keys, random, run.keys, exponent)
   const drawKey = () => nameOf(inserts.indexAt(existing()))
-  const change = () => values.next(size)
 
   function insert(): Operation {
     const index = inserts.begin()
-    const operation: Operation = { type: 'put', key: nameOf(index), value: values.next(size) }
+    const operation: Operation = { type: 'put', key: nameOf(index), value: nextValue() }
     inserting.set(operation, index)
     return operation
   }
@@ -84,22 +116,22 @@ function make(
   return {
     marks: true,
     bucket: { conflicts: 'last-write-wins' },
-    initial: (index) => ({ key: nameOf(index), value: values.next(size) }),
+    initial: (index) => ({ key: nameOf(index), value: nextValue() }),
     draw() {
       switch (types[drawType()]) {
         case 'update':
-          return { type: 'put', key: drawKey(), value: values.next(size) }
+          return { type: 'put', key: drawKey(), value: nextValue() }
         case 'insert':
           return insert()
         case 'scan':
-          return { type: 'scan', entries: 1 + entries() }
+          return { type: 'scan', entries: scanLength() }
         case 'modify':
-          return { type: 'update', key: drawKey(), change }
+          return { type: 'update', key: drawKey(), change: nextValue }
         default:
           return { type: 'get', key: drawKey() }
       }
     },
-    ...(mix.insert !== undefined && { ended }),
+    ...((mix.insert ?? 0) > 0 && { ended }),
   }
 
   function ended(operation: Operation): void {

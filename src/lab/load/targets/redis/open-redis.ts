@@ -2,17 +2,19 @@
 
 import { RingspunError } from '../../../../base/errors.js'
 import { nameOf, parseRedisUrl } from '../../../../server/redis-client/address.js'
-import { Pipe } from '../../../../server/redis-client/pipe.js'
+import type { Pipe } from '../../../../server/redis-client/pipe.js'
+import { openRouter, type Router } from '../../../../server/redis-client/router.js'
 import { type Action, checkEvents, type LoadEvent } from '../../events.js'
-import { newPrefix, type Target } from '../connection.js'
+import { CounterSum, newPrefix, type Observations, type Target } from '../connection.js'
 import { lastChangeDone } from '../in-process.js'
 import { connectToRedis, isRingspun } from './redis.js'
 
 export async function openRedis(url: string): Promise<Target> {
   const server = parseRedisUrl(url)
   const prefix = newPrefix()
-  const pipe = await Pipe.open(server)
-  const evictedBefore = await evictedKeys(pipe)
+  const router = await openRouter({ ...server, connections: 1 })
+  const [pipe] = (await router.primaries()) as [Pipe]
+  const observe = await observerOf(router, await isRingspun(pipe))
   return {
     name: nameOf(server),
     address: { type: 'redis', server, prefix },
@@ -20,8 +22,7 @@ export async function openRedis(url: string): Promise<Target> {
     isTemporary: false,
     prefix,
     connect: (bucket) => connectToRedis(server, prefix, bucket),
-    // The counter is reset when the server restarts.
-    evictions: async () => Math.max(0, (await evictedKeys(pipe)) - evictedBefore),
+    observe,
     checkEvents: (events) => check(pipe, events),
     act: async (action) => {
       for (const words of commandsOf(action)) {
@@ -29,13 +30,35 @@ export async function openRedis(url: string): Promise<Target> {
         await pipe.send(words)
       }
     },
-    close: async () => pipe.close(),
+    close: async () => router.close(),
   }
 }
 
-async function evictedKeys(pipe: Pipe): Promise<number> {
-  const text = String(await pipe.send(['INFO', 'stats']).catch(() => ''))
-  return Number(/^evicted_keys:(\d+)/m.exec(text)?.[1] ?? 0)
+/** Returns the numeric fields of a section of INFO, or none if the server does not provide them. */
+async function readInfo(pipe: Pipe, section: string): Promise<ReadonlyMap<string, number>> {
+  const text = String(await pipe.send(['INFO', section]).catch(() => ''))
+  return new Map(
+    [...text.matchAll(/^(\w+):(\d+)/gm)].map(([, name, value]) => [name as string, Number(value)]),
+  )
+}
+
+async function observerOf(router: Router, hasNodes: boolean): Promise<() => Promise<Observations>> {
+  const evictions = new CounterSum<Pipe>()
+  let wasDegraded = false
+  const poll = async (pipe: Pipe) => {
+    const info = await readInfo(pipe, hasNodes ? 'ringspun' : 'stats')
+    // The replicas of a ringspun key are evicted independently, so each one counts.
+    const evicted = info.get(hasNodes ? 'evictions' : 'evicted_keys')
+    if (evicted !== undefined) evictions.update(pipe, evicted)
+    wasDegraded ||= info.get('nodes_up') !== info.get('nodes') || (info.get('hints') ?? 0) > 0
+  }
+  const observe = async () => {
+    await Promise.all((await router.primaries().catch(() => [])).map(poll))
+    return { evictions: evictions.sum, wasDegraded }
+  }
+  await observe()
+  evictions.sum = 0
+  return observe
 }
 
 async function isChanging(pipe: Pipe): Promise<boolean> {

@@ -1,0 +1,69 @@
+// Measures each step of a stepped rate separately. A latency belongs to the step in which its operation was
+// due, so that an overloaded step is charged for its own backlog. Throughput counts completions.
+
+import type { RecordableHistogram } from 'node:perf_hooks'
+import type { Millis } from '../../base/units.js'
+import type { Arrivals } from './arrivals.js'
+import { latenciesOf, newHistogram } from './measured.js'
+import type { Row, Step } from './report.js'
+
+/** The measurements of one step, which can be sent between threads. */
+export interface StepCounts {
+  readonly latencies: RecordableHistogram
+  completed: number
+  failed: number
+  unsent: number
+}
+
+export class Steps {
+  readonly counts: readonly StepCounts[]
+  private readonly rates: readonly number[]
+  private readonly stepMs: Millis
+
+  private constructor(rates: readonly number[], durationMs: Millis) {
+    this.rates = rates
+    this.stepMs = durationMs / rates.length
+    this.counts = rates.map(() => ({ latencies: newHistogram(), completed: 0, failed: 0, unsent: 0 }))
+  }
+
+  /** Returns undefined unless the rate has steps. */
+  static of(arrivals: Arrivals | undefined, durationMs: Millis): Steps | undefined {
+    const rate = arrivals?.rate
+    return typeof rate === 'object' && rate.type === 'steps' ? new Steps(rate.rates, durationMs) : undefined
+  }
+
+  /** Returns undefined during the warm-up and after the end. */
+  at(elapsedMs: Millis): StepCounts | undefined {
+    return elapsedMs < 0 ? undefined : this.counts[Math.floor(elapsedMs / this.stepMs)]
+  }
+
+  add(more: readonly StepCounts[]): void {
+    for (const [at, { latencies, completed, failed, unsent }] of more.entries()) {
+      const sum = this.counts[at] as StepCounts
+      if (latencies.count > 0) sum.latencies.add(latencies)
+      sum.completed += completed
+      sum.failed += failed
+      sum.unsent += unsent
+    }
+  }
+
+  /** Omits the steps that a run did not reach. */
+  report(rows: readonly Row[]): Step[] {
+    const measuredMs = rows.reduce((sum, { ms }) => sum + ms, 0)
+    return this.counts.flatMap(({ latencies, completed, failed, unsent }, at) => {
+      const fromMs = at * this.stepMs
+      const ms = Math.min(this.stepMs, measuredMs - fromMs)
+      if (ms <= 0) return []
+      const own = rows.filter(({ second }) => (second + 1) * 1000 > fromMs && second * 1000 < fromMs + ms)
+      return {
+        rate: this.rates[at] as number,
+        perSecond: (completed * 1000) / ms,
+        operations: latencies.count + failed,
+        failed,
+        unsent,
+        latencies: latenciesOf(latencies),
+        busy: own.reduce((sum, { busy }) => sum + busy / own.length, 0),
+      }
+    })
+  }
+}

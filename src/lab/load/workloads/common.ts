@@ -1,0 +1,79 @@
+// The parameters that every built-in workload has: the share of reads, the key distribution and the value
+// sizes. Each workload chooses its own defaults.
+
+import { RingspunError } from '../../../base/errors.js'
+import { limits } from '../../../base/limits.js'
+import type { Random } from '../../../base/random.js'
+import { type Draw, discrete, type Popularity, popularities } from '../draws.js'
+import type { WorkloadSettings } from '../workload.js'
+import { choice, decimal, type Parameter, Values } from './parameters.js'
+
+interface SizeRange {
+  readonly min: number
+  readonly max: number
+  readonly weight: number
+}
+
+/** Parses `1000`, `100..4000` or `100:9/1000..4000:1`. Returns undefined for anything else. */
+function parseSizes(text: string): readonly SizeRange[] | undefined {
+  const ranges = text.split('/').map((part) => {
+    const [, min, max = min, weight = 1] = /^([^:]+?)(?:\.\.([^:]+))?(?::([\d.]{1,12}))?$/.exec(part) ?? []
+    return { min: Number(min), max: Number(max), weight: Number(weight) }
+  })
+  const isSize = (size: number) => Number.isInteger(size) && size >= 1 && size <= limits.valueBytesMaxDefault
+  const isValid = ranges.every(
+    ({ min, max, weight }) => isSize(min) && isSize(max) && min <= max && weight > 0,
+  )
+  return isValid ? ranges : undefined
+}
+
+/** A parameter for value sizes. The default '' leaves the sizes to the workload. */
+export function sizes(preset: string, about = 'value size in bytes'): Parameter<string> {
+  return {
+    default: preset,
+    about: `${about}: N, MIN..MAX or N:WEIGHT/N:WEIGHT`,
+    expects: `a size from 1 to ${limits.valueBytesMaxDefault}, a range such as 100..4000, or weighted sizes such as 100:9/4000:1`,
+    read: (given) => (parseSizes(String(given)) === undefined ? undefined : String(given)),
+  }
+}
+
+/** `size` is the value of a `sizes` parameter. A fixed size consumes no random numbers. */
+export function sizeDraw(random: Random, size: string): Draw {
+  const ranges = parseSizes(size) as readonly SizeRange[]
+  const pick =
+    ranges.length === 1
+      ? () => 0
+      : discrete(
+          random,
+          ranges.map(({ weight }) => weight),
+        )
+  return () => {
+    const { min, max } = ranges[pick()] as SizeRange
+    return min === max ? min : min + Math.floor(random() * (max - min + 1))
+  }
+}
+
+export function valueDraw(random: Random, size: string | Draw): () => Uint8Array {
+  const values = new Values(random)
+  const bytes = typeof size === 'string' ? sizeDraw(random, size) : size
+  return () => values.next(bytes())
+}
+
+export function readShare(preset: number, about = 'share of reads'): Parameter<number> {
+  return decimal(preset, 0, 1, about)
+}
+
+export function keyParameters(preset: Popularity, about = 'key distribution') {
+  return {
+    keys: choice(preset, popularities, about),
+    exponent: decimal(0.99, 0, 10, "exponent of Zipf's law"),
+  }
+}
+
+/** Returns the share of writes for a workload that accepts it either as `reads` or as `writes`. */
+export function writeShare({ parameters }: WorkloadSettings, reads: number, writes: number): number {
+  if (parameters['reads'] === undefined) return writes
+  if (parameters['writes'] === undefined) return 1 - reads
+  const reason = 'the workload parameters reads and writes set the same ratio: give only one of them'
+  throw new RingspunError('option-invalid', reason, { option: 'reads' })
+}

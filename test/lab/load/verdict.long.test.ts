@@ -1,0 +1,159 @@
+// Tests the verdict of whole runs against a mock server. Every planted fault fails the run, whether or not
+// the server also evicts, and a correct server always passes.
+
+import { describe, expect, test } from 'vitest'
+import { runLoad, type WorkloadKind } from '../../../dist/lab/load/index.js'
+import { workloads } from '../../../dist/lab/load/workload-source.js'
+import { type Behavior, startMock } from './mock-server.js'
+
+const short = { keys: 50, requests: 3000, inFlight: 4 }
+
+function mixed(marks: boolean): WorkloadKind {
+  return {
+    about: 'gets, puts and a few deletes',
+    make: ({ random, keys }) => {
+      const value = () => Buffer.alloc(64, String(random()))
+      return {
+        marks,
+        initial: (index) => ({ key: `key${index}`, value: value() }),
+        draw: () => {
+          const [key, type] = [`key${Math.floor(random() * keys)}`, random()]
+          return type < 0.3
+            ? { type: 'put', key, value: value() }
+            : { type: type < 0.33 ? 'delete' : 'get', key }
+        },
+      }
+    },
+  }
+}
+
+const storing = (change: (value: string, old: string) => string): Behavior => ({
+  SET: ({ data, key, value, count }) =>
+    data.set(key, count % 50 === 0 ? change(value, data.get(key) ?? value) : value),
+})
+
+/** Takes a snapshot at the 300th GET, and lets `use` interfere with the 600th to the 620th. */
+function withSnapshot(
+  use: (snapshot: Map<string, string>, data: Map<string, string>) => Map<string, string>,
+): Behavior {
+  let snapshot = new Map<string, string>()
+  return {
+    GET: ({ data, key, count }) => {
+      if (count === 300) snapshot = new Map(data)
+      return (count >= 600 && count <= 620 ? use(snapshot, data) : data).get(key)
+    },
+  }
+}
+
+const [older, corrupt, missing] = [/older than/, /never written|or corrupt/, /key\d+ (is|was) missing/]
+const refusal = new Error('OOM not now')
+
+const faults: [string, RegExp, Behavior][] = [
+  ['drops every write', missing, { SET: () => {} }],
+  ['drops every overwrite', older, { SET: ({ data, key, value }) => data.has(key) || data.set(key, value) }],
+  ['drops one write in fifty', older, storing((_, old) => old)],
+  ['drops deletes', older, { DEL: () => {} }],
+  [
+    'loses a window of writes',
+    older,
+    { SET: ({ data, key, value, count }) => (count > 200 && count < 230) || data.set(key, value) },
+  ],
+  ['briefly reads from a stale replica', older, withSnapshot((snapshot) => snapshot)],
+  [
+    'rolls back to a snapshot',
+    older,
+    withSnapshot((snapshot, data) => [...snapshot].reduce((all, entry) => all.set(...entry), data)),
+  ],
+  [
+    'restarts empty',
+    missing,
+    { GET: ({ data, key, count }) => (count === 600 ? data.clear() : data.get(key)) },
+  ],
+  [
+    'reports false misses',
+    missing,
+    { GET: ({ data, key, count }) => (count % 97 === 0 ? null : data.get(key)) },
+  ],
+  ['cuts off the start of values', corrupt, storing((value) => value.slice(-16))],
+  ['cuts off the end of values', corrupt, storing((value) => value.slice(0, -1))],
+  ['stores empty values', corrupt, storing(() => '')],
+  ['pads values', corrupt, storing((value) => `${value}\0`)],
+  ['changes one byte', corrupt, storing((value) => `${value.slice(0, 30)}x${value.slice(31)}`)],
+  ['tears values', corrupt, storing((value, old) => old.slice(0, 32) + value.slice(32))],
+  [
+    'returns the value of another key once',
+    corrupt,
+    {
+      GET: ({ data, key, count }) =>
+        count === 500 ? [...data].find(([other]) => other !== key)?.[1] : data.get(key),
+    },
+  ],
+  [
+    'applies writes that it refuses',
+    older,
+    { SET: ({ data, key, value, count }) => data.set(key, value) && count % 60 === 0 && refusal },
+  ],
+  [
+    'refuses all writes after the initial keys',
+    /put operations failed/,
+    { SET: ({ data, key, value, count }) => (count > 50 ? refusal : data.set(key, value)) },
+  ],
+  [
+    'refuses half of the reads',
+    /get operations failed/,
+    { GET: ({ data, key, count }) => (count < 1800 && count % 2 === 0 ? refusal : data.get(key)) },
+  ],
+]
+
+describe.each([
+  ['never evicts', undefined],
+  ['evicts', 40],
+])('a server that %s', (_, evictEvery) => {
+  test.each(faults)('fails the run if it %s', async (_, reason, behavior) => {
+    for (const marks of [true, false]) {
+      const { target } = await startMock(behavior, evictEvery)
+      const { verdict, problems } = await runLoad({ ...short, target, workload: mixed(marks) })
+      expect([verdict, problems.join()]).toEqual(['failed', expect.stringMatching(reason)])
+    }
+  })
+
+  test.each([1, 21, 41, 61, 81])('passes the 20 seeds from %i if it is correct', async (first) => {
+    const kinds = [mixed(true), mixed(false), workloads['ycsb-f'], workloads['etc'], workloads['cart']]
+    for (let seed = first; seed < first + 20; seed++) {
+      const { target } = await startMock({}, evictEvery)
+      const options = { seed, workload: kinds[seed % kinds.length], inFlight: 2 * seed, requests: 1500 }
+      const report = await runLoad({
+        ...short,
+        ...options,
+        target: `${target}?connections=${1 + (seed % 3)}`,
+      })
+      expect(report, `seed ${seed}`).toMatchObject({ verdict: 'passed', problems: [], operations: 1500 })
+      expect(report.check.evictions > 0).toBe(evictEvery !== undefined)
+    }
+  })
+})
+
+test('the reads of a scan are checked', async () => {
+  const { target } = await startMock({
+    GET: ({ data, key, count }) => data.get(key)?.slice(count === 5 ? 1 : 0),
+  })
+  const report = await runLoad({ ...short, target, requests: 10, workload: workloads['ycsb-e'] })
+  expect(report).toMatchObject({ verdict: 'failed', check: { corruptReads: 1 } })
+})
+
+test.each([
+  ['every value is evicted', 1, { workload: workloads['ycsb-a'] }, /no read returned a written value/],
+  [
+    'nothing is written',
+    undefined,
+    { workload: { draw: () => ({ type: 'get', key: 'a' }) } },
+    /nothing to check/,
+  ],
+  ['verification is off', undefined, { workload: mixed(true), verify: false }, /turned off/],
+])('a run is not verified if %s', async (_, evictEvery, options, reason) => {
+  const { target } = await startMock({}, evictEvery)
+  expect(await runLoad({ ...short, ...options, target })).toMatchObject({
+    verdict: 'not-verified',
+    problems: [expect.stringMatching(reason)],
+  })
+})
