@@ -4,6 +4,8 @@
 // Invariant: calls that share a lane take effect in call order, and so does an exclusive call relative to all
 // others. Calls in different lanes run concurrently and share their disk writes.
 
+import { rethrowAsPartial } from './job-error.js'
+
 interface Tail {
   readonly done: Promise<void>
   /** The items of a merged call that has not started yet. */
@@ -27,7 +29,7 @@ export class CallOrder {
     const tail: Tail = { done: result.then(release, release) }
     this.running.add(tail.done)
     for (const lane of lanes) this.tails.set(lane, tail)
-    return result
+    return result.catch(rethrowAsPartial)
   }
 
   /** Like `run`, but consecutive calls that have to wait are passed to `act` together. */
@@ -64,7 +66,7 @@ export class CallOrder {
     const done = result.then(release, release)
     this.running.add(done)
     this.barrier = done
-    return result
+    return result.catch(rethrowAsPartial)
   }
 }
 

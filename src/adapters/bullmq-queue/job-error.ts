@@ -1,4 +1,6 @@
-// The errors that BullMQ's backends raise for an operation that its rules forbid.
+// The errors of queue operations: those that BullMQ's rules forbid, and those that the cluster interrupts.
+
+import { isTemporary, RingspunError } from '../../base/errors.js'
 
 /** Applications recognize BullMQ's errors by these codes and messages. */
 const reasons = {
@@ -29,4 +31,16 @@ export class JobError extends Error {
     this.name = code === -9 ? 'UnrecoverableError' : 'JobError'
     this.code = code
   }
+}
+
+/**
+ * A change to a queue takes several writes. If an outage or a close refuses one of them, earlier ones may
+ * have taken effect, so the error keeps its code but becomes indeterminate.
+ */
+export function rethrowAsPartial(error: unknown): never {
+  if (!(error instanceof RingspunError) || error.outcome !== 'refused') throw error
+  const { code, message, details } = error
+  if (code !== 'closed' && !isTemporary(error)) throw error
+  const reason = `the queue operation may have taken effect, but one of its requests failed: ${message}`
+  throw Object.assign(new RingspunError(code, reason, details, error), { outcome: 'indeterminate' })
 }
