@@ -16,6 +16,7 @@ import { now } from '../../runtime/threads/clock.js'
 import { pollUntil } from '../../runtime/threads/poll-until.js'
 import type { PortRouter } from '../../runtime/threads/port-router.js'
 import type { SharedState } from '../../runtime/threads/shared-state.js'
+import { within } from '../../runtime/threads/within.js'
 import type { Activity } from '../../transactions/activity.js'
 import type { AttachedCluster, BucketProperties } from '../api.js'
 import { Buckets } from '../buckets.js'
@@ -29,6 +30,8 @@ import { type NotStored, UnstoredBuckets } from './unstored-buckets.js'
 const closeMsMax = 10_000
 /** How long to drain the last responses from the mailboxes of nodes that have stopped. */
 const drainMsMax = 50
+/** How long to wait for the owning thread to store a change, which includes waiting for other clients. */
+const ownerMsMax = 30_000
 
 /** The behavior that differs between attaching within a process and attaching to another process. */
 export interface AttachmentOptions {
@@ -68,6 +71,14 @@ interface PendingCall {
 /** A clear that was sent is not repeated, because it would delete what others have written since. */
 function isUnrepeatable({ wanted, wasSent }: PendingCall): boolean {
   return wanted.type === 'clear' && wasSent === true
+}
+
+function unlessOwnerHangs<R>(method: string, bucket: string, call: Promise<R>): Promise<R> {
+  const late = () => {
+    const reason = `${method} of ${bucket}: no response within ${ownerMsMax} ms (may have happened)`
+    return new RingspunError('deadline', reason, { bucket })
+  }
+  return within(call, { ms: ownerMsMax, late })
 }
 
 export class Attachment {
@@ -130,7 +141,12 @@ export class Attachment {
       settings,
       isSupervisor: false,
       propertiesOf: (bucket) => this.buckets.get(bucket),
-      beginGeneration: (bucket) => this.askOwningThread<boolean>({ type: 'clear', bucket }, { bucket }),
+      beginGeneration: (bucket) =>
+        unlessOwnerHangs(
+          'clear',
+          bucket,
+          this.askOwningThread<boolean>({ type: 'clear', bucket }, { bucket }),
+        ),
       declareTypes: () => this.declareTypes(),
       declareTransactional: (bucket) => this.declareTransactional(bucket),
       activity: options.activity,
@@ -294,7 +310,7 @@ export class Attachment {
   /** Applies the properties at once, and resolves when the owning thread has stored them. */
   async setProperties(name: string, properties: Partial<BucketProperties>): Promise<void> {
     if (this.isEnded) throw new RingspunError('closed', 'the cluster is closed', { bucket: name })
-    await this.unstored.set(name, properties)
+    await unlessOwnerHangs('setBucket', name, this.unstored.set(name, properties))
   }
 
   private declareTypes(): Promise<void> | undefined {

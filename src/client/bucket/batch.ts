@@ -3,6 +3,7 @@
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
+import { within } from '../../runtime/threads/within.js'
 import type { PrefixOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import { describe, prefixText } from '../keys.js'
@@ -78,7 +79,12 @@ export async function clear(bucket: Cleared, core: ClusterCore, options: PrefixO
   const timeout = Math.min(timeoutOf(options), countMsMax)
   const keys = await countReachable(bucket, core, { ...options, timeout })
   core.requests.check(signal)
-  if (!(await core.beginGeneration(bucket.name))) return clearBucket(bucket, core, options)
+  const aborted = () => {
+    const reason = `clear of ${bucket.name}: the signal was aborted after the request was sent`
+    return new RingspunError('aborted-in-flight', reason, { bucket: bucket.name })
+  }
+  if (!(await within(core.beginGeneration(bucket.name), { signal, aborted })))
+    return clearBucket(bucket, core, options)
   core.events.bucketCleared()
   return keys
 }

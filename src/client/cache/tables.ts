@@ -1,7 +1,7 @@
 // The state that all caches of one thread share: the cluster's shared tables, and this thread's loads in
 // flight.
 
-import { RingspunError } from '../../base/errors.js'
+import type { RingspunError } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { ClientRelay } from '../../runtime/relay/client-relay.js'
 import type { RelayedLeases } from '../../runtime/relay/relayed-tables.js'
@@ -12,18 +12,10 @@ import type { StatusTable } from '../../runtime/shared/status-table.js'
 import { cacheWall } from '../../runtime/threads/clock.js'
 import { type Lease, Leases } from '../../runtime/threads/leases.js'
 import type { SharedState } from '../../runtime/threads/shared-state.js'
-import { within } from '../../runtime/threads/within.js'
-import { noOptions, timeoutOf } from '../option-checks.js'
 
 export interface LoadInFlight {
   /** Fails the load with this error. */
   cancel(reason: RingspunError): void
-}
-
-/** Limits a wait for the holder process, which may hang, to the default timeout of a request. */
-function withinTimeout(wait: Promise<void>): Promise<void> {
-  const late = () => new RingspunError('deadline', 'the holder process did not confirm a change to a cache')
-  return within(wait, { ms: timeoutOf(noOptions), late })
 }
 
 export class CacheTables {
@@ -111,7 +103,7 @@ export class CacheTables {
    * have.
    */
   sync(): Promise<void> | undefined {
-    return this.relay && withinTimeout(this.relay.sync())
+    return this.relay?.sync()
   }
 
   /** Cancels the loads of these tables with this error. Resolves when their tiers have written everything. */

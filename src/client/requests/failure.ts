@@ -44,7 +44,8 @@ const operations: Readonly<Partial<Record<Message['type'], string>>> = {
 /** Names a request that is not about one key, together with its bucket if it has one. */
 function subjectOf(message: Message): string {
   const operation = operations[message.type] ?? message.type.replaceAll('-', ' ')
-  return 'prefix' in message ? `${operation} in ${bucketOf(message.prefix as Key)}` : operation
+  const bucket = 'prefix' in message ? bucketOf(message.prefix as Key) : ''
+  return bucket === '' ? operation : `${operation} in ${bucket}`
 }
 
 /** Returns the error for a call on one key. Every verb except 'get' denotes a write. */

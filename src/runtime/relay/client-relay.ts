@@ -17,6 +17,7 @@ import { clearInterval, setInterval } from '../threads/clock.js'
 import type { Lease } from '../threads/leases.js'
 import { createTables, type SharedState, type Wire } from '../threads/shared-state.js'
 import { Transport } from '../threads/transport.js'
+import { within } from '../threads/within.js'
 import { beginAt } from './mailbox-ends.js'
 import { MailboxRelay } from './mailbox-relay.js'
 import type { Ask, RelayedNode, RelayStart, RelayToClient, RelayToHolder, TableChanges } from './messages.js'
@@ -30,6 +31,10 @@ import {
 } from './relayed-tables.js'
 
 const countersEveryMs = 1_000
+/** How long to wait for a holder process that hangs or is being replaced. */
+const holderMsMax = 10_000
+const holderIsLate = () =>
+  new RingspunError('deadline', `the holder process did not respond within ${holderMsMax} ms`)
 
 interface ClientRelayOptions {
   readonly start: RelayStart
@@ -80,7 +85,7 @@ export class ClientRelay {
     this.clock = new Float64Array(this.shared.clock, 0, 1)
     this.clockMovedMs = this.clock[0] as number
     this.leases = new RelayedLeases(
-      (ask) => this.ask(ask),
+      (ask) => this.askAboutLease(ask),
       (lease) => post({ type: 'relay-release', lease }),
     )
     this.invalidations = new RelayedInvalidations(this.shared.invalidations, start.process, post)
@@ -171,6 +176,17 @@ export class ClientRelay {
     return this.memoryUses.get(bucket)
   }
 
+  /** If the holder hangs, a load continues without its lease, but a change must not overtake a load. */
+  private async askAboutLease(ask: Ask): Promise<Reply> {
+    const replied = this.ask(ask)
+    if (ask.type === 'wait') return replied
+    if (ask.type === 'forbid-storing') return within(replied, { ms: holderMsMax, late: holderIsLate })
+    const reply = await within(replied, { ms: holderMsMax })
+    if (reply === undefined && ask.type === 'take')
+      void replied.then((lease) => typeof lease === 'object' && lease.isOwn && this.leases.release(lease))
+    return reply
+  }
+
   private ask(ask: Ask): Promise<Reply> {
     if (this.isClosed) return Promise.resolve(undefined)
     const call = ++this.lastAsk
@@ -190,8 +206,8 @@ export class ClientRelay {
    * taken over, and the caller must repeat its changes there.
    */
   async sync(): Promise<void> {
-    await this.ask({ type: 'sync' })
-    if (this.isClosed && (await this.retired) === 'closed')
+    const synced = this.ask({ type: 'sync' }).then(() => (this.isClosed ? this.retired : undefined))
+    if ((await within(synced, { ms: holderMsMax, late: holderIsLate })) === 'closed')
       throw new RingspunError('closed', 'the cluster was closed before it responded')
   }
 
