@@ -15,7 +15,7 @@ import type { NodeView } from '../core/protocol/nodes.js'
 import type { ListedForm, ReplicaSum } from '../core/protocol/pages.js'
 import type { Level } from '../core/protocol/write.js'
 import type { Located } from '../core/versions/encoded-object.js'
-import type { StoredObject, Timestamp } from '../core/versions/object.js'
+import type { Conflicts, StoredObject, Timestamp } from '../core/versions/object.js'
 import type { Deciders } from './deciders.js'
 
 export interface Actor<State, M extends Message> {
@@ -357,6 +357,7 @@ export interface RowsRequest {
   readonly priority: 'client' | 'shared-reads' | 'background'
   /** The form of a page for a client. The default is 'versions', without a sum. */
   readonly form?: ListedForm
+  readonly conflicts?: Conflicts | undefined
   readonly n?: number
   readonly asOf?: Millis
   /** A background page that is still waiting at this time fails without being read; 0 for never. */

@@ -410,7 +410,9 @@ export class Dispatcher {
       const { ring } = this.ring
       const isReplica = (partition: Partition) =>
         isAmong(preferenceList(ring, partition), message.n, this.ports.thread)
-      const isServing = (partition: Partition) => isReplica(partition) && this.vnodes.isServing(partition)
+      const isCountable = this.ports.storage?.shadowed?.affects(message) !== true
+      const isServing = (partition: Partition) =>
+        isCountable && isReplica(partition) && this.vnodes.isServing(partition)
       const response = reportAccounts(accounts, message, isServing)
       this.respond(envelope, response)
     } else if (message.type === 'explain') {

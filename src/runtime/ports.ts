@@ -14,6 +14,7 @@ import type { Timestamp } from '../core/versions/object.js'
 import type { ObjectBuffer } from '../storage/buffer/object-buffer.js'
 import type { Store } from '../storage/store.js'
 import type { RowAccounts, StoredAccounts } from './accounts/account.js'
+import type { ShadowedValues } from './accounts/shadowed-values.js'
 import type { Lateness } from './background/admission.js'
 import type { Trees } from './commit/trees.js'
 import type { DerivedRows } from './derived/derived-rows.js'
@@ -54,6 +55,7 @@ export interface DispatcherStorage {
   readonly rowAccounts?: RowAccounts | undefined
   /** The totals, the expiry index and the recent keys. */
   readonly derived?: DerivedRows
+  readonly shadowed?: ShadowedValues
   /** The sorted lists that the store holds. Undefined if the node has no disk. */
   readonly lists?: readonly List[] | undefined
   /** True if every unflushed object in memory is in the store's redo log. */

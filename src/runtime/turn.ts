@@ -330,6 +330,7 @@ export class DispatcherTurn implements Turn {
       stored = trees.update(hash, before, encoded, this.now)
       this.accounts?.update(partition, key, hash, before, encoded, stored, trees.signatureAfter)
       this.lists?.update(key, hash, before, encoded)
+      storage.shadowed?.note(key, encoded)
       if (before !== undefined) storage.derived?.replacing(key, hash, before)
       if (!volatile) storage.derived?.written(partition, encoded)
     }

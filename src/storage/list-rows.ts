@@ -31,6 +31,8 @@ export interface ListHeader {
   readonly fields: readonly string[]
   /** The list covers the object rows of the partitions below this number. */
   readonly built: number
+  /** For an index that is no longer declared, the wall clock time since which no range has used it. */
+  readonly unusedSince?: Millis | undefined
 }
 
 /** The common prefix of the rows of a list. They all sort before the prefix of the next number. */
@@ -96,9 +98,9 @@ function pastPrefix(bound: string): RowKey | undefined {
 
 // -- headers and owner ------------------------------------------------------------------------------------
 
-export function headerWrite({ id, prefix, fields, built }: ListHeader): Write {
+export function headerWrite({ id, prefix, fields, built, unusedSince }: ListHeader): Write {
   writer.reset()
-  writer.raw(Buffer.from(JSON.stringify({ id, prefix, fields, built })))
+  writer.raw(Buffer.from(JSON.stringify({ id, prefix, fields, built, unusedSince })))
   return { row: headerRow(id), value: sealed() }
 }
 

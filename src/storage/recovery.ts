@@ -6,7 +6,7 @@
 // A node that may be missing writes marks its read responses as incomplete until it has caught up with the
 // other replicas.
 
-import type { Millis } from '../base/units.js'
+import type { Millis, NodeId } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
 import { clockTimestamp } from '../core/versions/timestamp.js'
 import type { Meta } from './meta.js'
@@ -79,6 +79,28 @@ export function stampFloorOf(
     if (stampFloor > clock) stampFloor += countedMax
   }
   return Math.max(stampFloor, adopted?.latestStamp ?? 0, others, clock)
+}
+
+/** What a node found in its directory, before any node has started. */
+export interface OpenedNode extends Pick<Findings, 'meta' | 'highWater'> {
+  readonly node: NodeId
+  readonly isCorrupt: boolean
+}
+
+/** Returns the last batch of the node that any of the stores remembers. */
+export function lastSeenOf(node: NodeId, all: readonly OpenedNode[]): number {
+  return Math.max(0, ...all.map(({ meta }) => meta?.peers[node] ?? 0))
+}
+
+/** Returns the nodes that have lost nothing, and that remember a later batch of `own` than its store has. */
+export function currentPeersOf(own: OpenedNode, all: readonly OpenedNode[]): NodeId[] {
+  const isCurrent = ({ node, meta, highWater = 0, isCorrupt }: OpenedNode) =>
+    meta !== undefined &&
+    !isCorrupt &&
+    meta.lacksSince !== 0 &&
+    meta.sequence >= Math.max(highWater, lastSeenOf(node, all)) &&
+    (meta.peers[own.node] ?? 0) > (own.meta?.sequence ?? 0)
+  return all.filter(isCurrent).map(({ node }) => node)
 }
 
 export function assess(findings: Findings): Verdict {

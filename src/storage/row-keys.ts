@@ -54,6 +54,8 @@ function endOfPartition(partition: Partition): RowKey {
 /** The offset of the object's key in a hint row's name. */
 const hintKeyAt = 4
 
+export const allHintBounds: Bounds = { after: 'h', before: 'i' }
+
 /** All hints for one owner. */
 export function hintBounds(owner: NodeId): Bounds {
   return { after: `h${String.fromCharCode(owner)}`, before: `h${String.fromCharCode(owner + 1)}` }

@@ -30,7 +30,7 @@ const noAccount = 0
 
 export function tally(state: GatewayState, envelope: Envelope<Tally>, turn: Turn): void {
   const { ring } = state
-  const { prefix, partitions, n } = envelope.message
+  const { prefix, partitions, conflicts, n } = envelope.message
   if (ring === undefined || (partitions.at(-1) ?? 0) >= ring.partitions)
     return fail({ envelope }, 'unavailable', {}, turn)
   const hinted = hintedReplicas(ring, envelope.message, turn)
@@ -39,7 +39,7 @@ export function tally(state: GatewayState, envelope: Envelope<Tally>, turn: Turn
   runsByNode(ring, partitions, n).forEach((runs, node) => {
     if (!isReadable(state, node)) return
     pending.waiting.set(node, generationOf(state, node))
-    const query = { type: 'fetch-accounts', prefix, runs, n, asOf: turn.wall } as const
+    const query = { type: 'fetch-accounts', prefix, runs, conflicts, n, asOf: turn.wall } as const
     turn.send(singleAddress('host', node), query, request, envelope.deadline)
   })
   addPending(state, request, pending, turn)

@@ -8,15 +8,16 @@
 // if all n of them have responded.
 
 import type { ErrorCode } from '../../base/errors.js'
-import type { Millis, NodeId, Partition, RequestId } from '../../base/units.js'
+import type { Key, Millis, NodeId, Partition, RequestId } from '../../base/units.js'
 import { addCounts, type EntryCounts } from '../../core/indexing/counts.js'
 import { mergeEntryPages, type Page } from '../../core/indexing/pages.js'
+import { keyAt } from '../../core/indexing/terms.js'
 import { type Address, singleAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import { listOf, textsIn } from '../../core/protocol/key-list.js'
 import type { EntriesFailed, EntriesFetched, Range } from '../../core/protocol/range.js'
 import { preferenceList } from '../../core/ring/preference.js'
-import type { Ring } from '../../core/ring/ring.js'
+import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { isAlive, isReadable } from '../active-preference.js'
 import { generationOf, nextRequest, type Turn } from '../actor.js'
 import { hintedReplicas } from './count.js'
@@ -228,7 +229,8 @@ function isComplete(answer: EntriesFetched | ErrorCode, ring: Ring, partition: P
   return typeof answer !== 'string' && answer.epoch === ring.epoch && !answer.lacking.includes(partition)
 }
 
-function answerRange({ envelope, answers, hintPages }: PendingRange, turn: Turn): void {
+function answerRange(pending: PendingRange, turn: Turn): void {
+  const { envelope, answers, hintPages } = pending
   const fetched = [...answers.values()].filter((answer) => typeof answer !== 'string')
   const [first, ...others] = fetched as [EntriesFetched, ...EntriesFetched[]]
   const { limit, isReverse } = envelope.message
@@ -244,7 +246,35 @@ function answerRange({ envelope, answers, hintPages }: PendingRange, turn: Turn)
     isCut = united.isCut
   }
   const client = envelope.from as Address<'client'>
-  turn.send(client, { type: 'range-answered', entries, isCut, count: -1 }, envelope.request)
+  const isCertain =
+    envelope.message.isSkipped === true &&
+    hintPages.length === 0 &&
+    !fetched.some(({ hasShadowed }) => hasShadowed) &&
+    (isSame || areVouchedFor(pending, textsIn(entries)))
+  turn.send(client, { type: 'range-answered', entries, isCut, count: -1, isCertain }, envelope.request)
+}
+
+/** Whether r complete primaries have listed each entry. Lagging and former replicas list outdated ones. */
+function areVouchedFor(
+  { envelope, ring, hinted, answers }: PendingRange,
+  entries: readonly string[],
+): boolean {
+  const { prefix, fields, n, r } = envelope.message
+  const listed = new Map<NodeId, ReadonlySet<string>>()
+  for (const [node, answer] of answers)
+    if (typeof answer !== 'string') listed.set(node, new Set(textsIn(answer.entries)))
+  return entries.every((entry) => {
+    const partition = partitionOf(
+      ring,
+      hashOf(ring, (prefix + entry.slice(keyAt(entry, fields.length))) as Key),
+    )
+    const vouches = (node: NodeId, slot: number) =>
+      slot < n &&
+      listed.get(node)?.has(entry) === true &&
+      isComplete(answers.get(node) as EntriesFetched, ring, partition) &&
+      hinted.get(partition)?.includes(node) !== true
+    return preferenceList(ring, partition).filter(vouches).length >= r
+  })
 }
 
 /**

@@ -43,7 +43,7 @@ export function scan(state: GatewayState, envelope: Envelope<Scan>, turn: Turn):
 function readPage(state: GatewayState, envelope: Envelope<Scan>, attempt: number, turn: Turn): void {
   const { ring } = state
   if (ring === undefined) return
-  const { partition, prefix, after, limit, form, n, r } = envelope.message
+  const { partition, prefix, after, limit, form, conflicts, n, r } = envelope.message
   const primaries = preferenceList(ring, partition).slice(0, n)
   const readable = primaries.filter(
     (node) => isReadable(state, node) && !turn.hasHintsBeside(node, primaries),
@@ -70,6 +70,7 @@ function readPage(state: GatewayState, envelope: Envelope<Scan>, attempt: number
     limit,
     begunAt,
     since: 0,
+    conflicts,
     n,
     asOf: turn.wall,
   } as const

@@ -88,6 +88,7 @@ export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchP
     since: message.since,
     priority: isListing ? 'client' : 'background',
     form: message.form,
+    conflicts: message.conflicts,
     n: message.n,
     asOf: message.asOf,
     deadline: envelope.deadline,

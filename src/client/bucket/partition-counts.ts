@@ -25,7 +25,10 @@ interface PartitionCounts {
 }
 
 export async function countPartitions(
-  { prefix, properties: { n, r } }: { readonly prefix: string; readonly properties: BucketProperties },
+  {
+    prefix,
+    properties: { n, r, conflicts },
+  }: { readonly prefix: string; readonly properties: BucketProperties },
   core: ClusterCore,
   partitions: readonly Partition[],
   options: RequestOptions,
@@ -35,7 +38,7 @@ export async function countPartitions(
   for (let from = 0; from < partitions.length; from += limits.tallyPartitionsMax) {
     const some = partitions.slice(from, from + limits.tallyPartitionsMax)
     try {
-      const message = { type: 'tally', prefix, partitions: some, n, r } as const
+      const message = { type: 'tally', prefix, partitions: some, conflicts, n, r } as const
       const answer = (await core.requests.send(message, timeoutMs, options.signal)) as TallyAnswered
       counts.keys += answer.keys
       counts.expires += answer.expires

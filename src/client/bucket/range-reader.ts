@@ -10,7 +10,7 @@ import type { Key } from '../../base/units.js'
 import { type Bounds, boundsAfter, boundsThrough, type Page } from '../../core/indexing/pages.js'
 import { keyAt, siblingsEntry } from '../../core/indexing/terms.js'
 import { textsIn } from '../../core/protocol/key-list.js'
-import type { RangeAnswered } from '../../core/protocol/range.js'
+import type { Range, RangeAnswered } from '../../core/protocol/range.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { now, threadClock, wall } from '../../runtime/threads/clock.js'
@@ -62,23 +62,31 @@ export class RangeReader<T, K extends keyof KeyTypes> {
   /** Skips entries. Returns false if no entry can follow them. */
   async skip(count: number): Promise<boolean> {
     const { query } = this
-    // Nodes do not propose deleted or expired keys, but they do propose locked keys that have no value.
-    const mustRead = this.view.mayHaveLocks
     for (let left = count; left > 0; ) {
       const limit = Math.min(left, limits.listedKeysMax)
-      if (mustRead) {
+      const page = await this.certainPage(limit)
+      if (page === undefined) {
         const { entries, cursor } = await this.nextPage({ ...query, limit, hasValues: false })
         if (cursor === undefined) return false
         left -= entries.length
         continue
       }
-      const { entries, isCut } = await this.propose(limit, query.waits)
+      const { entries, isCut } = page
       const last = entries.at(-1)
       if (last === undefined || !isCut) return false
       left -= entries.length
       this.rest = boundsAfter(this.rest, last, query.isReverse)
     }
     return true
+  }
+
+  /** Returns the next entries if a get would confirm each of them, so that their keys need not be read. */
+  private async certainPage(limit: number): Promise<Page | undefined> {
+    // The nodes list locked keys that have no value.
+    if (this.view.mayHaveLocks || this.inSnapshot !== undefined) return undefined
+    const query = { ...this.query, ...this.rest, isSkipped: true }
+    const page = await fetchEntries(this.bucket, this.core, query, limit, query.isReverse, query.waits)
+    return page.isCertain ? page : undefined
   }
 
   /** Reads the next page. If the view is outdated, the page is incomplete, and the caller must discard it. */
@@ -119,16 +127,17 @@ export class RangeReader<T, K extends keyof KeyTypes> {
 export async function fetchEntries(
   { prefix, properties }: Scanned,
   { requests }: ClusterCore,
-  { names, from, to }: Query,
+  { names, from, to, isSkipped = false }: Query & Pick<Range, 'isSkipped'>,
   limit: number,
   isReverse: boolean,
   waits: RequestOptions,
-): Promise<Page & { readonly count: number }> {
-  const { n, r } = properties
-  const message = { type: 'range', prefix, fields: names, from, to, limit, isReverse, n, r } as const
+): Promise<Page & { readonly count: number; readonly isCertain: boolean }> {
+  const { n, r, conflicts } = properties
+  const wanted = { prefix, fields: names, from, to, limit, isReverse }
+  const message = { type: 'range', ...wanted, isSkipped, conflicts, n, r } as const
   const answer = await requests.send(message, timeoutOf(waits), waits.signal)
-  const { entries, isCut, count } = answer as RangeAnswered
-  return { entries: textsIn(entries), isCut, count }
+  const { entries, isCut, count, isCertain = false } = answer as RangeAnswered
+  return { entries: textsIn(entries), isCut, count, isCertain }
 }
 
 interface Confirmed<T, K extends keyof KeyTypes> {

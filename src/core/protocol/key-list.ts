@@ -4,6 +4,7 @@
 import { latin1Slice, Malformed, viewOf, Writer } from '../../base/bytes.js'
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Millis, Partition } from '../../base/units.js'
+import type { Conflicts } from '../versions/object.js'
 
 /** For keys shorter than this, a loop copies faster than a native call. */
 const shortKey = 24
@@ -106,6 +107,8 @@ function findKey(list: Uint8Array, at: number): { readonly start: number; readon
  */
 export interface Tally {
   readonly type: 'tally'
+  /** The bucket's mode, which decides whether older siblings count (runtime/accounts/shadowed-values.ts). */
+  readonly conflicts?: Conflicts | undefined
   /** The prefix of all keys in the bucket. */
   readonly prefix: string
   /** In ascending order. */
@@ -135,6 +138,7 @@ export interface TallyFailed {
 /** Gateway to a node's dispatcher. The response is `accounts-fetched` or `accounts-failed`. */
 export interface FetchAccounts {
   readonly type: 'fetch-accounts'
+  readonly conflicts?: Tally['conflicts']
   readonly prefix: string
   /** The partitions that the node replicates, as ascending runs. Each run is a start and an exclusive end. */
   readonly runs: readonly number[]

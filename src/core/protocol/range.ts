@@ -6,6 +6,7 @@
 
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Partition } from '../../base/units.js'
+import type { Conflicts } from '../versions/object.js'
 
 /** A request for one page of a list. core/indexing/terms.ts defines the entries. */
 export interface EntriesQuery {
@@ -21,12 +22,16 @@ export interface EntriesQuery {
   /** Whether to return the entries in descending order. */
   readonly isReverse: boolean
   readonly n: number
+  /** The bucket's mode, which decides whether older siblings count (runtime/accounts/shadowed-values.ts). */
+  readonly conflicts?: Conflicts | undefined
 }
 
 /** Client to gateway. The response is `range-answered` or `range-failed`. */
 export interface Range extends EntriesQuery {
   readonly type: 'range'
   readonly r: number
+  /** Set if the client wants to skip the entries without reading their keys. See `isCertain`. */
+  readonly isSkipped?: boolean
 }
 
 export interface RangeAnswered {
@@ -37,6 +42,8 @@ export interface RangeAnswered {
   readonly isCut: boolean
   /** For a `limit` of 0, the number of keys in the range, or -1 if the lists cannot determine it. */
   readonly count: number
+  /** For `isSkipped`, whether r replicas vouch for each entry, so that a get would confirm it. */
+  readonly isCertain?: boolean
 }
 
 export interface RangeFailed {
@@ -66,6 +73,8 @@ export interface EntriesFetched {
    */
   readonly epoch: number
   readonly lacking: readonly Partition[]
+  /** Set if the list may have keys that a get does not find, although the node is up to date. */
+  readonly hasShadowed?: true
 }
 
 /**

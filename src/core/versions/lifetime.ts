@@ -45,12 +45,39 @@ function endOfLatest(bytes: Uint8Array, start: number, tombstoneGraceMs: Millis)
   return Number.isNaN(ends) ? never : ends
 }
 
+/** Whether the object has a sibling that outlives its latest one. Equal timestamps count as latest. */
+export function hasShadowedValue(bytes: Uint8Array, start: number, end: number): boolean {
+  const kind = bytes[start + 1]
+  if ((kind !== anyKind && kind !== linesKind) || findOnly(bytes, start, end)) return false
+  let latest = -1
+  let latestEnds = never
+  let last = -never
+  eachSibling(bytes, start, end, (flags, _encoding, stamp, expires) => {
+    const ends = endOfSibling(bytes, flags, stamp, expires, -never)
+    const written = float64At(bytes, stamp)
+    if (written > latest || (written === latest && ends < latestEnds)) latestEnds = ends
+    latest = Math.max(latest, written)
+    last = Math.max(last, ends)
+  })
+  return latestEnds < last
+}
+
+/** `stamp` and `expires` are the offsets of those fields. */
+function endOfSibling(
+  bytes: Uint8Array,
+  flags: number,
+  stamp: number,
+  expires: number,
+  graceMs: Millis,
+): Millis {
+  if ((flags & deletedFlag) !== 0) return timestampMillis(float64At(bytes, stamp)) + graceMs
+  return (flags & expiresFlag) === 0 ? never : float64At(bytes, expires)
+}
+
 function endOfAny(bytes: Uint8Array, start: number, end: number, tombstoneGraceMs: Millis): Millis {
   let last = 0
   const isIntact = eachSibling(bytes, start, end, (flags, _encoding, stamp, expires) => {
-    let ends = (flags & expiresFlag) === 0 ? never : float64At(bytes, expires)
-    if ((flags & deletedFlag) !== 0) ends = timestampMillis(float64At(bytes, stamp)) + tombstoneGraceMs
-    last = Math.max(last, ends)
+    last = Math.max(last, endOfSibling(bytes, flags, stamp, expires, tombstoneGraceMs))
   })
   return isIntact && !Number.isNaN(last) ? last : never
 }

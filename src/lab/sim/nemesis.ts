@@ -138,7 +138,10 @@ export class Nemesis {
       case 'wipe':
         return this.wipe(node, fault)
       case 'restore':
-        return this.restore(node, fault)
+        return this.restore(node, fault, Math.min(fault.ms, this.plan.reapAfterMs / 2 || fault.ms))
+      case 'rollback':
+        // Reaping takes up to four times `reapAfterMs`: the age of the tombstone, the search, and two waits.
+        return this.restore(node, fault, 5 * this.plan.reapAfterMs + fault.ms)
       case 'pause':
         return world.pause(fault.node, fault.ms)
       case 'jam':
@@ -294,17 +297,12 @@ export class Nemesis {
     this.nodeLost()
   }
 
-  /**
-   * Replaces a node's disk with a slightly older copy, which is missing the writes since then. The copy is
-   * younger than `reapAfterMs`, because an older value whose tombstone was purged would be indistinguishable
-   * from a new value.
-   */
-  private restore(node: SimNode, { ms, amount }: SimFault): void {
+  /** Copies a node's disk, and replaces the disk with that copy after `ageMs`. */
+  private restore(node: SimNode, { amount }: SimFault, ageMs: Millis): void {
     if (this.damages.length > 0) return
-    const { world, plan } = this
+    const { world } = this
     const backup = node.disk.copy()
-    const most = plan.reapAfterMs > 0 ? plan.reapAfterMs / 2 : ms
-    this.later(Math.min(ms, most), () => {
+    this.later(ageMs, () => {
       if (this.damages.length > 0) return
       const { generation } = node
       this.damages.push({ at: world.now(), kind: 'wipe' })

@@ -124,6 +124,8 @@ export class SimNode {
   private highWater: number | undefined
   /** The high-water mark that survives a power failure. */
   private highWaterOnDisk: number | undefined
+  /** The last synced batch of a store that was replaced by a copy. The other nodes remember it. */
+  sequenceBeforeRestore = 0
   private newborn = true
   private starts = 0
   private history: History = emptyHistory
@@ -142,6 +144,14 @@ export class SimNode {
   /** The sequence number of the last synced batch. */
   get sequence(): number {
     return this.dispatcher?.journal?.syncedSequence ?? this.meta?.sequence ?? 0
+  }
+
+  /** Whether the store has everything that the node has logged. */
+  private get isCurrent(): boolean {
+    const row = this.disk.peek(metaRow)
+    if (row === undefined) return false
+    const { sequence, lacksSince } = decodeMeta(row)
+    return lacksSince !== 0 && sequence >= Math.max(this.highWater ?? 0, this.sequenceBeforeRestore)
   }
 
   /** The greatest timestamp that this node has written. */
@@ -174,6 +184,9 @@ export class SimNode {
         meta: this.meta,
         highWater: this.highWater,
         peersSaw: world.peersSaw(node),
+        currentPeers: [...world.nodes.values()].flatMap((peer) =>
+          peer !== this && peer.isCurrent ? peer.node : [],
+        ),
         latestStamp: latestTimestampOf(world.nodes),
         wall: world.wall(),
         incarnation: world.draws.incarnation(node, start),
@@ -310,6 +323,7 @@ export class SimNode {
    * high-water mark is lost too.
    */
   restore(backup: MemoryStore, withHighWater: boolean): void {
+    this.sequenceBeforeRestore = this.highWaterOnDisk ?? 0
     this.loseMemory('power')
     this.disk = backup
     if (withHighWater) this.noteHighWater(undefined, true)

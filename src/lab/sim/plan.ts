@@ -60,6 +60,7 @@ export const faultKinds = [
   'damage',
   'restore',
   'clear',
+  'rollback',
 ] as const
 
 /** The kinds of faults, including operator requests that arrive at the worst possible moment. */
@@ -197,6 +198,7 @@ const budgetOfKind: Readonly<Partial<Record<FaultKind, Budget>>> = {
   power: 'power',
   wipe: 'wipe',
   restore: 'wipe',
+  rollback: 'wipe',
   rot: 'rot',
 }
 
@@ -271,7 +273,7 @@ export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
 function budgetOf(at: number, kinds: readonly FaultKind[] | undefined): Budget {
   if (kinds !== undefined) {
     const worst = (['wipe', 'rot', 'power', 'process'] as const).find((kind) => kinds.includes(kind))
-    return worst ?? (kinds.includes('restore') ? 'wipe' : 'threads')
+    return worst ?? (kinds.includes('restore') || kinds.includes('rollback') ? 'wipe' : 'threads')
   }
   if (at < 0.4) return 'threads'
   if (at < 0.6) return 'process'
@@ -286,7 +288,7 @@ function budgetOf(at: number, kinds: readonly FaultKind[] | undefined): Budget {
 function kindsOf(budget: Budget, random: Random, laterRandom: Random): FaultKind[] {
   const kinds: FaultKind[] = []
   for (const kind of faultKinds) {
-    if (kind === 'damage' || kind === 'restore' || kind === 'clear') continue
+    if (kind === 'damage' || kind === 'restore' || kind === 'clear' || kind === 'rollback') continue
     const weight = random() < 0.35 ? 0 : 1 + randomBelow(random, 4)
     const isWithin =
       budgetOfKind[kind] === undefined ||
@@ -300,6 +302,9 @@ function kindsOf(budget: Budget, random: Random, laterRandom: Random): FaultKind
     kinds.push('restore', 'restore', 'restore', 'restore', 'restore')
   if (random() < 0.15) kinds.push('ring', 'ring', 'ring', 'split', 'cut', 'isolate', 'away')
   if (own !== undefined) kinds.push(own, own, own, own)
+  // Only the first loss of a run happens, and a rollback takes longest, so it replaces the other kinds.
+  if (budget === 'wipe' && laterRandom() < 0.3)
+    return kinds.map((kind) => (budgetOfKind[kind] === 'wipe' ? 'rollback' : kind))
   return kinds
 }
 
@@ -325,7 +330,7 @@ function drawFaults(
     const other = randomBelow(random, plan.nodes + 1)
     const ms = random() < 0.5 ? random() * 500 : random() * random() * 30_000
     // All faults that destroy data or make it unreadable hit the same node.
-    const isOne = kind === 'wipe' || kind === 'rot' || kind === 'restore'
+    const isOne = kind === 'wipe' || kind === 'rot' || kind === 'restore' || kind === 'rollback'
     faults.push({ index, at, kind, node: isOne ? victim : node, other, ms, amount: random() })
   }
   return faults

@@ -504,7 +504,7 @@ export class World implements SimNodeWorld {
   }
 
   peersSaw(asked: NodeId): number {
-    let seen = 0
+    let seen = this.nodes.get(asked)?.sequenceBeforeRestore ?? 0
     for (const node of this.nodes.values()) {
       if (node.node !== asked) seen = Math.max(seen, node.meta?.peers[asked] ?? 0)
     }

@@ -117,6 +117,8 @@ export class Walks {
 
   /** Calls back with one page. */
   readPage(wanted: RowsRequest, done: (rows: RowsRead) => void): void {
+    // The gateway then reads the versions from all replicas, and applies the bucket's mode itself.
+    if (this.storage.shadowed?.affects(wanted)) return done(nothingRead)
     const isUrgent = wanted.priority === 'client' || this.admission.isUnlimited
     const begin = () => {
       if (wanted.owner === 0) this.read(wanted, done)

@@ -150,6 +150,7 @@ export class Warming {
     const key = isObject ? keyOfRow(row) : hintKeyOfRow(row)
     const hash = this.hashOf(isObject ? key : keyOfHint(key))
     if (memory.has(key, hash)) return
+    this.storage.shadowed?.note(key, value)
     const isLimited = memory.limits.isLimited(key)
     const mayBeOld = isLimited && memory.limits.rowDrops !== limitedDrops
     const isTaken =

@@ -333,6 +333,7 @@ export class Journal {
     const { memory, store, trees } = this.storage
     for (const hash of memory.takeOrphanedRows()) trees.markUnsound(trees.partitionOf(hash))
     for (const row of trees.rowsOf(this.sequence, objects)) writes.push(row)
+    this.storage.shadowed?.addWrites(writes)
     writes.push({ row: metaRow, value: this.meta() })
     this.isCommitting = true
     this.committing = batch

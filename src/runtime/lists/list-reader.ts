@@ -85,7 +85,7 @@ export class ListReader {
     if (this.lists.isCleared(wanted.prefix)) return this.answer(request, nothing)
     const list = this.lists.open(wanted.prefix, wanted.fields)
     if (list === undefined) return answer({ type: 'entries-failed', code: 'index-too-large' })
-    list.usedAt = now
+    this.lists.noteUse(list, now)
     if (!list.isReady) {
       const percent = percentBuilt([list], this.storage.trees.partitions)
       return answer({ type: 'entries-failed', code: 'recovering', percent })
@@ -99,7 +99,8 @@ export class ListReader {
   private answer({ wanted, answer }: EntriesRequest, found: Found): void {
     const { ring, lacking: all } = this.replica()
     const lacking = all.filter((partition) => this.slotAt(ring, partition, wanted.n) >= 0)
-    answer({ type: 'entries-fetched', ...found, epoch: ring.epoch, lacking })
+    const doubts = this.storage.shadowed?.affects(wanted) ? ({ tally: [], hasShadowed: true } as const) : {}
+    answer({ type: 'entries-fetched', ...found, ...doubts, epoch: ring.epoch, lacking })
   }
 
   private slotAt(ring: Ring, partition: Partition, n: number): number {

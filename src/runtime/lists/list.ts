@@ -44,6 +44,7 @@ export class List implements ListHeader {
   readonly isStored: boolean
   readonly sorted: SortedList
   built: number
+  unusedSince: Millis | undefined
   isReady = false
   /** When a range last asked for the list. */
   usedAt: Millis = Number.NEGATIVE_INFINITY
@@ -56,11 +57,12 @@ export class List implements ListHeader {
   private pendingEntryBytes = 0
   private pendingKeyBytes = 0
 
-  constructor({ id, prefix, fields, built }: ListHeader, isStored: boolean) {
+  constructor({ id, prefix, fields, built, unusedSince }: ListHeader, isStored: boolean) {
     this.id = id
     this.prefix = prefix
     this.fields = fields
     this.built = built
+    this.unusedSince = unusedSince
     this.name = nameOf(fields)
     this.isStored = isStored
     this.sorted = new SortedList(!isStored)

@@ -24,6 +24,8 @@ import { List, locate, nameOf } from './list.js'
 const never = Number.POSITIVE_INFINITY
 /** An index that is not declared is dropped when no range has used it for this long. */
 const undeclaredMs: Millis = 600_000
+/** The last use of such an index is stored with this precision, so that few ranges cause a write. */
+const usePrecisionMs: Millis = 10_000
 /** A list that did not fit into memory is not built again for this long. */
 const tooLargeMs: Millis = 60_000
 const none: readonly List[] = []
@@ -50,9 +52,8 @@ export class Lists {
   private lastPrefix = '\0'
   private lastLists = none
   private lastId = 0
-  private declared: DeclaredIndexes = []
-  /** When each undeclared list was first found to be undeclared. */
-  private readonly undeclaredSince = new WeakMap<List, Millis>()
+  /** Undefined until the owning thread has sent the declarations, shortly after the start. */
+  private declared: DeclaredIndexes | undefined
   /** Until when each list is refused, keyed by prefix and name. */
   private readonly tooLargeUntil = new Map<string, Millis>()
   private clears = 0
@@ -176,7 +177,7 @@ export class Lists {
     if ((now < this.reviewAt && clears === this.clears) || this.journal.isEnding) return
     this.clears = clears
     const declared = new Set<List | undefined>()
-    for (const [bucket, fields] of this.declared)
+    for (const [bucket, fields] of this.declared ?? [])
       declared.add(this.open(bucketPrefix(bucket, this.ports.generations?.of(bucket)), fields))
     this.reviewAt = never
     for (const list of this.all) {
@@ -188,13 +189,23 @@ export class Lists {
 
   private dropTime(list: List, isDeclared: boolean, now: Millis): Millis {
     if (this.isCleared(list.prefix)) return now
-    if (isDeclared || list.fields.length === 0) {
-      this.undeclaredSince.delete(list)
-      return never
-    }
-    const since = this.undeclaredSince.get(list) ?? now
-    this.undeclaredSince.set(list, since)
-    return Math.max(since, list.usedAt) + undeclaredMs
+    if (list.fields.length === 0) return never
+    // The stored time does not count yet, because the index may be declared again.
+    if (this.declared === undefined) return (Number.isFinite(list.usedAt) ? list.usedAt : now) + undeclaredMs
+    const wall = this.ports.wall()
+    // The stored time lies in the future if the clock has moved backwards.
+    const since = isDeclared ? undefined : Math.min(list.unusedSince ?? wall, wall)
+    if (since !== list.unusedSince) this.save(list)
+    list.unusedSince = since
+    return since === undefined ? never : Math.max(now - Math.ceil(wall - since), list.usedAt) + undeclaredMs
+  }
+
+  /** Records that a range has asked for the list. */
+  noteUse(list: List, now: Millis): void {
+    list.usedAt = now
+    if (list.unusedSince === undefined || this.ports.wall() < list.unusedSince + usePrecisionMs) return
+    list.unusedSince = this.ports.wall()
+    this.save(list)
   }
 
   // -- changes of objects ---------------------------------------------------------------------------------

@@ -6,7 +6,7 @@
 // Invariant: an incarnation's number is on disk before it issues its first dot.
 
 import { copyBytes } from '../../base/bytes.js'
-import type { Incarnation, Key, Millis, Partition } from '../../base/units.js'
+import type { Incarnation, Key, Millis, NodeId, Partition } from '../../base/units.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { latestTimestamp as latestStampOf, modeOf } from '../../core/versions/encoded-object.js'
 import type { Timestamp } from '../../core/versions/object.js'
@@ -19,9 +19,11 @@ import { objectRow } from '../../storage/row-keys.js'
 import type { Done, Store, Write } from '../../storage/store.js'
 import { unsoundRow } from '../../storage/tree-rows.js'
 import { accountsRow, decodeAccounts, type RowAccounts, type StoredAccounts } from '../accounts/account.js'
+import { ShadowedValues } from '../accounts/shadowed-values.js'
 import { Trees } from '../commit/trees.js'
 import { DerivedRows } from '../derived/derived-rows.js'
 import type { DispatcherStorage, IncarnationInfo } from '../ports.js'
+import { discardRows, type IsOutdated, outdatedBy } from './discard-outdated.js'
 import { DerivedRestore } from './restore-derived.js'
 import { restoreLists } from './restore-lists.js'
 import { restoreTrees, type TreeSources } from './restore-trees.js'
@@ -43,6 +45,8 @@ export interface RecoverySources {
   readonly highWater: number | undefined
   /** The last batch of this node that the other nodes remember. */
   readonly peersSaw: number
+  /** The other nodes whose data may replace this node's, if its store turns out to have gone back in time. */
+  readonly currentPeers: readonly NodeId[]
   /** The highest timestamp that any node has written. */
   readonly latestStamp: Timestamp
   readonly wall: Millis
@@ -62,6 +66,7 @@ export interface RecoverySources {
 interface Summaries {
   readonly trees: Trees
   readonly derived: DerivedRows
+  readonly shadowed: ShadowedValues
   readonly rowAccounts: RowAccounts | undefined
 }
 
@@ -85,11 +90,21 @@ export type Recovery = (outcome: Recovered | NotRecovered) => void
 /** Replays the redo log, and starts the incarnation from the result. */
 export function recover(sources: RecoverySources, done: Recovery): void {
   const { store, memory, ring } = sources
-  restoreRedo({ store, memory, partitionOf: (hash) => partitionOf(ring, hash) }, (error, lost) => {
-    const damage = sources.damage ?? lost
-    if (error !== undefined) done({ failed: 'to read', error, damage })
-    else withLists({ ...sources, damage }, done)
-  })
+  const isOutdated = outdatedOf(sources)
+  restoreRedo(
+    { store, memory, isOutdated, partitionOf: (hash) => partitionOf(ring, hash) },
+    (error, lost) => {
+      const damage = sources.damage ?? lost
+      if (error !== undefined) done({ failed: 'to read', error, damage })
+      else withLists({ ...sources, damage }, done)
+    },
+  )
+}
+
+/** Returns undefined unless the store is missing batches that were fsynced, and other stores are current. */
+function outdatedOf({ meta, peersSaw, currentPeers, ring }: RecoverySources): IsOutdated | undefined {
+  const isRolledBack = meta !== undefined && meta.sequence < peersSaw
+  return isRolledBack && currentPeers.length > 0 ? outdatedBy(currentPeers, ring) : undefined
 }
 
 function withLists(sources: RecoverySources, done: Recovery): void {
@@ -132,8 +147,15 @@ function startIncarnation(sources: RecoverySources, done: Recovery): void {
         )
     })
   }
-  if (adopted === undefined || !verdict.amnesia) writeRows(undefined)
-  else rewriteRows({ store, memory, partitionOf: (hash) => partitionOf(ring, hash) }, writeRows)
+  const rewrite: Done = (error) => {
+    if (error !== undefined) fail('to write', error)
+    else rewriteRows({ store, memory, partitionOf: (hash) => partitionOf(ring, hash) }, writeRows)
+  }
+  const isOutdated = outdatedOf(sources)
+  // Rewriting also deletes the redo log, from which a later start would restore the discarded objects.
+  if (isOutdated !== undefined) discardRows(store, ring, isOutdated, rewrite)
+  else if (adopted !== undefined && verdict.amnesia) rewrite(undefined)
+  else writeRows(undefined)
 }
 
 /** Determines which acknowledged writes the node may be missing. */
@@ -164,10 +186,12 @@ function summariesOf(
   const trees = new Trees(ring.partitions)
   const derived = new DerivedRows(memory, ring.partitions)
   const restore = new DerivedRestore(derived)
+  const shadowed = new ShadowedValues()
   const restored: Done = (error) => {
     if (error === undefined) {
       const rowAccounts = restore.verify(trees, rescan !== 'none')
-      return done({ trees, derived, rowAccounts: adopted === undefined ? rowAccounts : undefined })
+      shadowed.noteAll(memory)
+      return done({ trees, derived, shadowed, rowAccounts: adopted === undefined ? rowAccounts : undefined })
     }
     // Some objects cannot be read. Keep the store, because it may hold objects that exist on no other node.
     // Later walks will hit the corruption, and the machine replaces the store once the other nodes can fill a
@@ -177,7 +201,12 @@ function summariesOf(
   }
   const onReplaced = restore.replaces.bind(restore)
   const treeSources = { ...sources, rescan, hashOf: (key: Key) => hashOf(ring, key), onReplaced }
-  restore.read(store, () => restoreTrees(trees, treeSources, restored))
+  let readsLeft = 2
+  const afterRead = () => {
+    if (--readsLeft === 0) restoreTrees(trees, treeSources, restored)
+  }
+  shadowed.read(store, afterRead)
+  restore.read(store, afterRead)
 }
 
 /**
@@ -228,6 +257,8 @@ const roomShare = 1 / 4
 const roomShareMax = 3 / 4
 
 export interface RedoSources {
+  /** Selects the objects that are not restored, because the store has gone back in time. */
+  readonly isOutdated?: IsOutdated | undefined
   readonly store: Store
   readonly memory: ObjectBuffer
   readonly partitionOf: (hash: number) => Partition
@@ -263,6 +294,7 @@ class RestoredRecords implements RedoVisitor {
   readonly writes: Write[] = []
   private readonly memory: ObjectBuffer
   private readonly partitionOf: RedoSources['partitionOf']
+  private readonly isOutdated: RedoSources['isOutdated']
   private readonly room: number
   /** Keys whose newest record is known, but not in memory: deleted, or in their rows. */
   private readonly settledKeys = new Set<Key>()
@@ -270,7 +302,8 @@ class RestoredRecords implements RedoVisitor {
   /** The objects that exceed `room`, newest first. */
   private readonly excess: LoggedObject[] = []
 
-  constructor({ memory, partitionOf }: RedoSources) {
+  constructor({ memory, partitionOf, isOutdated }: RedoSources) {
+    this.isOutdated = isOutdated
     this.memory = memory
     this.partitionOf = partitionOf
     this.room = memory.capacityBytes * roomShare
@@ -278,6 +311,7 @@ class RestoredRecords implements RedoVisitor {
 
   object(key: Key, hash: number, value: Uint8Array): void {
     if (this.settledKeys.has(key) || this.memory.has(key, hash)) return
+    if (this.isOutdated?.(hash, value) === true) return this.settled(key)
     if (this.putInMemory({ key, hash, value }, this.room)) return
     this.settledKeys.add(key)
     this.excess.push({ key, hash, value: copyBytes(value) })

@@ -25,6 +25,8 @@ export interface OpenReport {
   readonly threadId: number
   readonly meta: Meta | undefined
   readonly highWater: number | undefined
+  /** True if the store has reported a loss. */
+  readonly isCorrupt: boolean
   /** The highest timestamp in the memory that the node inherited from the previous holder process. */
   readonly latestStamp: Timestamp
   /**
@@ -54,11 +56,12 @@ export interface NodeControl {
   /**
    * Recovers the data and starts serving. `sequenceSeen` is the last batch of this node that the other nodes
    * remember. `latestStamp` is the highest timestamp that any node has written. `memory` replaces the object
-   * buffer given in the task.
+   * buffer given in the task. `currentPeers` can replace the data of a store that has gone back in time.
    */
   start(
     sequenceSeen: number,
     latestStamp: Timestamp,
+    currentPeers: readonly NodeId[],
     memory: SharedArrayBuffer | undefined,
   ): Promise<StartReport>
   /** Flushes and closes the store. The thread then exits. */

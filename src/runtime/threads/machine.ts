@@ -13,7 +13,7 @@ import type { Timestamp } from '../../core/versions/object.js'
 import { createObjectBuffer, ownerOf } from '../../storage/buffer/layout.js'
 import { removeDirectory } from '../../storage/directories.js'
 import { setAside } from '../../storage/missing-store.js'
-import { stampFloorOf } from '../../storage/recovery.js'
+import { currentPeersOf, lastSeenOf, stampFloorOf } from '../../storage/recovery.js'
 import { isCorruption } from '../../storage/store.js'
 import { DeciderTable } from '../shared/decider-table.js'
 import { ServingTable } from '../shared/serving-table.js'
@@ -92,11 +92,13 @@ export class Machine {
     const floors = reports.map(({ meta, latestStamp }) => stampFloorOf(meta, undefined, latestStamp, wall()))
     const latestStamp = Math.max(...floors)
     new DeciderTable(this.shared.deciders).startAbove(latestStamp)
-    const started = nodes.map((node, index) => {
-      let sequence = 0
-      for (const report of reports) sequence = Math.max(sequence, report.meta?.peers[node] ?? 0)
-      if (!reports[index]?.needsMemory) return this.startNode(node, sequence, latestStamp)
-      return this.startNode(node, sequence, latestStamp, this.renewMemory(node))
+    const opened = reports.map((report, index) => ({ ...report, node: nodes[index] as NodeId }))
+    const started = opened.map((own) => {
+      const { node } = own
+      // The other nodes store this number with their batches. They must not forget it while the node starts.
+      this.status.setCounter(node, 'sequence', lastSeenOf(node, opened))
+      const memory = own.needsMemory ? this.renewMemory(node) : undefined
+      return this.startNode(node, currentPeersOf(own, opened), latestStamp, memory)
     })
     await Promise.all(started)
   }
@@ -118,7 +120,9 @@ export class Machine {
 
   private async restart(node: NodeId, isLast = false): Promise<void> {
     await this.openNode(node, isLast)
-    await this.startNode(node, this.status.counter(node, 'sequence'))
+    const isCurrent = (peer: NodeId) =>
+      peer !== node && this.status.isComplete(peer) && this.status.state(peer) !== 'failed'
+    await this.startNode(node, this.options.ring().nodes.filter(isCurrent))
   }
 
   private async openNode(node: NodeId, isLast = false): Promise<OpenReport> {
@@ -159,13 +163,13 @@ export class Machine {
   /** `latestStamp` is the highest timestamp that any node has written. */
   private async startNode(
     node: NodeId,
-    sequenceSeen: number,
+    currentPeers: readonly NodeId[],
     latestStamp: Timestamp = this.status.greatest('stampFloor'),
     memory?: SharedArrayBuffer,
   ): Promise<void> {
     const incarnation = this.incarnations.get(node) as NodeIncarnation
     const report = await incarnation.control.call(
-      (control) => control.start(sequenceSeen, latestStamp, memory),
+      (control) => control.start(this.status.counter(node, 'sequence'), latestStamp, currentPeers, memory),
       openMsMax,
     )
     if (incarnation.isEnding)
@@ -313,7 +317,7 @@ export class Machine {
     this.joined.add(node)
     this.deleteData(node)
     await this.openNode(node)
-    await this.startNode(node, 0)
+    await this.startNode(node, [])
   }
 
   /** True for a node that was started, whether or not it is running. */

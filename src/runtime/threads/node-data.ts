@@ -7,7 +7,7 @@ import { availableParallelism } from 'node:os'
 import { threadId } from 'node:worker_threads'
 import { RingspunError } from '../../base/errors.js'
 import { seededRandom } from '../../base/random.js'
-import type { Incarnation, Millis } from '../../base/units.js'
+import type { Incarnation, Millis, NodeId } from '../../base/units.js'
 import { decodeHistory, emptyHistory, type History, mergeHistories } from '../../core/membership/history.js'
 import { hostsOwner } from '../../core/protocol/hint.js'
 import { type Ring, ringFromJson } from '../../core/ring/ring.js'
@@ -152,7 +152,15 @@ export class NodeData {
     const needsMemory = this.task.isLeft && !this.takeOver()
     const latestStamp = this.adopted?.latestStamp ?? 0
     const { meta, highWaterFound: highWater, onlyReads } = this
-    return { threadId, meta, highWater, latestStamp, needsMemory, onlyReads }
+    return {
+      threadId,
+      meta,
+      highWater,
+      isCorrupt: this.damage !== undefined,
+      latestStamp,
+      needsMemory,
+      onlyReads,
+    }
   }
 
   /** Reopens the store read-only. Call it between `open` and `recover`. */
@@ -169,7 +177,11 @@ export class NodeData {
    * is the last batch of this node that the other nodes remember. `latestStamp` is the highest timestamp that
    * any node has written.
    */
-  async recover(sequenceSeen: number, latestStamp: Timestamp): Promise<RecoveredNode> {
+  async recover(
+    sequenceSeen: number,
+    latestStamp: Timestamp,
+    currentPeers: readonly NodeId[],
+  ): Promise<RecoveredNode> {
     const { task, ring, memory } = this
     const hadAllRows = memory.hasAllRows
     for (;;) {
@@ -188,7 +200,10 @@ export class NodeData {
         // it, and the node then recovers as if its disk had been wiped.
         const hasLostRows = () => adopted !== undefined && (!hadAllRows || holdsStoredObjects(memory))
         const isMemoryAlone = task.dir === undefined && !hasLostRows()
-        recover({ store, isMemoryAlone, memory, ring, ...found, ...incarnationInfo, begun }, resolve)
+        recover(
+          { store, isMemoryAlone, memory, ring, currentPeers, ...found, ...incarnationInfo, begun },
+          resolve,
+        )
       })
       if ('incarnationInfo' in outcome) return this.begin(store, outcome)
       this.damage = outcome.damage

@@ -98,9 +98,9 @@ class NodeThread {
     this.control = {
       open: () => this.data.open(),
       onlyRead: () => this.data.onlyRead(),
-      start: (sequenceSeen, latestStamp, memory) => {
+      start: (sequenceSeen, latestStamp, currentPeers, memory) => {
         if (memory !== undefined) this.data.useMemory(memory)
-        return this.start(sequenceSeen, latestStamp)
+        return this.start(sequenceSeen, latestStamp, currentPeers)
       },
       drain: () => this.drain(),
       flush: () => this.flush(),
@@ -116,8 +116,12 @@ class NodeThread {
     }
   }
 
-  private async start(sequenceSeen: number, latestStamp: Timestamp): Promise<StartReport> {
-    const recovered = await this.data.recover(sequenceSeen, latestStamp)
+  private async start(
+    sequenceSeen: number,
+    latestStamp: Timestamp,
+    currentPeers: readonly NodeId[],
+  ): Promise<StartReport> {
+    const recovered = await this.data.recover(sequenceSeen, latestStamp, currentPeers)
     this.run(recovered)
     const { verdict, modes } = recovered
     const { lacksSince, amnesia, reason } = verdict

@@ -25,10 +25,10 @@ let trace
 /** Returns the patches for scripts/copy-build.mjs. Traces are written to `dir`. */
 export function plants(dir) {
   const recover = (recover) =>
-    async function (sequenceSeen, latestStamp) {
+    async function (sequenceSeen, ...others) {
       keepMemory(this.task, dir)
       life = { peersSaw: sequenceSeen, logFrom: await firstRow(this.store, redoBounds) }
-      const recovered = await recover.call(this, sequenceSeen, latestStamp)
+      const recovered = await recover.call(this, sequenceSeen, ...others)
       const { task, memory, meta, highWaterFound: highWater } = this
       life = { ...life, verdict: recovered.verdict, task, memory, meta, highWater }
       return recovered

@@ -117,6 +117,30 @@ describe('a declared index', () => {
   })
 })
 
+describe('an index that is no longer declared', () => {
+  it('is deleted after ten unused minutes, even if no process lives that long', () => {
+    const world = startWorld({ seed: 1, nodes: 3 })
+    declare(world)
+    fill(world, 10)
+    const reopenAfter = (minutes: number, isDeclared = false) => {
+      world.pass(100)
+      world.wallOffset += minutes * 60_000
+      restart(world)
+      for (const lists of listsOf(world)) lists.declare(isDeclared ? [[simBucket, [placeField]]] : [])
+      world.pass(100)
+      return listsOf(world).flatMap(({ all }) => all).length
+    }
+    expect(reopenAfter(60)).toBe(3)
+    expect(reopenAfter(60, true)).toBe(3)
+    expect(reopenAfter(60)).toBe(3)
+    expect(reopenAfter(6)).toBe(3)
+    keys(world, { ...byPlace, r: 3 })
+    expect(reopenAfter(6)).toBe(3)
+    expect(reopenAfter(6)).toBe(0)
+    expect(listRowsOf(world)).toHaveLength(1)
+  })
+})
+
 describe('a stored list', () => {
   it('uses a bounded amount of heap, and can be paged and counted although it is larger', () => {
     const memoryBytes = 1024 * 1024

@@ -137,6 +137,14 @@ export const recoveryBugs = [
     near: 107,
   },
   {
+    name: 'a store that went back in time is merged with the other replicas',
+    file: 'runtime/restart/discard-outdated.js',
+    of: 'outdatedBy',
+    plant: () => () => () => false,
+    found: ['a value that was replaced is back'],
+    focus: { kinds: ['rollback'], style: 'bait' },
+  },
+  {
     name: 'every third batch logs nothing',
     near: 18,
     file: 'runtime/commit/journal.js',
