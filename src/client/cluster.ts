@@ -21,7 +21,7 @@ import { DeciderTable } from '../runtime/shared/decider-table.js'
 import { Generations } from '../runtime/shared/generations.js'
 import { LockTable } from '../runtime/shared/lock-table.js'
 import { ServingTable } from '../runtime/shared/serving-table.js'
-import { now, setImmediate, threadClock } from '../runtime/threads/clock.js'
+import { now, setImmediate, threadClock, wall } from '../runtime/threads/clock.js'
 import type { RemoteControl } from '../runtime/threads/control.js'
 import { Machine } from '../runtime/threads/machine.js'
 import type { MachineEvents } from '../runtime/threads/machine-options.js'
@@ -287,7 +287,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
 
   private sendIndexes(nodes = this.ring.nodes): void {
     const declared = declaredIndexes(this.buckets_.allGiven())
-    this.callNodes(nodes, (control) => control.declareIndexes(declared))
+    this.callNodes(nodes, (control) => control.declareIndexes(declared, wall()))
   }
 
   /** Tells the nodes how much of their memory each bucket may use. */

@@ -54,6 +54,8 @@ export class Lists {
   private lastId = 0
   /** Undefined until the owning thread has sent the declarations, shortly after the start. */
   private declared: DeclaredIndexes | undefined
+  /** The application's clock minus this thread's. They differ if the application has replaced `Date`. */
+  private clockOffset: Millis = 0
   /** Until when each list is refused, keyed by prefix and name. */
   private readonly tooLargeUntil = new Map<string, Millis>()
   private clears = 0
@@ -94,8 +96,9 @@ export class Lists {
 
   // -- which lists exist ----------------------------------------------------------------------------------
 
-  /** Replaces the declared indexes of all buckets. */
-  declare(declared: DeclaredIndexes): void {
+  /** Replaces the declared indexes of all buckets. `wall` is the time on the application's clock. */
+  declare(declared: DeclaredIndexes, wall: Millis = this.ports.wall()): void {
+    this.clockOffset = wall - this.ports.wall()
     this.declared = declared
     this.reviewAt = 0
     this.ports.wake()
@@ -192,7 +195,7 @@ export class Lists {
     if (list.fields.length === 0) return never
     // The stored time does not count yet, because the index may be declared again.
     if (this.declared === undefined) return (Number.isFinite(list.usedAt) ? list.usedAt : now) + undeclaredMs
-    const wall = this.ports.wall()
+    const wall = this.ports.wall() + this.clockOffset
     // The stored time lies in the future if the clock has moved backwards.
     const since = isDeclared ? undefined : Math.min(list.unusedSince ?? wall, wall)
     if (since !== list.unusedSince) this.save(list)
@@ -203,8 +206,10 @@ export class Lists {
   /** Records that a range has asked for the list. */
   noteUse(list: List, now: Millis): void {
     list.usedAt = now
-    if (list.unusedSince === undefined || this.ports.wall() < list.unusedSince + usePrecisionMs) return
-    list.unusedSince = this.ports.wall()
+    if (list.unusedSince === undefined) return
+    const wall = this.ports.wall() + this.clockOffset
+    if (wall < list.unusedSince + usePrecisionMs) return
+    list.unusedSince = wall
     this.save(list)
   }
 

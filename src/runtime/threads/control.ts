@@ -83,7 +83,7 @@ export interface NodeControl {
    */
   wantCopies(wanted: CopiesChanged): Promise<void>
   /** Replaces the declared indexes of all buckets, which the node builds and maintains. */
-  declareIndexes(declared: DeclaredIndexes): Promise<void>
+  declareIndexes(declared: DeclaredIndexes, wall: Millis): Promise<void>
   /** Sets this node's memory limit, in bytes, for the given buckets, and removes the limits of all others. */
   limitMemory(limits: readonly (readonly [bucket: string, bytes: number])[]): Promise<void>
   /**

@@ -4,14 +4,18 @@
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
 import { singleAddress } from '../../../src/core/protocol/address.js'
+import { internalKey } from '../../../src/lab/sim/client.js'
 import type { World } from '../../../src/lab/sim/world.js'
 import {
+  answerOf,
   hintsOf,
   mustPut,
   nodeOf,
   preference,
+  sendAway,
   settle,
   startWorld,
+  values,
   valuesAtEach,
 } from '../../lab/sim/helpers.js'
 
@@ -45,6 +49,40 @@ const owedTo1 = (world: World) =>
   Object.entries(hintsOf(world)).reduce((sum, [pair, count]) => sum + (pair.endsWith('>1') ? count : 0), 0)
 
 describe('hints whose delivery is paused', () => {
+  it('are seen by gets and listings if they hold the only copy of a write', () => {
+    const world = startWorld({ seed: 1, nodes: 2, partitions: 2 })
+    const single = { conflicts: 'last-write-wins', n: 1, r: 1 } as const
+    const keys = Array.from({ length: 600 }, (_, index) => `k${index}`)
+    for (const key of keys.slice(0, 20)) mustPut(world, key, 'old', { ...single, w: 1 })
+    operate(world, 1, 'pause')
+    sendAway(world, [1])
+    for (const [at, key] of keys.entries()) {
+      mustPut(world, key, at < 10 ? '' : 'new', { ...single, w: 1, change: at < 10 ? 'delete' : 'value' })
+      // Half of the hints get their rows.
+      if (at === 300) world.pass(25_000)
+    }
+    world.start()
+    for (const [at, key] of keys.slice(0, 30).entries())
+      expect(values(world, key, single)).toEqual(at < 10 ? [] : ['new'])
+    const query = {
+      ...single,
+      form: 'count',
+      prefix: internalKey(''),
+      limit: 500,
+      begunAt: world.now(),
+    } as const
+    let count = 0
+    for (const partition of [0, 1]) {
+      for (let after: string | undefined = ''; after !== undefined; ) {
+        const page = answerOf(world, world.client.scan({ ...query, partition, after }))
+        if (page.type !== 'scan-answered') return expect.fail(JSON.stringify(page))
+        count += page.count
+        after = page.next
+      }
+    }
+    expect(count).toBe(590)
+  })
+
   it('stay while their primary is up, and are delivered when an operator resumes it', () => {
     const { world, keys } = owing(1)
     expect(owedTo1(world)).toBe(keys.length)
