@@ -28,11 +28,11 @@ export class Misses<T> {
     const { caches } = this.core
     const { mode = 'normal', signal } = call.options
     if (signal?.aborted) throw abortedCall(signal)
-    if (caches.areCopies && mode === 'load') await caches.sync()
+    if (caches.areCopies && mode === 'load') await untilAborted(caches.sync() as Promise<void>, signal)
     let startNumber = caches.invalidations.last
     const entry = mode === 'normal' ? await untilAborted(entries.read(call.stored), signal) : undefined
     // With copied tables, this thread only learns of earlier invalidations when the read's response arrives.
-    if (caches.areCopies) startNumber = caches.invalidations.last
+    if (caches.areCopies) startNumber = this.core.caches.invalidations.last
     const state = stateOf(this.context, entry, cacheWall())
     if (entry === undefined || state === 'gone') return this.waitForLoad(call, startNumber, false)
     if (state === 'grace' && settings.patience > 0) return this.waitForLoad(call, startNumber, true)
