@@ -36,6 +36,18 @@ export function readWithPositional(
   throw new UsageError(`unexpected argument ${JSON.stringify(second)}`)
 }
 
+/** Parses the options and one positional argument for each of the names. */
+export function readWithOperands(
+  args: readonly string[],
+  options: readonly Option[],
+  names: readonly string[],
+): { readonly given: Arguments; readonly words: readonly string[] } {
+  const { given, words } = parse(args, options, true)
+  if (words.length < names.length) throw new UsageError(`missing ${names.slice(words.length).join(' and ')}`)
+  if (words.length === names.length) return { given, words }
+  throw new UsageError(`unexpected argument ${JSON.stringify(words[names.length])}`)
+}
+
 function parse(args: readonly string[], options: readonly Option[], allowPositionals: boolean) {
   const config = Object.fromEntries(
     options.map((option) => [

@@ -1,5 +1,5 @@
-// Connects backup, export and import to the data, either through a running server or through a data
-// directory. The directory may or may not be open in another process.
+// Connects the commands that read or write data, either to a running server or to a data directory.
+// The directory may or may not be open in another process.
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -62,6 +62,8 @@ export interface DataConnection {
   prepareImport(bucket: string): Promise<{ readonly rules: BucketRules; readonly notes: readonly string[] }>
   /** `lines` are in the format of `ringspun export`. */
   importLines(bucket: string, lines: readonly Buffer[]): Promise<ImportReport>
+  /** Sends an operator command, and resolves with its JSON report. */
+  report(command: string, ...args: readonly (string | Uint8Array)[]): Promise<unknown>
   close(): Promise<void>
 }
 
@@ -139,6 +141,7 @@ async function openServer(server: Server): Promise<DataConnection> {
       )
       return checked(parseReport('RS.IMPORT', await send(['RS.IMPORT', bucket, ...parts]))) as ImportReport
     },
+    report: async (command, ...args) => checked(parseReport(command, await send([command, ...args]))),
     close: async () => pipe.close(),
   }
 }
@@ -171,6 +174,7 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
     ...(given['home'] !== undefined && { home: String(given['home']) }),
     ...(copies !== undefined && { n: copies }),
   })
+  let operator: DataConnection | undefined
   return {
     frames: (bucket) => backupOf(cluster, bucket),
     prepareImport: async (bucket) => {
@@ -178,7 +182,14 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
       return { rules, notes: isClosed ? [checkClosedBucket(cluster, bucket, rules)] : [] }
     },
     importLines: (bucket, lines) => importLines(cluster, bucket, lines),
-    close: () => cluster.close(),
+    async report(command, ...args) {
+      operator ??= await openServer(holder)
+      return operator.report(command, ...args)
+    },
+    async close() {
+      await operator?.close()
+      await cluster.close()
+    },
   }
 }
 

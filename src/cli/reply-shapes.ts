@@ -37,6 +37,11 @@ const node = record(
    fsyncs loopDelayMs compared mended reaped`,
   { state: string, complete: boolean, listsBuilding: optional(number), listsBuiltPercent: optional(number) },
 )
+const anything: Check = () => true
+const summaries = list(
+  record('keys', { name: string, memoryBytes: optional(number), properties: record('') }),
+)
+const key: Check = (value) => string(value) || record('', { $bytes: string })(value)
 const violations = record('nodes hosts zones')
 const plan = record('moved replicaMoves bytes balanceBefore balanceAfter', {
   violationsBefore: violations,
@@ -84,6 +89,9 @@ const shapes: Readonly<Record<string, Check>> = {
   'RS.HINTS': list(record('keeper owner count bytes ageMs', { paused: boolean })),
   'RS.VERIFY': comparison,
   'RS.REPAIR': comparison,
+  'RS.BUCKETS': record('', { buckets: summaries, caches: summaries }),
+  'RS.KEYS': record('', { keys: list(key), namespaces: list(string), cursor: optional(string) }),
+  'RS.VALUE': record('', { values: list(anything), expiresAt: optional(string), state: optional(string) }),
   'RS.EXPLAIN': record('', { text: string }),
   'RS.IMPORT': record('written replaced expired reduced', { faults: list(record('at', { reason: string })) }),
   'RS.IMPORT rules': record('valueBytesMax objectBytesMax', {

@@ -19,6 +19,9 @@ Commands:
   stop      shut down the server or holder process that has a data directory open
   status    show the nodes of a running application or server: state, memory, operations per second
   top       show a live view of requests, buckets, caches and nodes
+  buckets   list the buckets and caches, with their properties and sizes
+  keys      list the keys of a bucket or cache
+  get       print the value of a key, with its expiry and siblings
   explain   read a key or a range, and show how each node responded
   ring      show which nodes hold which partitions
   nodes     show the nodes: state, data, hints, repairs
@@ -56,6 +59,9 @@ const commands: Readonly<Record<string, () => Promise<Command>>> = {
   stop: async () => (await import('./stop.js')).stop,
   status: async () => (await import('./status.js')).status,
   top: async () => (await import('./top.js')).top,
+  buckets: async () => (await import('./inspect.js')).buckets,
+  keys: async () => (await import('./inspect.js')).keys,
+  get: async () => (await import('./inspect.js')).get,
   explain: async () => (await import('./explain.js')).explain,
   ring: async () => (await import('./ring.js')).ring,
   nodes: async () => (await import('./ring.js')).nodes,

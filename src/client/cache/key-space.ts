@@ -56,6 +56,15 @@ export class KeySpace {
     return Buffer.from(prefix + (text.charCodeAt(0) === 0 ? `\0${text}` : text), 'latin1')
   }
 
+  /** The inverse of `storedKey`. It names the namespace of a nested key, and ignores an internal key. */
+  parse(stored: Uint8Array): { readonly key: Uint8Array } | { readonly namespace: string } | undefined {
+    const rest = stored.subarray(this.prefix.length)
+    if (rest[0] !== 0) return { key: rest }
+    if (rest[1] === 0) return { key: rest.subarray(1) }
+    if (rest[1] === 1) return undefined
+    return { namespace: Buffer.from(rest).toString('latin1', 1, rest.indexOf(0, 1)) }
+  }
+
   identify(key: KeyInput): StoredKey {
     const text = keyText(key)
     const whole = `${this.cache}\0${text}`

@@ -13,6 +13,7 @@ import { CommandError, refusalOf, syntaxError } from './errors.js'
 import { family } from './family.js'
 import { hashCommands } from './hashes.js'
 import { configCommands, infoCommands } from './info.js'
+import { inspectCommands } from './inspect.js'
 import { expiryCommands, keyspaceCommands, objectCommands } from './keyspace.js'
 import { pubsubCommands } from './pubsub.js'
 import { refusedCommands, scriptingCommands } from './refused.js'
@@ -125,6 +126,7 @@ const families: readonly (readonly Command[])[] = [
   scriptingCommands,
   ringspunCommands,
   adminCommands,
+  inspectCommands,
   refusedCommands,
 ]
 
@@ -137,7 +139,7 @@ export function commandTable(): CommandTable {
  * clients.
  */
 export function operatorTable(): CommandTable {
-  return tableOf([connectionCommands, adminCommands])
+  return tableOf([connectionCommands, adminCommands, inspectCommands])
 }
 
 function tableOf(chosen: typeof families): CommandTable {
