@@ -7,12 +7,13 @@
 
 import { Buffer } from 'node:buffer'
 import type { StreamConfig } from '@nats-io/jetstream'
+import { sleep } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
 import type { Shape } from '../client/option-checks.js'
 import { callable, checkOptions, integer, onUse, shortName } from '../client/option-checks.js'
 import type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from '../replication/home.js'
 import type { HomeSettings } from '../replication/replicator.js'
-import { now, setTimeout } from '../runtime/threads/clock.js'
+import { now, threadClock } from '../runtime/threads/clock.js'
 import { type Headers, headersFrom, Link, type Session } from './jetstream-home/link.js'
 import {
   isRevisionConflict,
@@ -216,7 +217,7 @@ class JetstreamHome implements Home {
   private async lastWithin(ms: Millis, subject: string): Promise<HomeEntry | undefined> {
     let found = await this.last(subject)
     for (const until = now() + ms; found === undefined && now() < until; found = await this.last(subject))
-      await new Promise((resolve) => setTimeout(resolve, joinPollMs))
+      await sleep(threadClock, joinPollMs)
     return found
   }
 

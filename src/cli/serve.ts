@@ -7,11 +7,13 @@
 import { lstatSync, readFileSync, unlinkSync } from 'node:fs'
 import { connect } from 'node:net'
 import { RingspunError } from '../base/errors.js'
+import { sleep } from '../base/retry.js'
 import type { ClusterOptions } from '../client/api.js'
 import { writeError } from '../client/standard-error.js'
 import { ClusterSource } from '../monitor/cluster-source.js'
 import type { ServerCounts } from '../monitor/reading.js'
 import { serveDirectory } from '../processes/serve-directory.js'
+import { threadClock } from '../runtime/threads/clock.js'
 import { tryToListen } from '../server/listen.js'
 import { connectionsDefault, type RedisServer, startRedisServer } from '../server/redis-server.js'
 import { storeKinds } from '../storage/store.js'
@@ -242,7 +244,7 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
   print([`ringspun ready resp=${server.host}:${server.port} nodes=${nodes} pid=${process.pid}${also}`])
   const reason = await Promise.race([signal, served.stopped, lost])
   if (typeof reason === 'string') log('info', `${reason}: closing the cluster`)
-  else await new Promise((resolve) => setTimeout(resolve, lostDirectoryLingerMs))
+  else await sleep(threadClock, lostDirectoryLingerMs)
   await monitor?.close()
   await server.close()
   await served.close()

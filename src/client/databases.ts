@@ -5,14 +5,14 @@
 import type { Bucket, BucketOptions, BucketProperties, Cluster } from './api.js'
 import type { KeyCount } from './bucket/count.js'
 import type { ValueReads } from './bucket/read-object.js'
-import { cacheProperties } from './internal-buckets.js'
-import { checkBucketName, databaseBucket, isCacheBucket, isDatabaseBucket } from './keys.js'
-import { defaultsOf } from './options.js'
+import { checkBucketName, databaseBucket, isDatabaseBucket } from './keys.js'
 
 /** The private methods that a cluster provides for the Redis server. */
 export interface WithDatabases {
   /** Opens a bucket by its stored name, which may be a reserved name. */
   storedBucket<T>(name: string, options: BucketOptions<T>): Bucket<T>
+  /** Returns the properties that a bucket has or would get, without creating it. */
+  inspectBucket(name: string): BucketProperties
   /** Returns the names of all buckets, including databases. */
   storedNames(): readonly string[]
   /** Counts the keys of a bucket, and how many of them expire. */
@@ -31,17 +31,8 @@ function nameOfDatabase(index: number): string {
  * still become exact until its first request.
  */
 export function propertiesOf(cluster: Cluster, name: string): BucketProperties {
-  const known = cluster as Cluster & WithDatabases
-  if (known.storedNames().includes(name)) return known.storedBucket(name, {}).properties
   if (!isDatabaseBucket(name)) checkBucketName(name)
-  return firstPropertiesOf(cluster.options, name)
-}
-
-/** Returns the properties that a bucket gets at its first use, unless others are given. */
-export function firstPropertiesOf(defaults: Cluster['options'], name: string): BucketProperties {
-  if (isCacheBucket(name)) return cacheProperties
-  const isDatabase = name === nameOfDatabase(0) || isDatabaseBucket(name)
-  return { ...defaultsOf(defaults), conflicts: isDatabase ? 'last-write-wins' : defaults.conflicts }
+  return (cluster as Cluster & WithDatabases).inspectBucket(name)
 }
 
 export function propertiesOfDatabase(cluster: Cluster, index: number): BucketProperties {

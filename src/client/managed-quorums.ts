@@ -77,7 +77,10 @@ export class ManagedQuorums {
   /** Called whenever the properties of a bucket have been stored. */
   publish(name: string): void {
     const { buckets, table } = this.ports
-    table.setQuorums(name, buckets.isManaged(name) ? buckets.get(name) : undefined)
+    const quorums = buckets.isManaged(name) ? buckets.get(name) : undefined
+    table.setQuorums(name, quorums)
+    // Queues may have been opened in an exact bucket that has too few replicas.
+    if (quorums !== undefined) this.reviewLater()
   }
 
   /** Ensures that from now on, commit records and receipts are at least as replicated as this bucket. */

@@ -8,9 +8,10 @@ import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { dirname, join } from 'node:path'
 import { RingspunError } from '../base/errors.js'
+import { sleep } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
 import { type Attachment, type AttachmentOptions, attachOver } from '../client/attach/attachment.js'
-import { clearInterval, now, setInterval, setTimeout } from '../runtime/threads/clock.js'
+import { clearInterval, now, setInterval, setTimeout, threadClock } from '../runtime/threads/clock.js'
 import { isDataDirectoryFree, processesDirectory } from '../storage/data-directory.js'
 import { lockFile, unlockFile } from '../storage/file-lock.js'
 import { type Greeting, type GreetingResponse, lineOf, readLine, refusedBy } from './greeting.js'
@@ -119,7 +120,7 @@ export async function withSpawnLock<R>(
 ): Promise<R | undefined> {
   const lock = lockFile(join(folder, 'begin'))
   if (lock === undefined) {
-    await pause(startupPollMs)
+    await sleep(threadClock, startupPollMs)
     if (tries % startupTriesMax > 0) return undefined
     const socket = await connectToHolder(folder)
     if (socket === undefined) throw startupHung(folder)
@@ -143,7 +144,7 @@ async function whenFree<R>(dir: string, find: () => Promise<R | undefined>): Pro
       const reason = `${dir} is open in a process that does not share it`
       throw new RingspunError('data-dir-locked', reason, { dir })
     }
-    await pause(pollMs)
+    await sleep(threadClock, pollMs)
   }
 }
 
@@ -226,7 +227,7 @@ export async function endUnusedHolder(dir: string): Promise<void> {
     } finally {
       socket.destroy()
     }
-    await pause(pollMs)
+    await sleep(threadClock, pollMs)
   }
 }
 
@@ -262,10 +263,6 @@ function closed(socket: Socket): Promise<void> {
     socket.once('close', () => resolve())
     socket.resume()
   })
-}
-
-function pause(ms: Millis): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms))
 }
 
 // Detects a hung process that others are waiting for: a holder that listens but does not respond, or one that

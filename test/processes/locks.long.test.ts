@@ -8,7 +8,7 @@ test.each([undefined, 'socket'] as const)(
   async (memory) => {
     const { dir, members } = await openMembers(3, { shared: { lingerMs: 0, ...(memory && { memory }) } })
     const tokens: number[] = []
-    for (const signal of ['SIGTERM', 'SIGKILL', 'SIGTERM'] as const) {
+    for (const signal of ['SIGINT', 'SIGKILL', 'SIGINT'] as const) {
       let isReplaced = false
       const turns = members.map(async (member) => {
         for (let after = 0; after < 3; after += Number(isReplaced))

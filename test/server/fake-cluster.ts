@@ -75,13 +75,13 @@ export function fakeCluster({ valueBytesMax = 1024 * 1024 }: FakeOptions = {}): 
     if (!/^[A-Za-z0-9_.:-]{1,64}$/.test(name)) throw new RingspunError('bucket-invalid', `bucket '${name}'`)
     return stored(name)
   }
+  const inspectBucket = (name: string): FakeBucketState['properties'] => {
+    const conflicts = name === 'default' || name.startsWith('@') ? 'last-write-wins' : 'siblings'
+    return buckets.get(name)?.properties ?? { ...defaults, conflicts }
+  }
   const stored = (name: string): FakeBucketState => {
-    let bucket = buckets.get(name)
-    if (bucket === undefined) {
-      const conflicts = name === 'default' || name.startsWith('@') ? 'last-write-wins' : 'siblings'
-      bucket = { properties: { ...defaults, conflicts }, records: new Map() }
-      buckets.set(name, bucket)
-    }
+    const bucket = buckets.get(name) ?? { properties: inspectBucket(name), records: new Map() }
+    buckets.set(name, bucket)
     return bucket
   }
   const cluster: FakeCluster = {
@@ -110,6 +110,7 @@ export function fakeCluster({ valueBytesMax = 1024 * 1024 }: FakeOptions = {}): 
       bucket.properties = { ...bucket.properties, ...properties }
       return new FakeBucket(cluster, name, bucket, dots) as unknown as Bucket<T>
     },
+    inspectBucket,
     storedNames: () => [...buckets.keys()],
     countStored: async (name) => countKeys(stored(name)),
     buckets: () =>

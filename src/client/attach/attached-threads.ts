@@ -7,12 +7,13 @@
 import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
+import { sleep } from '../../base/retry.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
 import { type Ring, ringToJson } from '../../core/ring/ring.js'
 import { HolderRelay } from '../../runtime/relay/holder-relay.js'
 import { isForRelay } from '../../runtime/relay/messages.js'
-import { now, setTimeout } from '../../runtime/threads/clock.js'
+import { now, threadClock } from '../../runtime/threads/clock.js'
 import { Ringer } from '../../runtime/threads/doorbell.js'
 import type { Leases } from '../../runtime/threads/leases.js'
 import type { Machine } from '../../runtime/threads/machine.js'
@@ -292,8 +293,7 @@ export class AttachedThreads {
     this.withdraw?.()
     for (const { port } of this.attached.values()) send(port, { type: 'closing', lost })
     const until = now() + msMax
-    while (this.attached.size > 0 && now() < until)
-      await new Promise((resolve) => setTimeout(resolve, closePollMs))
+    while (this.attached.size > 0 && now() < until) await sleep(threadClock, closePollMs)
     for (const [thread, client] of [...this.attached]) {
       this.detach(thread, client)
       client.port.close()

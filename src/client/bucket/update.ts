@@ -7,10 +7,11 @@
 import { AsyncResource } from 'node:async_hooks'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
+import { timeLeft } from '../../base/retry.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { Put } from '../../core/protocol/write.js'
 import type { Context, StoredObject } from '../../core/versions/object.js'
-import { clearTimeout, now, setTimeout, wall } from '../../runtime/threads/clock.js'
+import { clearTimeout, now, setTimeout, threadClock, wall } from '../../runtime/threads/clock.js'
 import type { ContextToken, KeyInput, PutOptions, UpdateOptions, UpdateResult } from '../api.js'
 import { copyKey } from '../call-arguments.js'
 import { describe } from '../keys.js'
@@ -146,7 +147,7 @@ export abstract class UpdateCall<T> extends QueuedWrite<UpdateResult<T>> {
         this.endWait = undefined
         resolve()
       }
-      const timer = setTimeout(end, Math.max(1, Math.ceil(until - now())))
+      const timer = setTimeout(end, timeLeft(threadClock, until))
       this.onReturned = end
       this.onSettled = end
       this.endWait = end

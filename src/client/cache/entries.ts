@@ -289,10 +289,22 @@ export class PersistedInvalidations {
   }
 
   private async restore(): Promise<void> {
+    const slots: number[] = []
     for await (const { key, values } of this.bucket.entries({ prefix, keyType: 'text' })) {
       const [row] = values
-      if (row !== undefined) this.invalidations.restore(Number(key.slice(prefix.length)), row)
+      if (row === undefined) continue
+      const slot = Number(key.slice(prefix.length))
+      this.invalidations.restore(slot, row)
+      slots.push(slot)
     }
+    // After a failure, the next thread that opens the cache tries again.
+    if (slots.length > 0) this.removeExpiry(slots).catch(() => {})
+  }
+
+  /** Earlier versions gave the rows the cluster's default `ttl`, which an entry can outlive. */
+  private async removeExpiry(slots: readonly number[]): Promise<void> {
+    const rows = await this.bucket.getMany(slots.map((slot) => prefix + slot))
+    await this.keep(slots.filter((_, at) => rows[at]?.expiresAt !== 0))
   }
 
   /**

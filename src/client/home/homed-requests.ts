@@ -7,10 +7,11 @@ import { crc32 } from '../../base/crc.js'
 import { RingspunError } from '../../base/errors.js'
 import { withoutGeneration } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
+import { timeLeft } from '../../base/retry.js'
 import type { Key, Millis, NodeId } from '../../base/units.js'
 import { encodeContext, isContextOfHome } from '../../core/versions/context-codec.js'
 import type { Context, StoredObject } from '../../core/versions/object.js'
-import { now } from '../../runtime/threads/clock.js'
+import { now, threadClock } from '../../runtime/threads/clock.js'
 import type { ContextToken, KeyInput, RequestOptions } from '../api.js'
 import { type ResultSource, readToken, writeToken } from '../bucket/results.js'
 import { copyKeys } from '../call-arguments.js'
@@ -117,14 +118,14 @@ export class HomeWaits {
   refresh<R>(read: (timeout: Millis) => Promise<R>): Promise<R> {
     const run = async () => {
       this.core.requests.check(this.signal)
-      await waitForHome(() => this.ask('refresh'), timeLeft(this.until), this.signal, {
+      await waitForHome(() => this.ask('refresh'), timeLeft(threadClock, this.until), this.signal, {
         failed: (why, cause) => {
           const reason = `the home did not report its state: ${why}. Without home: true, a read returns the state of this host`
           return new RingspunError('unavailable', reason, {}, cause)
         },
         aborted: () => new RingspunError('aborted', 'the signal was aborted before the home responded'),
       })
-      return read(timeLeft(this.until))
+      return read(timeLeft(threadClock, this.until))
     }
     return traced('bucket', this, 'refreshFromHome', run, this.keys)
   }
@@ -133,7 +134,7 @@ export class HomeWaits {
   carry<R>(written: Promise<R>): Promise<R> {
     const run = async () => {
       const result = await written
-      await waitForHome(() => this.ask('carried'), timeLeft(this.until), this.signal, {
+      await waitForHome(() => this.ask('carried'), timeLeft(threadClock, this.until), this.signal, {
         failed: (why, cause) => {
           const reason = `this host has the write, and the home does not have it yet: ${why}`
           return new RingspunError('home-pending', reason, {}, cause)
@@ -153,8 +154,4 @@ export class HomeWaits {
     const home = this.core.home as HomeLink
     return this.keys.map((key) => home[what](`${this.name}\0${keyText(key)}`))
   }
-}
-
-function timeLeft(until: Millis): Millis {
-  return Math.max(1, Math.ceil(until - now()))
 }

@@ -3,10 +3,11 @@
 
 import type { TransferState } from '../../actors/claimant/claimant.js'
 import { RingspunError } from '../../base/errors.js'
+import { sleep, timeLeft } from '../../base/retry.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import type { Ring } from '../../core/ring/ring.js'
-import { now, setTimeout } from '../../runtime/threads/clock.js'
+import { now, threadClock } from '../../runtime/threads/clock.js'
 import type { Machine } from '../../runtime/threads/machine.js'
 import { within } from '../../runtime/threads/within.js'
 import type { Cluster } from '../api.js'
@@ -152,7 +153,7 @@ export class LocalAdmin implements Admin {
     while (machine.has(node) && machine.status.state(node) !== 'failed') {
       if (this.closing)
         throw new RingspunError('closed', 'the cluster is closing, which flushes all nodes too')
-      const left = Math.max(1, until - now())
+      const left = timeLeft(threadClock, until)
       try {
         if (await machine.control(node)?.call((remote) => remote.flush(), left)) return true
       } catch (error) {
@@ -160,7 +161,7 @@ export class LocalAdmin implements Admin {
       }
       if (now() >= until)
         throw new RingspunError('deadline', `node ${node} has not restarted in time to be flushed`, { node })
-      await new Promise((resolve) => setTimeout(resolve, flushRetryMs))
+      await sleep(threadClock, flushRetryMs)
     }
     return false
   }

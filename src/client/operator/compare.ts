@@ -1,9 +1,10 @@
 // Compares all replicas, for `verify` and `admin.repair`, with one gateway request per partition.
 
 import { RingspunError } from '../../base/errors.js'
+import { timeLeft } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import { type AuditAnswered, addReports, emptyReport } from '../../core/protocol/sync.js'
-import { now } from '../../runtime/threads/clock.js'
+import { now, threadClock } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api.js'
 import type { Comparison } from '../api-reports.js'
 import type { ClusterCore } from '../core.js'
@@ -55,7 +56,7 @@ async function compare(
     while (next < partitions) {
       const partition = next++
       const message = { type: 'audit', partition, n: copies, repairs, deep } as const
-      const left = Math.max(1, until - now())
+      const left = timeLeft(threadClock, until)
       try {
         const answer = (await core.requests.send(message, left, signal)) as AuditAnswered
         sum = addReports(sum, answer.report)

@@ -4,9 +4,10 @@
 
 import { onAbort } from '../../base/abort.js'
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
+import { timeLeft } from '../../base/retry.js'
 import type { Key, Millis } from '../../base/units.js'
 import type { Put } from '../../core/protocol/write.js'
-import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
+import { clearTimeout, now, setTimeout, threadClock } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import { timeoutOf } from '../option-checks.js'
@@ -199,7 +200,7 @@ export abstract class QueuedWrite<R> implements Waiter {
 export function timeLeftOf(calls: readonly { readonly deadline: Millis }[]): Millis {
   let latest = 0
   for (const { deadline } of calls) latest = Math.max(latest, deadline)
-  return Math.max(1, Math.ceil(latest - now()))
+  return timeLeft(threadClock, latest)
 }
 
 type Caller = Pick<QueuedWrite<unknown>, 'requests' | 'flow' | 'deadline' | 'sentUntil' | 'isLiveAt'>

@@ -5,6 +5,7 @@
 
 import { Piscina } from 'piscina'
 import { bucketPrefix } from '../../base/internal-key.js'
+import { sleep } from '../../base/retry.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { ContextToken } from '../../client/api.js'
 import type { LocalCluster } from '../../client/cluster.js'
@@ -12,7 +13,7 @@ import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import type { Conflicts } from '../../core/versions/object.js'
 import { Cluster } from '../../processes/open.js'
-import { setTimeout } from '../../runtime/threads/clock.js'
+import { threadClock } from '../../runtime/threads/clock.js'
 import { createPutTimes, type PutTimes } from '../../runtime/threads/node-thread.js'
 import { AcknowledgedWrites, keys, PutRun, type RunTimings } from './put-run.js'
 import type { Setting } from './settings.js'
@@ -138,7 +139,7 @@ export class MeasuredCluster {
     await run.write(ms, () => ++this.version)
     acknowledged.end()
     const reads = await reading
-    await new Promise((resolve) => setTimeout(resolve, settleMs))
+    await sleep(threadClock, settleMs)
     return { ...run.end(), reads }
   }
 
@@ -156,5 +157,5 @@ export class MeasuredCluster {
 }
 
 async function readerIsReady(writes: AcknowledgedWrites): Promise<void> {
-  while (!writes.isReady) await new Promise((resolve) => setTimeout(resolve, pollMs))
+  while (!writes.isReady) await sleep(threadClock, pollMs)
 }

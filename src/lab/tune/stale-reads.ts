@@ -1,10 +1,11 @@
 // The reader thread. It reads the keys that another thread has written, at fixed delays after each
 // acknowledgement, and counts the reads that miss the write.
 
+import { sleep } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import type { Bucket, ClusterHandle } from '../../client/api.js'
 import { Cluster } from '../../processes/open.js'
-import { now, setImmediate, setTimeout } from '../../runtime/threads/clock.js'
+import { now, setImmediate, threadClock } from '../../runtime/threads/clock.js'
 import { AcknowledgedWrites } from './put-run.js'
 
 export interface StaleReadsTask {
@@ -43,7 +44,7 @@ export async function countStaleReads(task: StaleReadsTask): Promise<readonly Re
   for (let until = now() + pollMs; !reader.poll(); ) {
     if (now() < until) await new Promise((resolve) => setImmediate(resolve))
     else {
-      await new Promise((resolve) => setTimeout(resolve, sleepMs))
+      await sleep(threadClock, sleepMs)
       until = now() + pollMs
     }
   }

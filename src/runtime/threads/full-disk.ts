@@ -3,13 +3,14 @@
 // exits, and its next incarnation logs the unflushed objects in memory. Nodes that share a disk restart one
 // at a time, so that the others keep serving.
 
+import { sleep } from '../../base/retry.js'
 import type { Millis, NodeId, Partition } from '../../base/units.js'
 import type { RingJson } from '../../core/ring/ring.js'
 import { hasDiskSpace } from '../../storage/directories.js'
 import { isCorruption } from '../../storage/store.js'
 import type { DispatcherPorts } from '../ports.js'
 import type { StatusTable, ThreadState } from '../shared/status-table.js'
-import { clearInterval, setInterval, setTimeout } from './clock.js'
+import { clearInterval, setInterval, threadClock } from './clock.js'
 
 const checkEveryMs: Millis = 1_000
 /**
@@ -58,7 +59,7 @@ export function awaitRoom(status: StatusTable, full: FullNode, onRoom: () => voi
     isChecking = true
     if ((await hasDiskSpace(dir, roomBytesMin + full.unflushedBytes())) && noneIsRestarting(nodes)) {
       announce(isAboutToEnd)
-      await new Promise((resolve) => setTimeout(resolve, announceMs))
+      await sleep(threadClock, announceMs)
       // The node with the lower number goes first.
       if (noneIsRestarting(nodes.filter((other) => other < node))) return onRoom()
       announce(waitsForRoom)

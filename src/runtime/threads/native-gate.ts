@@ -10,11 +10,12 @@
 // Invariant: once `shut` has resolved, the thread is outside any native call or walk, and blocks before the
 // next one. Outside native calls, a thread may be terminated at any instruction.
 
+import { sleep } from '../../base/retry.js'
 import { nodeProcess } from '../../base/system/node-process.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import { blockUntilWoken } from '../../base/system/waking.js'
 import type { NativeGuard } from '../../storage/native-guard.js'
-import { now, setTimeout } from './clock.js'
+import { now, threadClock } from './clock.js'
 
 const inside = 1
 const shut = 2
@@ -86,7 +87,7 @@ export class NativeGate implements NativeGuard {
     if (gatesToShut.delete(this) && gatesToShut.size === 0) nodeProcess.off('exit', shutAll)
     const mustWait = this.startToShut()
     while (mustWait()) {
-      await new Promise((resolve) => setTimeout(resolve, 1))
+      await sleep(threadClock, 1)
     }
   }
 

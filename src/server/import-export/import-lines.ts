@@ -7,7 +7,7 @@ import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { BucketProperties, Cluster } from '../../client/api.js'
 import type { ClusterBucket } from '../../client/bucket/bucket.js'
-import { firstPropertiesOf, type WithDatabases } from '../../client/databases.js'
+import type { WithDatabases } from '../../client/databases.js'
 import { valueBytesMaxOf } from '../../client/home/homed-requests.js'
 import { checkBucketName, isDatabaseBucket } from '../../client/keys.js'
 import { writeWithRetries } from '../../client/operator/restore.js'
@@ -17,7 +17,7 @@ import { objectBytesMaxOf } from '../../storage/buffer/layout.js'
 import { type BucketRules, entryOf, liveVersions, type Version } from './entries.js'
 
 /** The parts of a cluster that an import uses. */
-export interface ImportTarget extends Pick<WithDatabases, 'storedBucket'> {
+export interface ImportTarget extends Pick<WithDatabases, 'storedBucket' | 'inspectBucket'> {
   readonly options: Cluster['options']
   hasBucket(name: string): boolean
 }
@@ -45,8 +45,7 @@ export function checkStoredBucket(name: string): string {
 
 /** Looks up the properties that a bucket has or would get, without creating it. */
 export function propertiesIn(cluster: ImportTarget, name: string): BucketProperties {
-  if (cluster.hasBucket(checkStoredBucket(name))) return cluster.storedBucket(name, {}).properties
-  return firstPropertiesOf(cluster.options, name)
+  return cluster.inspectBucket(checkStoredBucket(name))
 }
 
 export function rulesOf(cluster: ImportTarget, name: string): BucketRules {

@@ -3,9 +3,10 @@
 // take turns, so that other load on the machine affects both alike.
 
 import { RingspunError } from '../../../base/errors.js'
+import { sleep } from '../../../base/retry.js'
 import type { Millis, NodeId } from '../../../base/units.js'
 import type { LocalCluster } from '../../../client/cluster.js'
-import { now, setTimeout } from '../../../runtime/threads/clock.js'
+import { now, threadClock } from '../../../runtime/threads/clock.js'
 import { runLoad } from '../../load/load.js'
 import type { LoadReport, Row } from '../../load/report.js'
 import {
@@ -140,7 +141,7 @@ async function wipeAndWait(cluster: LocalCluster, node: NodeId, signal: AbortSig
     signal.throwIfAborted()
     const status = statusOf()
     if (status?.state === 'up' && status.generation > before && status.complete) return now() - begun
-    await new Promise((resolve) => setTimeout(resolve, 50))
+    await sleep(threadClock, 50)
   }
   const reason = `node ${node} was not rebuilt within ${rebuildSecondsMax} s of losing its data`
   throw new RingspunError('recovering', reason, { node })
