@@ -88,7 +88,7 @@ function fence(file: number): void {
   try {
     for (const word of deadWords) fill(file, size, word)
   } catch (error) {
-    // A full copy-on-write file system cannot overwrite blocks, but it can free them. They then read as zeros.
+    // A full copy-on-write file system cannot overwrite blocks, but it can free them, leaving zeros.
     const mode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE
     if (libc()?.fallocate(file, mode, 0, Math.max(size, fenceBytes)) !== 0) throw error
   }

@@ -60,7 +60,7 @@ export function replacePages(memory: SharedArrayBuffer, file: number, from: numb
   mapEnd(memory, memory.byteLength, PROT_READ | PROT_WRITE, file, from)
 }
 
-/** Replaces the last `bytes` of a new buffer with the start of a file. A write to them crashes the process. */
+/** Replaces the last `bytes` of a new buffer with the start of a file. They must never be written. */
 export function replaceEndReadOnly(memory: SharedArrayBuffer, bytes: number, file: number): void {
   mapEnd(memory, bytes, PROT_READ, file, 0)
 }
