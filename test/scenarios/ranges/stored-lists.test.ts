@@ -8,6 +8,7 @@ import { simBucket } from '../../../src/lab/sim/client.js'
 import { placedValue, placeField } from '../../../src/lab/sim/oracle.js'
 import type { World } from '../../../src/lab/sim/world.js'
 import type { WorldOptions } from '../../../src/lab/sim/world-options.js'
+import { entryWrite, listRow } from '../../../src/storage/list-rows.js'
 import { decodeMeta, encodeMeta, metaRow } from '../../../src/storage/meta.js'
 import type { Store } from '../../../src/storage/store.js'
 import { answerOf, mustPut, nodeOf, settle, startWorld, untilFlushed } from '../../lab/sim/helpers.js'
@@ -142,6 +143,25 @@ describe('an index that is no longer declared', () => {
 })
 
 describe('a stored list', () => {
+  it('is kept at a restart that finishes the interrupted deletions of other lists', () => {
+    const world = startWorld({ seed: 4, nodes: 3 })
+    declare(world)
+    // The list of the next generation has the number 2.
+    world.clear()
+    settle(world)
+    fill(world, 100)
+    untilFlushed(world)
+    const kept = listRowsOf(world).length
+    const leftovers = [1, 3].map((id) => entryWrite(listRow(id), 'entry', Number.POSITIVE_INFINITY))
+    nodeOf(world, 1).disk.commit(leftovers, 'disk', () => {})
+    world.pass(100)
+    expect(listRowsOf(world)).toHaveLength(kept + 2)
+    restart(world)
+    expect(listRowsOf(world)).toHaveLength(kept)
+    expect(listsOf(world)[0]?.all.map(({ id, isReady }) => [id, isReady])).toEqual([[2, true]])
+    expectRight(world)
+  })
+
   it('uses a bounded amount of heap, and can be paged and counted although it is larger', () => {
     const memoryBytes = 1024 * 1024
     const { world, walks } = watchedWorld({ seed: 5, nodes: 2, memoryBytes })
