@@ -202,14 +202,17 @@ function endPeer(state: VnodeState, walk: PeerWalk, turn: Turn): void {
 
 /** Handles the end of the sync with the current peer. */
 export function peerSynced(state: VnodeState, walk: PeerWalk, { report, failure }: Synced, turn: Turn): void {
-  if (failure !== undefined) return retryPeer(state, walk, turn)
+  // A corrupt store is replaced only after the other nodes have caught up, so they cannot wait for that.
+  const isPeerCorrupt = failure === 'unreadable' && !walk.waitsForFailed
+  if (failure !== undefined && !isPeerCorrupt) return retryPeer(state, walk, turn)
+  const hasUnread = isPeerCorrupt || report.unread > 0
   // An object that the peer cannot read may be the only copy, and may become readable later.
-  if (report.unread > 0 && walk.corruptTries < corruptTriesMax) {
+  if (hasUnread && walk.corruptTries < corruptTriesMax) {
     walk.corruptTries++
     return retryPeer(state, walk, turn)
   }
   const [peer] = walk.peers
-  if (report.unread > 0 && peer !== undefined) noteUnsynced(state, [peer.node])
+  if (hasUnread && peer !== undefined) noteUnsynced(state, [peer.node])
   walk.corruptTries = 0
   endPeer(state, walk, turn)
 }

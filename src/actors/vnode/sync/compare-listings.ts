@@ -57,7 +57,8 @@ export function listingFetched(
 
 export function ownListingRead(state: VnodeState, run: SyncRun, message: ListingRead, turn: Turn): void {
   run.ownRequest = 0
-  if (message.failed) return endSync(state, run, 'unreadable', turn)
+  // The code 'unreadable' would blame the peer.
+  if (message.failed) return endSync(state, run, 'storage-failed', turn)
   run.own = message
   compareListings(state, run, turn)
 }
