@@ -87,7 +87,8 @@ export class Machine {
     const reports = await Promise.all(nodes.map((node) => this.openNode(node)))
     // Usually all nodes share one disk. Nodes that still found enough space to start would soon run out and
     // fail.
-    if (reports.some(({ onlyReads }) => onlyReads))
+    const isFull = reports.some(({ onlyReads }) => onlyReads)
+    if (isFull)
       await Promise.all(nodes.map((node) => this.control(node)?.call((each) => each.onlyRead(), openMsMax)))
     const floors = reports.map(({ meta, latestStamp }) => stampFloorOf(meta, undefined, latestStamp, wall()))
     const latestStamp = Math.max(...floors)
@@ -97,7 +98,8 @@ export class Machine {
       const { node } = own
       // The other nodes store this number with their batches. They must not forget it while the node starts.
       this.status.setCounter(node, 'sequence', lastSeenOf(node, opened))
-      const memory = own.needsMemory ? this.renewMemory(node) : undefined
+      const needsMemory = own.needsMemory || (isFull && this.hasUsedMemory(node))
+      const memory = needsMemory ? this.renewMemory(node) : undefined
       return this.startNode(node, currentPeersOf(own, opened), latestStamp, memory)
     })
     await Promise.all(started)
@@ -222,7 +224,7 @@ export class Machine {
         !this.startedBefore.has(node) &&
         (!isEmpty || this.joined.has(node)),
       hasPredecessor: generation > 1 && !isEmpty,
-      isLeft: generation === 1 && ownerOf(this.shared.memories[node] as SharedArrayBuffer).node !== 0,
+      isLeft: generation === 1 && this.hasUsedMemory(node),
       writeBufferBytes: writeBufferBytesFor(options.ring().nodes.length),
       messageBytesMax: options.messageBytesMax,
       history: options.history(),
@@ -348,6 +350,10 @@ export class Machine {
     new ServingTable(this.shared.serving, this.shared.partitions).clearHints(node)
     const dir = this.options.nodeDirectory?.(node)
     if (dir !== undefined) removeDirectory(dir)
+  }
+
+  private hasUsedMemory(node: NodeId): boolean {
+    return ownerOf(this.shared.memories[node] as SharedArrayBuffer).node !== 0
   }
 
   /** Gives the node an empty object buffer for its next incarnation. */

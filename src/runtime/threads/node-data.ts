@@ -91,6 +91,8 @@ export class NodeData {
 
   /** Switches to a new object buffer. Call it before `recover`. */
   useMemory(objects: SharedArrayBuffer): void {
+    this.adopted = undefined
+    this.isLogged = !this.isReplaced
     this.objects = objects
     this.memory = new ObjectBuffer(objects, { wall, endOf })
   }
@@ -118,10 +120,11 @@ export class NodeData {
 
   /**
    * Opens the store read-only. This is allowed only if memory holds nothing that is missing from the store.
-   * Otherwise, the node must wait until it can log those objects.
+   * Otherwise, the node must wait until it can log those objects. The memory of a previous holder process is
+   * discarded instead, as if it had not outlived that process.
    */
   private async openToRead(dir: string, error: Error): Promise<OpenedStore> {
-    if (!isDiskFull(error) || this.task.hasPredecessor || this.task.isLeft) throw error
+    if (!isDiskFull(error) || this.task.hasPredecessor) throw error
     this.full = error
     return { store: await openStoreToRead(dir, this.storeOptions, error), damage: undefined }
   }
@@ -246,7 +249,7 @@ export class NodeData {
     if (this.onlyReads) throw error
     const reason = `${dir} cannot be written: ${error.message}`
     const failure = new RingspunError('storage-unavailable', reason, { dir }, error)
-    if (dir === undefined || !isDiskFull(failure)) throw failure
+    if (dir === undefined || !isDiskFull(failure) || this.adopted !== undefined) throw failure
     await closeStore(this.store as Store)
     this.store = (await this.openToRead(dir, failure)).store
   }
