@@ -62,7 +62,7 @@ test('every default in the API reference, other than 0, is the value in the code
     'JetstreamOptions.replicas': inSource('adapters/jetstream-home/stream', 'replicasDefault'),
     'JoinOptions.weight': inSource('client/operator/membership', 'weight'),
     'Lifetime.ttl': cache('ttl'),
-    'LockOptions.ttl': inSource('client/lock/lock', 'ttlDefault'),
+    'LockOptions.ttl': inSource('client/lock/lease', 'ttlDefault'),
     'LockOptions.timeout': timeout,
     'PageOptions.port': inSource('monitor/monitor', 'port'),
     'RangeOptions.limit': rangeLimit,
