@@ -7,6 +7,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Ring } from '../../core/ring/ring.js'
+import { countersEveryMs } from '../../runtime/relay/holder-relay.js'
 import { portRouterOver } from '../../runtime/threads/port-router.js'
 import { call, ownThreadId } from '../../runtime/threads/rendezvous.js'
 import type { AnyCluster, BucketProperties, RequestOptions } from '../api.js'
@@ -84,7 +85,8 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
   status(options?: StatusOptions): ClusterStatus {
     const { ring, settings, welcome } = this.attachment
     const { id, openedAt } = welcome
-    return statusOf(this.client, { ring, settings, id, openedAt }, options)
+    const lagMs = welcome.relay === undefined ? 0 : 2 * countersEveryMs
+    return statusOf(this.client, { ring, settings, id, openedAt, lagMs }, options)
   }
 
   close(): Promise<void> {

@@ -34,12 +34,14 @@ export interface StatusSource {
   readonly settings: ClusterSettings
   readonly id: string
   readonly openedAt: Millis
+  /** How old the heartbeats of responsive nodes may be, in a process that has only a copy of them. */
+  readonly lagMs?: Millis
 }
 
 /** Returns the status as this thread sees it. Only the requests of `client` count as in flight. */
 export function statusOf(
   client: ClientThread,
-  { ring, settings, id, openedAt }: StatusSource,
+  { ring, settings, id, openedAt, lagMs = 0 }: StatusSource,
   options: StatusOptions = noOptions,
 ): ClusterStatus {
   checkOptions(options, { verbose: onUse }, 'status')
@@ -58,15 +60,14 @@ export function statusOf(
     uptimeMs: Math.round(now() - openedAt),
     requestsInFlight: client.core.requests.inFlight,
     readRepairs: client.status.counters.total('readRepairs'),
-    nodes: nodeStatuses(client.status, ring, n),
+    nodes: nodeStatuses(client.status, ring, n, now() - lagMs),
     ...(home !== undefined && { home: home.status() }),
     ...(checkFlag('verbose', options.verbose) && { decisions: client.decisions.after() }),
   }
 }
 
-function nodeStatuses(status: StatusTable, ring: Ring, n: number): NodeStatus[] {
+function nodeStatuses(status: StatusTable, ring: Ring, n: number, at: Millis): NodeStatus[] {
   const partitions = primaryPartitions(ring, n)
-  const at = now()
   return ring.nodes.map((node) => {
     const counter = (name: Parameters<StatusTable['counter']>[1]) => status.counter(node, name)
     return {

@@ -38,7 +38,8 @@ interface HolderRelayOptions {
 
 /** How often a nearly full mailbox is polled to see whether its node has read it. */
 const headsEveryMs: Millis = 2
-const countersEveryMs: Millis = 1_000
+/** How often a client's copy of the counters, which include the heartbeats, is updated. */
+export const countersEveryMs: Millis = 1_000
 /** A client whose event loop is blocked for longer than this is disconnected when a bucket is cleared. */
 const confirmMsMax: Millis = 5_000
 
