@@ -78,6 +78,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   private readonly managed: ManagedQuorums
   private readonly openedAt = now()
   private closing: Promise<void> | undefined
+  private hasLostDirectory = false
   directoryLost: (error: RingspunError) => void = () => {}
   /** Called just before the directory is unlocked for other processes. */
   leaving: () => void = () => {}
@@ -435,7 +436,9 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
    * is now at the directory's path.
    */
   loseDirectory(error: RingspunError): void {
-    if (this.closing !== undefined) return
+    this.hasLostDirectory = true
+    // A graceful shutdown continues, but no longer waits for requests or restarts that cannot succeed.
+    if (this.closing !== undefined) return this.core.requests.close(error)
     this.closing = this.abandon(error)
     void this.home?.close()
     this.directoryLost(error)
@@ -513,16 +516,18 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       await Promise.all([left, this.client.finishSent(sentMsMax)]).then(() => this.home?.close())
     await Promise.all([left, this.client.finishRequests(closeMsMax)])
     await this.admin.finishFlushes(closeMsMax)
-    const errors = await this.machine.drainAll().finally(() => {
-      this.client.stop()
-      this.housekeeping.noteQuietBuckets()
-      this.leaving()
-      this.directory?.close()
-      // Deferred, so that the caller can drop its reference to the cluster first. The timer does not keep the
-      // process alive.
-      const { memory, nodes } = this.settings
-      setImmediate(() => collectSharedMemorySoon(memory * nodes)).unref()
-    })
+    const errors = await this.machine
+      .drainAll(() => !this.hasLostDirectory)
+      .finally(() => {
+        this.client.stop()
+        this.housekeeping.noteQuietBuckets()
+        this.leaving()
+        this.directory?.close()
+        // Deferred, so that the caller can drop its reference to the cluster first. The timer does not keep the
+        // process alive.
+        const { memory, nodes } = this.settings
+        setImmediate(() => collectSharedMemorySoon(memory * nodes)).unref()
+      })
     if (errors.length > 0) {
       throw new RingspunError(
         'storage-failed',

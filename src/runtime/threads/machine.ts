@@ -18,7 +18,7 @@ import { isCorruption } from '../../storage/store.js'
 import { DeciderTable } from '../shared/decider-table.js'
 import { ServingTable } from '../shared/serving-table.js'
 import { StatusTable, type ThreadState } from '../shared/status-table.js'
-import { now, setTimeout, wall } from './clock.js'
+import { wall } from './clock.js'
 import { type ErrorWire, errorFromWire, type OpenReport, type RemoteControl } from './control.js'
 import { CorruptionReports, hasFullDisk, obstacleToNewStore } from './full-disk.js'
 import type { HeartbeatTimer } from './heartbeat-timer.js'
@@ -32,15 +32,15 @@ import {
 } from './machine-options.js'
 import type { NodeTask } from './node-task.js'
 import { NodeWatch } from './node-watch.js'
+import { pollUntil } from './poll-until.js'
 import { Switchboard } from './port-router.js'
 import { addNode, type SharedState, wireBetween } from './shared-state.js'
 
 /** The time limit for opening a store. RocksDB replays its log at about 2 microseconds per record. */
 const openMsMax: Millis = 120_000
 const drainMsMax: Millis = 60_000
-/** How long a graceful shutdown waits for nodes that are restarting, and how often it polls them. */
+/** How long a graceful shutdown waits for nodes that are restarting. */
 const restartMsMax: Millis = 10_000
-const checkEveryMs: Millis = 10
 const restarting: readonly ThreadState[] = ['dead', 'starting']
 
 export class Machine {
@@ -386,12 +386,10 @@ export class Machine {
 
   /**
    * Shuts down all nodes gracefully: each flushes, fsyncs and closes its store. Returns the errors of the
-   * nodes that failed.
+   * nodes that failed. It first waits for nodes that are restarting, as long as `canRestart` is true.
    */
-  async drainAll(): Promise<Error[]> {
-    const until = now() + restartMsMax
-    while (this.isRestarting && now() < until)
-      await new Promise((resolve) => setTimeout(resolve, checkEveryMs))
+  async drainAll(canRestart: () => boolean): Promise<Error[]> {
+    await pollUntil(() => !this.isRestarting || !canRestart(), restartMsMax)
     this.isClosing = true
     this.watch.stop()
     const failures = new Map<NodeId, Error>()
