@@ -4,6 +4,7 @@
 
 import { readFileSync } from 'node:fs'
 import { printable } from '../base/printable.js'
+import { formatArrivals } from '../lab/load/arrivals.js'
 import type { LoadReport } from '../lab/load/report.js'
 import { escaped, htmlPage, htmlTable, picture } from '../monitor/charts/html.js'
 import { UsageError } from './arguments.js'
@@ -85,7 +86,7 @@ function details(report: LoadReport): string {
     'in flight': inFlight,
     keys,
     seed,
-    ...(arrivals ?? { rate: 'closed loop' }),
+    rate: arrivals === undefined ? 'unlimited (closed loop)' : formatArrivals(arrivals),
   }
   const listOf = (title: string, values: object = {}) => {
     const items = Object.entries(values).map(

@@ -180,6 +180,15 @@ export function checkArrivals(given: number | string | Arrivals): Arrivals {
   return given
 }
 
+/** Formats a rate in the syntax of `--rate`. */
+export function formatArrivals({ rate, spacing }: Arrivals): string {
+  const prefix = spacing === 'even' ? 'fixed:' : ''
+  if (typeof rate === 'number' || rate.type === 'steps') return prefix + ratesOf(rate).join(',')
+  const range = ratesOf(rate).join('..')
+  if (rate.type === 'ramp') return prefix + range
+  return `${prefix}sine:${range}${rate.periodMs === undefined ? '' : `/${rate.periodMs / 1000}s`}`
+}
+
 function ratesOf(rate: Rate): readonly number[] {
   if (typeof rate === 'number') return [rate]
   if (rate?.type === 'ramp') return [rate.from, rate.to]

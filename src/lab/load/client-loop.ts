@@ -22,8 +22,8 @@ import {
   noteWrong,
   recordMillis,
   resetMeasured,
-  threadBusyMs,
   threadMicros,
+  utilizationMeter,
 } from './measured.js'
 import type { WakeUps } from './metronome.js'
 import type { Part } from './options.js'
@@ -118,7 +118,7 @@ export class ClientLoop implements SlotOwner {
   /** The last time at which all slots were in use. */
   private fullUntil: Millis = 0
   private queued = 0
-  private busyMsBefore: Millis = 0
+  private takeUtilization: () => number = () => 0
   private onDone: () => void = () => {}
   /** The first error that the workload threw. */
   private failure: { readonly error: unknown } | undefined
@@ -143,7 +143,7 @@ export class ClientLoop implements SlotOwner {
   async run(): Promise<PartResult> {
     // A timer can fire early, which would make a very short run appear to end before it started.
     while (now() < this.secondBegan) await sleep(threadClock, this.secondBegan - now())
-    this.busyMsBefore = threadBusyMs()
+    this.takeUtilization = utilizationMeter()
     this.microsBefore = threadMicros()
     await new Promise<void>((resolve) => {
       this.onDone = resolve
@@ -378,9 +378,7 @@ export class ClientLoop implements SlotOwner {
   private endSecond(time: Millis): void {
     const { measured, second } = this
     const { recorder, quota, inFlight } = this.settings
-    const busyMs = threadBusyMs()
-    measured.busy = Math.min(1, (busyMs - this.busyMsBefore) / (time - this.secondBegan))
-    this.busyMsBefore = busyMs
+    measured.busy = this.takeUtilization()
     measured.encoded = recorder?.take() ?? []
     // The operations in flight at the end of the warm-up are measured, so they count toward the quota.
     if (second === -1) quota.used = inFlight - this.free.length

@@ -190,7 +190,8 @@ export class Client implements ClientControl {
       recorder,
       steps: Steps.of(arrivals, durationMs),
       hasDuration,
-      inFlight,
+      // Otherwise, the warm-up could leave more operations in flight than the run may have in all.
+      inFlight: Math.min(inFlight, Math.max(1, quota.total)),
       schedule,
       wakeUps: this.wakeUps,
       random: this.shareRandom,

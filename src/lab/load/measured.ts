@@ -204,8 +204,22 @@ export function threadMicros(): number {
  * for a core, which delays requests just as much. CPU time is the fallback for runtimes that do not measure
  * it.
  */
-export function threadBusyMs(): Millis {
+function threadBusyMs(): Millis {
   return performance.eventLoopUtilization?.().active || threadMicros() / 1000 || 0
+}
+
+/**
+ * Returns a function that gives the fraction of the time since its last call in which the thread was busy.
+ */
+export function utilizationMeter(): () => number {
+  let busyMs = threadBusyMs()
+  let time = now()
+  return () => {
+    const [busyMsBefore, timeBefore] = [busyMs, time]
+    time = now()
+    busyMs = threadBusyMs()
+    return Math.min(1, (busyMs - busyMsBefore) / (time - timeBefore)) || 0
+  }
 }
 
 // The offset of the wall clock from the monotonic clock. Last-write-wins uses the wall clock, so an earlier

@@ -46,7 +46,13 @@ describe('a cluster', () => {
 
   test('gives each run a bucket with the properties that it asked for', async () => {
     const target = await openCluster({ nodes: 3 })
-    for (const bucket of [{ exact: true }, { memory: 2 ** 21 }, { indexes: { byName: ['name'] } }, {}]) {
+    for (const bucket of [
+      { exact: true },
+      { memory: 2 ** 21 },
+      { indexes: { byName: ['name'] } },
+      {},
+      { exact: true },
+    ]) {
       const report = await runLoad({ target, bucket, keys: 20, requests: 200 })
       const { exact, memory, indexes } = report.bucket
       expect({ exact, memory, indexes }).toEqual(bucket)

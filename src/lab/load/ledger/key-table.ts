@@ -6,7 +6,7 @@
 // Invariant: all threads track the same keys, and a key is either tracked from its first use or never.
 
 import { RingspunError } from '../../../base/errors.js'
-import { createSharedMemory } from '../../../base/system/shared-memory.js'
+import { collectSharedMemorySoon, createSharedMemory } from '../../../base/system/shared-memory.js'
 import { blockUntilWoken } from '../../../base/system/waking.js'
 
 /** The 32-bit fields of a key's record. ledger.ts explains those that the table itself does not use. */
@@ -35,6 +35,7 @@ const header = { lock: 0, keys: 1, cells: 2 } as const
 const headerCells = 8
 
 const keysMaxDefault = 2 ** 20
+const nearProbes = 3
 const spinsMax = 200
 const lockPauseMs = 0.05
 const lockTriesMax = 1_000_000
@@ -45,13 +46,19 @@ export interface LedgerMemory {
   readonly keysMax: number
   /** The fraction of the keys that is tracked. */
   readonly share: number
+  /** The first probes stay within this many slots, so that a small set of keys fits into the CPU's caches. */
+  readonly nearSlots: number
 }
 
 /** `keys` is the expected number of keys. If they do not all fit, a pseudorandom sample is tracked. */
 export function createLedgerMemory(keys: number, keysMax: number = keysMaxDefault): LedgerMemory {
   const cells = headerCells + keysMax * (1 + keyCells + writesPerKey * writeCells)
   const share = keys <= keysMax ? 1 : (0.9 * keysMax) / keys
-  return { buffer: createSharedMemory('acknowledged writes', cells * 8), keysMax, share }
+  const expected = Math.min(keys, keysMax)
+  const nearSlots = 2 ** Math.ceil(Math.log2(2 * expected))
+  // A search creates one ledger after another, and V8 does not count their memory.
+  collectSharedMemorySoon(expected * (keyCells + 2 * writeCells) * 8)
+  return { buffer: createSharedMemory('acknowledged writes', cells * 8), keysMax, share, nearSlots }
 }
 
 export class KeyTable {
@@ -85,10 +92,11 @@ export class KeyTable {
     }
     this.hash = hash
     const { words } = this
-    const { keysMax, share } = this.memory
+    const { keysMax, share, nearSlots } = this.memory
     if (other >>> 8 >= share * 2 ** 24) return none
-    for (let probe = hash ^ (hash >>> 15); ; probe = (probe + 1) | 0) {
-      const slot = 2 * headerCells + (probe & (2 * keysMax - 1))
+    for (let probe = hash ^ (hash >>> 15), tries = 0; ; probe = (probe + (other | 1)) | 0, tries++) {
+      const slots = tries < nearProbes ? nearSlots : 2 * keysMax
+      const slot = 2 * headerCells + (probe & (slots - 1))
       let record = this.isShared ? Atomics.load(words, slot) : (words[slot] as number)
       if (record === none) record = this.fill(slot, key, other)
       if (record === none) return none
