@@ -87,6 +87,7 @@ export function coordinate(
     asked: [],
     writers: 0,
     hintsRetried: 0,
+    hintsDeferred: 0,
     encoded: encodeObject(object, message.hash),
     travelEnd: turn.travelEnd,
     level: message.level,
@@ -227,7 +228,30 @@ function nodeFor(state: VnodeState, pending: PendingPut, primary: NodeId): NodeI
   return fallbackFor(state, pending) ?? (acceptsWrites(state, primary) ? primary : undefined)
 }
 
+/**
+ * Whether the version belongs to an exact bucket and is not durable yet. No fallback may get it, because the
+ * hint could be the only copy that survives a crash, and would contradict a get (unwritable-get.ts).
+ */
+function isForPrimariesOnly({ envelope, tally }: PendingPut): boolean {
+  return (envelope.message as Put).exact && countBits(tally.durable) < tally.dw
+}
+
+/** Called once the client has its response. */
+function sendDeferredHints(state: VnodeState, request: RequestId, pending: PendingPut, turn: Turn): void {
+  for (let slot = 0; pending.hintsDeferred >>> slot !== 0; slot++) {
+    if (((pending.hintsDeferred >>> slot) & 1) === 0) continue
+    const node = fallbackFor(state, pending)
+    if (node === undefined) keepHint(state, pending, slot, turn)
+    else {
+      pending.tally.failed &= ~(1 << slot)
+      sendVersion(state, request, pending, slot, node, 'memory', turn)
+    }
+  }
+  pending.hintsDeferred = 0
+}
+
 function fallbackFor(state: VnodeState, pending: PendingPut): NodeId | undefined {
+  if (isForPrimariesOnly(pending)) return undefined
   const { list, tally, asked, envelope } = pending
   // A coordinator that is itself a fallback stores only one hint, for the primary that the gateway named.
   const isFallback = (envelope.message as Put).fallbackFor !== 0
@@ -352,6 +376,10 @@ function replaceNode(
  * not count toward the quorum.
  */
 function keepHint(state: VnodeState, pending: PendingPut, slot: number, turn: Turn): void {
+  if (!pending.answered && isForPrimariesOnly(pending) && pending.list.length > pending.tally.n) {
+    pending.hintsDeferred |= 1 << slot
+    return
+  }
   const { key, hash } = pending.envelope.message as Put
   const owner = pending.list[slot] as NodeId
   // The version may no longer be sent. It is in the store or was superseded there, so anti-entropy will
@@ -428,6 +456,7 @@ function answerPut(state: VnodeState, request: RequestId, pending: PendingPut, t
     if (verdict === 'lost') failPut(state, pending, 'quorum-lost', turn)
     else if (!isInTerm(state, pending.term, turn)) failPut(state, pending, 'coordinator-lost', turn)
     else answerAll(state, pending, turn)
+    sendDeferredHints(state, request, pending, turn)
   }
   const all = (1 << tally.n) - 1
   const isDurable = pending.level === 'memory' || countBits(tally.durable) >= tally.dw
@@ -487,6 +516,8 @@ export function putSweepDue(state: VnodeState, turn: Turn): void {
       continue
     }
     if (!pending.answered) failPut(state, pending, 'deadline', turn)
+    pending.answered = true
+    sendDeferredHints(state, request, pending, turn)
     state.pending.delete(request)
     // A live node that has not responded may have missed the write.
     const { n, stored, failed } = pending.tally

@@ -34,6 +34,8 @@ export interface PendingPut {
   writers: number
   /** A bitmask of the slots whose fallbacks were told that the put needs the hint for its quorum. */
   hintsRetried: number
+  /** The slots of an exact put whose hints are stored only once its outcome is known. */
+  hintsDeferred: number
   /** The new version, and the deadline for messages that carry it. */
   readonly encoded: Uint8Array
   readonly travelEnd: Millis

@@ -14,6 +14,7 @@ import {
   keyLedBy,
   mustPut,
   nodeOf,
+  preference,
   put,
   settle,
   startWorld,
@@ -169,6 +170,18 @@ describe('an exact get on full disks', () => {
     world.crashAndRestart('process', 0)
     settle(world)
     fill()
+    expect(values(world, 'k', exact)).toEqual(['old'])
+  })
+
+  it('is not contradicted after a crash by a hint for the failed write', () => {
+    const { world, fill, free } = fillable(1, 5)
+    mustPut(world, 'k', 'old', exact)
+    world.pass(100)
+    fill(preference(world, 'k').slice(0, 3))
+    expect(put(world, 'k', 'new', exact)).toMatchObject({ code: 'quorum-lost' })
+    expect(values(world, 'k', exact)).toEqual(['old'])
+    world.crashAndRestart('process', 0)
+    free()
     expect(values(world, 'k', exact)).toEqual(['old'])
   })
 
