@@ -40,7 +40,7 @@ export class RequestWriter {
   /** The number of bytes that are waiting to be sent. */
   length = 0
   private out: Buffer = Buffer.allocUnsafe(bufferBytes)
-  private spare: Buffer | undefined
+  private readonly spares: Buffer[] = []
 
   add(words: readonly Word[]): void {
     this.length = writeLength(this.reserve(0), this.length, asterisk, words.length)
@@ -54,12 +54,9 @@ export class RequestWriter {
   /** Writes the requests to a socket, which owns the buffer until it calls back. */
   flushTo(socket: { write(bytes: Uint8Array, done: () => void): unknown }): void {
     const { out, length } = this
-    this.out = this.spare ?? Buffer.allocUnsafe(bufferBytes)
-    this.spare = undefined
+    this.out = this.spares.pop() ?? Buffer.allocUnsafe(bufferBytes)
     this.length = 0
-    socket.write(out.subarray(0, length), () => {
-      this.spare = out
-    })
+    socket.write(out.subarray(0, length), () => this.spares.push(out))
   }
 
   private addText(first: string, second: string): void {
