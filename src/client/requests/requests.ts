@@ -279,7 +279,16 @@ export class Requests {
   /** Handles a response. It is dropped if its request has already ended. */
   receive(envelope: Envelope): void {
     const message = envelope.message as ClientMessage
+    if (this.held !== undefined && this.holdFailedRead(envelope.request, message)) return
     if (!meetsLock(message) || !this.waitForLock(envelope.request)) this.complete(envelope.request, message)
+  }
+
+  /** A read that finds too few nodes because they have stopped waits for the next ones. */
+  private holdFailedRead(request: RequestId, response: ClientMessage): boolean {
+    const type = this.open.get(request)?.envelope.message.type ?? ''
+    if (!repeatable.has(type) || !('code' in response) || response.code !== 'unavailable') return false
+    this.held?.add(request)
+    return true
   }
 
   /**
