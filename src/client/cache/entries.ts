@@ -13,6 +13,7 @@ import { ValuePlace } from '../../core/versions/encoded-object.js'
 import { type Invalidations, keySlot } from '../../runtime/shared/invalidations.js'
 import type { SharedReads } from '../../runtime/shared/shared-reads.js'
 import { cacheWall, now, threadClock } from '../../runtime/threads/clock.js'
+import { within } from '../../runtime/threads/within.js'
 import type { KeyInput, PutOptions } from '../api.js'
 import type { ClusterBucket } from '../bucket/bucket.js'
 import { expiresMax } from '../bucket/change.js'
@@ -29,6 +30,10 @@ export const storeMsMax: Millis = 2_000
  * `delete` retry for the same time.
  */
 export const writeMsMax: Millis = 5_000
+/** The timeout for reading the persisted invalidations. It is long because a failure empties the cache. */
+const restoreMsMax: Millis = 60_000
+/** How long a read waits for the persisted invalidations before it reports a miss. */
+const restoreWaitMs: Millis = 10_000
 const retryMs: Millis = 20
 /**
  * How much longer than its lifetime the store keeps an entry, so that the calls that waited for it still find
@@ -137,7 +142,11 @@ export class Entries {
 
   private async readIn(bucket: Bytes, key: KeyInput): Promise<Entry | undefined> {
     const numbers = this.numbers()
-    if (numbers?.isRestored === false) await numbers.restored
+    if (numbers?.isRestored === false) {
+      await within(numbers.restored, { ms: restoreWaitMs })
+      this.core.requests.check(undefined)
+      if (!numbers.isRestored) return undefined
+    }
     const found = this.findIn(bucket, key)
     if (found !== undefined) return found === missingEntry ? undefined : found.copy()
     try {
@@ -281,16 +290,26 @@ export class PersistedInvalidations {
   constructor(bucket: ClusterBucket<Uint8Array>, invalidations: Invalidations, invalidateAll: () => void) {
     this.bucket = bucket
     this.invalidations = invalidations
-    this.restored = this.restore()
-      .catch(invalidateAll)
-      .then(() => {
+    this.restored = this.restore().then(
+      () => {
         this.isRestored = true
-      })
+      },
+      (error: unknown) => {
+        // A client that has closed reads no more entries, and must not empty the cache for the others.
+        if (error instanceof RingspunError && error.code === 'closed') return
+        invalidateAll()
+        this.isRestored = true
+      },
+    )
   }
 
   private async restore(): Promise<void> {
     const slots: number[] = []
-    for await (const { key, values } of this.bucket.entries({ prefix, keyType: 'text' })) {
+    for await (const { key, values } of this.bucket.entries({
+      prefix,
+      keyType: 'text',
+      timeout: restoreMsMax,
+    })) {
       const [row] = values
       if (row === undefined) continue
       const slot = Number(key.slice(prefix.length))
