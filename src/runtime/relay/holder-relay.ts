@@ -146,6 +146,8 @@ export class HolderRelay {
   }
 
   private sendCounters(): void {
+    // A client that sends no requests would otherwise keep an outdated status.
+    this.sendChanges()
     const counters = this.watch.takeCounters()
     this.options.post({ type: 'relay-counters', counters, memoryUses: this.options.memoryUses() })
   }
