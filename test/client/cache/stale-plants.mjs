@@ -25,7 +25,7 @@ const without = (chosen) => ({
 
 export const lines = {
   'the cluster is closed': { 'client/requests/requests.js': { 'Requests.refuses': no } },
-  'the time is over': { 'runtime/threads/clock.js': { hitWall: () => () => 0 } },
+  'the time is over': { 'runtime/threads/clock.js': { hitWall: () => (end) => end - 1 } },
   'reads may go elsewhere': memory('isSameEra', yes),
   'its owner may be another': memory('isInEra', yes),
   'a bucket was cleared': memory('areSameClears', yes),
