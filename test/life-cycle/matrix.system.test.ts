@@ -1,0 +1,71 @@
+// The life-cycle matrix: every public call (rows/) against every event (columns.ts) in every mode
+// (deployment.ts). Each test runs all rows at once. CONTRIBUTING.md explains how to extend and narrow it.
+
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, test, vi } from 'vitest'
+import { seededRandom, shuffled } from '../../src/base/random.js'
+import { runs, some } from '../support/runs.js'
+import { columns } from './columns.js'
+import { Deployment, type Mode, modes } from './deployment.js'
+import { rows } from './rows/all.mjs'
+import { queueRows } from './rows/queues.mjs'
+import { mountDisk } from './small-disk.js'
+import { Trial } from './trial.js'
+
+const seed = Number(process.env['RINGSPUN_SEED'] ?? 1)
+const rowPattern = new RegExp(process.env['RINGSPUN_ROWS'] ?? '')
+const shape = { nodes: 3, partitions: 8, memory: 32 * 1024 * 1024 }
+
+/**
+ * The queue rows cost as much as all others together. Unless all runs are wanted, they meet each event in
+ * only some of its modes. The modes take turns, so the rows still meet every event and every mode.
+ */
+function rowsFor(eventIndex: number, mode: Mode, possible: readonly Mode[] = modes): string[] {
+  const hasQueues = (seed + eventIndex + possible.indexOf(mode)) % possible.length < runs(possible.length)
+  return Object.keys(rows).filter((name) => rowPattern.test(name) && (hasQueues || !(name in queueRows)))
+}
+
+// A trial spends about half of its time waiting.
+vi.setConfig({ maxConcurrency: 3, testTimeout: 400_000 })
+
+for (const [modeIndex, mode] of modes.entries()) {
+  const possible = Object.entries(columns).filter(([, column]) => column.modes?.includes(mode) ?? true)
+  for (const [event, column] of some(shuffled(possible, seededRandom(seed, modeIndex)), 2)) {
+    test.concurrent(`every call survives ${event} (${mode})`, async ({ onTestFinished, skip }) => {
+      const {
+        waves,
+        defaults,
+        isEmpty = false,
+        emptiesCaches = false,
+        killsCaller,
+        needsSmallDisk,
+        tolerates = () => [],
+      } = column
+      const folder = mkdtempSync(join(tmpdir(), 'ringspun-test-'))
+      onTestFinished(() => rmSync(folder, { recursive: true, force: true, maxRetries: 20 }))
+      if (needsSmallDisk) onTestFinished(mountDisk(folder) ?? skip('this process cannot mount a disk'))
+      const options = { ...shape, ...defaults, dir: join(folder, 'data') }
+      const deployment = new Deployment(mode, {
+        options,
+        isEmpty,
+        emptiesCaches,
+        lockTtl: killsCaller ? 3_000 : 600_000,
+      })
+      onTestFinished(() => deployment.destroy())
+
+      const eventIndex = Object.keys(columns).indexOf(event)
+      const random = seededRandom(seed, eventIndex * modes.length + modeIndex)
+      const trial = new Trial(deployment, rowsFor(eventIndex, mode, column.modes), waves, tolerates, random)
+      await column.run(trial, deployment).catch((error: Error) => {
+        throw trial.faults.length === 0 ? error : new Error([error.message, ...trial.faults].join('\n'))
+      })
+      expect(trial.faults.length, ['', ...trial.faults, ''].join('\n')).toBe(0)
+      if (trial.outages.size > 0)
+        console.warn(
+          [`${event} (${mode}): some calls failed while nodes were slow`, ...trial.outages].join('\n'),
+        )
+    })
+  }
+}
