@@ -17,9 +17,7 @@ import { travelMsOf } from '../core/protocol/reap.js'
 import type { Ring } from '../core/ring/ring.js'
 import { type BucketMode, latestModes } from '../runtime/background/bucket-modes.js'
 import type { Dispatcher } from '../runtime/dispatcher.js'
-import { DeciderTable } from '../runtime/shared/decider-table.js'
 import { Generations } from '../runtime/shared/generations.js'
-import { LockTable } from '../runtime/shared/lock-table.js'
 import { ServingTable } from '../runtime/shared/serving-table.js'
 import { now, setImmediate, threadClock, wall } from '../runtime/threads/clock.js'
 import type { RemoteControl } from '../runtime/threads/control.js'
@@ -159,16 +157,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
 
   private makeManaged(shared: SharedState): ManagedQuorums {
     const { core, settings, membership, machine } = this
-    return new ManagedQuorums({
-      core,
-      settings,
-      buckets: this.buckets_,
-      transactional: new LockTable(shared.locks).names(),
-      table: new DeciderTable(shared.deciders),
-      nodes: () => membership.replicasMax,
-      areAllUp: () => this.ring.nodes.every((node) => machine.status.state(node) === 'up'),
-      transitionEnded: () => void membership.beginNextChange(),
-    })
+    return new ManagedQuorums({ core, settings, shared, membership, machine, buckets: this.buckets_ })
   }
 
   private followBuckets(): void {
@@ -523,7 +512,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
         this.housekeeping.noteQuietBuckets()
         this.leaving()
         this.directory?.close()
-        // Deferred, so that the caller can drop its reference to the cluster first. The timer does not keep the
+        // Deferred, so that the caller can drop its reference to the cluster first. The timer does not keep
+        // the
         // process alive.
         const { memory, nodes } = this.settings
         setImmediate(() => collectSharedMemorySoon(memory * nodes)).unref()

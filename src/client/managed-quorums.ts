@@ -14,8 +14,11 @@ import { travelMsOf } from '../core/protocol/reap.js'
 import { areSameQuorums, type ExactQuorums, jointQuorums } from '../core/quorum/transition.js'
 import { withCopies } from '../core/versions/mode.js'
 import { encodeObject } from '../core/versions/object-codec.js'
-import type { DeciderTable } from '../runtime/shared/decider-table.js'
+import { DeciderTable } from '../runtime/shared/decider-table.js'
+import { LockTable } from '../runtime/shared/lock-table.js'
 import { clearTimeout, now, setTimeout, threadClock } from '../runtime/threads/clock.js'
+import type { Machine } from '../runtime/threads/machine.js'
+import type { SharedState } from '../runtime/threads/shared-state.js'
 import { within } from '../runtime/threads/within.js'
 import { isTransactionBucket } from '../transactions/ports.js'
 import type { BucketProperties } from './api.js'
@@ -25,6 +28,7 @@ import { pagesWithRetries, readPageWithRetries } from './bucket/scan.js'
 import type { Buckets } from './buckets.js'
 import type { ClusterCore } from './core.js'
 import { type Demand, wantedQuorums } from './internal-buckets.js'
+import type { Membership } from './operator/membership.js'
 import type { ClusterSettings } from './options.js'
 import { threadTiming } from './watch/event-queue.js'
 
@@ -38,18 +42,15 @@ const keysAtOnce = 16
 interface ManagedPorts {
   readonly core: ClusterCore
   readonly buckets: Buckets
-  readonly table: DeciderTable
-  /** The buckets that had taken part in a transaction when the cluster was opened. */
-  readonly transactional: readonly string[]
+  readonly shared: SharedState
   readonly settings: ClusterSettings
-  /** The number of nodes that can hold replicas, now and after the known membership changes. */
-  readonly nodes: () => number
-  readonly areAllUp: () => boolean
-  readonly transitionEnded: () => void
+  readonly membership: Membership
+  readonly machine: Machine
 }
 
 export class ManagedQuorums {
   private readonly ports: ManagedPorts
+  private readonly table: DeciderTable
   private readonly transactional: Set<string>
   private readonly transitions = new Map<string, Promise<void>>()
   private timer: NodeJS.Timeout | undefined
@@ -57,7 +58,8 @@ export class ManagedQuorums {
 
   constructor(ports: ManagedPorts) {
     this.ports = ports
-    this.transactional = new Set(ports.transactional)
+    this.table = new DeciderTable(ports.shared.deciders)
+    this.transactional = new Set(new LockTable(ports.shared.locks).names())
     ports.buckets.demand = () => this.demand()
     for (const name of ports.buckets.managed()) this.publish(name)
   }
@@ -76,9 +78,9 @@ export class ManagedQuorums {
 
   /** Called whenever the properties of a bucket have been stored. */
   publish(name: string): void {
-    const { buckets, table } = this.ports
+    const { buckets } = this.ports
     const quorums = buckets.isManaged(name) ? buckets.get(name) : undefined
-    table.setQuorums(name, quorums)
+    this.table.setQuorums(name, quorums)
     // Queues may have been opened in an exact bucket that has too few replicas.
     if (quorums !== undefined) this.reviewLater()
   }
@@ -98,13 +100,14 @@ export class ManagedQuorums {
 
   /** Starts the transitions that are due. Joint quorums need more replicas, so it waits until all are up. */
   review(): void {
-    const { buckets, areAllUp } = this.ports
+    const { buckets, membership, machine } = this.ports
     clearTimeout(this.timer)
     const due = buckets.managed().filter((name) => !areSameQuorums(buckets.get(name), this.wanted(name)))
     if (!this.isRunning || due.length === 0) return
     this.reviewLater()
+    if (membership.ring.nodes.some((node) => machine.status.state(node) !== 'up')) return
     try {
-      if (areAllUp()) for (const name of due) this.begin(name)
+      for (const name of due) this.begin(name)
     } catch {
       // The properties could not be stored, so the old quorums stay until the next review.
     }
@@ -116,10 +119,10 @@ export class ManagedQuorums {
   }
 
   private demand(): Demand {
-    const { buckets, settings, nodes } = this.ports
+    const { buckets, settings, membership } = this.ports
     const names = [...this.transactional].filter((name) => !isTransactionBucket(name))
     return {
-      nodes: nodes(),
+      nodes: membership.replicasMax,
       n: settings.defaults.n,
       transactional: names.map((name) => buckets.inspect(name)),
     }
@@ -146,14 +149,14 @@ export class ManagedQuorums {
   }
 
   private async finish(name: string, wanted: ExactQuorums): Promise<void> {
-    const { buckets, settings, transitionEnded } = this.ports
+    const { buckets, settings, membership } = this.ports
     const joint = buckets.get(name)
     await this.copyBucket(name, joint)
     // Every change creates a new object. The next review then starts over.
     if (!this.isRunning || buckets.get(name) !== joint) return
     buckets.setQuorums(name, wanted)
     settings.log('info', `bucket ${name} now has n = ${wanted.n} and w = ${wanted.w}`)
-    transitionEnded()
+    void membership.beginNextChange()
   }
 
   private async copyBucket(name: string, joint: BucketProperties): Promise<void> {
