@@ -135,13 +135,26 @@ export class Load {
   }
 }
 
+/** Repeats a request while it fails with an error of the cluster. A failed assertion is never retried. */
+export async function retrying(request) {
+  for (const until = performance.now() + mendedMsMax; ; await sleep(20)) {
+    try {
+      return await request()
+    } catch (error) {
+      if (error.outcome === undefined || performance.now() > until) throw error
+    }
+  }
+}
+
 /** Waits until every node is up and has all its data. */
 export async function whole(cluster) {
   const isWhole = ({ state, complete }) => state === 'up' && complete
   const until = performance.now() + mendedMsMax
   while (!cluster.status().nodes.every(isWhole)) {
     if (performance.now() > until) {
-      const states = cluster.status().nodes.map(({ node, state }) => `${node} ${state}`)
+      const states = cluster
+        .status()
+        .nodes.map(({ node, state, complete }) => `${node} ${state}${complete ? '' : ' and incomplete'}`)
       throw new Error(`the nodes did not restart: ${states.join(', ')}`)
     }
     await sleep(20)

@@ -5,6 +5,7 @@
 //     --cycles N       the number of repetitions of each round
 //     --short          only a few repetitions, for CI
 //     --only TEXT      in the round `stages`, only the stages whose name contains TEXT
+//     --seed N         in the round `random-corruption`, the first seed
 //     --store sqlite   use the SQLite store, which needs Node.js 22.13 or later
 
 import { parseArgs } from 'node:util'
@@ -12,7 +13,8 @@ import { rounds } from './rounds.mjs'
 import { commonOptions, say } from './tools.mjs'
 
 function wrong() {
-  const rule = 'npm run chaos -- [ROUND[=N]...] [--cycles N] [--short] [--only TEXT] [--store sqlite]'
+  const rule =
+    'npm run chaos -- [ROUND[=N]...] [--cycles N] [--short] [--only TEXT] [--seed N] [--store sqlite]'
   say(`usage: ${rule}; rounds: ${Object.keys(rounds).join(', ')}`)
   process.exit(64)
 }
@@ -21,6 +23,7 @@ function given() {
     cycles: { type: 'string' },
     short: { type: 'boolean' },
     only: { type: 'string' },
+    seed: { type: 'string', default: '1' },
     store: { type: 'string' },
   }
   try {
@@ -31,6 +34,7 @@ function given() {
 }
 const { values, positionals } = given()
 if (values.store !== undefined && !['rocksdb', 'sqlite'].includes(values.store)) wrong()
+if (!/^\d+$/.test(values.seed)) wrong()
 commonOptions.store = values.store ?? 'rocksdb'
 const wanted = (positionals.length > 0 ? positionals : Object.keys(rounds)).map((text) => {
   const [name, cycles = values.cycles] = text.split('=')
@@ -47,7 +51,7 @@ for (const { name, round, cycles } of wanted) {
   const began = performance.now()
   let outcome
   try {
-    outcome = await round(cycles, values.only)
+    outcome = await round(cycles, { only: values.only, seed: Number(values.seed) })
   } catch (error) {
     say(`FAILED ${name}: ${error.stack}`)
     outcome = false

@@ -4,7 +4,6 @@ import { spawnSync } from 'node:child_process'
 import {
   closeSync,
   cpSync,
-  mkdirSync,
   openSync,
   readdirSync,
   readFileSync,
@@ -14,6 +13,9 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { randomCorruption } from './corruption.mjs'
+import { fullFileSystem } from './full-disk.mjs'
+import { retrying, whole } from './load.mjs'
 import { served } from './redis.mjs'
 import { staged } from './stages.mjs'
 import { blocked, heap, terminated, uncaught } from './threads.mjs'
@@ -23,6 +25,7 @@ import {
   has,
   isRoot,
   must,
+  onImage,
   Place,
   quorum,
   random,
@@ -119,20 +122,9 @@ function copyAtOnce(file, copy) {
 /**
  * Simulates power failures by copying the image of a loop-mounted file system while the cluster is using it.
  */
-async function power(cycles) {
-  if (!isRoot) return 'mounting requires root'
+async function power(here, image, cycles) {
   const tally = new Tally('power cuts, dw 1, level disk')
-  const at = folder()
-  const [image, copy, here, there] = ['image', 'copy', 'here', 'there'].map((name) => join(at, name))
-  mkdirSync(here)
-  mkdirSync(there)
-  must('truncate', '-s', '512M', image)
-  must('mkfs.ext4', '-q', '-F', image)
-  try {
-    must('mount', '-o', 'loop', image, here)
-  } catch (error) {
-    return `cannot mount: ${error.message}`
-  }
+  const [copy, there] = [join(folder(), 'copy'), folder()]
   const place = new Place(tally, { dir: join(here, 'data') })
   try {
     await place.begin()
@@ -160,9 +152,54 @@ async function power(cycles) {
   } finally {
     place.life?.child.kill('SIGKILL')
     await place.life?.exit
-    must('umount', here)
   }
   return tally.done()
+}
+
+/** Cuts the power right after a backup to the same disk, and after removals from a cache that is kept. */
+async function powerAfterRemovals(here, image) {
+  const { Cluster } = await import('../../dist/index.js')
+  const { checkBackup } = await import('../../dist/cli/backup-file.js')
+  const tally = new Tally('a power cut after a backup, and after removals from a cache')
+  const [copy, there] = [join(folder(), 'copy'), folder()]
+  const withCache = async (disk, use) => {
+    const cluster = await Cluster.open({
+      ...commonOptions,
+      dir: join(disk, 'data'),
+      nodes: 1,
+      partitions: 4,
+      log() {},
+    })
+    await use(cluster.cache('rights', { keep: 'restart', ttl: 3_600_000 }), cluster).finally(() =>
+      cluster.close(),
+    )
+  }
+  const keys = ['deleted', 'invalidated', 'overwritten']
+  await withCache(here, async (cache, { admin }) => {
+    for (const key of keys) await retrying(() => cache.set(key, 'old', { tags: [key] }))
+    await admin.flush()
+    await admin.backup(join(here, 'backup'))
+    await retrying(() =>
+      Promise.all([
+        cache.delete('deleted'),
+        cache.invalidate('invalidated', 'gone'),
+        cache.set('overwritten', 'new'),
+      ]),
+    )
+    copyAtOnce(image, copy)
+  })
+  must('mount', '-o', 'loop', copy, there)
+  try {
+    await checkBackup(join(there, 'backup'))
+    await withCache(there, async (cache, cluster) => {
+      await whole(cluster)
+      for (const key of keys)
+        if ((await cache.get(key)) === 'old') tally.lost.push(`the value that was ${key} is back`)
+    })
+  } finally {
+    must('umount', '-l', there)
+  }
+  return Object.assign(tally, { cycles: 1, written: keys.length }).done()
 }
 
 /**
@@ -336,16 +373,20 @@ export const rounds = {
   'kill-9-memory': [(cycles) => killed('kill -9, dw 0 (may lose)', cycles, { dw: 0 }, false), 20, 2],
   terminate: [terminated, 1_000, 40],
   native: [native, 2_000, 200],
-  stages: [staged, 20, 1],
+  stages: [(cycles, { only }) => staged(cycles, only), 20, 1],
   uncaught: [uncaught, 200, 8],
   heap: [heap, 10, 2],
   blocked: [blocked, 30, 4],
   redis: [served, 40, 4],
-  power: [power, 20, 4],
+  power: [(cycles) => onImage('ext4', '512M', (disk, image) => power(disk, image, cycles)), 20, 4],
+  'power-cache': [() => onImage('ext4', '200M', powerAfterRemovals)],
   stop: [stopped, 3, 1],
   'full-disk': [fullDisk],
+  'full-ext4': [(cycles) => fullFileSystem('ext4', cycles), 5, 1],
+  'full-btrfs': [(cycles) => fullFileSystem('btrfs', cycles), 5, 1],
   unwritable: [unwritable],
   corrupt: [corrupt, 3, 1],
+  'random-corruption': [randomCorruption, 200, 3],
   files: [files],
   clock: [clock, 8, 4],
 }

@@ -3,7 +3,7 @@
 
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -40,10 +40,57 @@ export function run(args, stdio = ['ignore', 'pipe', 'pipe']) {
   return { child, said, lines: lines?.[Symbol.asyncIterator](), exit: once(child, 'exit') }
 }
 
+/** A program that runs for this long is hung. */
+const runMsMax = 300_000
+
+/**
+ * Runs a program with `settings` as JSON, and returns the JSON that it prints last. The program must then
+ * exit normally, or simulate a crash with SIGKILL.
+ */
+export async function runToEnd(program, settings) {
+  const { child, said, lines, exit } = run([
+    process.execPath,
+    fileURLToPath(program),
+    JSON.stringify(settings),
+  ])
+  const timer = setTimeout(() => child.kill('SIGKILL'), runMsMax)
+  let last
+  for await (const line of lines) last = line
+  const [code, signal] = await exit
+  clearTimeout(timer)
+  if (child.killed) throw new Error(`the process hung: ${said.errors}`)
+  if (last !== undefined && (code === 0 || signal === 'SIGKILL')) return JSON.parse(last)
+  throw new Error(`the process exited with ${signal ?? code}: ${said.errors}`)
+}
+
 export function must(program, ...args) {
   const done = spawnSync(program, args, { encoding: 'utf8' })
   if (done.status !== 0) throw new Error(`${program} ${args.join(' ')}: ${done.stderr || done.error}`)
   return done.stdout
+}
+
+/**
+ * Creates a file system of this kind in an image, and mounts it while `use` runs. Returns the result of
+ * `use`, or the reason why this machine cannot do that.
+ */
+export async function onImage(kind, size, use) {
+  if (!isRoot) return 'mounting requires root'
+  if (!has(`mkfs.${kind}`)) return `mkfs.${kind} is not installed`
+  const at = folder()
+  const [image, disk] = [join(at, 'image'), join(at, 'disk')]
+  mkdirSync(disk)
+  must('truncate', '-s', size, image)
+  must(`mkfs.${kind}`, '-q', image)
+  try {
+    must('mount', '-o', 'loop', image, disk)
+  } catch (error) {
+    return `cannot mount: ${error.message}`
+  }
+  try {
+    return await use(disk, image)
+  } finally {
+    must('umount', '-l', disk)
+  }
 }
 
 /** Options of every cluster in this run, from the command line. */
