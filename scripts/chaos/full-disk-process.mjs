@@ -2,10 +2,11 @@
 // were acknowledged. It shares its directory, so that the memory of a holder process is in use too.
 
 import assert from 'node:assert/strict'
-import { rmSync, statSync, truncateSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { existsSync, rmSync, statfsSync, statSync, truncateSync } from 'node:fs'
 import { appendFile } from 'node:fs/promises'
 import { connect } from 'node:net'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { withBackend } from 'bullmq'
 import { Cluster } from 'ringspun'
 import { bullmq, connection } from 'ringspun/bullmq'
@@ -42,7 +43,7 @@ const writes = {
       names.map((name) => [accounts, name]),
       () => [-number, number],
     ),
-  orders: (number) => orders.put(`order-${number}`, { number, text: 'x'.repeat(20_000) }),
+  orders: (number) => orders.put(`order-${number}`, { number, text: 'x'.repeat(100_000) }),
   jobs: (number) => queue.add('mail', { number }, { jobId: `job-${number}` }),
 }
 
@@ -89,6 +90,9 @@ async function checkReads() {
 
 /** A sync releases space that the file system had only reserved, so one pass is not enough. */
 async function fillDisk() {
+  // Reserving most of the space is much cheaper than writing it. If that fails, the loop writes it after all.
+  const { bavail, bsize } = statfsSync(dirname(ballast))
+  if (!existsSync(ballast)) spawnSync('fallocate', ['-l', String(bavail * bsize - (8 << 20)), ballast])
   for (const bytes of [1 << 20, 1 << 16, 4096, 4096]) {
     const block = Buffer.alloc(bytes, 1)
     try {
@@ -104,10 +108,10 @@ async function fillDisk() {
 async function writeUntilFull() {
   const isFull = () => cluster.status().nodes.filter(({ state }) => state === 'full').length >= 2
   const write = async (kind) => {
-    while (!isFull()) await Promise.all([writeNext(kind).catch(() => {}), sleep(kind === 'orders' ? 50 : 5)])
+    while (!isFull()) await Promise.all([writeNext(kind).catch(() => {}), sleep(50)])
   }
   for (const kind of Object.keys(writes)) void write(kind)
-  while (!isFull()) await fillDisk()
+  while (!isFull()) await Promise.all([fillDisk(), sleep(500)])
 }
 
 async function runJobs() {
@@ -132,7 +136,7 @@ async function holderId() {
 
 const phases = {
   async fill() {
-    await writeEach(10 + random(20))
+    await writeEach(5 + random(10))
     await writeUntilFull()
     await retrying(checkReads)
     await cluster.admin.backup(backup)

@@ -15,7 +15,13 @@ process.once('exit', () => rmSync(dir, { recursive: true }))
 const sizeMiB = (name) => statSync(join(dir, 'node-1', 'objects', name)).size / 2 ** 20
 
 // With one node, no other replica can hide a stall.
-const cluster = await Cluster.open({ dir, store: 'sqlite', nodes: 1, conflicts: 'last-write-wins' })
+const cluster = await Cluster.open({
+  dir,
+  store: 'sqlite',
+  nodes: 1,
+  partitions: 16,
+  conflicts: 'last-write-wins',
+})
 const pages = cluster.bucket('pages', { indexes: { byUrl: ['url'] } })
 const other = cluster.bucket('other')
 const patient = { timeout: 60_000 }
@@ -25,6 +31,8 @@ for (let first = 0; first < keys; first += 5_000) {
     { url: `/${first + at}/`.padEnd(60, 'x') },
   ])
   await pages.putMany(rows, { ...patient, dw: 0 })
+  // Neighboring keys share pages, so small flushes make the load faster.
+  await cluster.admin.flush()
 }
 await other.put('key', 0, patient)
 await cluster.admin.flush()
@@ -35,7 +43,6 @@ const sampler = setInterval(() => {
 }, 2)
 const clearedAt = performance.now()
 await pages.clear()
-// The last pages are returned to the file system only with a later checkpoint.
 while (sizeMiB('rows.sqlite') > found.fileMiB / 20 && performance.now() < clearedAt + 300_000) {
   const start = performance.now()
   await other.put('key', ++found.puts, patient)
