@@ -187,7 +187,8 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
   private async change<R>(apply: (context: CacheContext<T>) => Promise<R>): Promise<R> {
     const { context } = this
     const result = await apply(context)
-    if (context !== this.context) await apply(this.context)
+    // Closing a handle also replaces the context, but keeps the tables.
+    if (context !== this.context && context.tables !== this.core.caches) await apply(this.context)
     return result
   }
 
