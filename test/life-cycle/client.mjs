@@ -100,7 +100,11 @@ function start(call) {
     if (call.wave === 'suspended') await resumed
   }
   const waits =
-    { aborted: { ...patient, signal: abort.signal }, timed: { timeout: 100 } }[call.wave] ?? patient
+    {
+      suspended: { timeout: 300_000 },
+      aborted: { ...patient, signal: abort.signal },
+      timed: { timeout: 100 },
+    }[call.wave] ?? patient
   const cell = cellOf(call, { waits, halfway })
   const tracked = track(async () => {
     if (call.delayMs > 0) await sleep(call.delayMs)
@@ -182,7 +186,8 @@ const commands = {
     return (await until(() => open() === 0)) ? [] : [`${open()} requests stay in flight`]
   },
   stray: () => stray.splice(0),
-  startClosing() {
+  startClosing(all = []) {
+    all.forEach(start)
     closing ??= fixture.cluster.close()
     closing.catch(() => {})
     resume()

@@ -40,16 +40,17 @@ const diskCodes = [...outageCodes, 'storage-failed', 'storage-unavailable']
 function closing(who: 'caller' | 'owner', hasSpareHandle = false): Column {
   const stopsNodes = ({ mode }: Deployment) => who === 'owner' || mode === 'in-process'
   return {
-    waves: around,
+    waves: [...around, 'closing'],
     tolerates({ wave }, { delaysClose }, { deployment }) {
       if (wave === 'beside') return stopsNodes(deployment) ? closeCodes : []
-      return wave === 'flying' && delaysClose ? [] : closeCodes
+      return delaysClose && (wave === 'flying' || wave === 'closing') ? [] : closeCodes
     },
     async run(trial, deployment) {
       await trial.suspend()
       if (hasSpareHandle) await deployment.caller('openSpareHandle')
-      await trial.interrupt(who === 'caller' ? 'startClosing' : 'resume')
+      await trial.interrupt(who === 'caller' ? 'startClosing' : 'start', trial.assign('closing'))
       await deployment[who]('startClosing')
+      await deployment.caller('resume')
       await trial.carryOn()
       await deployment[who]('close')
       await trial.disrupt()

@@ -20,6 +20,7 @@ const rowOf = ({ row }: Call) => rows[row] as Row
 function belongsTo(row: Row, wave: Wave, random: Random): boolean {
   if (row.waves !== undefined) return row.waves.includes(wave)
   if (wave === 'suspended') return row.suspends === true
+  if (wave === 'closing') return row.delaysClose === true
   if (wave === 'aborted') return row.accepts?.includes('signal') ?? true
   if (wave === 'timed') return row.accepts?.includes('timeout') ?? true
   return wave === 'beside' ? random() < besideShare : wave !== 'last'
@@ -63,7 +64,7 @@ export class Trial {
   }
 
   /** Returns the calls of a wave, and records that this client makes them. */
-  private assign(wave: Wave, client = this.deployment.caller): Call[] {
+  assign(wave: Wave, client = this.deployment.caller): Call[] {
     const calls = this.calls.filter((call) => call.wave === wave)
     for (const call of calls) this.started.set(call, client)
     return calls
@@ -125,7 +126,7 @@ export class Trial {
     this.outcomes.set(call, outcome)
     const row = rowOf(call)
     const codes = this.tolerance(call, row, this)
-    const isOutage = judgeOutcome(row, outcome, [...codes, ...slownessCodes]) === undefined
+    const isOutage = judgeOutcome(row, outcome, [...codes, ...slownessCodes(outcome)]) === undefined
     this.report(call, judgeOutcome(row, outcome, codes), isOutage ? this.outages : this.found)
   }
 

@@ -9,6 +9,7 @@ import type { Row } from './rows/row.js'
  * - `first`: in the tick in which the cluster has opened.
  * - `suspended`: before the event, which happens while the call's loop, loader or function is halfway.
  * - `flying`: so shortly before the event that the call may be in flight.
+ * - `closing`: in the same tick as `close`, just before it.
  * - `during`: right after the event has started.
  * - `beside`: like `during`, but by the witness.
  * - `aborted`, `timed`: while the nodes stall, with a signal that is then aborted, or with a short timeout.
@@ -19,6 +20,7 @@ export type Wave =
   | 'first'
   | 'suspended'
   | 'flying'
+  | 'closing'
   | 'during'
   | 'beside'
   | 'aborted'
@@ -48,8 +50,13 @@ export interface Outcome {
 const defaultTimeoutMs = 5_000
 export const timeoutCodes = ['deadline', 'expired']
 
-/** The errors that any call may get once the failure detector has given up on a slow node. */
-export const slownessCodes = [...timeoutCodes, 'unavailable', 'quorum-lost']
+/** A call that fails this late has used up the generous timeout of client.mjs, so it was hanging. */
+const hangMs = 55_000
+
+/** Returns the errors that a call may get once the failure detector has given up on a slow node. */
+export function slownessCodes({ ms = 0 }: Outcome): string[] {
+  return ms < hangMs ? [...timeoutCodes, 'unavailable', 'quorum-lost'] : []
+}
 
 /** Returns what is wrong with an outcome, if anything. `codes` are the errors that the event may cause. */
 export function judgeOutcome(row: Row, outcome: Outcome, codes: readonly string[]): string | undefined {

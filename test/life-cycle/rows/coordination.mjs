@@ -10,10 +10,7 @@ const transact = (cell, change, options) =>
   cell.cluster.update(accountsOf(cell), change, { ...cell.waits, ...options })
 
 async function balancesOf(cell) {
-  const results = await cell.bucket('bank').getMany(
-    accountsOf(cell).map(([, key]) => key),
-    cell.waits,
-  )
+  const results = await cell.bucket('bank').getMany(accountsOf(cell).map(([, key]) => key))
   return results.map(({ value = 0 }) => value)
 }
 
@@ -22,7 +19,7 @@ const payment = {
   state: balancesOf,
   before: [0, 0],
   after: [-1, 1],
-  // The default timeout matters: a longer one could outwait a lock that blocks ordinary callers for good.
+  // The witness uses the default timeout. A longer one could outwait a lock that blocks ordinary callers.
   reuse: (cell) => transact(cell, pay, { timeout: undefined }),
 }
 

@@ -26,6 +26,10 @@ function rowsFor(name) {
         listed.slice(0, paged.limit),
       )
     }
+  const nestedLoops = (cell, depth) =>
+    depth === 0
+      ? cell.halfway()
+      : loop('entries').call({ ...cell, halfway: () => nestedLoops(cell, depth - 1) })
   const rows = {
     range: { covers: ['Ranges.range'], call: page({}) },
     'range of an index': { call: page({ index: 'byRank' }) },
@@ -55,8 +59,9 @@ function rowsFor(name) {
     'sixteen loops': {
       suspends: true,
       waves: ['suspended'],
-      call: (cell) => Promise.all(Array.from({ length: 16 }, () => loop('entries').call(cell))),
-      reuse: count,
+      call: (cell) => nestedLoops(cell, 16),
+      // A long timeout could outwait the snapshots of dead readers.
+      reuse: (cell) => count({ ...cell, waits: {} }),
     },
   }
   return Object.entries(rows).map(([title, row]) => [`${title} (${name})`, { ...row, isRead: true }])
