@@ -97,7 +97,14 @@ export const styles = [
 ] as const
 
 /** Some runs add `exact` to the other styles (`drawExact`). `merging` runs only on its own. */
-export type Style = (typeof styles)[number] | 'exact' | 'merging' | 'application' | 'counting' | 'ranging'
+export type Style =
+  | (typeof styles)[number]
+  | 'exact'
+  | 'merging'
+  | 'application'
+  | 'counting'
+  | 'ranging'
+  | 'doomed'
 
 export interface SimOperation {
   readonly index: number
@@ -257,7 +264,7 @@ export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
   const exact = drawExact(plan, options)
   if (options.style === undefined) operations.push(...drawCounting(plan, bursts, exact !== undefined))
   if (exact !== undefined) operations.push(...drawExactOperations(plan, exact, bursts))
-  if (options.style === undefined) operations.push(...drawRanging(plan, bursts))
+  if (options.style === undefined) operations.push(...drawRanging(plan, bursts), ...doomedKeys(plan, faults))
   return {
     ...plan,
     ...(options.pageMs !== undefined && { pageMs: options.pageMs }),
@@ -370,7 +377,29 @@ function drawRanging(plan: Drawn, bursts: readonly Millis[]): SimOperation[] {
   return operations.map((operation) => ({ ...operation, index: firstRanging + operation.index }))
 }
 
+/** How long a doomed key lives. */
+export const doomedMs: Millis = 1_000
+
+/** Adds a key for each rollback, which is written just before the disk is copied and deleted just after. */
+function doomedKeys({ copies }: Drawn, faults: readonly SimFault[]): SimOperation[] {
+  const quorums = { w: copies, r: copies, dw: copies, level: 'disk', isStrict: true } as const
+  return faults
+    .filter(({ kind }) => kind === 'rollback')
+    .map(({ index, at }) => ({
+      ...quorums,
+      index: firstDoomed + index,
+      at: Math.max(0, at - doomedMs / 2),
+      client: 0,
+      style: 'doomed',
+      key: `s.doomed${index}`,
+      timeoutMs: 5_000,
+      via: 0,
+      seed: firstDoomed + index,
+    }))
+}
+
 /** The first indexes of the added workloads, which come after those of all regular operations. */
+const firstDoomed = 4_000
 const firstRanging = 3_000
 const firstCounting = 1_000
 
@@ -393,6 +422,7 @@ const keysOf: Readonly<Record<Style, number>> = {
   application: 4,
   counting: 2,
   ranging: 12,
+  doomed: 0,
 }
 
 /** Every fourth seed has an exact bucket. It guarantees nothing if w replicas are lost at once. */

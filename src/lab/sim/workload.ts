@@ -13,7 +13,7 @@ import type { StoredObject } from '../../core/versions/object.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import type { ApplicationWorkload } from './application.js'
 import type { Counting } from './counting.js'
-import { isMostlyRead, type SimOperation, type Style } from './plan.js'
+import { doomedMs, isMostlyRead, type SimOperation, type Style } from './plan.js'
 import type { Ranging } from './ranging.js'
 import { nothingSeen, type Sessions } from './sessions.js'
 
@@ -32,6 +32,7 @@ const acts: Readonly<Record<Exclude<Style, 'application' | 'counting' | 'ranging
   listing,
   exact,
   merging,
+  doomed,
 }
 
 export function perform(
@@ -109,6 +110,13 @@ function bait(sessions: Sessions, operation: SimOperation, random: Random): void
       sessions.write(operation, key, { isDelete: true, seen: sessions.memoryOf(operation) })
     },
   })
+}
+
+/** Writes a key once and then deletes it for good, so that its tombstone is reaped. */
+function doomed(sessions: Sessions, operation: SimOperation): void {
+  const { key } = operation
+  const remove = () => sessions.write(operation, key, { isDelete: true, seen: sessions.memoryOf(operation) })
+  sessions.write(operation, key, { seen: nothingSeen, done: () => sessions.world.schedule(doomedMs, remove) })
 }
 
 function latest(sessions: Sessions, operation: SimOperation, random: Random): void {

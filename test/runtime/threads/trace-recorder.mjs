@@ -227,8 +227,11 @@ class Trace {
   }
 
   wrap(host) {
-    const { receive, step, journal } = host
+    const { receive, step, journal, lists } = host
     const { drain } = journal
+    const { declare } = lists
+    lists.declare = (declared, wall) =>
+      this.enter({ t: 'declare', declared, wall }, () => declare.call(lists, declared, wall))
     host.receive = (envelope) => {
       if (this.inside) return receive.call(host, envelope)
       this.enter({ t: 'receive', bytes: encode(envelope) }, () => receive.call(host, envelope))

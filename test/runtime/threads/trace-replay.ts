@@ -27,6 +27,7 @@ import type { MemoryStore } from '../../../dist/storage/memory-store.js'
 import { decodeMeta, metaRow } from '../../../dist/storage/meta.js'
 import type { Verdict } from '../../../dist/storage/recovery.js'
 import { redoBounds } from '../../../dist/storage/redo-log/redo-record.js'
+import type { DeclaredIndexes } from '../../../src/core/protocol/range.js'
 import { digestOf, textOf } from './trace-digest.mjs'
 import { type Answer, type Call, HeldStore } from './trace-store.js'
 
@@ -57,6 +58,7 @@ export interface LifeLine {
 }
 
 type Line =
+  | { readonly t: 'declare'; readonly declared: DeclaredIndexes; readonly wall: number }
   | { readonly t: 'new' | 'step' | 'drain' | 'end' }
   | { readonly t: 'receive'; readonly bytes: string }
   | ({ readonly t: 'answer' } & Answer)
@@ -248,6 +250,7 @@ export class Replay implements SimNodeWorld {
       this.counts.turns++
       host.step()
     } else if (line.t === 'answer') this.store?.answer(line)
+    else if (line.t === 'declare') host.lists?.declare(line.declared, line.wall)
     else if (line.t === 'drain') host.journal?.drain(() => {})
     else throw this.fault(`the thread did more: ${JSON.stringify(line)}`)
     this.take('end')

@@ -36,7 +36,7 @@ export const decidingBugs = [
   { name: 'a decider answers after its term', near: 128, file: term, of: 'isInTerm', plant: always },
   {
     name: 'a put that may have been decided is sent again',
-    near: 14,
+    near: 20,
     file: 'actors/gateway/decided.js',
     of: 'deciderLost',
     plant: (deciderLost) => (state, request, pending, turn) =>
@@ -60,7 +60,7 @@ export const decidingBugs = [
   },
   {
     name: 'plain puts pass the decider by',
-    near: 32,
+    near: 40,
     file: 'core/protocol/write.js',
     of: 'isDecided',
     plant: (isDecided) => (put) => isDecided(put.exact ? { ...put, exact: false } : put),

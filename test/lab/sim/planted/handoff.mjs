@@ -66,7 +66,7 @@ export const placeBugs = [
   // -- handoff and the ring -------------------------------------------------------------------------------
   {
     name: 'the old owner does not forward writes during a transfer',
-    near: 23,
+    near: 32,
     file: 'actors/vnode/handoff/giver.js',
     of: 'forwardToReceivers',
     plant: () => () => {},
@@ -75,7 +75,7 @@ export const placeBugs = [
   },
   {
     name: 'an owner that has handed over still answers for the partition',
-    near: 14,
+    near: 16,
     file: 'actors/vnode/handoff/giver.js',
     of: 'successorFor',
     plant: () => () => undefined,

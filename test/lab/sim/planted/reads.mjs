@@ -88,7 +88,7 @@ export const readBugs = [
   },
   {
     name: 'memory still answers that keys are absent after an eviction',
-    near: 49,
+    near: 122,
     file: 'storage/buffer/live-entries.js',
     of: 'LiveEntries.evict',
     plant: (evict) =>

@@ -142,7 +142,7 @@ export const recoveryBugs = [
     of: 'outdatedBy',
     plant: () => () => () => false,
     found: ['a value that was replaced is back'],
-    focus: { kinds: ['rollback'], style: 'bait' },
+    focus: { kinds: ['rollback'], nodes: 3 },
   },
   {
     name: 'every third batch logs nothing',
