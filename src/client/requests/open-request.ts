@@ -21,6 +21,16 @@ export interface WriteReader<R> {
   readonly refused?: ((failure: PutFailed) => R | undefined) | undefined
 }
 
+/** The requests that change nothing, and are therefore safe to resend. */
+const repeatable: ReadonlySet<string> = new Set([
+  'get',
+  'scan',
+  'tally',
+  'range',
+  'audit',
+  'count-subscribers',
+])
+
 /** A class, like `PlainEnvelope`, because constructed objects are cheaper than literals here. */
 export class OpenRequest {
   readonly resolve: (result: never) => void
@@ -59,6 +69,10 @@ export class OpenRequest {
 
   get gateway(): NodeId {
     return this.envelope.to.node
+  }
+
+  get isRepeatable(): boolean {
+    return repeatable.has(this.envelope.message.type)
   }
 
   get isWrite(): boolean {

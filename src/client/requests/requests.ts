@@ -285,8 +285,8 @@ export class Requests {
 
   /** A read that finds too few nodes because they have stopped waits for the next ones. */
   private holdFailedRead(request: RequestId, response: ClientMessage): boolean {
-    const type = this.open.get(request)?.envelope.message.type ?? ''
-    if (!repeatable.has(type) || !('code' in response) || response.code !== 'unavailable') return false
+    const open = this.open.get(request)
+    if (!open?.isRepeatable || !('code' in response) || response.code !== 'unavailable') return false
     this.held?.add(request)
     return true
   }
@@ -402,7 +402,7 @@ export class Requests {
   abandonSent(): void {
     for (const [request, open] of this.open) {
       if (this.isHeld(request)) continue
-      if (repeatable.has(open.envelope.message.type)) this.held?.add(request)
+      if (open.isRepeatable) this.held?.add(request)
       else {
         this.remove(request)
         const code = open.isWrite ? 'coordinator-lost' : 'unavailable'
@@ -564,16 +564,6 @@ function meetsLock(message: ClientMessage): boolean {
   if (message.type === 'get-answered') return isPending(message.object)
   return message.type === 'put-failed' && message.details['locked'] === true
 }
-
-/** The requests that change nothing, and are therefore safe to resend. */
-const repeatable: ReadonlySet<string> = new Set([
-  'get',
-  'scan',
-  'tally',
-  'range',
-  'audit',
-  'count-subscribers',
-])
 
 /** Returns a path that passes requests to the callback instead of sending them. */
 function heldPath(self: NodeId, deliver: (request: RequestId) => void): RequestPath {
