@@ -1,4 +1,4 @@
-// One client of the cluster under test, in a process or a thread of its own. It makes the calls of the rows on
+// One client of the cluster under test, in its own process or thread. It makes the calls of the rows on
 // the test's command, and reports their outcomes. The test judges them (verdict.ts).
 
 import { setTimeout as sleep } from 'node:timers/promises'

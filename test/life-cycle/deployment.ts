@@ -1,4 +1,4 @@
-// Runs a cluster with two clients (client.mjs) in one of the four modes. The *caller* makes the calls that meet
+// Runs a cluster with two clients (client.mjs) in one of the four modes. The calls of the *caller* meet
 // the event. The *witness* prepares their data, works beside them, and checks what they have left behind.
 
 import { type ChildProcess, fork } from 'node:child_process'

@@ -19,7 +19,7 @@ const buckets = {
   ledger: { exact: true, ...pinned, indexes },
 }
 
-/** The keys of the buckets `catalog` and `ledger`, which no row changes. A transaction has written `ledger`. */
+/** The keys of `catalog` and `ledger`, which no row changes. A transaction has written `ledger`. */
 export const listedKeys = [...'abcdefghijkl']
 
 export class Fixture {

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { seededRandom, shuffled } from '../../src/base/random.js'
-import { runs, some } from '../support/runs.js'
+import { runs } from '../support/runs.js'
 import { columns } from './columns.js'
 import { Deployment, type Mode, modes } from './deployment.js'
 import { rows } from './rows/all.mjs'
@@ -27,45 +27,47 @@ function rowsFor(eventIndex: number, mode: Mode, possible: readonly Mode[] = mod
   return Object.keys(rows).filter((name) => rowPattern.test(name) && (hasQueues || !(name in queueRows)))
 }
 
-// A trial spends about half of its time waiting.
-vi.setConfig({ maxConcurrency: 3, testTimeout: 400_000 })
+/** Defines the tests for all events, or for a seeded sample of them in each mode. */
+export function defineMatrix(eventsPerMode?: number): void {
+  // A trial spends about half of its time waiting.
+  vi.setConfig({ maxConcurrency: 3, testTimeout: 400_000 })
 
-for (const [modeIndex, mode] of modes.entries()) {
-  const possible = Object.entries(columns).filter(([, column]) => column.modes?.includes(mode) ?? true)
-  for (const [event, column] of some(shuffled(possible, seededRandom(seed, modeIndex)), 2)) {
-    test.concurrent(`every call survives ${event} (${mode})`, async ({ onTestFinished, skip }) => {
-      const {
-        waves,
-        defaults,
-        isEmpty = false,
-        emptiesCaches = false,
-        killsCaller,
-        needsSmallDisk,
-        tolerates = () => [],
-      } = column
-      const folder = mkdtempSync(join(tmpdir(), 'ringspun-test-'))
-      onTestFinished(() => rmSync(folder, { recursive: true, force: true, maxRetries: 20 }))
-      if (needsSmallDisk) onTestFinished(mountDisk(folder) ?? skip('this process cannot mount a disk'))
-      const options = { ...shape, ...defaults, dir: join(folder, 'data') }
-      const deployment = new Deployment(mode, {
-        options,
-        isEmpty,
-        emptiesCaches,
-        lockTtl: killsCaller ? 3_000 : 600_000,
-      })
-      onTestFinished(() => deployment.destroy())
+  for (const [modeIndex, mode] of modes.entries()) {
+    const possible = Object.entries(columns).filter(([, column]) => column.modes?.includes(mode) ?? true)
+    for (const [event, column] of shuffled(possible, seededRandom(seed, modeIndex)).slice(0, eventsPerMode)) {
+      test.concurrent(`every call survives ${event} (${mode})`, async ({ onTestFinished, skip }) => {
+        const {
+          waves,
+          defaults,
+          isEmpty = false,
+          emptiesCaches = false,
+          killsCaller,
+          needsSmallDisk,
+          tolerates = () => [],
+        } = column
+        const folder = mkdtempSync(join(tmpdir(), 'ringspun-test-'))
+        onTestFinished(() => rmSync(folder, { recursive: true, force: true, maxRetries: 20 }))
+        if (needsSmallDisk) onTestFinished(mountDisk(folder) ?? skip('this process cannot mount a disk'))
+        const options = { ...shape, ...defaults, dir: join(folder, 'data') }
+        const deployment = new Deployment(mode, {
+          options,
+          isEmpty,
+          emptiesCaches,
+          lockTtl: killsCaller ? 3_000 : 600_000,
+        })
+        onTestFinished(() => deployment.destroy())
 
-      const eventIndex = Object.keys(columns).indexOf(event)
-      const random = seededRandom(seed, eventIndex * modes.length + modeIndex)
-      const trial = new Trial(deployment, rowsFor(eventIndex, mode, column.modes), waves, tolerates, random)
-      await column.run(trial, deployment).catch((error: Error) => {
-        throw trial.faults.length === 0 ? error : new Error([error.message, ...trial.faults].join('\n'))
+        const eventIndex = Object.keys(columns).indexOf(event)
+        const random = seededRandom(seed, eventIndex * modes.length + modeIndex)
+        const trial = new Trial(deployment, rowsFor(eventIndex, mode, column.modes), waves, tolerates, random)
+        await column.run(trial, deployment).catch((error: Error) => {
+          throw trial.faults.length === 0 ? error : new Error([error.message, ...trial.faults].join('\n'))
+        })
+        expect(trial.faults.length, ['', ...trial.faults, ''].join('\n')).toBe(0)
+        for (const outage of trial.outages)
+          process.stderr.write(`${event} (${mode}), with slow nodes: ${outage}
+`)
       })
-      expect(trial.faults.length, ['', ...trial.faults, ''].join('\n')).toBe(0)
-      if (trial.outages.size > 0)
-        console.warn(
-          [`${event} (${mode}): some calls failed while nodes were slow`, ...trial.outages].join('\n'),
-        )
-    })
+    }
   }
 }

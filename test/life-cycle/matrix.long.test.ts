@@ -1,0 +1,5 @@
+// The whole life-cycle matrix (matrix.ts).
+
+import { defineMatrix } from './matrix.js'
+
+defineMatrix()
