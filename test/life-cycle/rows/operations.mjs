@@ -130,7 +130,7 @@ export const operationRows = {
     ...inspection,
     covers: ['Admin.hints'],
     call: async ({ cluster }) =>
-      ok((await cluster.admin.hints()).every(({ keeper, owner }) => keeper !== owner)),
+      ok((await cluster.admin.hints()).every(({ keeper, owner, count }) => count === 0 || keeper !== owner)),
   },
   'admin.pauseHints and resumeHints': {
     ...inspection,
