@@ -14,7 +14,8 @@ const term = 'actors/vnode/term.js'
 export const decidingBugs = [
   {
     name: 'before a decision the gateway reads one replica too few',
-    near: 96,
+    near: 100,
+    focus: { ...focus, kinds: ['isolate', 'cut', 'split', 'loss'], nodes: 3, seconds: 15 },
     file: 'actors/gateway/decided.js',
     of: 'responsesNeeded',
     plant:

@@ -49,7 +49,7 @@ export const placeBugs = [
       if (delivery !== undefined) delivery.isStale = isStale
     },
     found: ['a hint is gone before its owner has it', ...lost],
-    focus: { kinds: ['cut', 'isolate', 'away', 'tail'], nodes: 5 },
+    focus: { kinds: ['cut', 'isolate', 'tail', 'slow-disk', 'loss'], nodes: 5, style: 'hot', seconds: 10 },
   },
   {
     name: 'a fallback denies every hint',
@@ -139,7 +139,8 @@ export const placeBugs = [
   },
   {
     name: 'a node that has left is still catching up',
-    near: 35,
+    near: 37,
+    focus: { kinds: ['ring', 'process'], nodes: 5, style: 'register', seconds: 20 },
     file: 'actors/vnode/state.js',
     of: 'isCatchingUp',
     plant: () => (state) => !state.complete,

@@ -80,6 +80,7 @@ export const listBugs = [
   },
   {
     name: 'a list is ready before all rows were read',
+    near: 11,
     file: 'runtime/lists/list-maker.js',
     of: 'ListMaker.readPage',
     plant: () =>

@@ -43,7 +43,7 @@ export const recoveryBugs = [
   },
   {
     name: 'leaves count as explained although no key was compared',
-    near: 13,
+    near: 16,
     file: 'actors/vnode/sync/compare-recent.js',
     of: 'takeExplained',
     plant: (takeExplained) => (ring, run, own, theirs) =>
