@@ -39,7 +39,7 @@ export const placeBugs = [
   },
   {
     name: 'a hint is deleted although it was written again on its way',
-    near: 192,
+    near: 13,
     file: 'actors/hinted-handoff/hinted-handoff.js',
     of: 'storeHint',
     plant: (storeHint) => (state, envelope, message, turn) => {
@@ -109,7 +109,7 @@ export const placeBugs = [
   },
   {
     name: 'an answer of any actor on the receiver’s node counts as the receiver’s',
-    near: 105,
+    near: 133,
     file: 'actors/vnode/handoff/giver.js',
     of: 'isFromSuccessor',
     plant:
@@ -117,7 +117,13 @@ export const placeBugs = [
       (receiver, { from }) =>
         from.node === receiver,
     found: lost,
-    focus: { kinds: ['ring', 'away', 'kill', 'isolate'], style: 'register', copies: 1 },
+    focus: {
+      kinds: ['ring', 'ring', 'isolate', 'cut', 'away'],
+      style: 'register',
+      copies: 1,
+      nodes: 3,
+      seconds: 10,
+    },
   },
   {
     name: 'suspected nodes do not get a new ring',
