@@ -8,6 +8,7 @@ let cache
 let loads = 0
 let counter
 let finishLoad
+let loop
 const events = []
 const log = []
 const bucket = (name = 'default') => cluster.bucket(name)
@@ -42,6 +43,29 @@ const orders = {
   async open({ options, from }) {
     if (from !== undefined) process.chdir(from)
     cluster = await Cluster.open({ ...options, log: (level, text) => log.push(`${level} ${text}`) })
+  },
+  async setAccounts({ from, to, value }) {
+    const accounts = cluster.bucket('accounts', { exact: true })
+    const keys = Array.from({ length: to - from }, (_, at) => [accounts, `account ${from + at}`])
+    await insist(() => cluster.update(keys, () => keys.map(() => value), { timeout: 60_000 }), {
+      failures: {},
+    })
+  },
+  async startLoop() {
+    loop = cluster
+      .bucket('accounts', { exact: true })
+      .range({ limit: 1, timeout: 60_000 })
+      [Symbol.asyncIterator]()
+    await loop.next()
+  },
+  async finishLoop() {
+    const values = []
+    for await (const { value } of loop) values.push(value)
+    return values
+  },
+  async countSnapshots() {
+    await cluster.core.activity.refresh()
+    return cluster.core.activity.tables.snapshots().length
   },
   log: () => log,
   options: () => cluster.options,

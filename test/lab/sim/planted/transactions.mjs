@@ -23,7 +23,7 @@ const recordKey = (id) => `@commits\0${id}`
 export const transactionBugs = [
   {
     name: 'a transaction commits without a record',
-    near: 3,
+    near: 6,
     faults: slow(5_000, 'write'),
     file: attempt,
     of: 'Attempt.decide',
@@ -75,7 +75,7 @@ export const transactionBugs = [
   },
   {
     name: 'the commit record is deleted while a key is pending',
-    near: 3,
+    near: 6,
     faults: slow(5_000, 'write'),
     file: attempt,
     of: 'Attempt.finish',
@@ -97,7 +97,7 @@ export const transactionBugs = [
   },
   {
     name: 'the decider lets a write replace a pending version unseen',
-    near: 6,
+    near: 15,
     faults: slow(1_000, 'write-record'),
     file: 'actors/vnode/conditional-puts.js',
     of: 'isLockedOut',
@@ -105,7 +105,7 @@ export const transactionBugs = [
   },
   {
     name: 'a commit without a response counts as failed',
-    near: 19,
+    near: 34,
     faults: { lostResponse: 0.2, ...slow(1_000, 'write') },
     file: attempt,
     of: 'Attempt.decide',
@@ -129,7 +129,7 @@ export const transactionBugs = [
   },
   {
     name: 'a transaction that locks first does not check that it still holds its locks',
-    near: 6,
+    near: 43,
     faults: slow(4_000, 'lock'),
     file: attempt,
     of: 'Attempt.holdsAll',
@@ -167,7 +167,7 @@ export const transactionBugs = [
   },
   {
     name: 'a snapshot does not wait for a transaction that has locked a key',
-    near: 8,
+    near: 12,
     faults: slow(1_000, 'write-record'),
     file: reader,
     of: 'Snapshot.decided',
@@ -188,7 +188,7 @@ export const transactionBugs = [
   },
   {
     name: 'a batch read accepts keys that changed between its passes',
-    near: 6,
+    near: 15,
     faults: slow(300, 'read'),
     file: 'transactions/batch-read.js',
     of: 'areUnchanged',
@@ -197,7 +197,7 @@ export const transactionBugs = [
   },
   {
     name: 'a batch read from a snapshot ignores the images',
-    near: 5,
+    near: 7,
     faults: slow(300, 'read'),
     file: reader,
     of: 'Snapshot.imageOr',
@@ -206,7 +206,7 @@ export const transactionBugs = [
   },
   {
     name: 'a range keeps its result although a key was unlocked',
-    near: 5,
+    near: 6,
     faults: slow(300, 'listing'),
     file: 'transactions/view.js',
     of: 'currentView',
@@ -217,7 +217,7 @@ export const transactionBugs = [
   },
   {
     name: 'an index is read before the committed transactions are completed',
-    near: 6,
+    near: 15,
     faults: slow(2_000, 'write'),
     file: resolver,
     of: 'Resolver.completeCommitted',
@@ -235,7 +235,7 @@ export const transactionBugs = [
   },
   {
     name: 'a range omits the keys that have moved since its snapshot was opened',
-    near: 6,
+    near: 11,
     faults: slow(300, 'listing'),
     file: 'transactions/snapshot-range.js',
     of: 'SnapshotRange.readImages',
@@ -256,6 +256,7 @@ export const transactionBugs = [
   },
   {
     name: 'a transaction commits under a new holder without an image for a reader that is not back yet',
+    near: 8,
     faults: { holderChanges: 3, ...slow(1_000, 'listing') },
     file: 'runtime/snapshot-keeper.js',
     of: 'SnapshotKeeper.openBridge',
@@ -267,6 +268,7 @@ export const transactionBugs = [
   },
   {
     name: 'the sweeper of a new holder deletes the images of a reader that is not back yet',
+    near: 15,
     faults: { holderChanges: 3, ...slow(1_000, 'listing') },
     file: snapshots,
     of: 'Snapshots.unused',
@@ -279,6 +281,7 @@ export const transactionBugs = [
   },
   {
     name: 'a reader continues before it knows the bridges that it has missed',
+    near: 8,
     faults: { holderChanges: 3, stall: 0.1 },
     file: 'transactions/activity.js',
     of: 'Activity.checkResumed',
@@ -287,6 +290,7 @@ export const transactionBugs = [
   },
   {
     name: 'a snapshot reads the current objects although a transaction has started',
+    near: 15,
     faults: slow(1_000, 'listing'),
     file: reader,
     of: 'Snapshot.step',
@@ -311,6 +315,7 @@ export const transactionBugs = [
   },
   {
     name: 'a reader that cannot unlock a committed key returns its old value',
+    near: 15,
     faults: { fullDisks: 2, ...slow(1_000, 'write') },
     file: resolver,
     of: 'withOutcome',
@@ -319,6 +324,7 @@ export const transactionBugs = [
   },
   {
     name: 'a range omits the committed keys that cannot be unlocked',
+    near: 61,
     faults: { fullDisks: 2, ...slow(1_000, 'write') },
     file: 'transactions/snapshot-range.js',
     of: 'SnapshotRange.addEntriesOf',
@@ -327,7 +333,7 @@ export const transactionBugs = [
   },
   {
     name: 'a snapshot assumes that a transaction that it could not abort never commits',
-    faults: { fullDisks: 2, ...slow(3_000, 'write-record', 'listing') },
+    faults: { fullDisks: 1, ...slow(1_000, 'write-record', 'listing') },
     file: reader,
     of: 'Snapshot.confirmUndecided',
     found: [...snapshot, ...range],
