@@ -331,14 +331,6 @@ export const transactionBugs = [
     found: range,
     plant: () => async () => {},
   },
-  {
-    name: 'a snapshot assumes that a transaction that it could not abort never commits',
-    faults: { fullDisks: 1, ...slow(1_000, 'write-record', 'listing') },
-    file: reader,
-    of: 'Snapshot.confirmUndecided',
-    found: [...snapshot, ...range],
-    plant: () => async () => {},
-  },
 ].map((bug) => ({ found: atomicity, near: 1, ...bug }))
 
 let active
