@@ -98,7 +98,7 @@ describe('the exports', () => {
       bullmq: 'bullmq connection',
       testing: 'clock',
       sim: 'simulate',
-      load: 'runByTurns runLoad',
+      load: 'runByTurns runLoad searchRate',
       monitor: 'metricsOf monitorCluster',
     }
     const load = createRequire(join(root, 'package.json'))
