@@ -89,7 +89,7 @@ async function runOperations(cluster) {
   assert.equal(Number(result), 1)
 
   await untilStored('cache', () => cluster.cache('kept', { keep: 'restart' }).set('k', 1))
-  assert.equal(stored('buckets.json')['@cache:kept'].durability, 'os')
+  assert.equal(stored('buckets.json')['@cache:kept'].durability, 'disk')
   assert.deepEqual(stored('ringspun.json').needs.toSorted(), ['exact', 'generations', 'home', 'types'])
 }
 
