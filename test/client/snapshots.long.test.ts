@@ -49,6 +49,28 @@ it('reads of a quiet bucket resolve no locks, and its counts and key lists read 
   expect(resolved).not.toHaveBeenCalled()
 })
 
+it('counts and key lists omit the deleted keys in a merged page while a transaction is in flight', async () => {
+  const cluster = await openSmall()
+  const { bank } = await bankOf(cluster)
+  // Only partitions with a live key are read, so there are enough deleted keys to fill them all.
+  for (const key of ['f', ...Array.from({ length: 64 }, (_, at) => `f${at}`)]) {
+    await bank.put(key, 0, patient)
+    await bank.delete(key, patient)
+  }
+  const { requests, activity } = cluster.core
+  const send = requests.send.bind(requests)
+  // With `since`, the gateway merges the pages of the replicas, as it does when they differ.
+  spyOn(requests, 'send').mockImplementation((message, ...rest) =>
+    send(message.form === 'objects' ? { ...message, since: 0 } : message, ...rest),
+  )
+  activity.enter('bank')
+  expect(await bank.count(patient)).toBe(5)
+  expect(await bank.count({ ...patient, prefix: 'f' })).toBe(0)
+  expect((await bank.scan({ ...patient, values: false })).entries).toHaveLength(5)
+  expect((await bank.scan(patient)).entries).toHaveLength(5)
+  expect(await all(bank.keys(patient))).toHaveLength(5)
+})
+
 it('200 loops and a backup run side by side, and cost the transactions of other buckets no image', async () => {
   const cluster = await openSmall({ dir: temporary() })
   const [{ bank, setAll }, other] = [await bankOf(cluster), await bankOf(cluster, 'other')]

@@ -56,12 +56,14 @@ export async function visibleRows(
   )
   return rows.flatMap(({ key }, at) => {
     const object = objects[at]
-    return object !== undefined && isLive(valueIn(object), wall()) ? { key, object } : []
+    return object === undefined ? [] : { key, object }
   })
 }
 
-/** Builds the page that a node would have sent for these live rows. */
-export function pageOf(rows: readonly Row[], form: PageForm, next: string | undefined): ScanAnswered {
+/** Builds the page that a node would have sent. Like a merged page, the rows may include dead objects. */
+export function pageOf(visible: readonly Row[], form: PageForm, next: string | undefined): ScanAnswered {
+  const at = wall()
+  const rows = visible.filter(({ object }) => isLive(valueIn(object), at))
   const keys = listOf(form === 'keys' ? rows.map(({ key }) => key.slice(key.indexOf('\0') + 1)) : [])
   return { type: 'scan-answered', rows: form === 'objects' ? rows : [], keys, count: rows.length, next }
 }
