@@ -200,10 +200,21 @@ function endPeer(state: VnodeState, walk: PeerWalk, turn: Turn): void {
   if (walk.peers.length > 0) continueWalk(state, walk, turn)
 }
 
+/** A corrupt store is replaced only after the other nodes have caught up, so they cannot wait for that. */
+function maySkipCorruptPeer(state: VnodeState, walk: PeerWalk, turn: Turn): boolean {
+  return !walk.waitsForFailed || (walk === state.catchingUp && turn.log !== 'failed')
+}
+
+/** If the peer stays unable to read its page, the walk continues with syncs, which can give up on a peer. */
+export function pageFailed(state: VnodeState, walk: PeerWalk, code: ErrorCode, turn: Turn): void {
+  const isPeerCorrupt = code === 'unreadable' && maySkipCorruptPeer(state, walk, turn)
+  if (isPeerCorrupt && ++walk.corruptTries >= corruptTriesMax) walk.copiesPages = false
+  retryPeer(state, walk, turn)
+}
+
 /** Handles the end of the sync with the current peer. */
 export function peerSynced(state: VnodeState, walk: PeerWalk, { report, failure }: Synced, turn: Turn): void {
-  // A corrupt store is replaced only after the other nodes have caught up, so they cannot wait for that.
-  const isPeerCorrupt = failure === 'unreadable' && !walk.waitsForFailed
+  const isPeerCorrupt = failure === 'unreadable' && maySkipCorruptPeer(state, walk, turn)
   if (failure !== undefined && !isPeerCorrupt) return retryPeer(state, walk, turn)
   const hasUnread = isPeerCorrupt || report.unread > 0
   // An object that the peer cannot read may be the only copy, and may become readable later.
