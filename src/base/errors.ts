@@ -73,6 +73,7 @@ export const errorTable = {
   'condition-failed': refused(
     "read the key and decide again: it already has a value ('absent', NX), has no value ('present', XX), has changed ('unchanged'), or the result would be outside `min` and `max`",
   ),
+  'bucket-dropped': refused('call `cluster.bucket()` again, with its options, to create the bucket anew'),
   'lock-timeout': refused('retry later, or raise the `timeout`: another owner holds the lock'),
   unavailable: refused(
     'wait until enough replicas are up, free space if a disk is full, or use a smaller quorum; if the home is unreachable, check its server',

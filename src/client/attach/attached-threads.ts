@@ -7,16 +7,15 @@
 import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import { sleep } from '../../base/retry.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
 import { type Ring, ringToJson } from '../../core/ring/ring.js'
 import { HolderRelay } from '../../runtime/relay/holder-relay.js'
 import { isForRelay } from '../../runtime/relay/messages.js'
-import { now, threadClock } from '../../runtime/threads/clock.js'
 import { Ringer } from '../../runtime/threads/doorbell.js'
 import type { Leases } from '../../runtime/threads/leases.js'
 import type { Machine } from '../../runtime/threads/machine.js'
+import { pollUntil } from '../../runtime/threads/poll-until.js'
 import { type MessagePort, offer, ownThreadId } from '../../runtime/threads/rendezvous.js'
 import { addClient, type SharedState, wireBetween } from '../../runtime/threads/shared-state.js'
 import type { ClusterHandle } from '../api.js'
@@ -25,6 +24,7 @@ import { memoryUse } from '../bucket-memory.js'
 import type { Buckets } from '../buckets.js'
 import type { ClusterCore } from '../core.js'
 import type { HomeState } from '../home/home-link.js'
+import { settleMsMax } from '../operator/bucket-changes.js'
 import type { ClusterSettings } from '../options.js'
 import type { Housekeeping } from '../transactions/housekeeping.js'
 import {
@@ -40,6 +40,8 @@ import {
 import type { NotStored } from './unstored-buckets.js'
 
 interface Attached {
+  /** The `bucket-state` messages that the thread has yet to confirm. */
+  readonly unconfirmed: Set<number>
   readonly generation: number
   readonly port: AttachPort
   /** The object buffers that the thread has been sent, by node. */
@@ -64,7 +66,6 @@ export interface AttachedThreadsOptions {
 }
 
 const firstThread = 1 + limits.nodesMax
-const closePollMs: Millis = 5
 
 export class AttachedThreads {
   private readonly options: AttachedThreadsOptions
@@ -74,6 +75,7 @@ export class AttachedThreads {
   private withdraw: (() => void) | undefined
   /** Rings the nodes' doorbells on behalf of all relays. */
   private ringer: Ringer | undefined
+  private lastAnnouncement = 0
 
   constructor(options: AttachedThreadsOptions) {
     this.options = options
@@ -113,7 +115,7 @@ export class AttachedThreads {
       return undefined
     }
     const generation = machine.status.startIncarnation(thread)
-    const client: Attached = { generation, port, memories: [], relay: undefined }
+    const client: Attached = { generation, port, memories: [], relay: undefined, unconfirmed: new Set() }
     this.attached.set(thread, client)
     port.on('close', () => this.detach(thread, client))
     port.on('message', (message: FromAttached) => {
@@ -121,6 +123,7 @@ export class AttachedThreads {
       if (isForRelay(message)) client.relay?.receive(message)
       // The port also carries the switchboard's messages (runtime/threads/port-router.ts).
       else if (message.type === 'ask') void this.respond(thread, port, message.call, message.wanted)
+      else if (message.type === 'bucket-confirmed') client.unconfirmed.delete(message.call)
     })
     addClient(shared, thread)
     if (isRelayed) client.relay = this.relayTo(thread, client)
@@ -187,6 +190,8 @@ export class AttachedThreads {
       ring: ringToJson(ring()),
       nodes: view(),
       buckets: buckets.allGiven(),
+      frozen: [...buckets.frozen],
+      dropped: [...buckets.dropped],
       wires: relay === undefined ? wires.filter(({ other }) => other !== 0) : [],
       memories: relay === undefined ? memories : [],
       shared: relay === undefined ? tables : undefined,
@@ -211,7 +216,7 @@ export class AttachedThreads {
 
   private execute(thread: NodeId, wanted: OwnerRequest): unknown {
     const { core, admin } = this.options
-    if (wanted.type === 'set-bucket') return this.storeBucket(wanted.bucket)
+    if (wanted.type === 'set-bucket') return this.storeBucket(wanted.bucket, wanted.isWritten)
     if (wanted.type === 'clear') return core.beginGeneration(wanted.bucket)
     if (wanted.type === 'declare-types') return core.declareTypes()
     if (wanted.type === 'declare-transactional') return core.declareTransactional(wanted.bucket)
@@ -219,16 +224,18 @@ export class AttachedThreads {
       return this.options.housekeeping.keeper.resume(thread, wanted.pid, wanted.request)
     if (wanted.type === 'admin') {
       const { call } = wanted
+      if ('bucket' in call) return admin()[call.method](call.bucket)
       return 'owner' in call ? admin()[call.method](call.owner) : admin()[call.method]()
     }
     if (core.home === undefined) throw new Error('the cluster has no home')
     return wanted.type === 'carry' ? core.home.carried(wanted.key) : core.home.refresh(wanted.key)
   }
 
-  private storeBucket([name, given]: GivenBucket): NotStored | undefined {
+  private storeBucket([name, given]: GivenBucket, isWritten: boolean): NotStored | undefined {
     const { buckets } = this.options
     try {
       buckets.set(name, given)
+      if (isWritten) buckets.record(name)
       return undefined
     } catch (error) {
       return { ...plainFailure(error), stored: buckets.givenOf(name) }
@@ -281,6 +288,21 @@ export class AttachedThreads {
     for (const { port } of this.attached.values()) send(port, { type: 'bucket', bucket })
   }
 
+  /** Resolves to whether every thread has confirmed the state of the bucket, or has detached, in time. */
+  async announceBucket(bucket: string): Promise<boolean> {
+    const { frozen, dropped } = this.options.buckets
+    const state = frozen.has(bucket) ? 'frozen' : dropped.has(bucket) ? 'dropped' : 'open'
+    const call = ++this.lastAnnouncement
+    for (const { port, relay, unconfirmed } of this.attached.values()) {
+      unconfirmed.add(call)
+      relay?.sendChanges()
+      send(port, { type: 'bucket-state', bucket, state, call })
+    }
+    const isConfirmed = () => ![...this.attached.values()].some(({ unconfirmed }) => unconfirmed.has(call))
+    await pollUntil(isConfirmed, settleMsMax)
+    return isConfirmed()
+  }
+
   broadcastHome(news: HomeState): void {
     for (const { port } of this.attached.values()) send(port, { type: 'home-news', news })
   }
@@ -292,8 +314,7 @@ export class AttachedThreads {
   async close(msMax: Millis, lost?: string): Promise<void> {
     this.withdraw?.()
     for (const { port } of this.attached.values()) send(port, { type: 'closing', lost })
-    const until = now() + msMax
-    while (this.attached.size > 0 && now() < until) await sleep(threadClock, closePollMs)
+    await pollUntil(() => this.attached.size === 0, msMax)
     for (const [thread, client] of [...this.attached]) {
       this.detach(thread, client)
       client.port.close()

@@ -80,6 +80,9 @@ export interface Welcome {
   readonly ring: RingJson
   readonly nodes: NodesChanged | undefined
   readonly buckets: readonly GivenBucket[]
+  /** The buckets that accept no writes (client/write-gate.ts). */
+  readonly frozen: readonly string[]
+  readonly dropped: readonly string[]
   readonly wires: readonly Wire[]
   readonly memories: readonly (SharedArrayBuffer | undefined)[]
   readonly shared: Omit<SharedState, 'mailboxes' | 'memories' | 'partitions'> | undefined
@@ -92,11 +95,12 @@ export interface Welcome {
 export type AdminCall =
   | { readonly method: 'flush' | 'hints' }
   | { readonly method: 'pauseHints' | 'resumeHints' | 'dropHints'; readonly owner: NodeId }
+  | { readonly method: 'makeExact' | 'dropBucket'; readonly bucket: string }
 
 /** An operation that only the owning thread can perform, and that attached threads ask it for. */
 export type OwnerRequest =
-  /** The result is undefined, or a `NotStored`. */
-  | { readonly type: 'set-bucket'; readonly bucket: GivenBucket }
+  /** The result is undefined, or a `NotStored`. With `isWritten`, even no properties are recorded. */
+  | { readonly type: 'set-bucket'; readonly bucket: GivenBucket; readonly isWritten: boolean }
   /**
    * Clears a bucket by starting a new generation. The result is false if that is not possible, and nothing
    * has changed.
@@ -113,6 +117,14 @@ export type OwnerRequest =
    */
   | { readonly type: 'carry' | 'refresh'; readonly key: HomedKey }
 
+/** A step of a conversion or a drop (operator/bucket-changes.ts). The response is `bucket-confirmed`. */
+export interface BucketState {
+  readonly type: 'bucket-state'
+  readonly bucket: string
+  readonly state: 'frozen' | 'open' | 'dropped'
+  readonly call: number
+}
+
 /** Messages from the owning thread to an attached thread. */
 export type ToAttached =
   | Welcome
@@ -126,6 +138,7 @@ export type ToAttached =
   | { readonly type: 'ring'; readonly ring: RingJson }
   | { readonly type: 'wire'; readonly wire: Wire }
   | { readonly type: 'bucket'; readonly bucket: GivenBucket }
+  | BucketState
   /** The response to `ask`. `failure` is set if the call failed. */
   | {
       readonly type: 'answered'
@@ -144,4 +157,5 @@ export type ToAttached =
 /** Messages from an attached thread to the owning thread. */
 export type FromAttached =
   | { readonly type: 'ask'; readonly call: number; readonly wanted: OwnerRequest }
+  | { readonly type: 'bucket-confirmed'; readonly call: number }
   | RelayToHolder

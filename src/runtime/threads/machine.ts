@@ -232,7 +232,7 @@ export class Machine {
       antiEntropyEveryMs: options.antiEntropyEveryMs,
       reapAfterMs: options.reapAfterMs,
       experiment: options.experiment,
-      findsModes: options.findsModes(),
+      findsBuckets: options.findsBuckets(),
     }
   }
 

@@ -44,6 +44,6 @@ export interface NodeTask {
   readonly gossipEveryMs: Millis
   readonly antiEntropyEveryMs: Millis
   readonly reapAfterMs: Millis
-  readonly findsModes: boolean
+  readonly findsBuckets: 'modes' | 'names' | undefined
   readonly experiment: Experiment | undefined
 }
