@@ -52,6 +52,7 @@ async function exercise() {
   const below = (limit) => randomBelow(random, limit)
   const cluster = await Cluster.open(options)
   const bucket = cluster.bucket('rows', properties)
+  lines.push('opened')
   let written = 0
   const get = async ([key, value] = rows[below(rows.length)]) =>
     assert.ok((await bucket.get(key)).value?.text === value.text, `${key} has a wrong value`)
@@ -85,11 +86,14 @@ async function exercise() {
   await Promise.all(clients)
   for (const request of [list, range, count]) await retrying(request)
   for (const row of rows) await retrying(() => get(row))
+  lines.push('closing')
   await cluster.close()
+  lines.push('closed')
   say(JSON.stringify({ written, isDetected: lines.some((line) => /corrupt|was acknowledged/.test(line)) }))
 }
 
-process.on('uncaughtExceptionMonitor', () =>
-  console.error(lines.slice(-12).map((line) => line.slice(0, 200))),
-)
+const printLog = () => console.error(lines.slice(-12).map((line) => line.slice(0, 200)))
+process.on('uncaughtExceptionMonitor', printLog)
+// If the process hangs, its log shows where.
+setTimeout(printLog, 25_000).unref()
 await (seed === undefined ? fill() : exercise())
