@@ -175,7 +175,7 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
   const overrides = overridesOf(given)
   // The directory remembers the options that it is opened with, so a dry run only assumes them.
   const isDryRun = given['dry-run'] === true
-  const cluster = await openShared({
+  const options = {
     // A running holder may exit at any moment, so the application's options are always passed.
     ...applicationOptions(dir, copies, isDryRun ? {} : overrides),
     dir,
@@ -183,7 +183,12 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
     log: logToStandardError,
     ...(given['home'] !== undefined && { home: String(given['home']) }),
     ...(copies !== undefined && { n: copies }),
+  }
+  const cluster = await openShared(options, false).catch((error: RingspunError) => {
+    if (error.code !== 'holder-version') throw error
   })
+  // A holder of any release accepts commands.
+  if (cluster === undefined) return openServer(holder)
   let operator: DataConnection | undefined
   return {
     frames: (bucket) => backupOf(cluster, bucket),

@@ -31,7 +31,7 @@ import type { BucketProperties, Cluster as ClusterApi, ClusterHandle, RequestOpt
 import type { Faults } from './api-operator.js'
 import type { ClusterStatus, Comparison, StatusOptions } from './api-reports.js'
 import { AttachedThreads } from './attach/attached-threads.js'
-import type { AttachPort } from './attach/handle.js'
+import type { AttachPort, Route } from './attach/handle.js'
 import { ClusterBucket } from './bucket/bucket.js'
 import { countExpiring, type KeyCount } from './bucket/count.js'
 import { ValueReads } from './bucket/read-object.js'
@@ -481,12 +481,9 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     return this.attached.handle()
   }
 
-  /**
-   * Attaches the process at the other end of this port. `isRelayed` is true if it cannot map this process's
-   * memory.
-   */
-  attachProcess(port: AttachPort, isRelayed: boolean): void {
-    this.attached.attach(port, isRelayed)
+  /** Attaches the process at the other end of this port. */
+  attachProcess(port: AttachPort, route: Route): void {
+    this.attached.attach(port, route)
   }
 
   close(): Promise<void> {

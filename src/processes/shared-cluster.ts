@@ -24,7 +24,7 @@ export interface HandleOwner {
   /** Registers a cache to be reopened whenever a new holder takes over. */
   cacheOpened(cache: ReopenedCache, handle: SharedCluster): void
   /** Resolves when `drain` has or, for the last handle, when the thread has detached. */
-  removeHandle(handle: SharedCluster, drain: () => Promise<void>): Promise<void>
+  removeHandle(handle: SharedCluster, drain: () => Promise<unknown>): Promise<unknown>
   /** Options with which another thread opens the same cluster. They can be cloned. */
   optionsForThread(): SharedClusterOptions
 }

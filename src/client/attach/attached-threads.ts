@@ -18,6 +18,7 @@ import type { Machine } from '../../runtime/threads/machine.js'
 import { pollUntil } from '../../runtime/threads/poll-until.js'
 import { type MessagePort, offer, ownThreadId } from '../../runtime/threads/rendezvous.js'
 import { addClient, type SharedState, wireBetween } from '../../runtime/threads/shared-state.js'
+import { version } from '../../version.js'
 import type { ClusterHandle } from '../api.js'
 import type { Admin } from '../api-operator.js'
 import { memoryUse } from '../bucket-memory.js'
@@ -26,6 +27,7 @@ import type { ClusterCore } from '../core.js'
 import type { HomeState } from '../home/home-link.js'
 import { settleMsMax } from '../operator/bucket-changes.js'
 import type { ClusterSettings } from '../options.js'
+import { bucketShape } from '../options.js'
 import type { Housekeeping } from '../transactions/housekeeping.js'
 import {
   type AttachPort,
@@ -34,6 +36,7 @@ import {
   type GivenBucket,
   makeHandle,
   type OwnerRequest,
+  type Route,
   type ToAttached,
   type Welcome,
 } from './handle.js'
@@ -97,9 +100,9 @@ export class AttachedThreads {
 
   /**
    * Attaches the thread at the other end of the port, and returns its thread number, or undefined if too many
-   * threads are attached. `isRelayed` is true if the thread cannot map the cluster's memory.
+   * threads are attached.
    */
-  attach(port: AttachPort, isRelayed = false): NodeId | undefined {
+  attach(port: AttachPort, route: Route = 'memory'): NodeId | undefined {
     const { shared, machine } = this.options
     const thread = this.freeThread()
     if (thread === undefined) {
@@ -126,16 +129,18 @@ export class AttachedThreads {
       else if (message.type === 'bucket-confirmed') client.unconfirmed.delete(message.call)
     })
     addClient(shared, thread)
-    if (isRelayed) client.relay = this.relayTo(thread, client)
+    if (route !== 'memory') client.relay = this.relayTo(thread, client, route === 'portable')
     void Promise.all(machine.introduce(thread))
     this.welcome(thread, client)
     return thread
   }
 
-  private relayTo(thread: NodeId, client: Attached): HolderRelay {
+  private relayTo(thread: NodeId, client: Attached, isPortable: boolean): HolderRelay {
     const { shared, machine, buckets, ring } = this.options
     this.ringer ??= new Ringer(shared.bells, machine.switchboard)
     return new HolderRelay({
+      isPortable,
+      messageBytesMax: this.options.messageBytesMax,
       shared,
       status: machine.status,
       thread,
@@ -224,9 +229,11 @@ export class AttachedThreads {
       return this.options.housekeeping.keeper.resume(thread, wanted.pid, wanted.request)
     if (wanted.type === 'admin') {
       const { call } = wanted
+      if (!(call.method in admin())) throw unknownFeature(`admin.${call.method}`)
       if ('bucket' in call) return admin()[call.method](call.bucket)
       return 'owner' in call ? admin()[call.method](call.owner) : admin()[call.method]()
     }
+    if (!['carry', 'refresh'].includes(wanted.type)) throw unknownFeature(`the request '${wanted.type}'`)
     if (core.home === undefined) throw new Error('the cluster has no home')
     return wanted.type === 'carry' ? core.home.carried(wanted.key) : core.home.refresh(wanted.key)
   }
@@ -234,6 +241,8 @@ export class AttachedThreads {
   private storeBucket([name, given]: GivenBucket, isWritten: boolean): NotStored | undefined {
     const { buckets } = this.options
     try {
+      const unknown = Object.keys(given).find((option) => !(option in bucketShape))
+      if (unknown !== undefined) throw unknownFeature(`the bucket option ${unknown}`)
       buckets.set(name, given)
       if (isWritten) buckets.record(name)
       return undefined
@@ -289,7 +298,7 @@ export class AttachedThreads {
   }
 
   /** Resolves to whether every thread has confirmed the state of the bucket, or has detached, in time. */
-  async announceBucket(bucket: string): Promise<boolean> {
+  announceBucket(bucket: string): Promise<boolean> {
     const { frozen, dropped } = this.options.buckets
     const state = frozen.has(bucket) ? 'frozen' : dropped.has(bucket) ? 'dropped' : 'open'
     const call = ++this.lastAnnouncement
@@ -299,8 +308,7 @@ export class AttachedThreads {
       send(port, { type: 'bucket-state', bucket, state, call })
     }
     const isConfirmed = () => ![...this.attached.values()].some(({ unconfirmed }) => unconfirmed.has(call))
-    await pollUntil(isConfirmed, settleMsMax)
-    return isConfirmed()
+    return pollUntil(isConfirmed, settleMsMax)
   }
 
   broadcastHome(news: HomeState): void {
@@ -331,4 +339,13 @@ function plainFailure(error: unknown): Failure {
 
 function send(port: AttachPort, message: ToAttached): void {
   port.postMessage(message)
+}
+
+/** The error for a process of a later release. */
+function unknownFeature(what: string): RingspunError {
+  return new RingspunError(
+    'holder-version',
+    `the holder process runs ringspun ${version}, which lacks ${what}`,
+    { version },
+  )
 }

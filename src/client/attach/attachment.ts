@@ -56,6 +56,8 @@ export interface AttachmentOptions {
    * owning thread closed the cluster or exited.
    */
   readonly closed: (attachment: Attachment) => void
+  /** Called when the holder process asks to be replaced. */
+  readonly takeOver?: () => void
 }
 
 /** A call to the owning thread that is waiting for its response. */
@@ -457,6 +459,7 @@ export function attachOver(port: AttachPort, options: AttachmentOptions): Promis
     let attachment: Attachment | undefined
     port.on('message', (message: ToAttached) => {
       if (message.type === 'closing' && attachment !== undefined) options.closing(attachment, message.lost)
+      else if (message.type === 'take-over') options.takeOver?.()
       else if (attachment !== undefined) attachment.receive(message)
       else if (message.type === 'welcome') {
         try {

@@ -9,18 +9,12 @@ import type { HomedKey } from '../../replication/home.js'
 import type { RelayStart, RelayToClient, RelayToHolder } from '../../runtime/relay/messages.js'
 import type { SharedState, Wire } from '../../runtime/threads/shared-state.js'
 import type { Resumption } from '../../transactions/activity.js'
-import { version } from '../../version.js'
+import { memoryFormat as format, version } from '../../version.js'
 import type { BucketProperties, ClusterHandle } from '../api.js'
 import type { Secret } from '../bucket/results.js'
 import type { HomeState } from '../home/home-link.js'
 import { describe } from '../keys.js'
 import type { ClusterSettings } from '../options.js'
-
-/**
- * The format version of the handle and of the shared memory. A thread or process with a different format must
- * not attach.
- */
-export const format = 7
 
 /**
  * The channel between an attached thread and the owning thread: a MessagePort, or a socket to another
@@ -32,6 +26,9 @@ export interface AttachPort {
   postMessage(message: unknown): void
   close(): void
 }
+
+/** How a process reaches the nodes: through their memory, or through a relay (runtime/relay). */
+export type Route = 'memory' | 'mirrored' | 'portable'
 
 export function makeHandle(thread: number, name: string): ClusterHandle {
   return { kind: 'ringspun-cluster', format, version, process: process.pid, thread, name }
@@ -150,6 +147,8 @@ export type ToAttached =
   | { readonly type: 'home-news'; readonly news: HomeState }
   /** `lost` is set if the data directory is gone. Requests then fail with this reason. */
   | { readonly type: 'closing'; readonly lost?: string | undefined }
+  /** Asks a process to replace the holder with one of its own release (processes/succession.ts). */
+  | { readonly type: 'take-over' }
   /** A log line from the owning thread, for an attached process. */
   | { readonly type: 'log'; readonly level: LogLevel; readonly text: string }
   | RelayToClient

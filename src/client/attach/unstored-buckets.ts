@@ -181,7 +181,8 @@ export class UnstoredBuckets {
     const bucket = this.unstored.get(name)
     const failure = bucket?.failure
     if (bucket === undefined || failure === undefined) return
-    if (failure.code === 'storage-unavailable' || bucket.isInFlight) return
+    if (failure.code === 'storage-unavailable' || failure.code === 'holder-version' || bucket.isInFlight)
+      return
     bucket.failure = undefined
     this.revert(name, bucket, failure, bucket.changes.slice(1))
     this.storeNext(name, bucket)

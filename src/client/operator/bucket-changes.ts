@@ -100,18 +100,18 @@ export class BucketChanges {
     const { core, nodes, hasHints } = this.ports
     const isSettled = () => {
       core.requests.check(undefined)
-      return nodes().every(({ node, state, complete }) => state === 'up' && complete && !hasHints(node))
+      return nodes().every(
+        ({ node, state, complete }) => (state === 'up' || state === 'slow') && complete && !hasHints(node),
+      )
     }
-    await pollUntil(isSettled, settleMsMax)
-    if (!isSettled()) throw unchanged(name, 'a node is down, is out of space, or has writes to deliver')
+    if (!(await pollUntil(isSettled, settleMsMax)))
+      throw unchanged(name, 'a node is down, is out of space, or has writes to deliver')
   }
 }
 
 /** Resolves to whether this thread's writes to a frozen bucket have ended in time. */
-export async function writesEnded({ requests }: ClusterCore, name: string): Promise<boolean> {
-  const haveEnded = requests.writesTo(name)
-  await pollUntil(haveEnded, settleMsMax)
-  return haveEnded()
+export function writesEnded({ requests }: ClusterCore, name: string): Promise<boolean> {
+  return pollUntil(requests.writesTo(name), settleMsMax)
 }
 
 function unchanged(bucket: string, why: string): RingspunError {

@@ -16,6 +16,8 @@ export interface Experiment {
 }
 
 export interface NodeTask {
+  /** The release of the owning thread. */
+  readonly release: string
   readonly node: NodeId
   readonly generation: number
   readonly shared: SharedState

@@ -18,7 +18,7 @@ const bucketChange = {
   isPinned: true,
   prepare: ({ cluster, key, waits }) =>
     cluster
-      .bucket(key, { conflicts: 'last-write-wins', durability: 'disk', dw: 1, ttl: 0 })
+      .bucket(key, { conflicts: 'last-write-wins', durability: 'disk', n: 3, r: 2, w: 2, dw: 2, ttl: 0 })
       .put('a', 1, waits),
   async state({ cluster, key, waits }) {
     const found = cluster.buckets().find(({ name }) => name === key)
