@@ -6,7 +6,8 @@
 // option that belongs to an attachment.
 
 import { realpathSync, statSync } from 'node:fs'
-import { release } from '../version.js'
+import { format } from '../client/attach/handle.js'
+import { version } from '../version.js'
 import { HolderLink, type Opening } from './holder-link.js'
 import type { SharedCluster } from './shared-cluster.js'
 
@@ -16,7 +17,7 @@ interface KnownLink {
   readonly started: Promise<unknown>
 }
 
-const tableKey = Symbol.for(`ringspun.links ${release}`)
+const tableKey = Symbol.for(`ringspun.links ${version} ${format}`)
 
 export async function openHandle(opening: Opening): Promise<SharedCluster> {
   const global = globalThis as { [tableKey]?: Map<string, KnownLink> }

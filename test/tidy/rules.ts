@@ -10,7 +10,6 @@ export const layers = [
   'src/base/system',
   'src/base',
   'src/program.ts',
-  'src/installation.ts',
   'src/core/ring',
   'src/core/crdt',
   'src/core/versions',
@@ -162,7 +161,7 @@ export const guardedModules: Readonly<Record<string, readonly Layer[]>> = {
   'fs-native-extensions': ['src/storage'],
   // src/storage/buffer reads the kernel's settings for huge pages.
   'node:fs': [
-    'src/installation.ts',
+    'src/program.ts',
     'src/base/system',
     'src/storage/buffer',
     'src/storage',

@@ -5,10 +5,9 @@ import { createRequire } from 'node:module'
 
 /**
  * Loads a package. The result is `unknown`, because the package either has no types or the caller supplies
- * them. With `from`, the package is resolved as that file would resolve it.
+ * them.
  */
-export function loadPackage(name: 'koffi' | 'piscina' | 'fs-native-extensions', from?: string): unknown {
-  if (from !== undefined) return createRequire(from)(name)
+export function loadPackage(name: 'koffi' | 'piscina' | 'fs-native-extensions'): unknown {
   const load = createRequire(import.meta.url)
   if (name === 'koffi') return load('koffi')
   if (name === 'piscina') return load('piscina')

@@ -74,9 +74,7 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
   async setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties> {
     checkBucketName(name)
     this.core.requests.check(undefined)
-    const checked = checkBucketOptions(properties)
-    this.leftovers?.noteOptions(name, checked)
-    await this.attachment.setProperties(name, checked)
+    await this.attachment.setProperties(name, checkBucketOptions(properties))
     return this.buckets_.get(name)
   }
 

@@ -16,8 +16,6 @@ export interface Experiment {
 }
 
 export interface NodeTask {
-  /** The release of the owning thread. */
-  readonly release: string
   readonly node: NodeId
   readonly generation: number
   readonly shared: SharedState
@@ -46,6 +44,6 @@ export interface NodeTask {
   readonly gossipEveryMs: Millis
   readonly antiEntropyEveryMs: Millis
   readonly reapAfterMs: Millis
-  readonly findsBuckets: 'modes' | 'names' | undefined
+  readonly findsModes: boolean
   readonly experiment: Experiment | undefined
 }

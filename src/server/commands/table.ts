@@ -139,8 +139,7 @@ export function commandTable(): CommandTable {
  * clients.
  */
 export function operatorTable(): CommandTable {
-  const bucketCommand = ringspunCommands.filter(({ name }) => name === 'rs.bucket')
-  return tableOf([connectionCommands, adminCommands, inspectCommands, bucketCommand])
+  return tableOf([connectionCommands, adminCommands, inspectCommands])
 }
 
 function tableOf(chosen: typeof families): CommandTable {
