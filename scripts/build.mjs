@@ -45,11 +45,10 @@ const packages = Object.keys({ ...dependencies, ...optionalDependencies, ...peer
 )
 
 const dist = pathToFileURL(`${root}/dist/`).href
-/**
- * Modules that stay outside the bundles: two that few programs load, and one whose errors the command line
- * recognizes by class.
- */
-const apart = ['client/home/create-replicator.js', 'monitor/http-server.js', 'cli/arguments.js']
+/** The modules that few programs load. */
+const lazy = ['client/home/create-replicator.js', 'monitor/http-server.js']
+/** They stay outside the bundles, as does the one whose errors the command line recognizes by class. */
+const apart = [...lazy, 'cli/arguments.js']
 const modulesApart = {
   name: 'modules-apart',
   resolveId(id, importer) {
@@ -136,5 +135,31 @@ await page.write({ file: `${root}/dist/monitor/page/page.js`, format: 'esm', min
 await page.close()
 for (const name of ['index.html', 'page.css'])
   cpSync(`${root}/src/monitor/page/${name}`, `${root}/dist/monitor/page/${name}`)
+
+// The files of the private copy (src/installation.ts).
+const graph = await rolldown({
+  input: lazy.map((name) => `${root}/dist/${name}`),
+  platform: 'node',
+  external: packages,
+})
+await graph.generate()
+const modules = (await graph.watchFiles).map((path) => pathToFileURL(path).href.slice(dist.length))
+await graph.close()
+const files = [
+  '../package.json',
+  ...['node', 'node-rest', 'holder', 'holder-rest', 'operator'].map((name) => `${name}.cjs`),
+  ...['page/index.html', 'page/page.css', 'page/page.js', 'charts/charts.js'].map(
+    (name) => `monitor/${name}`,
+  ),
+  ...modules.filter((name) => name.endsWith('.js')),
+]
+// Only the load generator uses the histograms.
+const { 'hdr-histogram-js': _, ...needed } = { ...dependencies, ...optionalDependencies }
+const programs = {
+  version: manifest.version,
+  files: [...new Set(files)].sort(),
+  packages: Object.keys(needed),
+}
+writeFileSync(`${root}/dist/programs.json`, JSON.stringify(programs))
 
 writeFileSync(stamp, sources)

@@ -5,9 +5,7 @@
 // Invariant: each function returns `new URL(string, import.meta.url)`. File tracers, such as Next.js with
 // `output: 'standalone'`, rely on that pattern to find the files.
 
-import { existsSync } from 'node:fs'
 import { arch, platform } from 'node:os'
-import { RingspunError } from './base/errors.js'
 
 /** The program of a node's thread. */
 export function nodeProgram(): URL {
@@ -37,6 +35,21 @@ export function serveProgram(): URL {
   return new URL('./serve.js', import.meta.url)
 }
 
+/** The dashboard's HTTP server. */
+export function dashboardModule(): URL {
+  return new URL('./monitor/http-server.js', import.meta.url)
+}
+
+/** The replication to a home. */
+export function replicatorModule(): URL {
+  return new URL('./client/home/create-replicator.js', import.meta.url)
+}
+
+/** The list of the files and packages that a running process may still have to load. */
+export function programList(): URL {
+  return new URL('./programs.json', import.meta.url)
+}
+
 // The native binaries of three packages that compute their paths at run time. File tracers can evaluate
 // `platform()`, but not `process.platform`.
 const host = `${platform()}-${arch()}`
@@ -55,21 +68,4 @@ export function koffiBinaries(): URL[] {
     new URL(`../../@koromix/koffi-${host}/linux_${arch()}/koffi.node`, import.meta.url),
     new URL(`../../@koromix/koffi-${host}/musl_${arch()}/koffi.node`, import.meta.url),
   ]
-}
-
-/**
- * Resolves a program's location. It throws inside an application's bundle, which has no such file next to it,
- * or no URL at all.
- */
-export function findProgram(program: () => URL): URL {
-  try {
-    const found = program()
-    if (existsSync(found)) return found
-  } catch {
-    // A CommonJS bundle has no `import.meta.url`.
-  }
-  throw new RingspunError(
-    'bundled',
-    'ringspun has been bundled, and cannot find the programs for its threads',
-  )
 }

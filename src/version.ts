@@ -1,5 +1,19 @@
-// The package version, as used in status, INFO and the data directory. test/tidy checks that it matches
-// package.json.
+// The package version, and the three numbers that decide how processes of different releases share a cluster
+// (docs/internals/releases.md). test/tidy checks each of them against what it stands for.
 
 /** The version of this package. */
 export const version = '0.1.0'
+
+export const compatibility = {
+  /** The layout of shared memory, including the encoding of messages in mailboxes. */
+  memoryFormat: 8,
+  /** The set of messages, which only grows. A holder refuses the requests that it does not know. */
+  messageVersion: 1,
+  /** The keys, records and steps of transactions, snapshots, locks, queues and caches. */
+  clientProtocol: 1,
+}
+
+export const { memoryFormat, messageVersion, clientProtocol } = compatibility
+
+/** Identifies the code of a release. All threads that share a process's nodes have the same one. */
+export const release = `${version} (${memoryFormat}.${messageVersion}.${clientProtocol})`

@@ -24,6 +24,9 @@ jobs:
       options: --init --shm-size=2g --privileged
     steps:
       - uses: actions/checkout@v5
+        with:
+          # The rolling upgrade builds an earlier commit.
+          fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       # A container sees only the loop devices that existed when it started.
       - name: Create loop devices

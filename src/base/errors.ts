@@ -73,6 +73,7 @@ export const errorTable = {
   'condition-failed': refused(
     "read the key and decide again: it already has a value ('absent', NX), has no value ('present', XX), has changed ('unchanged'), or the result would be outside `min` and `max`",
   ),
+  'bucket-dropped': refused('call `cluster.bucket()` with the options of the bucket to create it again'),
   'lock-timeout': refused('retry later, or raise the `timeout`: another owner holds the lock'),
   unavailable: refused(
     'wait until enough replicas are up, free space if a disk is full, or use a smaller quorum; if the home is unreachable, check its server',
@@ -124,7 +125,7 @@ export const errorTable = {
     'open the directory with `shared: true` in every process (one of them can be `ringspun serve`), or use another directory',
   ),
   'holder-version': refused(
-    'use the same version of ringspun in all processes that share a directory: stop the processes that run the other version, then reopen the directory',
+    'if `Cluster.open` failed, the releases cannot run together: stop all processes, then start them. If another call failed, retry once the upgrade is complete',
   ),
   'holder-silent': refused(
     'terminate the unresponsive holder process (kill -KILL) or resume it (kill -CONT), then reopen the directory',
@@ -156,6 +157,9 @@ export const errorTable = {
   ),
   bundled: refused(
     "exclude ringspun from the bundle: `--packages=external` for esbuild, `external: ['ringspun']` for other bundlers",
+  ),
+  'package-changed': refused(
+    'restart the process, and set RINGSPUN_CACHE_DIR to a writable folder so that it survives the next install',
   ),
   'node-failed': refused("find the cause in the node's log, fix it, and restart the cluster"),
   'server-unreachable': refused(
@@ -216,8 +220,11 @@ export class RingspunError extends Error {
     super(reason, cause === undefined ? undefined : { cause })
     this.name = 'RingspunError'
     this.code = code
-    this.outcome = errorTable[code].outcome
-    this.remedy = errorTable[code].remedy
+    // A holder of a later release may report a code that this one does not know.
+    const { outcome, remedy } =
+      errorTable[code] ?? indeterminate('see the manual of the release that the holder runs')
+    this.outcome = outcome
+    this.remedy = remedy
     this.details = details
   }
 }

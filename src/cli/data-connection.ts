@@ -59,7 +59,12 @@ export interface DataConnection {
   /** The bytes of a backup, one frame at a time. If `bucket` is given, the backup holds only that bucket. */
   frames(bucket?: string): AsyncGenerator<Buffer>
   /** Looks up what the bucket accepts. `notes` are sentences about settings that had to be chosen. */
-  prepareImport(bucket: string): Promise<{ readonly rules: BucketRules; readonly notes: readonly string[] }>
+  prepareImport(
+    bucket: string,
+    isExact: boolean,
+  ): Promise<{ readonly rules: BucketRules; readonly notes: readonly string[] }>
+  /** Does nothing if the bucket is exact already, and fails if it is an ordinary one. */
+  createExact(bucket: string): Promise<unknown>
   /** `lines` are in the format of `ringspun export`. */
   importLines(bucket: string, lines: readonly Buffer[]): Promise<ImportReport>
   /** Sends an operator command, and resolves with its JSON report. */
@@ -102,6 +107,10 @@ function checked<T>(reply: T | undefined): T {
   return reply
 }
 
+function withExact(rules: BucketRules, isExact: boolean): BucketRules {
+  return isExact ? { ...rules, conflicts: 'last-write-wins' } : rules
+}
+
 function asRingspunError(error: unknown): never {
   if (error instanceof ReplyError) throw errorOf(error.message)
   if (error instanceof RingspunError) throw error
@@ -123,10 +132,10 @@ async function openServer(server: Server): Promise<DataConnection> {
         yield checked(Buffer.isBuffer(reply) ? reply : undefined)
       }
     },
-    async prepareImport(bucket) {
+    async prepareImport(bucket, isExact) {
       try {
         const rules = parseReport('RS.IMPORT rules', await pipe.send(['RS.IMPORT', bucket]))
-        return { rules: checked(rules) as BucketRules, notes: [] }
+        return { rules: withExact(checked(rules) as BucketRules, isExact), notes: [] }
       } catch (error) {
         if (!/wrong number of arguments/.test((error as Error).message)) asRingspunError(error)
         const note =
@@ -134,6 +143,7 @@ async function openServer(server: Server): Promise<DataConnection> {
         return { rules: loosestRules, notes: [note] }
       }
     },
+    createExact: (bucket) => send(['RS.BUCKET', bucket, 'EXACT', 'yes']),
     async importLines(bucket, lines) {
       const bytes = Buffer.concat(lines.flatMap((line, at) => (at === 0 ? line : [lineFeed, line])))
       const parts = Array.from({ length: Math.ceil(bytes.length / partBytesMax) }, (_, at) =>
@@ -165,7 +175,7 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
   const overrides = overridesOf(given)
   // The directory remembers the options that it is opened with, so a dry run only assumes them.
   const isDryRun = given['dry-run'] === true
-  const cluster = await openShared({
+  const options = {
     // A running holder may exit at any moment, so the application's options are always passed.
     ...applicationOptions(dir, copies, isDryRun ? {} : overrides),
     dir,
@@ -173,14 +183,21 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
     log: logToStandardError,
     ...(given['home'] !== undefined && { home: String(given['home']) }),
     ...(copies !== undefined && { n: copies }),
+  }
+  const cluster = await openShared(options, false).catch((error: RingspunError) => {
+    if (error.code !== 'holder-version') throw error
   })
+  // A holder of any release accepts commands.
+  if (cluster === undefined) return openServer(holder)
   let operator: DataConnection | undefined
   return {
     frames: (bucket) => backupOf(cluster, bucket),
-    prepareImport: async (bucket) => {
-      const rules = isDryRun ? assumedRules(cluster, bucket, overrides) : rulesOf(cluster, bucket)
+    prepareImport: async (bucket, isExact) => {
+      const found = isDryRun ? assumedRules(cluster, bucket, overrides) : rulesOf(cluster, bucket)
+      const rules = withExact(found, isExact)
       return { rules, notes: isClosed ? [checkClosedBucket(cluster, bucket, rules)] : [] }
     },
+    createExact: async (bucket) => cluster.storedBucket(bucket, { exact: true }),
     importLines: (bucket, lines) => importLines(cluster, bucket, lines),
     async report(command, ...args) {
       operator ??= await openServer(holder)

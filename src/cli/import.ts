@@ -70,6 +70,7 @@ const fileOptions: readonly Option[] = [
 const options: readonly Option[] = [
   bucketOption,
   { name: 'dry-run', help: 'validate the input and report what would be imported, without writing' },
+  { name: 'exact', help: 'create the bucket as an exact one, for transactions' },
   ...fileOptions,
   ...closedOptions,
   ...connectionOptions,
@@ -106,6 +107,7 @@ async function runImport(args: readonly string[]): Promise<number> {
   const bucket = checkStoredBucket(withoutCredentials(String(given['bucket'])))
   const source = sourceOf(word, given)
   const isDryRun = given['dry-run'] === true
+  const isExact = given['exact'] === true
   const summary = new ImportSummary(bucket, source, { isDryRun, isJson: given['json'] === true })
   let connection: DataConnection | undefined
   try {
@@ -113,13 +115,15 @@ async function runImport(args: readonly string[]): Promise<number> {
       validateWithoutTarget(error, source, summary),
     )
     if (connection !== undefined) {
-      const { rules, notes } = await connection.prepareImport(bucket)
+      const { rules, notes } = await connection.prepareImport(bucket, isExact)
       summary.notes.push(...notes)
       if (isDryRun) await dryRun(source, rules, summary)
-      else if (!source.isRereadable || (await validate(source, rules, summary)))
+      else if (!source.isRereadable || (await validate(source, rules, summary))) {
+        if (isExact) await connection.createExact(bucket)
         await write(source, rules, summary, (lines) =>
           (connection as DataConnection).importLines(bucket, lines),
         )
+      }
     }
   } finally {
     summary.flushFaults()

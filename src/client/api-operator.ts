@@ -119,6 +119,20 @@ export interface Admin {
    * @example await cluster.admin.backup('shop.rsb')
    */
   backup(target: string | ByteStream): Promise<BackupReport>
+  /**
+   * Converts a last-write-wins bucket to an exact one. It sets `dw` to `w`, and raises `r` if necessary. The
+   * call copies every key to all its replicas, so all nodes must be up. Reads continue, but writes to the
+   * bucket fail with `unavailable` meanwhile. An exact bucket stays as it is, and a missing one is created,
+   * so the call can run at every start.
+   * @example await cluster.admin.makeExact('accounts')
+   */
+  makeExact(bucket: string): Promise<void>
+  /**
+   * Removes a bucket with its keys, properties and indexes in one atomic step. Returns false if it did not
+   * exist. Writes through existing `Bucket` objects fail with `bucket-dropped` until the name is opened
+   * again. A bucket with a home and the bucket `default` cannot be dropped.
+   */
+  dropBucket(bucket: string): Promise<boolean>
   /** Lists the writes that nodes are holding for other nodes that are down or slow. */
   hints(): Promise<readonly HintReport[]>
   /**

@@ -60,6 +60,17 @@ export class BucketGenerations {
     if (generation > 0) this.stored.set(bucket, generation)
   }
 
+  /** Returns the bucket's next generation, or undefined if the shared table has no room for it. */
+  following(bucket: string): number | undefined {
+    const generation = (this.shared?.of(bucket) ?? 0) + 1
+    return (generation === 1 && !this.shared?.room) || generation > generationMax ? undefined : generation
+  }
+
+  /** Call this once the generation is on disk. */
+  publish(bucket: string, generation: number): void {
+    this.shared?.set(bucket, generation)
+  }
+
   /**
    * Clears a bucket by starting its next generation. Resolves to false, with no effect, if the bucket has a
    * home or the shared table has no room for the generation.
@@ -94,8 +105,8 @@ export class BucketGenerations {
     let isStored = true
     for (const bucket of buckets) {
       if (file.hasHome(bucket)) continue
-      const generation = shared.of(bucket) + 1
-      if ((generation === 1 && --room < 0) || generation > generationMax) continue
+      const generation = this.following(bucket)
+      if (generation === undefined || (generation === 1 && --room < 0)) continue
       begun.set(bucket, generation)
       const isInMemory = file.isInMemory(bucket)
       if (isInMemory && generation <= (stored.get(bucket) ?? 0)) continue

@@ -15,6 +15,7 @@ import type { ClientThread } from './client-thread.js'
 import type { ClusterCore } from './core.js'
 import { locksBucket } from './internal-buckets.js'
 import { checkBucketName } from './keys.js'
+import type { LeftoverOptions } from './leftover-options.js'
 import type { HeldLock, LockOptions } from './lock/api.js'
 import { Locks } from './lock/lock.js'
 import type { WithCounters } from './operator/status.js'
@@ -29,6 +30,8 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
   abstract readonly ring: Ring
   protected abstract readonly buckets_: Buckets
   protected abstract readonly client: ClientThread
+  /** Undefined in attached threads, which often leave the options to the thread that opened the cluster. */
+  protected leftovers: LeftoverOptions | undefined
   private locks: Locks | undefined;
 
   /** A summary for `console.log`. The full object is large, and contains the secret that signs contexts. */
@@ -38,7 +41,9 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
 
   bucket<T = unknown>(name: string, options: BucketOptions<T> = {}): Bucket<T> {
     checkBucketName(name)
-    return this.storedBucket(name, options)
+    const bucket = this.storedBucket(name, options)
+    this.leftovers?.noteOptions(name, options)
+    return bucket
   }
 
   /** Opens a bucket by its stored name, which may be a reserved name. */
@@ -71,6 +76,10 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
   /** Returns whether a bucket has ever been used, in this process or an earlier one. */
   hasBucket(name: string): boolean {
     return this.buckets_.has(name)
+  }
+
+  wasDropped(name: string): boolean {
+    return this.buckets_.dropped.has(name)
   }
 
   /** Returns the properties that a bucket has or would get, without creating it. */

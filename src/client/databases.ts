@@ -13,6 +13,7 @@ export interface WithDatabases {
   storedBucket<T>(name: string, options: BucketOptions<T>): Bucket<T>
   /** Returns the properties that a bucket has or would get, without creating it. */
   inspectBucket(name: string): BucketProperties
+  wasDropped(name: string): boolean
   /** Returns the names of all buckets, including databases. */
   storedNames(): readonly string[]
   /** Counts the keys of a bucket, and how many of them expire. */
@@ -82,4 +83,10 @@ export function databasesInUse(cluster: Cluster): readonly number[] {
   const names = (cluster as Cluster & WithDatabases).storedNames()
   const numbers = names.flatMap((name) => (isDatabaseBucket(name) ? Number(name.slice(1)) : []))
   return numbers.sort((a, b) => a - b)
+}
+
+/** Opens a bucket for a client or an operator. They pass no options, so stored ones cause no warning. */
+export function openNamed<T>(cluster: Cluster, name: string, options: BucketOptions<T>): Bucket<T> {
+  checkBucketName(name)
+  return (cluster as Cluster & WithDatabases).storedBucket(name, options)
 }

@@ -8,7 +8,9 @@
 import type { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import type { Cluster } from '../client/api.js'
+import { findProgram } from '../installation.js'
 import type { OperatorService } from '../processes/operator.js'
+import { dashboardModule } from '../program.js'
 import { operatorTable } from '../server/commands/table.js'
 import { takeConnections } from '../server/redis-server.js'
 import { ClusterSource } from './cluster-source.js'
@@ -71,7 +73,8 @@ class Page {
   private async open(port: number, isFirst: boolean): Promise<void> {
     const { cluster, log } = this
     try {
-      const { startMonitor } = await import('./http-server.js')
+      const { href } = findProgram(dashboardModule)
+      const { startMonitor } = (await import(href)) as typeof import('./http-server.js')
       const source = new ClusterSource(titleOf(cluster), cluster)
       const monitor = await startMonitor({ source, host: '127.0.0.1', port, log })
       this.monitor = monitor

@@ -1,8 +1,8 @@
 // The greeting: the first line that each side of a holder's socket sends. It is JSON that every past and
 // future version of ringspun can read, so each side can report a version mismatch to its user.
 //
-//     process:  {"ringspun":"0.1.0","format":3,"process":4711,"wants":"attach","lingerMs":60000}
-//     holder:   {"ringspun":"0.1.0","format":3,"process":4712,"state":"open"}
+//     process:  {"ringspun":"0.1.1","format":8,"messages":2,"clientProtocols":[1],"wants":"attach", ...}
+//     holder:   {"ringspun":"0.1.0","format":8,"messages":1,"clientProtocols":[1],"state":"open", ...}
 //
 // Invariant: the names and meanings of these fields never change. A version may add fields, and ignores
 // fields that it does not know.
@@ -11,12 +11,15 @@ import type { Socket } from 'node:net'
 import { RingspunError } from '../base/errors.js'
 import { runtime } from '../base/system/node-process.js'
 import type { MemoryName } from '../base/system/shared-pages.js'
-import { format } from '../client/attach/handle.js'
-import { version } from '../version.js'
+import { clientProtocol, memoryFormat, messageVersion, version } from '../version.js'
 
 interface PeerInfo {
   readonly ringspun: string
+  /** The numbers of version.ts. Releases without rolling upgrades send only the first. */
   readonly format: number
+  readonly messages?: number
+  /** A process lists those that it supports, and a holder names the one in use. */
+  readonly clientProtocols?: readonly number[]
   readonly process: number
   /** Absent for Node.js. Runtimes do not share a monotonic clock, so their deadlines cannot be compared. */
   readonly runtime?: string
@@ -26,7 +29,7 @@ export interface Greeting extends PeerInfo {
   /**
    * The purpose of the connection:
    * - 'attach': the process wants to use the cluster.
-   * - 'end': `ringspun serve` asks the holder to exit, and takes its place.
+   * - 'end': `ringspun serve` or another release asks the holder to exit, and takes its place.
    * - 'unused': the process wants exclusive use of the directory, if the holder has no clients.
    * - 'answer': the process checks that the holder is still responsive.
    * - 'operate': operator commands follow, in the Redis protocol.
@@ -39,6 +42,8 @@ export interface Greeting extends PeerInfo {
   readonly memory?: 'socket'
   /** The port on which the holder should serve the dashboard. */
   readonly http?: number
+  /** Set if the process would replace the holder with one of its own release. */
+  readonly mayHold?: boolean
 }
 
 export interface GreetingResponse extends PeerInfo {
@@ -62,16 +67,19 @@ export interface GreetingResponse extends PeerInfo {
 const lineBytesMax = 64 * 1024
 const newline = 10
 
+export const ownRelease: PeerInfo = {
+  ringspun: version,
+  format: memoryFormat,
+  messages: messageVersion,
+  clientProtocols: [clientProtocol],
+  process: process.pid,
+  ...(runtime !== 'node' && { runtime }),
+}
+
 export function lineOf(
   what: Omit<Greeting, keyof PeerInfo> | Omit<GreetingResponse, keyof PeerInfo>,
 ): string {
-  const self: PeerInfo = {
-    ringspun: version,
-    format,
-    process: process.pid,
-    ...(runtime !== 'node' && { runtime }),
-  }
-  return `${JSON.stringify({ ...self, ...what })}\n`
+  return `${JSON.stringify({ ...ownRelease, ...what })}\n`
 }
 
 /**
@@ -110,14 +118,29 @@ function parse<S extends PeerInfo>(line: string): S | undefined {
   }
 }
 
-export function isSameVersion(other: PeerInfo): boolean {
-  return other.ringspun === version && other.format === format && (other.runtime ?? 'node') === runtime
+/** Whether the two processes can use one cluster. */
+export function isCompatible({ clientProtocols: theirs, runtime: runsOn = 'node' }: PeerInfo): boolean {
+  return Array.isArray(theirs) && theirs.includes(clientProtocol) && runsOn === runtime
+}
+
+/** Whether each of the two processes can read what the other writes to memory and to mailboxes. */
+export function hasSameLayout({ format, messages }: PeerInfo): boolean {
+  return format === memoryFormat && messages === messageVersion
+}
+
+/** The result is positive if `a` is the newer release. A prerelease precedes its version. */
+export function compareReleases(a: PeerInfo, b: PeerInfo): number {
+  const sortable = ({ ringspun, messages, format }: PeerInfo) =>
+    `${ringspun.includes('-') ? ringspun : `${ringspun}~`} ${messages} ${format}`.replace(/\d+/g, (digits) =>
+      digits.padStart(16, '0'),
+    )
+  return Number(sortable(a) > sortable(b)) - Number(sortable(a) < sortable(b))
 }
 
 /** Returns the error for a process whose request the holder has refused. */
 export function refusedBy(dir: string, response: GreetingResponse): RingspunError {
   const { ringspun, process: holder, reason } = response
-  if (isSameVersion(response)) {
+  if (isCompatible(response)) {
     return new RingspunError('data-dir-locked', `${dir} is open in another process (${holder}): ${reason}`, {
       dir,
       holder,
@@ -129,6 +152,6 @@ export function refusedBy(dir: string, response: GreetingResponse): RingspunErro
     return new RingspunError('holder-version', text, { dir, holder, version: ringspun })
   }
   const which = ringspun === version ? `another build of ringspun ${version}` : `ringspun ${ringspun}`
-  const text = `the holder of ${dir} (process ${holder}) runs ${which}, but this process runs ringspun ${version}`
+  const text = `the holder of ${dir} (process ${holder}) runs ${which}, which has no client protocol in common with this process's ringspun ${version}`
   return new RingspunError('holder-version', text, { dir, holder, version: ringspun })
 }

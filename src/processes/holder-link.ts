@@ -7,7 +7,7 @@
 
 import { existsSync } from 'node:fs'
 import { RingspunError } from '../base/errors.js'
-import { sleep } from '../base/retry.js'
+import { type RetryPolicy, retry } from '../base/retry.js'
 import { collectSharedMemorySoon } from '../base/system/shared-memory.js'
 import type { Millis } from '../base/units.js'
 import type { Attachment } from '../client/attach/attachment.js'
@@ -17,15 +17,20 @@ import { now, setImmediate, threadClock } from '../runtime/threads/clock.js'
 import { pollUntil } from '../runtime/threads/poll-until.js'
 import { noPortRouter } from '../runtime/threads/port-router.js'
 import { Activity } from '../transactions/activity.js'
+import { version } from '../version.js'
 import type { SharedClusterOptions } from './api.js'
+import { markClient } from './client-marks.js'
 import { missingMemoryWarning } from './mapped-memories.js'
-import { attachToHolder } from './reach-holder.js'
+import { attachToHolder, type HolderTarget, replaceHolder } from './reach-holder.js'
 import { type HandleOwner, SharedCluster } from './shared-cluster.js'
 import type { HolderOptions } from './spawn-holder.js'
 
-/** The initial and maximum backoff between failed attempts to attach. */
-const firstPauseMs: Millis = 20
-const pauseMsMax: Millis = 1_000
+const reattaching: RetryPolicy = {
+  deadline: Number.POSITIVE_INFINITY,
+  pauseMsMin: 20,
+  pauseMsMax: 1_000,
+  isRetryable: () => true,
+}
 /** How long `close` waits for the calls in flight. */
 const closeMsMax: Millis = 10_000
 
@@ -40,6 +45,8 @@ export interface Opening {
   readonly memory: 'socket' | undefined
   /** The port of the dashboard. */
   readonly http: number | undefined
+  /** Whether this process would replace a holder of another release. */
+  readonly mayHold: boolean
 }
 
 export class HolderLink implements HandleOwner {
@@ -59,6 +66,8 @@ export class HolderLink implements HandleOwner {
   /** Set while there is no holder. Resolves when this thread has reattached. */
   private attaching: Promise<void> | undefined
   private isClosed = false
+  private hasFailedToHold = false
+  private removeMark: () => void = () => {}
 
   /** `onClose` is called when the last handle starts to close. */
   constructor(opening: Opening, onClose: () => void) {
@@ -69,9 +78,15 @@ export class HolderLink implements HandleOwner {
   /** Attaches to the holder and returns the first handle. Call it once, before anything else. */
   async start(): Promise<SharedCluster> {
     this.attachment = await this.attach()
-    const { memory, settings } = this.opening
-    const isRelayed = this.attachment.welcome.relay !== undefined
-    const warning = isRelayed && memory === undefined ? missingMemoryWarning() : undefined
+    const { memory, settings, folder } = this.opening
+    this.removeMark = markClient(folder)
+    const { relay } = this.attachment.welcome
+    if (relay?.isPortable)
+      settings.log(
+        'info',
+        'the holder process runs another release, so requests are slower until it is replaced',
+      )
+    const warning = relay?.isPortable === false && memory === undefined ? missingMemoryWarning() : undefined
     if (warning !== undefined) settings.log('warn', warning)
     return this.addHandle(this.opening)
   }
@@ -88,7 +103,7 @@ export class HolderLink implements HandleOwner {
     return handle
   }
 
-  removeHandle(handle: SharedCluster, drain: () => Promise<void>): Promise<void> {
+  removeHandle(handle: SharedCluster, drain: () => Promise<unknown>): Promise<unknown> {
     this.draining.add(handle)
     this.handles.delete(handle)
     for (const [cache, owner] of this.caches) {
@@ -107,11 +122,33 @@ export class HolderLink implements HandleOwner {
     return { ...this.holderOptions(), dir: given.dir, shared: { lingerMs, memory } }
   }
 
+  private get target(): HolderTarget {
+    const { given, folder, lingerMs, memory, http } = this.opening
+    const mayHold = this.opening.mayHold && !this.hasFailedToHold
+    return {
+      dir: given.dir,
+      folder,
+      lingerMs,
+      memory,
+      http,
+      mayHold,
+      holderOptions: () => this.holderOptions(),
+    }
+  }
+
+  private async takeOver(): Promise<void> {
+    const { target } = this
+    if (!target.mayHold || this.handles.size === 0) return
+    await replaceHolder(target).catch(({ message }: Error) => {
+      this.hasFailedToHold = true
+      this.opening.settings.log('error', `ringspun ${version} could not take over ${target.dir}: ${message}`)
+    })
+  }
+
   private attach(): Promise<Attachment> {
-    const { given, settings, folder, lingerMs, memory, http } = this.opening
-    const { dir } = given
-    const target = { dir, folder, lingerMs, memory, http, holderOptions: () => this.holderOptions() }
-    return attachToHolder(target, {
+    const { settings } = this.opening
+    return attachToHolder(this.target, {
+      takeOver: () => void this.takeOver(),
       exchange: noPortRouter,
       activity: this.activity,
       log: (level, text) => this.opening.settings.log(level, text),
@@ -194,29 +231,25 @@ export class HolderLink implements HandleOwner {
 
   /** Tries to attach until it succeeds. Resolves to undefined if the link is closed first. */
   private async attachWithRetries(last: Attachment): Promise<Attachment | undefined> {
-    let pauseMs = firstPauseMs
     let lastLogged = ''
-    while (!this.isClosed) {
-      try {
-        const next = await this.attach()
-        if (!this.isClosed) return next
-        await next.close()
-      } catch (error) {
-        const { given, folder } = this.opening
-        const { message } = error as Error
-        const isGone = !existsSync(folder)
-        const what = isGone ? 'the directory was deleted or renamed' : 'requests are waiting'
-        const text = `${given.dir} has no holder process, and ${what}: ${message}`
-        if (isGone)
-          last.client.core.requests.refuseHeld(
-            new RingspunError('storage-unavailable', text, { dir: given.dir }),
-          )
-        if (message !== lastLogged) this.opening.settings.log('error', text)
-        lastLogged = message
-        await sleep(threadClock, pauseMs)
-        pauseMs = Math.min(pauseMsMax, 2 * pauseMs)
-      }
+    const failed = (error: Error): never => {
+      const { given, folder, settings } = this.opening
+      const isGone = !existsSync(folder)
+      const what = isGone ? 'the directory was deleted or renamed' : 'requests are waiting'
+      const text = `${given.dir} has no holder process, and ${what}: ${error.message}`
+      if (isGone)
+        last.client.core.requests.refuseHeld(
+          new RingspunError('storage-unavailable', text, { dir: given.dir }),
+        )
+      if (error.message !== lastLogged) settings.log('error', text)
+      lastLogged = error.message
+      throw error
     }
+    const next = await retry(threadClock, reattaching, async () =>
+      this.isClosed ? undefined : this.attach().catch(failed),
+    )
+    if (!this.isClosed) return next
+    await next?.close()
     return undefined
   }
 
@@ -226,6 +259,7 @@ export class HolderLink implements HandleOwner {
     const until = now() + closeMsMax
     await pollUntil(() => !(this.attachment ?? last).isAwaiting, closeMsMax)
     this.isClosed = true
+    this.removeMark()
     const attachment = this.attachment ?? last
     if (this.attaching === undefined) await attachment.close(until - now())
     else attachment.client.core.caches.retire()

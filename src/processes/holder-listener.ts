@@ -10,13 +10,15 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { join } from 'node:path'
 import type { Millis } from '../base/units.js'
 import type { Cluster } from '../client/api.js'
-import type { AttachPort, LogLevel } from '../client/attach/handle.js'
+import type { AttachPort, LogLevel, Route, ToAttached } from '../client/attach/handle.js'
 import { isDiskFull } from '../storage/store.js'
-import { type Greeting, isSameVersion, lineOf, readLine } from './greeting.js'
+import { protocolsInUse } from './client-marks.js'
+import { type Greeting, hasSameLayout, isCompatible, lineOf, readLine } from './greeting.js'
 import { newPipe, publishPipe, withSocketPath } from './holder-folder.js'
 import { mappedMemories, type OfferedMemory } from './mapped-memories.js'
 import { Operator } from './operator.js'
 import { SocketPort } from './socket-port.js'
+import { Succession } from './succession.js'
 
 export interface ListenerEvents {
   /** A process has attached. */
@@ -34,7 +36,7 @@ export interface ListenerEvents {
 
 /** The part of a cluster that the listener uses. */
 export interface HeldCluster extends Cluster {
-  attachProcess(port: AttachPort, isRelayed: boolean): void
+  attachProcess(port: AttachPort, route: Route): void
 }
 
 /** The maximum number of log lines that are buffered until a process attaches. */
@@ -45,11 +47,10 @@ export class HolderListener {
   private readonly events: ListenerEvents | undefined
   private readonly server: Server
   private readonly sockets = new Set<Socket>()
-  /**
-   * The ports of the attached processes, in order of arrival. The value is true for a process that does not
-   * share this one's memory.
-   */
-  private readonly ports = new Map<SocketPort, boolean>()
+  /** The ports of the attached processes, in order of arrival. */
+  private readonly ports = new Map<SocketPort, Route>()
+  private readonly succession = new Succession()
+  private folder = ''
   private memory: OfferedMemory | undefined
   private cluster: HeldCluster | undefined
   private operator: Operator | undefined
@@ -71,6 +72,7 @@ export class HolderListener {
    */
   async listen(folder: string, memory: OfferedMemory | undefined): Promise<void> {
     this.memory = memory
+    this.folder = folder
     if (process.platform === 'win32') {
       const pipe = newPipe()
       await this.listenAt(pipe)
@@ -107,7 +109,8 @@ export class HolderListener {
     this.operator = new Operator(cluster, log)
     for (const socket of this.operators.splice(0)) this.operator.serve(socket)
     if (this.http !== undefined) this.operator.showPage(this.http)
-    for (const [port, isRelayed] of this.ports) cluster.attachProcess(port, isRelayed)
+    for (const [port, route] of this.ports) cluster.attachProcess(port, route)
+    this.succession.start()
     this.flushLog()
   }
 
@@ -135,14 +138,15 @@ export class HolderListener {
     else if (greeting.wants === 'stop') {
       sayClosing(socket)
       this.events.stop()
-    } else if (greeting.wants === 'end') this.yieldTo(socket)
+    } else if (greeting.wants === 'end' && isCompatible(greeting)) this.yieldTo(socket)
     else if (this.isClosing) sayClosing(socket)
     else if (greeting.wants === 'unused') {
       if (this.isIdle) this.yieldTo(socket)
       else refuse(socket, 'other processes are using it')
-    } else if (isSameVersion(greeting)) this.attach(socket, greeting)
-    else if (this.isIdle) this.yieldTo(socket)
-    else refuse(socket, `it cannot share memory with ringspun ${greeting.ringspun}`)
+    } else if (isCompatible(greeting)) this.attach(socket, greeting)
+    // The clients of the previous holder may not have reconnected yet.
+    else if (this.isIdle && protocolsInUse(this.folder).length === 0) this.yieldTo(socket)
+    else refuse(socket, `its clients cannot run beside ringspun ${greeting.ringspun}`)
   }
 
   /**
@@ -166,22 +170,25 @@ export class HolderListener {
     onTakeover()
   }
 
-  private attach(socket: Socket, { lingerMs = 0, memory, http }: Greeting): void {
-    const offered = memory === 'socket' ? undefined : this.memory
-    const isRelayed = offered === undefined
+  private attach(socket: Socket, greeting: Greeting): void {
+    const { lingerMs = 0, memory, http } = greeting
+    const offered = memory === 'socket' || !hasSameLayout(greeting) ? undefined : this.memory
+    const route = offered !== undefined ? 'memory' : hasSameLayout(greeting) ? 'mirrored' : 'portable'
     socket.write(lineOf({ state: 'open', ...(offered && { memory: offered.name }) }))
     const port = new SocketPort(socket, mappedMemories)
-    this.ports.set(port, isRelayed)
+    this.ports.set(port, route)
     port.once('close', () => {
       this.ports.delete(port)
       if (this.ports.size === 0) this.events?.onLastDetach(lingerMs)
     })
+    const invite = () => this.isClosing || port.postMessage({ type: 'take-over' } satisfies ToAttached)
+    if (this.events?.onTakeover !== undefined) port.once('close', this.succession.add(greeting, invite))
     this.events?.onAttach()
     if (http !== undefined) {
       this.http ??= http
       this.operator?.showPage(http)
     }
-    this.cluster?.attachProcess(port, isRelayed)
+    this.cluster?.attachProcess(port, route)
     this.flushLog()
   }
 

@@ -18,7 +18,10 @@ import { giveBackup } from '../client/operator/backup-thread.js'
 import { writeError } from '../client/standard-error.js'
 import { clearTimeout, setTimeout } from '../runtime/threads/clock.js'
 import { prepareThreads, type ReadyThread } from '../runtime/threads/ready-threads.js'
+import { processesDirectory } from '../storage/data-directory.js'
+import { version } from '../version.js'
 import type { SharedClusterOptions } from './api.js'
+import { checkClients } from './client-marks.js'
 import { HolderListener } from './holder-listener.js'
 import { openShared } from './open.js'
 import { offerCluster } from './serve-directory.js'
@@ -56,6 +59,7 @@ export async function holdDirectory(
   }
   let cluster: LocalCluster
   try {
+    checkClients(processesDirectory(dir))
     cluster = await openCluster({ ...options, dir, log }, undefined, (path) => offerCluster(path, listener))
   } catch (error) {
     report(failureOf(error))
@@ -66,7 +70,7 @@ export async function holdDirectory(
   if (!listener.isUsed)
     shutdown.after(isAwaited ? firstClientMsMax : 0, 'the process that started this holder never connected')
   listener.open(cluster, log)
-  log('info', `holder process ${process.pid} is serving ${dir}`)
+  log('info', `holder process ${process.pid} is serving ${dir} with ringspun ${version}`)
   const lost = new Promise<never>((_, reject) => {
     cluster.directoryLost = reject
   })
@@ -82,7 +86,9 @@ export async function holdDirectory(
  */
 export function makeBackup(task: Parameters<typeof giveBackup>[0]): Promise<void> {
   return giveBackup(task, (source) =>
-    'kind' in source ? attach(source) : openShared({ ...(source as SharedClusterOptions), log: () => {} }),
+    'kind' in source
+      ? attach(source)
+      : openShared({ ...(source as SharedClusterOptions), log: () => {} }, false),
   )
 }
 

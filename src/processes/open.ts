@@ -12,6 +12,7 @@ import { describe } from '../client/keys.js'
 import { openCluster } from '../client/open-cluster.js'
 import { checkOptions, integer, invalidOption, oneOf, type Shape } from '../client/option-checks.js'
 import { absoluteModule, type ClusterSettings, defaultNames, logToStandardError } from '../client/options.js'
+import { keepPrograms } from '../installation.js'
 import type { OpenedCluster, OpenOptions, SharedClusterOptions } from './api.js'
 import { checkOpening, openAloneFolder, openHolderFolder, removeAloneFolder } from './holder-folder.js'
 import { HolderListener } from './holder-listener.js'
@@ -38,7 +39,7 @@ export const Cluster: {
    * Invalid options fail with `option-unknown`, `option-invalid` or `quorum-invalid`. The call fails with
    * `data-dir-locked` if another process has the directory open, `data-dir-layout` if the directory was
    * created with different `nodes`, `partitions`, `hash` or `store`, `storage-unavailable` if the system
-   * cannot support a data directory, and `holder-version` if other processes run another ringspun version. A
+   * cannot support a data directory, and `holder-version` if other processes run an incompatible release. A
    * `home` that is wrong, or unreachable on first use, causes `home-mismatch`, `home-invalid` or
    * `unavailable`.
    *
@@ -135,7 +136,8 @@ function isShared(options: ClusterOptions | undefined): options is SharedCluster
   return shared !== undefined && shared !== false
 }
 
-export async function openShared(options: SharedClusterOptions): Promise<SharedCluster> {
+/** A command or a backup passes false for `mayHold`, so that it never changes the holder's release. */
+export async function openShared(options: SharedClusterOptions, mayHold = true): Promise<SharedCluster> {
   const sharing = sharingOf(options.shared)
   if (options.dir === undefined) {
     const reason = 'a shared cluster requires a data directory: set the dir option'
@@ -146,7 +148,8 @@ export async function openShared(options: SharedClusterOptions): Promise<SharedC
   // The holder has a different working directory.
   const given = { ...options, dir: resolve(options.dir), ...(home !== undefined && { home }) }
   const folder = openHolderFolder(given.dir)
-  const cluster = await openHandle({ given, settings, folder, ...sharing })
+  keepPrograms(settings.log)
+  const cluster = await openHandle({ given, settings, folder, mayHold, ...sharing })
   const differing = differences(given, cluster.options)
   if (differing.length > 0) {
     const text = `the nodes of ${given.dir} are already running, and keep their options until the holder process exits: ${differing.join(', ')}`

@@ -8,7 +8,8 @@ import type { Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import type { Cluster } from '../client/api.js'
 import type { LogLevel } from '../client/attach/handle.js'
-import { findProgram, operatorProgram } from '../program.js'
+import { findProgram } from '../installation.js'
+import { operatorProgram } from '../program.js'
 
 type Log = (level: LogLevel, text: string) => void
 

@@ -11,9 +11,12 @@ import { RingspunError } from '../base/errors.js'
 import { sleep } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
 import { type Attachment, type AttachmentOptions, attachOver } from '../client/attach/attachment.js'
+import { findProgram } from '../installation.js'
+import { holderProgram } from '../program.js'
 import { clearInterval, now, setInterval, setTimeout, threadClock } from '../runtime/threads/clock.js'
 import { isDataDirectoryFree, processesDirectory } from '../storage/data-directory.js'
 import { lockFile, unlockFile } from '../storage/file-lock.js'
+import { checkClients } from './client-marks.js'
 import { type Greeting, type GreetingResponse, lineOf, readLine, refusedBy } from './greeting.js'
 import { aloneFolderOf, checkOwner, directoryOf, publishedPipe, withSocketPath } from './holder-folder.js'
 import { mappedMemories, obstacleTo } from './mapped-memories.js'
@@ -53,6 +56,8 @@ export interface HolderTarget {
   readonly memory: 'socket' | undefined
   /** The port of the dashboard. */
   readonly http: number | undefined
+  /** Whether this process would replace a holder of another release. */
+  readonly mayHold: boolean
   /** Returns the options to use if this process spawns the holder. */
   readonly holderOptions: () => HolderOptions
 }
@@ -75,9 +80,9 @@ export async function attachToHolder(target: HolderTarget, options: AttachmentOp
 }
 
 async function reachHolder(target: HolderTarget): Promise<SocketPort> {
-  const { dir, folder, lingerMs, memory, http, holderOptions } = target
+  const { dir, folder, lingerMs, memory, http, mayHold, holderOptions } = target
   const more = { ...(memory !== undefined && { memory }), ...(http !== undefined && { http }) }
-  const wants = { wants: 'attach', lingerMs, ...more } as const
+  const wants = { wants: 'attach', lingerMs, mayHold, ...more } as const
   const find = () => findHolder(dir, folder, wants)
   let silentExits = 0
   for (let tries = 1; ; tries++) {
@@ -86,12 +91,39 @@ async function reachHolder(target: HolderTarget): Promise<SocketPort> {
       (await withSpawnLock(folder, tries, async () => {
         const other = await whenFree(dir, find)
         if (other !== undefined) return other
+        checkClients(folder)
         const opening = spawnHolder(folder, dir, holderOptions())
         const hasOpened = await unlessHolderHangs(folder, opening).catch(unlessLocked)
         if (!hasOpened && ++silentExits === silentExitsMax) throw holderFailed(folder)
         return undefined
       }))
     if (port !== undefined) return port
+  }
+}
+
+/**
+ * Shuts the holder down gracefully, and spawns one of this release. The spawn lock keeps processes of other
+ * releases from being faster.
+ */
+export async function replaceHolder({ dir, folder, holderOptions }: HolderTarget): Promise<void> {
+  // A release whose files are gone leaves the running holder alone.
+  findProgram(holderProgram)
+  await inPlaceOfHolder(dir, folder, async () => {
+    await whenFree(dir, async () => undefined)
+    if (!(await unlessHolderHangs(folder, spawnHolder(folder, dir, holderOptions()))))
+      throw holderFailed(folder)
+  })
+}
+
+/** Runs the callback while holding the spawn lock, after shutting down any holder. */
+export async function inPlaceOfHolder<R>(dir: string, folder: string, run: () => Promise<R>): Promise<R> {
+  for (let tries = 1; ; tries++) {
+    const done = await withSpawnLock(folder, tries, async () => {
+      checkClients(folder)
+      await findHolder(dir, folder, { wants: 'end' })
+      return { result: await run() }
+    })
+    if (done !== undefined) return done.result
   }
 }
 
@@ -113,7 +145,7 @@ function unlessHolderHangs<T>(folder: string, awaited: Promise<T>): Promise<T> {
  * Runs the callback while holding the spawn lock. Returns undefined if another process holds the lock, and
  * the caller should then retry.
  */
-export async function withSpawnLock<R>(
+async function withSpawnLock<R>(
   folder: string,
   tries: number,
   run: () => Promise<R>,
@@ -152,7 +184,7 @@ async function whenFree<R>(dir: string, find: () => Promise<R | undefined>): Pro
  * Connects to the holder, or returns undefined if none is listening. If the holder is shutting down, this
  * waits for it to exit first.
  */
-export async function findHolder(dir: string, folder: string, wants: Wants): Promise<SocketPort | undefined> {
+async function findHolder(dir: string, folder: string, wants: Wants): Promise<SocketPort | undefined> {
   const socket = await connectToHolder(folder)
   if (socket === undefined) return undefined
   const response = await greet(folder, socket, wants)
@@ -275,7 +307,7 @@ const roundMs: Millis = 1_000
 /** A holder responds immediately, even while it is opening or closing the cluster. */
 const silentRoundsMax = 10
 
-export type Wants = Pick<Greeting, 'wants' | 'lingerMs' | 'memory' | 'http'>
+export type Wants = Pick<Greeting, 'wants' | 'lingerMs' | 'memory' | 'http' | 'mayHold'>
 
 /**
  * Sends a greeting and returns the response, or undefined if the holder has exited. Fails if the holder is

@@ -7,7 +7,7 @@ import { openCluster } from '../client/open-cluster.js'
 import { checkOpening, openHolderFolder } from './holder-folder.js'
 import { HolderListener } from './holder-listener.js'
 import { type OfferedMemory, offerMemories } from './mapped-memories.js'
-import { findHolder, withSpawnLock } from './reach-holder.js'
+import { inPlaceOfHolder } from './reach-holder.js'
 
 interface ServedDirectory {
   readonly cluster: LocalCluster
@@ -40,7 +40,7 @@ export async function serveDirectory(
   } catch (error) {
     cannotShare(error as Error)
   }
-  const opening = folder === undefined ? open() : openWithSpawnLock(dir, folder, open)
+  const opening = folder === undefined ? open() : inPlaceOfHolder(dir, folder, open)
   const cluster = await opening.catch((error: unknown) => {
     // A listening socket would keep the process alive.
     listener.close()
@@ -52,24 +52,6 @@ export async function serveDirectory(
     await cluster.close().finally(() => listener.close())
   }
   return { cluster, stopped, close }
-}
-
-/**
- * Opens the cluster while holding the spawn lock, after shutting down any holder that applications have
- * spawned.
- */
-async function openWithSpawnLock(
-  dir: string,
-  folder: string,
-  open: () => Promise<LocalCluster>,
-): Promise<LocalCluster> {
-  for (let tries = 1; ; tries++) {
-    const cluster = await withSpawnLock(folder, tries, async () => {
-      await findHolder(dir, folder, { wants: 'end' })
-      return open()
-    })
-    if (cluster !== undefined) return cluster
-  }
 }
 
 // Offers this process's cluster to other processes, through a socket and, if the system supports it, shared

@@ -11,6 +11,7 @@ import { AttachedCluster } from '../client/attach/attached-cluster.js'
 import type { Attachment } from '../client/attach/attachment.js'
 import type { ReopenedCache } from '../client/cache/cache.js'
 import type { ClusterCore } from '../client/core.js'
+import { LeftoverOptions } from '../client/leftover-options.js'
 import { pollUntil } from '../runtime/threads/poll-until.js'
 import { within } from '../runtime/threads/within.js'
 import type { SharedClusterOptions } from './api.js'
@@ -23,7 +24,7 @@ export interface HandleOwner {
   /** Registers a cache to be reopened whenever a new holder takes over. */
   cacheOpened(cache: ReopenedCache, handle: SharedCluster): void
   /** Resolves when `drain` has or, for the last handle, when the thread has detached. */
-  removeHandle(handle: SharedCluster, drain: () => Promise<void>): Promise<void>
+  removeHandle(handle: SharedCluster, drain: () => Promise<unknown>): Promise<unknown>
   /** Options with which another thread opens the same cluster. They can be cloned. */
   optionsForThread(): SharedClusterOptions
 }
@@ -42,6 +43,7 @@ export class SharedCluster extends AttachedCluster {
 
   override use(attachment: Attachment): this {
     super.use(attachment)
+    this.leftovers ??= new LeftoverOptions(() => this.buckets_, attachment.settings.log)
     this.replace({ atClose: (end) => this.atClose(end) })
     if (this.isClosed) this.refuseNewCalls()
     else this.replace({ caches: this.core.caches.forHandle() })

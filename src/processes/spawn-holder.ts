@@ -3,14 +3,15 @@
 // to a file.
 
 import { spawn } from 'node:child_process'
-import { closeSync, openSync, readFileSync, statSync } from 'node:fs'
+import { closeSync, existsSync, openSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { type ErrorCode, type ErrorDetails, isErrorCode, RingspunError } from '../base/errors.js'
 import { renameWithRetry } from '../base/system/rename.js'
 import type { ClusterOptions } from '../client/api.js'
-import { findProgram, holderProgram } from '../program.js'
+import { findProgram } from '../installation.js'
+import { holderProgram } from '../program.js'
 import { resolverFlags } from '../runtime/threads/thread-flags.js'
 
 /** The options that the holder receives as JSON. */
@@ -37,7 +38,7 @@ const crashBytesMax = 4_000
  * cannot. Resolves to false if the holder exits without a report, for example because it was killed.
  */
 export async function spawnHolder(folder: string, dir: string, options: HolderOptions): Promise<boolean> {
-  const program = fileURLToPath(findProgram(holderProgram))
+  const program = fileURLToPath(findHolderProgram())
   const output = await start(logOf(folder), [...resolverFlags(), program, dir, JSON.stringify(options)])
   const line = await firstLine(output)
   output.destroy()
@@ -46,6 +47,16 @@ export async function spawnHolder(folder: string, dir: string, options: HolderOp
   const { code, reason, details } = report
   if (code !== undefined && isErrorCode(code)) throw new RingspunError(code, reason, details)
   throw holderFailed(folder, reason)
+}
+
+/** A holder is a process of its own, so it may belong to the release that has replaced this one. */
+function findHolderProgram(): URL {
+  try {
+    return findProgram(holderProgram)
+  } catch (error) {
+    if ((error as RingspunError).code !== 'package-changed' || !existsSync(holderProgram())) throw error
+    return holderProgram()
+  }
 }
 
 /** Returns the error for a failed startup. `reason` defaults to the last error in the holder's log. */

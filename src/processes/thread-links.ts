@@ -6,8 +6,7 @@
 // option that belongs to an attachment.
 
 import { realpathSync, statSync } from 'node:fs'
-import { format } from '../client/attach/handle.js'
-import { version } from '../version.js'
+import { release } from '../version.js'
 import { HolderLink, type Opening } from './holder-link.js'
 import type { SharedCluster } from './shared-cluster.js'
 
@@ -17,7 +16,7 @@ interface KnownLink {
   readonly started: Promise<unknown>
 }
 
-const tableKey = Symbol.for(`ringspun.links ${version} ${format}`)
+const tableKey = Symbol.for(`ringspun.links ${release}`)
 
 export async function openHandle(opening: Opening): Promise<SharedCluster> {
   const global = globalThis as { [tableKey]?: Map<string, KnownLink> }

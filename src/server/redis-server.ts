@@ -9,7 +9,7 @@ import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
 import type { Cluster, GetResult } from '../client/api.js'
 import type { ValueReads } from '../client/bucket/read-object.js'
-import { openDatabase, readsOfDatabase } from '../client/databases.js'
+import { openDatabase, openNamed, readsOfDatabase, type WithDatabases } from '../client/databases.js'
 import { ClientWarnings } from './client-warnings.js'
 import { cancelBackup } from './commands/admin.js'
 import type { ByteBucket, CommandTable, ServerState, Session, Statistics } from './commands/command.js'
@@ -144,7 +144,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   const connections = takeConnections(options, { host, port })
   const { state } = connections
   // Create the default bucket, so that its properties exist before the first request.
-  options.cluster.bucket('default')
+  openNamed(options.cluster, 'default', {})
   const servers: Server[] = []
   const serve = (listening: Server) => {
     servers.push(listening)
@@ -231,7 +231,7 @@ function makeState(
     database(index) {
       databases[index] ??= unordered(
         index === 0
-          ? cluster.bucket<Uint8Array>('default', { codec: 'bytes' })
+          ? openNamed<Uint8Array>(cluster, 'default', { codec: 'bytes' })
           : openDatabase<Uint8Array>(cluster, index, { codec: 'bytes' }),
       )
       reads[index] ??= readsOfDatabase(cluster, index)
@@ -240,8 +240,8 @@ function makeState(
     reads,
     bucketNamed(name) {
       let handle = handles.get(name)
-      if (handle === undefined) {
-        handle = unordered(cluster.bucket<Uint8Array>(name, { codec: 'bytes' }))
+      if (handle === undefined || (cluster as Cluster & WithDatabases).wasDropped(name)) {
+        handle = unordered(openNamed<Uint8Array>(cluster, name, { codec: 'bytes' }))
         if (handles.size >= bucketHandlesMax) handles.clear()
         handles.set(name, handle)
       }

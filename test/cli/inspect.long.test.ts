@@ -1,6 +1,8 @@
 // Tests `ringspun buckets`, `keys` and `get` against an application, a closed directory and a server.
 
 import { execFile } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { sharedDirectory } from '../processes/members.js'
@@ -108,4 +110,21 @@ test('what a Redis client stored is shown as text', async () => {
   const { run } = commandsFor('--port', String(port))
   expect((await run('get', '@2', 'ann')).stdout).toBe("{ city: <bytes 'Oslo'> }\nExpires: never\n")
   expect((await run('buckets')).stdout).toMatch(/@2 +1 +- +conflicts=last-write-wins n=1/)
+})
+
+test('import --exact creates an exact bucket in an open or closed directory, and converts none', async () => {
+  const dir = sharedDirectory()
+  const cluster = await openCluster({ dir })
+  await cluster.bucket('carts').put('ann', 1, { timeout: 60_000 })
+  const file = join(temporary(), 'accounts.jsonl')
+  writeFileSync(file, '{"key":"ann","value":5}\n')
+  const { run, json } = commandsFor('--dir', dir)
+  for (const bucket of ['open', 'closed']) {
+    expect(await run('import', '--bucket', bucket, '--exact', file)).toMatchObject({ status: 0 })
+    expect((await run('import', '--bucket', 'carts', '--exact', file)).stderr).toContain('is not exact')
+    await cluster.close()
+  }
+  const { buckets } = await json('buckets')
+  const exact = buckets.filter(({ properties }) => properties.exact)
+  expect(exact.map(({ name, keys }) => `${name} ${keys}`)).toEqual(['closed 1', 'open 1'])
 })

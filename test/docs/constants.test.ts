@@ -83,6 +83,11 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['(configurable to #), and a cluster can have # nodes', limits.valueBytesMaxCeiling, limits.nodesMax],
     ['each node holds up to #', memory],
   ],
+  'docs/operations/upgrading.md': [
+    ['replaced # after the last process', inSource('processes/succession', 'settledMs')],
+    ['process has run for #', inSource('processes/succession', 'provenMs')],
+    ['unused for #', inSource('base/system/private-copy', 'unusedMsMax')],
+  ],
   'docs/concepts.md': [
     ['of each key | #', n],
     ['to a read | #', r],

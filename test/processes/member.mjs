@@ -67,6 +67,8 @@ const orders = {
     await cluster.core.activity.refresh()
     return cluster.core.activity.tables.snapshots().length
   },
+  killNode: () => cluster.faults.kill(1),
+  backup: ({ file }) => cluster.admin.backup(file),
   log: () => log,
   options: () => cluster.options,
   status: () => cluster.status(),

@@ -10,6 +10,7 @@ export const layers = [
   'src/base/system',
   'src/base',
   'src/program.ts',
+  'src/installation.ts',
   'src/core/ring',
   'src/core/crdt',
   'src/core/versions',
@@ -161,7 +162,7 @@ export const guardedModules: Readonly<Record<string, readonly Layer[]>> = {
   'fs-native-extensions': ['src/storage'],
   // src/storage/buffer reads the kernel's settings for huge pages.
   'node:fs': [
-    'src/program.ts',
+    'src/installation.ts',
     'src/base/system',
     'src/storage/buffer',
     'src/storage',

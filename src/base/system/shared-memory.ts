@@ -18,7 +18,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { version } from '../../version.js'
+import { clientProtocol, memoryFormat } from '../../version.js'
 import { createFenceFile, type FenceFile, fenceBytes, removeFenceFile } from './fence-file.js'
 import { nodeProcess, runtime } from './node-process.js'
 import {
@@ -323,6 +323,8 @@ export interface KeptMemory extends MemoryName {
 }
 
 const prefix = 'kept-'
+/** Memory outlives an upgrade if its layout and the entries of caches are the same. */
+const version = `${memoryFormat}.${clientProtocol}`
 
 /** The paths of the notes that this thread has written. */
 const own = new Set<string>()

@@ -1,8 +1,7 @@
 // `cluster.admin` in a thread that does not own the nodes: an attached thread, or a process that opened the
-// cluster with `shared: true`. Backups and repairs run from here. Flushes and hints are forwarded to the
-// owner.
+// cluster with `shared: true`. Backups and repairs run from here. The owner runs the other calls.
 //
-// Invariant: every forwarded call is idempotent, because it is sent again when a new holder takes over.
+// Invariant: a call is sent again to a new holder only if it is idempotent, or certainly had no effect.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -11,6 +10,7 @@ import { within } from '../../runtime/threads/within.js'
 import type { AttachedAdmin, BackupReport, ByteStream } from '../api-operator.js'
 import type { Comparison, HintReport } from '../api-reports.js'
 import type { ClusterCore } from '../core.js'
+import { checkBucketName } from '../keys.js'
 import type { BackupSource } from '../operator/backup-thread.js'
 import { type CompareOptions, repairReplicas } from '../operator/compare.js'
 import { writeBackup } from '../operator/write-backup.js'
@@ -19,8 +19,8 @@ import type { Attachment } from './attachment.js'
 import type { AdminCall } from './handle.js'
 
 /** Slightly longer than the owning thread itself waits for the nodes. */
-const flushMsMax: Millis = 610_000
-const hintsMsMax: Millis = 30_000
+const longMsMax: Millis = 610_000
+const shortMsMax: Millis = 30_000
 
 export interface AdminPorts {
   readonly core: () => ClusterCore
@@ -59,12 +59,22 @@ export class ForwardingAdmin implements AttachedAdmin {
     return repairReplicas(this.ports.core(), this.ports.attachment().buckets.copiesMax(), options)
   }
 
+  async makeExact(bucket: string): Promise<void> {
+    checkBucketName(bucket)
+    return this.forward({ method: 'makeExact', bucket }, longMsMax)
+  }
+
+  async dropBucket(bucket: string): Promise<boolean> {
+    checkBucketName(bucket)
+    return this.forward({ method: 'dropBucket', bucket }, shortMsMax)
+  }
+
   flush(): Promise<void> {
-    return this.forward({ method: 'flush' }, flushMsMax)
+    return this.forward({ method: 'flush' }, longMsMax)
   }
 
   hints(): Promise<readonly HintReport[]> {
-    return this.forward({ method: 'hints' }, hintsMsMax)
+    return this.forward({ method: 'hints' }, shortMsMax)
   }
 
   pauseHints(owner: NodeId): Promise<void> {
@@ -80,7 +90,7 @@ export class ForwardingAdmin implements AttachedAdmin {
   }
 
   private async operateHints(method: `${'pause' | 'resume' | 'drop'}Hints`, owner: NodeId): Promise<void> {
-    await this.forward({ method, owner: checkInteger('node', owner, 1, limits.nodesMax) }, hintsMsMax)
+    await this.forward({ method, owner: checkInteger('node', owner, 1, limits.nodesMax) }, shortMsMax)
   }
 
   private async forward<R>(call: AdminCall, ms: Millis): Promise<R> {

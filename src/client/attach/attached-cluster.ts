@@ -74,7 +74,9 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
   async setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties> {
     checkBucketName(name)
     this.core.requests.check(undefined)
-    await this.attachment.setProperties(name, checkBucketOptions(properties))
+    const checked = checkBucketOptions(properties)
+    this.leftovers?.noteOptions(name, checked)
+    await this.attachment.setProperties(name, checked)
     return this.buckets_.get(name)
   }
 

@@ -7,25 +7,27 @@
 import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import { sleep } from '../../base/retry.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
 import { type Ring, ringToJson } from '../../core/ring/ring.js'
 import { HolderRelay } from '../../runtime/relay/holder-relay.js'
 import { isForRelay } from '../../runtime/relay/messages.js'
-import { now, threadClock } from '../../runtime/threads/clock.js'
 import { Ringer } from '../../runtime/threads/doorbell.js'
 import type { Leases } from '../../runtime/threads/leases.js'
 import type { Machine } from '../../runtime/threads/machine.js'
+import { pollUntil } from '../../runtime/threads/poll-until.js'
 import { type MessagePort, offer, ownThreadId } from '../../runtime/threads/rendezvous.js'
 import { addClient, type SharedState, wireBetween } from '../../runtime/threads/shared-state.js'
+import { version } from '../../version.js'
 import type { ClusterHandle } from '../api.js'
 import type { Admin } from '../api-operator.js'
 import { memoryUse } from '../bucket-memory.js'
 import type { Buckets } from '../buckets.js'
 import type { ClusterCore } from '../core.js'
 import type { HomeState } from '../home/home-link.js'
+import { settleMsMax } from '../operator/bucket-changes.js'
 import type { ClusterSettings } from '../options.js'
+import { bucketShape } from '../options.js'
 import type { Housekeeping } from '../transactions/housekeeping.js'
 import {
   type AttachPort,
@@ -34,12 +36,15 @@ import {
   type GivenBucket,
   makeHandle,
   type OwnerRequest,
+  type Route,
   type ToAttached,
   type Welcome,
 } from './handle.js'
 import type { NotStored } from './unstored-buckets.js'
 
 interface Attached {
+  /** The `bucket-state` messages that the thread has yet to confirm. */
+  readonly unconfirmed: Set<number>
   readonly generation: number
   readonly port: AttachPort
   /** The object buffers that the thread has been sent, by node. */
@@ -64,7 +69,6 @@ export interface AttachedThreadsOptions {
 }
 
 const firstThread = 1 + limits.nodesMax
-const closePollMs: Millis = 5
 
 export class AttachedThreads {
   private readonly options: AttachedThreadsOptions
@@ -74,6 +78,7 @@ export class AttachedThreads {
   private withdraw: (() => void) | undefined
   /** Rings the nodes' doorbells on behalf of all relays. */
   private ringer: Ringer | undefined
+  private lastAnnouncement = 0
 
   constructor(options: AttachedThreadsOptions) {
     this.options = options
@@ -95,9 +100,9 @@ export class AttachedThreads {
 
   /**
    * Attaches the thread at the other end of the port, and returns its thread number, or undefined if too many
-   * threads are attached. `isRelayed` is true if the thread cannot map the cluster's memory.
+   * threads are attached.
    */
-  attach(port: AttachPort, isRelayed = false): NodeId | undefined {
+  attach(port: AttachPort, route: Route = 'memory'): NodeId | undefined {
     const { shared, machine } = this.options
     const thread = this.freeThread()
     if (thread === undefined) {
@@ -113,7 +118,7 @@ export class AttachedThreads {
       return undefined
     }
     const generation = machine.status.startIncarnation(thread)
-    const client: Attached = { generation, port, memories: [], relay: undefined }
+    const client: Attached = { generation, port, memories: [], relay: undefined, unconfirmed: new Set() }
     this.attached.set(thread, client)
     port.on('close', () => this.detach(thread, client))
     port.on('message', (message: FromAttached) => {
@@ -121,18 +126,21 @@ export class AttachedThreads {
       if (isForRelay(message)) client.relay?.receive(message)
       // The port also carries the switchboard's messages (runtime/threads/port-router.ts).
       else if (message.type === 'ask') void this.respond(thread, port, message.call, message.wanted)
+      else if (message.type === 'bucket-confirmed') client.unconfirmed.delete(message.call)
     })
     addClient(shared, thread)
-    if (isRelayed) client.relay = this.relayTo(thread, client)
+    if (route !== 'memory') client.relay = this.relayTo(thread, client, route === 'portable')
     void Promise.all(machine.introduce(thread))
     this.welcome(thread, client)
     return thread
   }
 
-  private relayTo(thread: NodeId, client: Attached): HolderRelay {
+  private relayTo(thread: NodeId, client: Attached, isPortable: boolean): HolderRelay {
     const { shared, machine, buckets, ring } = this.options
     this.ringer ??= new Ringer(shared.bells, machine.switchboard)
     return new HolderRelay({
+      isPortable,
+      messageBytesMax: this.options.messageBytesMax,
       shared,
       status: machine.status,
       thread,
@@ -187,6 +195,8 @@ export class AttachedThreads {
       ring: ringToJson(ring()),
       nodes: view(),
       buckets: buckets.allGiven(),
+      frozen: [...buckets.frozen],
+      dropped: [...buckets.dropped],
       wires: relay === undefined ? wires.filter(({ other }) => other !== 0) : [],
       memories: relay === undefined ? memories : [],
       shared: relay === undefined ? tables : undefined,
@@ -211,7 +221,7 @@ export class AttachedThreads {
 
   private execute(thread: NodeId, wanted: OwnerRequest): unknown {
     const { core, admin } = this.options
-    if (wanted.type === 'set-bucket') return this.storeBucket(wanted.bucket)
+    if (wanted.type === 'set-bucket') return this.storeBucket(wanted.bucket, wanted.isWritten)
     if (wanted.type === 'clear') return core.beginGeneration(wanted.bucket)
     if (wanted.type === 'declare-types') return core.declareTypes()
     if (wanted.type === 'declare-transactional') return core.declareTransactional(wanted.bucket)
@@ -219,16 +229,22 @@ export class AttachedThreads {
       return this.options.housekeeping.keeper.resume(thread, wanted.pid, wanted.request)
     if (wanted.type === 'admin') {
       const { call } = wanted
+      if (!(call.method in admin())) throw unknownFeature(`admin.${call.method}`)
+      if ('bucket' in call) return admin()[call.method](call.bucket)
       return 'owner' in call ? admin()[call.method](call.owner) : admin()[call.method]()
     }
+    if (!['carry', 'refresh'].includes(wanted.type)) throw unknownFeature(`the request '${wanted.type}'`)
     if (core.home === undefined) throw new Error('the cluster has no home')
     return wanted.type === 'carry' ? core.home.carried(wanted.key) : core.home.refresh(wanted.key)
   }
 
-  private storeBucket([name, given]: GivenBucket): NotStored | undefined {
+  private storeBucket([name, given]: GivenBucket, isWritten: boolean): NotStored | undefined {
     const { buckets } = this.options
     try {
+      const unknown = Object.keys(given).find((option) => !(option in bucketShape))
+      if (unknown !== undefined) throw unknownFeature(`the bucket option ${unknown}`)
       buckets.set(name, given)
+      if (isWritten) buckets.record(name)
       return undefined
     } catch (error) {
       return { ...plainFailure(error), stored: buckets.givenOf(name) }
@@ -281,6 +297,20 @@ export class AttachedThreads {
     for (const { port } of this.attached.values()) send(port, { type: 'bucket', bucket })
   }
 
+  /** Resolves to whether every thread has confirmed the state of the bucket, or has detached, in time. */
+  announceBucket(bucket: string): Promise<boolean> {
+    const { frozen, dropped } = this.options.buckets
+    const state = frozen.has(bucket) ? 'frozen' : dropped.has(bucket) ? 'dropped' : 'open'
+    const call = ++this.lastAnnouncement
+    for (const { port, relay, unconfirmed } of this.attached.values()) {
+      unconfirmed.add(call)
+      relay?.sendChanges()
+      send(port, { type: 'bucket-state', bucket, state, call })
+    }
+    const isConfirmed = () => ![...this.attached.values()].some(({ unconfirmed }) => unconfirmed.has(call))
+    return pollUntil(isConfirmed, settleMsMax)
+  }
+
   broadcastHome(news: HomeState): void {
     for (const { port } of this.attached.values()) send(port, { type: 'home-news', news })
   }
@@ -292,8 +322,7 @@ export class AttachedThreads {
   async close(msMax: Millis, lost?: string): Promise<void> {
     this.withdraw?.()
     for (const { port } of this.attached.values()) send(port, { type: 'closing', lost })
-    const until = now() + msMax
-    while (this.attached.size > 0 && now() < until) await sleep(threadClock, closePollMs)
+    await pollUntil(() => this.attached.size === 0, msMax)
     for (const [thread, client] of [...this.attached]) {
       this.detach(thread, client)
       client.port.close()
@@ -310,4 +339,13 @@ function plainFailure(error: unknown): Failure {
 
 function send(port: AttachPort, message: ToAttached): void {
   port.postMessage(message)
+}
+
+/** The error for a process of a later release. */
+function unknownFeature(what: string): RingspunError {
+  return new RingspunError(
+    'holder-version',
+    `the holder process runs ringspun ${version}, which lacks ${what}`,
+    { version },
+  )
 }

@@ -22,8 +22,10 @@ import type { AttachedCluster, BucketProperties } from '../api.js'
 import { Buckets } from '../buckets.js'
 import { ClientThread } from '../client-thread.js'
 import type { HomeLink, HomeState } from '../home/home-link.js'
+import { writesEnded } from '../operator/bucket-changes.js'
 import { type ClusterSettings, publicOptions } from '../options.js'
-import type { AttachPort, FromAttached, OwnerRequest, ToAttached, Welcome } from './handle.js'
+import { type GatePorts, refusesWrite } from '../write-gate.js'
+import type { AttachPort, BucketState, FromAttached, OwnerRequest, ToAttached, Welcome } from './handle.js'
 import { type NotStored, UnstoredBuckets } from './unstored-buckets.js'
 
 /** How long `close` waits for requests in flight. */
@@ -54,6 +56,8 @@ export interface AttachmentOptions {
    * owning thread closed the cluster or exited.
    */
   readonly closed: (attachment: Attachment) => void
+  /** Called when the holder process asks to be replaced. */
+  readonly takeOver?: () => void
 }
 
 /** A call to the owning thread that is waiting for its response. */
@@ -68,9 +72,13 @@ interface PendingCall {
   readonly reject: (error: RingspunError) => void
 }
 
-/** A clear that was sent is not repeated, because it would delete what others have written since. */
+function deletesKeys(wanted: OwnerRequest): boolean {
+  return wanted.type === 'clear' || (wanted.type === 'admin' && wanted.call.method === 'dropBucket')
+}
+
+/** A clear or drop that was sent is not repeated, because it would delete what others have written since. */
 function isUnrepeatable({ wanted, wasSent }: PendingCall): boolean {
-  return wanted.type === 'clear' && wasSent === true
+  return deletesKeys(wanted) && wasSent === true
 }
 
 function unlessOwnerHangs<R>(method: string, bucket: string, call: Promise<R>): Promise<R> {
@@ -128,7 +136,14 @@ export class Attachment {
     this.options = publicOptions(settings, ring)
     this.buckets = new Buckets(settings, undefined)
     for (const [name, given] of welcome.buckets) this.buckets.set(name, given, true)
-    this.unstored = this.makeUnstored()
+    for (const name of welcome.frozen) this.buckets.frozen.add(name)
+    for (const name of welcome.dropped) this.buckets.forget(name)
+    const gate: GatePorts = {
+      buckets: this.buckets,
+      record: (name) => this.unstored.record(name),
+      reply: (response) => this.client.core.requests.receive(response),
+    }
+    this.unstored = this.makeUnstored(gate)
     this.shared = relay?.shared ?? sharedOf(welcome)
     const { thread, generation, messageBytesMax } = welcome
     this.client = new ClientThread({
@@ -151,7 +166,7 @@ export class Attachment {
       declareTransactional: (bucket) => this.declareTransactional(bucket),
       activity: options.activity,
       home: this.homeOf(welcome),
-      intercept: (envelope) => this.unstored.intercept(envelope),
+      intercept: (envelope) => refusesWrite(gate, envelope) || this.unstored.intercept(envelope),
       relay,
     })
     if (welcome.nodes !== undefined) this.client.notifyActors(welcome.nodes)
@@ -163,20 +178,20 @@ export class Attachment {
     )
   }
 
-  private makeUnstored(): UnstoredBuckets {
+  private makeUnstored(gate: GatePorts): UnstoredBuckets {
     return new UnstoredBuckets({
       buckets: this.buckets,
       hasDirectory: this.settings.dir !== undefined,
-      store: (name, properties, done) =>
+      store: (name, { properties, isWritten = false }, done) =>
         this.pass({
-          wanted: { type: 'set-bucket', bucket: [name, properties] },
+          wanted: { type: 'set-bucket', bucket: [name, properties], isWritten },
           details: { bucket: name },
           resolve: (result) => done(result as NotStored | undefined),
           // Only `end` rejects this call, and it closes `unstored` as well.
           reject: () => {},
         }),
-      send: (request) => this.client.deliver(request),
-      reply: (response) => this.client.core.requests.receive(response),
+      send: (request) => refusesWrite(gate, request) || this.client.deliver(request),
+      reply: gate.reply,
       logError: (text) => this.settings.log('error', text),
     })
   }
@@ -206,10 +221,16 @@ export class Attachment {
     } else if (message.type === 'wire') {
       this.client.transport.connect(message.wire)
     } else if (message.type === 'bucket') this.buckets.set(...message.bucket, true)
+    else if (message.type === 'bucket-state') void this.confirmBucket(message)
     else if (message.type === 'answered') {
       const call = this.calls.get(message.call)
-      this.calls.delete(message.call)
       const { failure } = message
+      if (call !== undefined && this.isHeld && failure?.code === 'closed') {
+        // The call had no effect, so the next holder runs it.
+        call.wasSent = false
+        return
+      }
+      this.calls.delete(message.call)
       if (failure === undefined) call?.resolve(message.result)
       else
         call?.reject(
@@ -221,6 +242,15 @@ export class Attachment {
     } else if (message.type === 'home-news') this.homeNews = message.news
     else if (message.type === 'log') this.settings.log(message.level, message.text)
     else if (isFromRelay(message)) this.relay?.receive(message)
+  }
+
+  private async confirmBucket({ bucket, state, call }: BucketState): Promise<void> {
+    const { buckets, client } = this
+    if (state === 'frozen') buckets.frozen.add(bucket)
+    else buckets.frozen.delete(bucket)
+    if (state === 'dropped') buckets.forget(bucket)
+    if (state !== 'frozen' || (await writesEnded(client.core, bucket)))
+      this.port.postMessage({ type: 'bucket-confirmed', call } satisfies FromAttached)
   }
 
   private failRequestsOfLostNodes({ nodes }: NodesChanged): void {
@@ -296,7 +326,7 @@ export class Attachment {
         call.reject(
           new RingspunError(
             'coordinator-lost',
-            'the nodes stopped before they confirmed the clear: it may have taken effect',
+            'the nodes stopped before they confirmed the deletion: it may have taken effect',
             call.details,
           ),
         )
@@ -349,8 +379,8 @@ export class Attachment {
     call.wasSent = !this.isHeld
     const number = ++this.lastCall
     this.calls.set(number, call)
-    // The next holder will run this clear, so the one that is stopping must not run it too.
-    if (this.isHeld && call.wanted.type === 'clear') return
+    // The next holder will run this call, so the one that is stopping must not run it too.
+    if (this.isHeld && deletesKeys(call.wanted)) return
     this.port.postMessage({ type: 'ask', call: number, wanted: call.wanted } satisfies FromAttached)
   }
 
@@ -429,6 +459,7 @@ export function attachOver(port: AttachPort, options: AttachmentOptions): Promis
     let attachment: Attachment | undefined
     port.on('message', (message: ToAttached) => {
       if (message.type === 'closing' && attachment !== undefined) options.closing(attachment, message.lost)
+      else if (message.type === 'take-over') options.takeOver?.()
       else if (attachment !== undefined) attachment.receive(message)
       else if (message.type === 'welcome') {
         try {

@@ -9,18 +9,12 @@ import type { HomedKey } from '../../replication/home.js'
 import type { RelayStart, RelayToClient, RelayToHolder } from '../../runtime/relay/messages.js'
 import type { SharedState, Wire } from '../../runtime/threads/shared-state.js'
 import type { Resumption } from '../../transactions/activity.js'
-import { version } from '../../version.js'
+import { memoryFormat as format, version } from '../../version.js'
 import type { BucketProperties, ClusterHandle } from '../api.js'
 import type { Secret } from '../bucket/results.js'
 import type { HomeState } from '../home/home-link.js'
 import { describe } from '../keys.js'
 import type { ClusterSettings } from '../options.js'
-
-/**
- * The format version of the handle and of the shared memory. A thread or process with a different format must
- * not attach.
- */
-export const format = 7
 
 /**
  * The channel between an attached thread and the owning thread: a MessagePort, or a socket to another
@@ -32,6 +26,9 @@ export interface AttachPort {
   postMessage(message: unknown): void
   close(): void
 }
+
+/** How a process reaches the nodes: through their memory, or through a relay (runtime/relay). */
+export type Route = 'memory' | 'mirrored' | 'portable'
 
 export function makeHandle(thread: number, name: string): ClusterHandle {
   return { kind: 'ringspun-cluster', format, version, process: process.pid, thread, name }
@@ -80,6 +77,9 @@ export interface Welcome {
   readonly ring: RingJson
   readonly nodes: NodesChanged | undefined
   readonly buckets: readonly GivenBucket[]
+  /** The buckets that accept no writes (client/write-gate.ts). */
+  readonly frozen: readonly string[]
+  readonly dropped: readonly string[]
   readonly wires: readonly Wire[]
   readonly memories: readonly (SharedArrayBuffer | undefined)[]
   readonly shared: Omit<SharedState, 'mailboxes' | 'memories' | 'partitions'> | undefined
@@ -92,11 +92,12 @@ export interface Welcome {
 export type AdminCall =
   | { readonly method: 'flush' | 'hints' }
   | { readonly method: 'pauseHints' | 'resumeHints' | 'dropHints'; readonly owner: NodeId }
+  | { readonly method: 'makeExact' | 'dropBucket'; readonly bucket: string }
 
 /** An operation that only the owning thread can perform, and that attached threads ask it for. */
 export type OwnerRequest =
-  /** The result is undefined, or a `NotStored`. */
-  | { readonly type: 'set-bucket'; readonly bucket: GivenBucket }
+  /** The result is undefined, or a `NotStored`. With `isWritten`, even no properties are recorded. */
+  | { readonly type: 'set-bucket'; readonly bucket: GivenBucket; readonly isWritten: boolean }
   /**
    * Clears a bucket by starting a new generation. The result is false if that is not possible, and nothing
    * has changed.
@@ -113,6 +114,14 @@ export type OwnerRequest =
    */
   | { readonly type: 'carry' | 'refresh'; readonly key: HomedKey }
 
+/** A step of a conversion or a drop (operator/bucket-changes.ts). The response is `bucket-confirmed`. */
+export interface BucketState {
+  readonly type: 'bucket-state'
+  readonly bucket: string
+  readonly state: 'frozen' | 'open' | 'dropped'
+  readonly call: number
+}
+
 /** Messages from the owning thread to an attached thread. */
 export type ToAttached =
   | Welcome
@@ -126,6 +135,7 @@ export type ToAttached =
   | { readonly type: 'ring'; readonly ring: RingJson }
   | { readonly type: 'wire'; readonly wire: Wire }
   | { readonly type: 'bucket'; readonly bucket: GivenBucket }
+  | BucketState
   /** The response to `ask`. `failure` is set if the call failed. */
   | {
       readonly type: 'answered'
@@ -137,6 +147,8 @@ export type ToAttached =
   | { readonly type: 'home-news'; readonly news: HomeState }
   /** `lost` is set if the data directory is gone. Requests then fail with this reason. */
   | { readonly type: 'closing'; readonly lost?: string | undefined }
+  /** Asks a process to replace the holder with one of its own release (processes/succession.ts). */
+  | { readonly type: 'take-over' }
   /** A log line from the owning thread, for an attached process. */
   | { readonly type: 'log'; readonly level: LogLevel; readonly text: string }
   | RelayToClient
@@ -144,4 +156,5 @@ export type ToAttached =
 /** Messages from an attached thread to the owning thread. */
 export type FromAttached =
   | { readonly type: 'ask'; readonly call: number; readonly wanted: OwnerRequest }
+  | { readonly type: 'bucket-confirmed'; readonly call: number }
   | RelayToHolder

@@ -6,10 +6,11 @@
 
 import { RingspunError } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
-import { type Envelope, PlainEnvelope } from '../../core/protocol/envelope.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
 import type { BucketProperties } from '../api.js'
 import type { Buckets } from '../buckets.js'
 import { isPlainCache } from '../internal-buckets.js'
+import { refusedPut } from '../write-gate.js'
 import type { Failure } from './handle.js'
 
 type Given = Partial<BucketProperties>
@@ -22,6 +23,8 @@ export interface NotStored extends Failure {
 
 interface Change {
   readonly properties: Given
+  /** Set if the change only records the bucket, ahead of its first write. */
+  readonly isWritten?: true
   /** The caller of `setBucket`. A change without one belongs to a `Bucket` object, and outlives a failure. */
   readonly caller?: { resolve(): void; reject(error: RingspunError): void }
 }
@@ -40,7 +43,7 @@ export interface UnstoredPorts {
   /** Without a data directory nothing is stored, and writes wait only for managed quorums. */
   readonly hasDirectory: boolean
   /** Asks the owning thread to store the properties. Never calls back once that thread is gone. */
-  readonly store: (name: string, properties: Given, done: (failure: NotStored | undefined) => void) => void
+  readonly store: (name: string, change: Change, done: (failure: NotStored | undefined) => void) => void
   readonly send: (request: Envelope) => void
   readonly reply: (response: Envelope) => void
   readonly logError: (text: string) => void
@@ -73,6 +76,12 @@ export class UnstoredBuckets {
       this.ports.buckets.set(name, properties)
       this.enqueue(name, { properties, caller: { resolve, reject } })
     })
+  }
+
+  /** Makes the bucket's writes wait until the owning thread has recorded it. */
+  record(name: string): void {
+    this.ports.buckets.record(name)
+    this.enqueue(name, { properties: {}, isWritten: true })
   }
 
   /** Returns true if the request has to wait. It is then sent or refused later. */
@@ -134,7 +143,7 @@ export class UnstoredBuckets {
       return
     }
     bucket.isInFlight = true
-    this.ports.store(name, change.properties, (failure) => {
+    this.ports.store(name, change, (failure) => {
       bucket.isInFlight = false
       if (failure !== undefined) return this.failed(name, bucket, failure)
       bucket.failure = undefined
@@ -161,10 +170,8 @@ export class UnstoredBuckets {
   }
 
   private refuse(envelope: Envelope, { code, reason }: NotStored): void {
-    const { from, to, request, message } = envelope
-    if (message.type !== 'put') return this.ports.send(envelope)
-    const refusal = { type: 'put-failed', code, details: { because: reason } } as const
-    this.ports.reply(new PlainEnvelope(from, to, request, 0, refusal))
+    if (envelope.message.type !== 'put') return this.ports.send(envelope)
+    this.ports.reply(refusedPut(envelope, code, reason))
   }
 
   /**
@@ -174,7 +181,8 @@ export class UnstoredBuckets {
     const bucket = this.unstored.get(name)
     const failure = bucket?.failure
     if (bucket === undefined || failure === undefined) return
-    if (failure.code === 'storage-unavailable' || bucket.isInFlight) return
+    if (failure.code === 'storage-unavailable' || failure.code === 'holder-version' || bucket.isInFlight)
+      return
     bucket.failure = undefined
     this.revert(name, bucket, failure, bucket.changes.slice(1))
     this.storeNext(name, bucket)

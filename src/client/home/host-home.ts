@@ -6,6 +6,8 @@
 import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
+import { findProgram } from '../../installation.js'
+import { replicatorModule } from '../../program.js'
 import type { HomedKey } from '../../replication/home.js'
 import { type HostRecord, hostText, parseHostText } from '../../replication/record.js'
 import type { Replicator } from '../../replication/replicator.js'
@@ -106,7 +108,8 @@ export class HostHome implements HomeLink {
     const found = directory.readJson(file)
     const record = found === undefined ? undefined : parseHostText(JSON.stringify(found))
     directory.need(feature)
-    const { createReplicator } = await import('./create-replicator.js')
+    const { href } = findProgram(replicatorModule)
+    const { createReplicator } = (await import(href)) as typeof import('./create-replicator.js')
     const replicator = createReplicator({
       ...given,
       local: copies,

@@ -15,6 +15,7 @@ import type { Admin, BackupReport, ByteStream, PlanOptions } from '../api-operat
 import type { ChangeReport, Comparison, HintReport, Plan, RingReport } from '../api-reports.js'
 import type { ClusterCore } from '../core.js'
 import { checkNode } from '../option-checks.js'
+import type { BucketChanges } from './bucket-changes.js'
 import { type CompareOptions, repairReplicas, verifyReplicas } from './compare.js'
 import type { Membership } from './membership.js'
 import { movedPartitions, primaryPartitions } from './status.js'
@@ -26,7 +27,7 @@ const flushMsMax: Millis = 600_000
 /** The pause before retrying a node that is down. */
 const flushRetryMs: Millis = 20
 
-type Owner = Pick<Cluster, 'handle'> & { readonly core: ClusterCore }
+type Owner = Pick<Cluster, 'handle'> & { readonly core: ClusterCore; readonly bucketChanges: BucketChanges }
 
 export class LocalAdmin implements Admin {
   private readonly machine: Machine
@@ -123,6 +124,14 @@ export class LocalAdmin implements Admin {
 
   verify(options: CompareOptions = {}): Promise<Comparison> {
     return verifyReplicas(this.core, this.copies(), options)
+  }
+
+  makeExact(bucket: string): Promise<void> {
+    return this.cluster.bucketChanges.makeExact(bucket)
+  }
+
+  dropBucket(bucket: string): Promise<boolean> {
+    return this.cluster.bucketChanges.drop(bucket)
   }
 
   backup(target: string | ByteStream): Promise<BackupReport> {

@@ -38,6 +38,7 @@ export interface BackedUp {
   readonly ring: Ring
   readonly options: Cluster['options']
   hasBucket(name: string): boolean
+  wasDropped(name: string): boolean
   inspectBucket(name: string): BucketProperties
   /** Returns the explicitly set properties of each bucket. */
   givenProperties(): readonly (readonly [string, Partial<BucketProperties>])[]
@@ -241,7 +242,8 @@ export async function storedBuckets(cluster: BackedUp): Promise<string[]> {
       for await (const name of bucketsIn(cluster, next)) names.add(name)
   }
   await Promise.all(Array.from({ length: searchedAtOnce }, search))
-  return [...names].sort()
+  // The nodes may not have purged the keys of a dropped bucket yet.
+  return [...names].filter((name) => !cluster.wasDropped(name)).sort()
 }
 
 async function* bucketsIn(cluster: BackedUp, partition: Partition): AsyncGenerator<string> {

@@ -57,7 +57,7 @@ export function keyFailure(
   reason = reasonOf(code, details),
 ): RingspunError {
   const notes = notesOf(details)
-  if (verb !== 'get') notes.push(errorTable[code].outcome === 'refused' ? 'no effect' : 'may have happened')
+  if (verb !== 'get') notes.push(errorTable[code]?.outcome === 'refused' ? 'no effect' : 'may have happened')
   const { bucket, key: bytes } = splitKey(internalKey)
   const key = Buffer.from(bytes).toString()
   const what = `${verb} ${JSON.stringify(key.slice(0, shownMax))} in ${bucket}`
@@ -109,6 +109,7 @@ function reasonOf(code: ErrorCode, { exists, changed, cleared, refused, number }
     if (changed === true) return 'the key has changed since the context was read'
     if (exists !== undefined) return exists ? 'the key has a value' : 'the key has no value'
   }
+  if (code === 'holder-version') return 'the holder process runs an earlier release, which lacks this feature'
   if (code === 'deadline') return 'no response before the deadline'
   return code.replaceAll('-', ' ')
 }

@@ -1,6 +1,7 @@
 // A request that has been handed to `Requests` and is still in flight.
 
 import type { ErrorCode } from '../../base/errors.js'
+import { bucketOf } from '../../base/internal-key.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { ClientMessage, Envelope } from '../../core/protocol/envelope.js'
 import type { Put, PutFailed } from '../../core/protocol/write.js'
@@ -69,6 +70,11 @@ export class OpenRequest {
 
   get gateway(): NodeId {
     return this.envelope.to.node
+  }
+
+  writesTo(bucket: string): boolean {
+    const { message } = this.envelope
+    return message.type === 'put' && bucketOf(message.key) === bucket
   }
 
   get isRepeatable(): boolean {

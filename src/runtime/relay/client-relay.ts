@@ -21,6 +21,7 @@ import { within } from '../threads/within.js'
 import { beginAt } from './mailbox-ends.js'
 import { MailboxRelay } from './mailbox-relay.js'
 import type { Ask, RelayedNode, RelayStart, RelayToClient, RelayToHolder, TableChanges } from './messages.js'
+import { PortableTransport } from './portable-transport.js'
 import { type RelayedActivity, relayedActivity } from './relayed-activity.js'
 import {
   changedParts,
@@ -63,6 +64,7 @@ export class ClientRelay {
   private clockMovedMs: number
   private readonly mailboxes = new MailboxRelay()
   private readonly asks = new Map<number, (answer: Reply) => void>()
+  private portable: PortableTransport | undefined
   private lastAsk = 0
   private memoryUses = new Map<string, PoolUse>()
   private readonly knownCounters: Float64Array
@@ -91,7 +93,7 @@ export class ClientRelay {
     this.invalidations = new RelayedInvalidations(this.shared.invalidations, start.process, post)
     this.cacheOptions = new RelayedCacheOptions(this.shared.cacheOptions, post)
     this.take(start.news)
-    takeParts(this.status.counters, start.counters)
+    this.takeCounters(start)
     this.knownCounters = this.status.counters.rowOf(thread).slice()
     for (const node of start.nodes) this.connect(node)
     this.counting = setInterval(() => this.sendCounters(), countersEveryMs)
@@ -119,16 +121,27 @@ export class ClientRelay {
   /** Sends the frames that this thread has published. */
   private passFrames(): void {
     const frames = this.mailboxes.take()
-    if (frames === undefined || this.isClosed) return
+    if (frames !== undefined) this.postRequests({ type: 'relay-frames', frames })
+  }
+
+  private postRequests(requests: RelayToHolder): void {
+    if (this.isClosed) return
     const movedMs = this.clock[0] as number
     if (movedMs !== this.clockMovedMs) this.options.post({ type: 'relay-clock', movedMs })
     this.clockMovedMs = movedMs
-    this.options.post({ type: 'relay-frames', frames })
+    this.options.post(requests)
   }
 
   transport(generation: number, messageBytesMax: number): Transport {
     const { shared, options } = this
-    return new RelayedTransport(shared, options.thread, generation, messageBytesMax, () => this.passFrames())
+    if (!options.start.isPortable)
+      return new RelayedTransport(shared, options.thread, generation, messageBytesMax, () =>
+        this.passFrames(),
+      )
+    this.portable = new PortableTransport(shared, options.thread, generation, (each) =>
+      this.postRequests(each),
+    )
+    return this.portable
   }
 
   receive(message: RelayToClient): void {
@@ -136,6 +149,7 @@ export class ClientRelay {
       case 'relay-news':
         if (message.news !== undefined) this.take(message.news)
         if (message.frames !== undefined) this.mailboxes.receive(message.frames, () => {})
+        if (message.envelopes !== undefined) this.portable?.accept(message.envelopes)
         this.arrived()
         return
       case 'relay-told': {
@@ -151,9 +165,14 @@ export class ClientRelay {
         this.joined(this.connect(message.node))
         return
       case 'relay-counters':
-        takeParts(this.status.counters, message.counters)
+        this.takeCounters(message)
         this.memoryUses = new Map(message.memoryUses)
     }
+  }
+
+  private takeCounters({ counters, named = [] }: Pick<RelayStart, 'counters' | 'named'>): void {
+    takeParts(this.status.counters, counters)
+    for (const [thread, values] of named) this.status.counters.adoptNamed(thread, values)
   }
 
   private take(news: TableChanges): void {
@@ -212,7 +231,8 @@ export class ClientRelay {
   }
 
   private sendCounters(): void {
-    const { thread, post } = this.options
+    const { start, thread, post } = this.options
+    if (start.isPortable) return
     const counters = changedParts(thread, this.status.counters.rowOf(thread), this.knownCounters)
     if (counters.length > 0) post({ type: 'relay-counters', counters })
   }

@@ -15,13 +15,18 @@ import { Doorbell, type Ringer } from '../threads/doorbell.js'
 import { type Lease, Leases } from '../threads/leases.js'
 import type { Switchboard } from '../threads/port-router.js'
 import { type SharedState, wireBetween } from '../threads/shared-state.js'
+import { Transport } from '../threads/transport.js'
 import { positionsOf, skipAll } from './mailbox-ends.js'
 import { MailboxRelay } from './mailbox-relay.js'
 import type { Ask, MemoryUses, RelayedNode, RelayStart, RelayToClient, RelayToHolder } from './messages.js'
+import { PortableRelay } from './portable-transport.js'
 import { takeParts } from './relayed-tables.js'
 import { TableWatch } from './table-watch.js'
 
 interface HolderRelayOptions {
+  /** True for a client whose memory layout or messages differ from the holder's. */
+  readonly isPortable: boolean
+  readonly messageBytesMax: number
   readonly shared: SharedState
   readonly status: StatusTable
   /** The client's thread number and start count. */
@@ -46,6 +51,8 @@ const confirmMsMax: Millis = 5_000
 export class HolderRelay {
   private readonly options: HolderRelayOptions
   private readonly mailboxes = new MailboxRelay()
+  /** Takes the place of `mailboxes` for a client of another release. */
+  private readonly portable: PortableRelay | undefined
   private readonly bell: Doorbell
   private readonly leases: Leases
   private readonly invalidations: Invalidations
@@ -64,6 +71,10 @@ export class HolderRelay {
   constructor(options: HolderRelayOptions) {
     const { shared, status, thread, generation } = options
     this.options = options
+    if (options.isPortable)
+      this.portable = new PortableRelay(
+        new Transport(shared, thread, generation, options.messageBytesMax, options.switchboard),
+      )
     this.leases = new Leases(shared.leases, thread, generation, (other, startCount) =>
       status.isAlive(other, startCount),
     )
@@ -85,7 +96,8 @@ export class HolderRelay {
     const start = {
       nodes: nodes.flatMap((node) => this.connect(node) ?? []),
       news: this.watch.take() ?? {},
-      counters: this.watch.takeCounters(),
+      isPortable: this.options.isPortable,
+      ...this.takeCounters(),
       process: this.invalidations.processOf(drawn),
     }
     this.sleep()
@@ -102,6 +114,7 @@ export class HolderRelay {
     const { shared, thread } = this.options
     const wire = wireBetween(shared, thread, node)
     if (wire === undefined || node === supervisorThread) return undefined
+    if (this.portable !== undefined) return void this.portable.transport.connect(wire)
     // Any frames already in the mailbox are for an earlier client with this number.
     const received = skipAll(wire.into)
     this.mailboxes.connect(node, wire.into, wire.out)
@@ -116,14 +129,16 @@ export class HolderRelay {
   }
 
   private sleep(): void {
-    this.bell.sleep(() => this.mailboxes.hasFrames)
+    this.bell.sleep(() => this.portable?.hasResponses ?? this.mailboxes.hasFrames)
   }
 
   private passFrames(): void {
     const frames = this.mailboxes.take()
+    const envelopes = this.portable?.take()
     // Collect the table changes after the frames, so that they include every change made before any of the
     // frames.
-    if (frames !== undefined) this.options.post({ type: 'relay-news', news: this.watch.take(), frames })
+    if ((frames ?? envelopes) !== undefined)
+      this.options.post({ type: 'relay-news', news: this.watch.take(), frames, envelopes })
     this.watchHeads()
   }
 
@@ -132,7 +147,7 @@ export class HolderRelay {
    * response follows shortly anyway.
    */
   private watchHeads(): void {
-    if (this.headsTimer !== undefined || !this.mailboxes.isOverdue) return
+    if (this.headsTimer !== undefined || !(this.portable?.hasBacklog ?? this.mailboxes.isOverdue)) return
     this.headsTimer = setTimeout(() => {
       this.headsTimer = undefined
       this.passFrames()
@@ -148,8 +163,20 @@ export class HolderRelay {
   private sendCounters(): void {
     // A client that sends no requests would otherwise keep an outdated status.
     this.sendChanges()
-    const counters = this.watch.takeCounters()
-    this.options.post({ type: 'relay-counters', counters, memoryUses: this.options.memoryUses() })
+    this.options.post({
+      type: 'relay-counters',
+      ...this.takeCounters(),
+      memoryUses: this.options.memoryUses(),
+    })
+  }
+
+  private takeCounters(): Pick<RelayStart, 'counters' | 'named'> {
+    const { isPortable, status } = this.options
+    if (!isPortable) return { counters: this.watch.takeCounters() }
+    return {
+      counters: [],
+      named: status.runningNodes().map(({ node }) => [node, status.counters.named(node)]),
+    }
   }
 
   receive(message: RelayToHolder): void {
@@ -160,6 +187,9 @@ export class HolderRelay {
         this.mailboxes.receive(message.frames, (node) => ringer.ring(node))
         this.watchHeads()
         return
+      case 'relay-envelopes':
+        this.portable?.receive(message.envelopes, message.readBytes)
+        return this.rung()
       case 'relay-ask':
         this.answer(message.ask, message.call)
         return
@@ -225,7 +255,10 @@ export class HolderRelay {
       case 'open-snapshot':
         return reply(this.activity.register(ask.entry))
       case 'sync':
-        reply(true)
+        return reply(true)
+      default:
+        // The request comes from a later release.
+        reply()
     }
   }
 
@@ -252,6 +285,7 @@ export class HolderRelay {
     clearInterval(this.counting)
     clearTimeout(this.headsTimer)
     this.bell.close()
+    this.portable?.transport.close()
     this.leases.close()
     for (const confirmed of [...this.confirms.values()]) confirmed()
   }

@@ -4,17 +4,21 @@
 //     client                                holder
 //       | relay-frames ----------------------> |   requests, for the nodes' mailboxes
 //       | <------------------------- relay-news |   responses, with all table changes so far
+//       | relay-envelopes -------------------> |   the same between releases (portable-transport.ts)
 //       | relay-ask -------------------------> |
 //       | <------------------------ relay-told |
 //       | <--------------------- relay-confirm |   the holder waits for these when it clears a bucket
 //       | relay-confirmed -------------------> |
 
+import type { ErrorCode } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
 import type { PoolUse } from '../../storage/buffer/pools.js'
 import type { SnapshotEntry } from '../../transactions/activity.js'
 import type { CacheField, CacheOptionsEntry } from '../shared/cache-options.js'
 import type { DeciderChanges } from '../shared/decider-table.js'
 import type { How } from '../shared/invalidations.js'
+import type { StatusCopy } from '../shared/status-table.js'
 import type { Lease, LeaseKey } from '../threads/leases.js'
 import type { Positions } from './mailbox-ends.js'
 
@@ -25,9 +29,20 @@ export interface CountersPart {
   readonly values: Float64Array
 }
 
+/** The plain counters of threads by name, which is how they reach a client of another release. */
+export type NamedCounters = readonly (readonly [thread: NodeId, counters: Readonly<Record<string, number>>])[]
+
+/** An envelope between releases. Each one is serialized by node:v8 when it is sent. */
+export interface PortableEnvelope extends Envelope {
+  /** In a request, the start count of the node for which it is meant. */
+  readonly generation?: number
+  /** Set if the holder returns a request that it could not deliver. */
+  readonly refusal?: ErrorCode
+}
+
 /** Changes to the small shared tables. An undefined field has not changed. */
 export interface TableChanges {
-  readonly status?: Int32Array
+  readonly status?: StatusCopy
   readonly generations?: readonly (readonly [bucket: string, generation: number])[]
   /** The new states of buckets in the lock table. */
   readonly lockStates?: readonly (readonly [bucket: string, state: number])[]
@@ -51,6 +66,9 @@ export interface RelayedNode {
 
 /** Replaces the shared memory in a `Welcome` message. */
 export interface RelayStart {
+  /** If true, nothing that depends on a memory layout is sent, and `nodes` and `counters` are empty. */
+  readonly isPortable: boolean
+  readonly named?: NamedCounters
   readonly nodes: readonly RelayedNode[]
   readonly news: TableChanges
   readonly counters: readonly CountersPart[]
@@ -76,6 +94,7 @@ export type RelayToClient =
       readonly type: 'relay-news'
       readonly news: TableChanges | undefined
       readonly frames: Uint8Array | undefined
+      readonly envelopes?: readonly Uint8Array[] | undefined
     }
   | { readonly type: 'relay-node'; readonly node: RelayedNode }
   | { readonly type: 'relay-told'; readonly call: number; readonly answer: Lease | boolean | undefined }
@@ -83,11 +102,18 @@ export type RelayToClient =
   | {
       readonly type: 'relay-counters'
       readonly counters: readonly CountersPart[]
+      readonly named?: NamedCounters
       readonly memoryUses: MemoryUses
     }
 
 export type RelayToHolder =
   | { readonly type: 'relay-frames'; readonly frames: Uint8Array }
+  /** `readBytes` is the size of the envelopes that the client has read since its last such message. */
+  | {
+      readonly type: 'relay-envelopes'
+      readonly envelopes: readonly Uint8Array[]
+      readonly readBytes: number
+    }
   | { readonly type: 'relay-ask'; readonly call: number; readonly ask: Ask }
   | { readonly type: 'relay-confirmed'; readonly call: number }
   | { readonly type: 'relay-release'; readonly lease: Lease }

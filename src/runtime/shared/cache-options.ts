@@ -108,7 +108,8 @@ export class CacheOptionsTable {
   /** Copies in an entry from another process's table. */
   adopt([hash, options]: CacheOptionsEntry): void {
     const entry = this.entryOfHash(hash)
-    this.doubles.set(options, entry + 1)
+    // A later release may have appended options.
+    this.doubles.set(options.subarray(0, entrySize - 1), entry + 1)
     Atomics.add(this.integers, changesAt, 1n)
   }
 }

@@ -203,6 +203,16 @@ export class Counters {
     return this.values[thread * entrySize + counterIndex[name]] as number
   }
 
+  /** Returns the thread's plain counters by name. */
+  named(thread: NodeId): Record<string, number> {
+    return Object.fromEntries(counterNames.map((name) => [name, this.get(thread, name)]))
+  }
+
+  /** Takes over the counters that this release knows. */
+  adoptNamed(thread: NodeId, values: Readonly<Record<string, number>>): void {
+    for (const name of counterNames) this.set(thread, name, values[name] ?? 0)
+  }
+
   set(thread: NodeId, name: CounterName, value: number): void {
     this.values[thread * entrySize + counterIndex[name]] = value
   }

@@ -8,7 +8,7 @@
 import { MessageChannel } from 'node:worker_threads'
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
 import { loadPackage } from '../../base/system/load-package.js'
-import { findProgram } from '../../program.js'
+import { findProgram } from '../../installation.js'
 import type { MessagePort } from './rendezvous.js'
 import { threadFlags } from './thread-flags.js'
 
@@ -33,10 +33,11 @@ export async function* receiveChunks<R>(
   work: string,
   input: object,
 ): AsyncGenerator<Buffer, R> {
-  const { Piscina: Pool } = loadPackage('piscina') as typeof import('piscina')
+  const { href: filename } = findProgram(program)
+  const { Piscina: Pool } = loadPackage('piscina', filename) as typeof import('piscina')
   const { port1: port, port2 } = new MessageChannel()
   const pool = new Pool({
-    filename: findProgram(program).href,
+    filename,
     minThreads: 1,
     maxThreads: 1,
     atomics: 'disabled',

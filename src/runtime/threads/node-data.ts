@@ -235,7 +235,7 @@ export class NodeData {
       verdict,
       incarnationInfo,
       storage,
-      modes: task.findsModes ? await readModes({ store, memory, ring }) : [],
+      modes: task.findsBuckets ? await readModes({ store, memory, ring }, task.findsBuckets) : [],
     }
   }
 
@@ -417,8 +417,11 @@ function readHistory(store: Store): Promise<History> {
  * Returns the modes of all buckets that have objects in the store or unflushed in memory. Call it before the
  * first flush.
  */
-function readModes(sources: ModeSources): Promise<readonly BucketMode[]> {
+/** An unreadable row does not fail a search for names, which the other replicas report too. */
+function readModes(sources: ModeSources, wanted: 'modes' | 'names'): Promise<readonly BucketMode[]> {
   return new Promise((resolve, reject) => {
-    findModes(sources, (error, modes) => (error === undefined ? resolve(modes) : reject(error)))
+    findModes(sources, (error, modes) =>
+      error === undefined || wanted === 'names' ? resolve(modes) : reject(error),
+    )
   })
 }

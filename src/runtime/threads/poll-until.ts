@@ -6,8 +6,9 @@ import { now, threadClock } from './clock.js'
 
 const pollMs: Millis = 5
 
-/** Resolves when `isDone` returns true, or after `msMax`. */
-export async function pollUntil(isDone: () => boolean, msMax: Millis): Promise<void> {
-  const until = now() + msMax
-  while (!isDone() && now() < until) await sleep(threadClock, pollMs)
+/** Resolves to true when `isDone` returns true, or to false after `msMax`. */
+export async function pollUntil(isDone: () => boolean, msMax: Millis): Promise<boolean> {
+  for (const until = now() + msMax; !isDone(); await sleep(threadClock, pollMs))
+    if (now() >= until) return false
+  return true
 }

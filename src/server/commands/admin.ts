@@ -7,6 +7,7 @@ import type { Cluster } from '../../client/api.js'
 import type { RangeOptions } from '../../client/api-listings.js'
 import type { JoinOptions } from '../../client/api-operator.js'
 import type { Comparison, Explanation } from '../../client/api-reports.js'
+import { openNamed } from '../../client/databases.js'
 import { backupInThread } from '../../client/operator/write-backup.js'
 import { within } from '../../runtime/threads/within.js'
 import { type ImportTarget, importLines, rulesOf, splitLines } from '../import-export/import-lines.js'
@@ -52,7 +53,7 @@ async function explain({ server }: Session, args: Arguments): Promise<Reply> {
     if ((error as Explained).explanation === undefined) throw error
     return error as Explained
   }
-  const bucket = server.cluster.bucket(name)
+  const bucket = openNamed(server.cluster, name, {})
   const subject = args[3] as Buffer
   const request: Promise<Explained> =
     what === 'GET'

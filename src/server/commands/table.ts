@@ -139,7 +139,8 @@ export function commandTable(): CommandTable {
  * clients.
  */
 export function operatorTable(): CommandTable {
-  return tableOf([connectionCommands, adminCommands, inspectCommands])
+  const bucketCommand = ringspunCommands.filter(({ name }) => name === 'rs.bucket')
+  return tableOf([connectionCommands, adminCommands, inspectCommands, bucketCommand])
 }
 
 function tableOf(chosen: typeof families): CommandTable {

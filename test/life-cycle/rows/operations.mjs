@@ -13,6 +13,23 @@ const inspection = { isRead: true, accepts: [] }
 /** These calls would disturb the other rows, so they run after them, one at a time. */
 const disruptive = { accepts: [], waves: ['last'] }
 
+const bucketChange = {
+  accepts: [],
+  isPinned: true,
+  prepare: ({ cluster, key, waits }) =>
+    cluster
+      .bucket(key, { conflicts: 'last-write-wins', durability: 'disk', n: 3, r: 2, w: 2, dw: 2, ttl: 0 })
+      .put('a', 1, waits),
+  async state({ cluster, key, waits }) {
+    const found = cluster.buckets().find(({ name }) => name === key)
+    if (found === undefined) return 'missing'
+    equal((await cluster.bucket(key).get('a', waits)).value, 1)
+    return found.properties.exact ? 'exact' : 'ordinary'
+  },
+  before: 'ordinary',
+  reuse: ({ cluster, key, waits }) => cluster.bucket(key).put('b', 2, waits),
+}
+
 const comparison =
   (compare) =>
   async ({ cluster, waits }) => {
@@ -76,6 +93,18 @@ export const operationRows = {
     state: ({ cluster, key }) => cluster.buckets().find(({ name }) => name === key)?.properties.clockEntries,
     before: undefined,
     after: 7,
+  },
+  'admin.makeExact': {
+    ...bucketChange,
+    covers: ['Admin.makeExact'],
+    call: ({ cluster, key }) => cluster.admin.makeExact(key),
+    after: 'exact',
+  },
+  'admin.dropBucket': {
+    ...bucketChange,
+    covers: ['Admin.dropBucket'],
+    call: async ({ cluster, key }) => equal(await cluster.admin.dropBucket(key), true),
+    after: 'missing',
   },
   status: {
     ...inspection,

@@ -42,9 +42,6 @@ function propertiesFor(
   const copies = found.n
   return {
     ...found,
-    // A cluster without a directory stores an exact bucket as 'os', and then refuses any other durability.
-    durability:
-      found.exact && found.durability === 'memory' && durability === 'memory' ? 'os' : found.durability,
     r: given['r'] === undefined ? Math.min(found.r, copies) : found.r,
     w: given['w'] === undefined ? Math.min(found.w, copies) : found.w,
     dw: given['dw'] === undefined ? dwFor(found) : found.dw,

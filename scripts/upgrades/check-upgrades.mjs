@@ -1,0 +1,143 @@
+// Upgrades and rolls back three workers under PM2, with traffic (shop.mjs, traffic.mjs). No request may
+// fail, except for the writes in flight when a holder is killed, and nothing acknowledged may be lost.
+//
+//     node scripts/upgrades/check-upgrades.mjs [SCENARIO ...] [--commit HASH] [--timeout MS]
+//
+// A scenario is a release with any modifiers, such as layout+socket+kill:
+//     patch, layout   a new version number; also another memory layout and message encoding
+//     commit          from the build of --commit, by default the oldest compatible one
+//     socket          shared: { memory: 'socket' }
+//     kill, absent    the holder is killed between the install and the reload, or while the package is absent
+
+import { execFile } from 'node:child_process'
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { parseArgs, promisify } from 'node:util'
+import {
+  buildCommit,
+  install,
+  nextVersion,
+  oldestCompatibleCommit,
+  releases,
+  root,
+  uninstall,
+} from './releases.mjs'
+import { Traffic } from './traffic.mjs'
+
+const options = { commit: { type: 'string' }, timeout: { type: 'string' } }
+const { values: given, positionals } = parseArgs({ options, allowPositionals: true })
+const all = ['patch', 'layout'].flatMap((release) =>
+  ['', '+socket', '+kill', '+absent'].map((more) => release + more),
+)
+const home = mkdtempSync(join(tmpdir(), 'ringspun-upgrades-'))
+const env = {
+  ...process.env,
+  PM2_HOME: join(home, 'pm2'),
+  RINGSPUN_CACHE_DIR: home,
+  PM2_DISABLE_VERSION_CHECK: 'true',
+}
+const run = (command, args, cwd = home) => promisify(execFile)(command, args, { cwd, env, timeout: 300_000 })
+const pm2 = (...args) => run(join(home, 'tools/node_modules/.bin/pm2'), args)
+
+async function until(isDone) {
+  for (let tries = 0; tries < 240; tries++) {
+    if (await isDone()) return true
+    await sleep(250)
+  }
+  return false
+}
+
+async function startShop(app, memory) {
+  cpSync(new URL('shop.mjs', import.meta.url), join(app, 'shop.mjs'))
+  const shop = {
+    name: 'shop',
+    cwd: app,
+    script: 'shop.mjs',
+    exec_mode: 'cluster',
+    instances: 3,
+    wait_ready: true,
+    kill_timeout: 60_000,
+    listen_timeout: 60_000,
+    env: { SHOP: JSON.stringify({ memory, timeout: given.timeout && Number(given.timeout) }) },
+  }
+  writeFileSync(join(app, 'pm2.json'), JSON.stringify({ apps: [shop] }))
+  await pm2('start', join(app, 'pm2.json'))
+  return new Traffic(Number(readFileSync(join(app, 'port'), 'utf8')))
+}
+
+/** Installs a release, reloads the workers, and waits until the holder runs that release too. */
+async function deploy(app, traffic, modifiers, replacements, from) {
+  const holders = () => [
+    ...readFileSync(join(app, 'data/processes/log'), 'utf8').matchAll(
+      /holder process (\d+) is serving .* (\S+)$/gm,
+    ),
+  ]
+  const expect = async (what, isDone) =>
+    (await until(isDone)) || traffic.problems.push(`expected that ${what}`)
+  const killHolder = async () => {
+    const before = holders()
+    traffic.noteKill()
+    process.kill(Number(before.at(-1)[1]), 'SIGKILL')
+    await expect(
+      'the workers start a holder of their release',
+      () => holders()[before.length]?.[2] === before.at(-1)[2],
+    )
+    await sleep(1_000)
+  }
+  if (modifiers.includes('absent')) {
+    uninstall(app)
+    await killHolder()
+  }
+  const { version } = JSON.parse(readFileSync(join(install(app, replacements, from), 'package.json'), 'utf8'))
+  if (modifiers.includes('kill')) await killHolder()
+  await pm2('reload', 'shop')
+  await expect(`the holder runs ${version}`, () => holders().at(-1)[2] === version)
+  if (!modifiers.includes('socket'))
+    await expect('the workers share memory', async () => (await traffic.ask('sharesMemory')).result)
+  await sleep(1_000)
+}
+
+async function check(scenario) {
+  const [release, ...modifiers] = scenario.split('+')
+  const isKnown =
+    ['patch', 'layout', 'commit'].includes(release) &&
+    modifiers.every((each) => /^(socket|kill|absent)$/.test(each))
+  if (!isKnown) throw new Error(`there is no scenario ${scenario}`)
+  const app = mkdtempSync(join(home, 'app-'))
+  const commit = release === 'commit' ? (given.commit ?? oldestCompatibleCommit()) : undefined
+  const old = commit === undefined ? root : buildCommit(commit, join(app, 'earlier'))
+  install(app, releases.current, old)
+  const traffic = await startShop(app, modifiers.includes('socket') ? 'socket' : undefined)
+  try {
+    await sleep(2_000)
+    await deploy(app, traffic, modifiers, releases[commit === undefined ? release : 'patch'], root)
+    await deploy(app, traffic, modifiers, releases.current, old)
+  } finally {
+    await traffic.stop()
+  }
+  await until(async () => (await traffic.losses()).length === 0)
+  const problems = [...traffic.problems, ...(await traffic.losses())]
+  await pm2('delete', 'shop')
+  const { requests, inDoubt, slowestMs } = traffic
+  const figures = `${requests} requests, ${inDoubt.length} indeterminate, slowest ${Math.round(slowestMs)} ms`
+  console.log(
+    `  ${problems.length === 0 ? 'ok   ' : 'FAIL '} ${scenario} ${commit ?? nextVersion}: ${figures}`,
+  )
+  for (const problem of problems.slice(0, 10)) console.log(`        ${problem}`)
+  if (problems.length === 0) return
+  console.log(readFileSync(join(app, 'data/processes/log'), 'utf8').slice(-3_000))
+  process.exitCode = 1
+}
+
+try {
+  await run('npm', ['install', '--no-audit', '--no-fund', '--prefix', join(home, 'tools'), 'pm2@6'])
+  try {
+    for (const scenario of positionals.length > 0 ? positionals : [...all, 'commit']) await check(scenario)
+  } finally {
+    await pm2('kill')
+  }
+} finally {
+  rmSync(home, { recursive: true, force: true, maxRetries: 10 })
+}

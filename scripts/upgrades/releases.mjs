@@ -1,0 +1,96 @@
+// Creates other releases of ringspun for the tests of upgrades, and installs them in an application's folder.
+
+import { execFileSync } from 'node:child_process'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+export const root = fileURLToPath(new URL('../..', import.meta.url))
+const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+export const nextVersion = version.replace(/\d+$/, (patch) => Number(patch) + 1)
+
+const raise = (name, by = 1) => [
+  new RegExp(`(\\b${name}(?:\\$\\d+)?(?: =|:) )(\\d+)`, 'g'),
+  (_, start, old) => start + (Number(old) + by),
+]
+const newVersion = [new RegExp(`(?<=['"])${version.replaceAll('.', '\\.')}(?=['"])`, 'g'), nextVersion]
+
+/** Each release is a list of replacements in the built files. */
+export const releases = {
+  current: [],
+  patch: [newVersion],
+  // The status table, the counters, the mailboxes and the encoding of puts and their responses all differ.
+  layout: [
+    newVersion,
+    raise('memoryFormat'),
+    raise('messageVersion'),
+    raise('wordsPerThread', 16),
+    raise('operationsAt', 8),
+    [/const counterNames = \[/g, "$&'added',"],
+    [/(?<=mailboxBytes: )/g, '2 * '],
+    raise('putCode', 20),
+    raise('putAnsweredCode', 20),
+  ],
+  incompatible: [newVersion, raise('clientProtocol'), [/@snapshots/g, '@images']],
+}
+
+/** Replaces APP/node_modules/ringspun as a package manager would, and returns its folder. */
+export function install(app, replacements = [], from = root) {
+  const modules = join(app, 'node_modules')
+  if (!existsSync(modules)) {
+    mkdirSync(modules, { recursive: true })
+    for (const name of readdirSync(join(root, 'node_modules')).filter((each) => !each.startsWith('.')))
+      symlinkSync(join(root, 'node_modules', name), join(modules, name), 'junction')
+  }
+  const target = join(modules, 'ringspun')
+  rmSync(target, { recursive: true, force: true })
+  const filter = (path) => !/\.(map|d\.c?ts)$|dist.lab$/.test(path)
+  for (const name of ['dist', 'package.json'])
+    cpSync(join(from, name), join(target, name), { recursive: true, filter })
+  if (replacements.length > 0) patch(target, replacements)
+  return target
+}
+
+export function uninstall(app) {
+  rmSync(join(app, 'node_modules'), { recursive: true })
+}
+
+function patch(folder, replacements) {
+  const unused = new Set(replacements.map(([pattern]) => pattern))
+  for (const name of readdirSync(folder, { recursive: true }).filter((each) => /\.(c?js|json)$/.test(each))) {
+    const original = readFileSync(join(folder, name), 'latin1')
+    let text = original
+    for (const [pattern, replacement] of replacements) {
+      const replaced = text.replace(pattern, replacement)
+      if (replaced !== text && name.endsWith('.cjs')) unused.delete(pattern)
+      text = replaced
+    }
+    if (text !== original) writeFileSync(join(folder, name), text, 'latin1')
+  }
+  if (unused.size > 0) throw new Error(`the bundles no longer contain ${[...unused].join(', ')}`)
+}
+
+/** Returns the first commit with today's client protocol, which every later one must run beside. */
+export function oldestCompatibleCommit() {
+  const search = ['log', '-1', '--format=%h', '-GclientProtocol: [0-9]', '--', 'src/version.ts']
+  return execFileSync('git', search, { cwd: root, encoding: 'utf8' }).trim()
+}
+
+export function buildCommit(commit, folder) {
+  mkdirSync(folder)
+  const inputs = ['src', 'scripts/build.mjs', 'package.json', 'package-lock.json', 'tsconfig.json']
+  const input = execFileSync('git', ['archive', commit, ...inputs], { cwd: root, maxBuffer: 2 ** 28 })
+  execFileSync('tar', ['-x'], { cwd: folder, input })
+  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'junction')
+  execFileSync(process.execPath, ['scripts/build.mjs'], { cwd: folder, stdio: 'inherit' })
+  return folder
+}

@@ -1,0 +1,82 @@
+// One worker of the application that check-upgrades.mjs upgrades. A request /ACTION/ID runs one action.
+
+import { writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { withBackend } from 'bullmq'
+import { Cluster } from 'ringspun'
+import { bullmq, connection } from 'ringspun/bullmq'
+
+const { memory, timeout } = JSON.parse(process.env.SHOP)
+const waits = { timeout }
+const cluster = await Cluster.open({ dir: './data', nodes: 3, shared: { lingerMs: 0, memory } })
+const [accounts, totals] = ['accounts', 'totals'].map((name) => cluster.bucket(name, { exact: true }))
+const [orders, jobs] = ['orders', 'jobs'].map((name) =>
+  cluster.bucket(name, { conflicts: 'last-write-wins' }),
+)
+const pages = cluster.cache('pages', { ttl: 600_000 })
+const { Queue, Worker } = withBackend(await bullmq(cluster))
+const queue = new Queue('mail', { connection, defaultJobOptions: { attempts: 5, removeOnComplete: true } })
+const worker = new Worker('mail', async ({ data }) => void (await jobs.put(String(data.id), true, waits)), {
+  connection,
+})
+for (const each of [queue, worker]) each.on('error', (error) => console.error(error))
+
+async function idsIn(bucket) {
+  const ids = []
+  for await (const key of bucket.keys({ ...waits, keyType: 'text' })) ids.push(Number(key))
+  return ids
+}
+
+const actions = {
+  page: (id) => pages.getOrSet(`page ${id % 50}`, () => id % 50),
+  order: async (id) => void (await orders.put(String(id), true, waits)),
+  job: async (id) => void (await queue.add('mail', { id })),
+  async transfer(id) {
+    const keys = [
+      [accounts, `${id % 20}`],
+      [accounts, `${(id + 1 + (id % 19)) % 20}`],
+      [totals, 'transfers'],
+    ]
+    await cluster.update(keys, ([from = 0, to = 0, count = 0]) => [from - id, to + id, count + 1], waits)
+  },
+  async sum() {
+    let sum = 0
+    for await (const { value } of accounts.entries(waits)) sum += value
+    return sum
+  },
+  /** Two owners at once would lose an increment. */
+  lock() {
+    const increment = async () => {
+      const { value = 0 } = await totals.get('locks', waits)
+      await sleep(2)
+      await totals.put('locks', value + 1, waits)
+    }
+    return cluster.lock('counter', increment, { ...waits, ttl: timeout })
+  },
+  async stored() {
+    const [transfer, lock] = (await totals.getMany(['transfers', 'locks'], waits)).map(({ value }) => value)
+    return { order: await idsIn(orders), job: await idsIn(jobs), transfer, lock }
+  },
+  sharesMemory: () => orders.getSync('0') !== undefined,
+}
+
+const server = createServer(async (request, response) => {
+  const [, action, id] = request.url.split('/')
+  try {
+    response.end(JSON.stringify({ result: await actions[action](Number(id)) }))
+  } catch ({ code, outcome, message }) {
+    response.end(JSON.stringify({ error: { code, outcome, message } }))
+  }
+})
+// All workers of a cluster get the same port.
+server.listen(0, '127.0.0.1', () => {
+  writeFileSync('port', String(server.address().port))
+  process.send('ready')
+})
+process.once('SIGINT', () =>
+  server.close(async () => {
+    for (const each of [worker, queue, cluster]) await each.close()
+    process.exit()
+  }),
+)

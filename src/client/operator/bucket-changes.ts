@@ -1,0 +1,125 @@
+// Converts a bucket to an exact one, or drops it. The owning thread first freezes the bucket: every thread
+// refuses new writes to it, and confirms that its earlier ones have ended (write-gate.ts).
+//
+// Invariant: one write of buckets.json commits the change. Nothing before it alters a value, and a freeze
+// exists only in memory, so after a crash the bucket is either unchanged or completely changed.
+
+import { RingspunError, withRemedy } from '../../base/errors.js'
+import type { Millis, NodeId } from '../../base/units.js'
+import { pollUntil } from '../../runtime/threads/poll-until.js'
+import { KeyedMutex } from '../../transactions/keyed-mutex.js'
+import type { NodeStatus } from '../api-reports.js'
+import type { Buckets } from '../buckets.js'
+import { copyBucket } from '../copy-bucket.js'
+import type { ClusterCore } from '../core.js'
+import { locksBucket } from '../internal-buckets.js'
+import { checkBucketName } from '../keys.js'
+
+/** How long a change waits for the writes in flight, and then for the nodes to settle. */
+export const settleMsMax: Millis = 10_000
+
+interface ChangePorts {
+  readonly core: ClusterCore
+  readonly buckets: Buckets
+  readonly travelMs: Millis
+  readonly nodes: () => readonly NodeStatus[]
+  readonly hasHints: (owner: NodeId) => boolean
+  /** Sends the bucket's state to the attached threads. Resolves to whether all have confirmed it in time. */
+  readonly announce: (name: string) => Promise<boolean>
+}
+
+export class BucketChanges {
+  private readonly ports: ChangePorts
+  private readonly changes = new KeyedMutex()
+
+  constructor(ports: ChangePorts) {
+    this.ports = ports
+  }
+
+  makeExact(name: string): Promise<void> {
+    const { core, buckets, travelMs } = this.ports
+    return this.exclusively(name, async () => {
+      if (!buckets.has(name)) return void buckets.set(name, { exact: true })
+      const before = buckets.get(name)
+      if (before.exact) return
+      const exact = buckets.exactVersionOf(name)
+      await this.whileFrozen(name, async () => {
+        await this.untilSettled(name)
+        const volatile = await copyBucket(core, name, exact, travelMs)
+        if (volatile > 0 && core.diskless === undefined) throw stillInMemory(name, volatile)
+        if (buckets.get(name) !== before) throw unchanged(name, 'its properties were changed meanwhile')
+        core.requests.check(undefined)
+        buckets.set(name, exact, true)
+      })
+    })
+  }
+
+  drop(name: string): Promise<boolean> {
+    const { core, buckets } = this.ports
+    return this.exclusively(name, async () => {
+      if (name === 'default' || name === locksBucket)
+        throw new RingspunError('option-invalid', `bucket ${name} cannot be dropped: use clear()`, {
+          bucket: name,
+        })
+      if (!buckets.has(name)) return false
+      await this.whileFrozen(name, async () => buckets.drop(name))
+      core.events.bucketCleared()
+      return true
+    })
+  }
+
+  private async exclusively<R>(name: string, change: () => Promise<R>): Promise<R> {
+    checkBucketName(name)
+    const place = this.changes.join([name])
+    try {
+      await place.ready
+      this.ports.core.requests.check(undefined)
+      return await change()
+    } finally {
+      place.leave()
+    }
+  }
+
+  private async whileFrozen(name: string, change: () => Promise<void>): Promise<void> {
+    const { core, buckets, announce } = this.ports
+    buckets.frozen.add(name)
+    try {
+      const confirmed = await Promise.all([announce(name), writesEnded(core, name)])
+      core.requests.check(undefined)
+      if (confirmed.includes(false)) throw unchanged(name, 'a client is unresponsive or still writing to it')
+      await change()
+    } finally {
+      buckets.frozen.delete(name)
+      // A thread that is slow to confirm keeps refusing writes until it has the new state.
+      await announce(name)
+    }
+  }
+
+  /** Exact reads ignore hints, so a hinted write would be missing at first, and appear later. */
+  private async untilSettled(name: string): Promise<void> {
+    const { core, nodes, hasHints } = this.ports
+    const isSettled = () => {
+      core.requests.check(undefined)
+      return nodes().every(
+        ({ node, state, complete }) => (state === 'up' || state === 'slow') && complete && !hasHints(node),
+      )
+    }
+    if (!(await pollUntil(isSettled, settleMsMax)))
+      throw unchanged(name, 'a node is down, is out of space, or has writes to deliver')
+  }
+}
+
+/** Resolves to whether this thread's writes to a frozen bucket have ended in time. */
+export function writesEnded({ requests }: ClusterCore, name: string): Promise<boolean> {
+  return pollUntil(requests.writesTo(name), settleMsMax)
+}
+
+function unchanged(bucket: string, why: string): RingspunError {
+  return new RingspunError('unavailable', `bucket ${bucket} was not changed, because ${why}`, { bucket })
+}
+
+function stillInMemory(bucket: string, keys: number): RingspunError {
+  const reason = `bucket ${bucket} cannot become exact, because ${keys} of its keys were written with durability 'memory'`
+  const error = new RingspunError('option-invalid', reason, { option: 'exact', bucket })
+  return withRemedy(error, 'write those keys again, or restart the cluster, which removes them')
+}

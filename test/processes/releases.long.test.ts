@@ -1,0 +1,157 @@
+// Processes of two releases in one directory, and processes whose installed files change under them.
+// scripts/upgrades/check-upgrades.mjs does the same under load.
+
+import { execFile } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { promisify } from 'node:util'
+import { beforeEach, expect, test, vi } from 'vitest'
+import { install, nextVersion, releases, uninstall } from '../../scripts/upgrades/releases.mjs'
+import { version } from '../../src/version.js'
+import { temporary } from '../runtime/threads/cluster-helpers.js'
+import { holderOf, isRunning, killHolder, Member, openMembers, options, sharedDirectory } from './members.js'
+
+const patient = { timeout: 60_000 }
+const entryOf = (folder: string) => pathToFileURL(join(folder, 'dist/ringspun.js')).href
+const holderVersions = (dir: string) =>
+  [...readFileSync(join(dir, 'processes/log'), 'utf8').matchAll(/is serving .* (\S+)$/gm)].map(
+    ([, found]) => found,
+  )
+const put = (member, value) => member.do('putAgain', { key: 'key', value })
+const expectValue = async (member, value) =>
+  expect(await member.do('get', { key: 'key', options: patient })).toEqual([value])
+const logOf = async (member) => (await member.do('log')).join('\n')
+
+async function openFrom(folder: string, dir: string, given = {}) {
+  return (await openMembers(1, { dir, ...given }, entryOf(folder))).members[0]
+}
+
+beforeEach(() => {
+  vi.stubEnv('RINGSPUN_CACHE_DIR', temporary())
+  return () => void vi.unstubAllEnvs()
+})
+
+test('the nodes pass to a newer release and back, while a loop keeps its snapshot', async () => {
+  const folder = install(temporary(), releases.layout)
+  const {
+    dir,
+    members: [old],
+  } = await openMembers(1)
+  await old.do('setAccounts', { from: 0, to: 40, value: 1 })
+  await old.do('startLoop')
+  const newer = await openFrom(folder, dir)
+  await newer.do('setAccounts', { from: 0, to: 20, value: 2 })
+  await put(newer, 1)
+  await expect.poll(() => newer.do('getSync', { key: 'key' }), patient).toEqual([1])
+  await newer.do('setAccounts', { from: 20, to: 40, value: 2 })
+  // `startLoop` has taken the first entry.
+  expect(await old.do('finishLoop')).toEqual(new Array(39).fill(1))
+  expect(await old.do('getSync', { key: 'key' })).toBe('not in memory')
+  // These values exceed the mailboxes, and together the bytes that a client may leave unread.
+  for (const letter of 'abcdefgh') {
+    await put(old, letter.repeat(900_000))
+    await expectValue(old, letter.repeat(900_000))
+  }
+  await put(old, 2)
+  await newer.do('close')
+  await expect.poll(() => old.do('getSync', { key: 'key' }), patient).toEqual([2])
+  expect(holderVersions(dir)).toEqual([version, nextVersion, version])
+})
+
+test('a holder refuses the features that it lacks, and survives a newer release that cannot start', async () => {
+  const folder = install(temporary(), [
+    ...releases.layout,
+    [/(?<=['"])audit(?=['"])|(?<=\s)audit(?=: )/g, 'newAudit'],
+    [/type: .clear., *\s*bucket/g, "type: 'new-clear', bucket"],
+    [/const bucketShape = \{/g, '$& newOption: onUse,'],
+  ])
+  writeFileSync(join(folder, 'dist/holder.cjs'), "throw new Error('this release is broken')")
+  const {
+    dir,
+    members: [old],
+  } = await openMembers(1)
+  const newer = await openFrom(folder, dir)
+  await expect.poll(() => logOf(newer), patient).toMatch(/could not take over .*this release is broken/)
+  await put(newer, 1)
+  await expectValue(old, 1)
+  for (const order of ['verify', 'clear', 'setBucket'])
+    expect(await newer.say(order, { name: 'users', properties: { newOption: 1 } })).toMatchObject({
+      code: 'holder-version',
+      text: expect.stringContaining('lacks'),
+    })
+})
+
+test('another client protocol is refused, also between two holders, but its commands work', async () => {
+  const folder = install(temporary(), releases.incompatible)
+  const {
+    dir,
+    members: [old],
+  } = await openMembers(1)
+  await put(old, 1)
+  const stranger = await Member.start({ entry: entryOf(folder) })
+  const open = () => stranger.say('open', { options: { ...options, dir, shared: { lingerMs: 0 } } })
+  expect(await open()).toMatchObject({ code: 'holder-version' })
+  const command = (...args) =>
+    promisify(execFile)(process.execPath, [join(folder, 'dist/cli/main.js'), ...args, '--dir', dir])
+  await expect(command('serve', '--port', '0')).rejects.toThrow('client protocol')
+  expect((await command('export', '--bucket', 'default')).stdout).toContain('"key":"key"')
+  for (const args of [['status'], ['backup', join(temporary(), 'backup')], ['stop']]) await command(...args)
+  await expectValue(old, 1)
+  old.child.kill('SIGSTOP')
+  const killed = await killHolder(dir)
+  expect(await open()).toMatchObject({ code: 'holder-version' })
+  expect(holderOf(dir)).toBe(killed)
+  old.child.kill('SIGCONT')
+  await put(old, 2)
+  const last = holderOf(dir)
+  await old.kill()
+  await expect.poll(() => isRunning(last), patient).toBe(false)
+  expect((await open()).code).toBeUndefined()
+  await expectValue(stranger, 2)
+})
+
+const changes = { replaced: (app) => install(app, releases.incompatible), removed: uninstall }
+
+test.each(Object.entries(changes))(
+  'threads, holders and backups start after the package was %s',
+  async (_, change) => {
+    const [app, dir] = [temporary(), sharedDirectory()]
+    const folder = install(app)
+    const [shared, alone] = [
+      await openFrom(folder, dir),
+      await openFrom(folder, temporary(), { shared: false }),
+    ]
+    change(app)
+    await killHolder(dir)
+    await alone.do('killNode')
+    await expect
+      .poll(async () => (await alone.do('status')).nodes[0], patient)
+      .toMatchObject({ state: 'up', generation: 2 })
+    for (const member of [shared, alone]) {
+      await put(member, 1)
+      expect(await member.do('backup', { file: join(temporary(), 'backup') })).toMatchObject({ keys: 1 })
+    }
+    expect(holderVersions(dir)).toEqual([version, version])
+    await openMembers(1, { dir, shared: { lingerMs: 0, http: 0 } })
+    await expect.poll(() => logOf(shared), patient).toContain('http://127.0.0.1')
+    const [address] = /http:\/\/127\.0\.0\.1:\d+/.exec(await logOf(shared))
+    expect((await fetch(`${address}/monitor/charts/charts.js`)).status).toBe(200)
+  },
+)
+
+test('without a copy, a process uses a compatible installed holder, and loads nothing of that release', async () => {
+  vi.stubEnv('RINGSPUN_CACHE_DIR', 'off')
+  const [app, dir] = [temporary(), sharedDirectory()]
+  const member = await openFrom(install(app), dir)
+  install(app, releases.incompatible)
+  await killHolder(dir)
+  await expect.poll(() => logOf(member), patient).toMatch(/error .* no holder process.* client protocol/)
+  member.child.kill('SIGSTOP')
+  install(app, releases.layout)
+  member.child.kill('SIGCONT')
+  await member.do('put', { key: 'key', value: 1, options: patient })
+  expect(await member.say('backup', { file: join(app, 'backup') })).toMatchObject({ code: 'package-changed' })
+  await expect.poll(() => logOf(member), patient).toContain('could not take over')
+  expect(holderVersions(dir)).toEqual([version, nextVersion])
+})
