@@ -19,6 +19,8 @@ import type { Admission } from './admission.js'
 
 /** The approximate number of keys that one turn deletes. */
 const keysMax = 64
+/** A sweep waits while the next batch has this many deletions, because durable writes wait for that batch. */
+const deletionsQueuedMax = 1024
 /** The number of slots in the object buffer's index that one turn visits. */
 const placesMax = 2048
 const placesPerStep = 64
@@ -119,12 +121,16 @@ export class Drops {
 
   nextDue(): Millis | undefined {
     const hasWork = this.sweep !== undefined || this.generations.changes !== this.changes
-    return hasWork && !this.isWaiting && !this.journal.isEnding ? this.due : undefined
+    return hasWork && this.mayStep ? this.due : undefined
+  }
+
+  private get mayStep(): boolean {
+    return !this.isWaiting && !this.journal.isEnding && this.journal.deletionsQueued < deletionsQueuedMax
   }
 
   /** Deletes the next keys, if there are any and requests leave time. */
   pump(now: Millis): void {
-    if (this.isWaiting || now < this.due || this.journal.isEnding) return
+    if (now < this.due || !this.mayStep) return
     this.sweep ??= this.beginSweep()
     const { sweep } = this
     if (sweep === undefined) return
