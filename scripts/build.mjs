@@ -48,34 +48,39 @@ const dist = pathToFileURL(`${root}/dist/`).href
 /** The modules that few programs load. */
 const lazy = ['client/home/create-replicator.js', 'monitor/http-server.js']
 /** They stay outside the bundles, as does the one whose errors the command line recognizes by class. */
-const apart = [...lazy, 'cli/arguments.js']
-const modulesApart = {
+const apart = [...lazy, 'cli/arguments.js', 'base/system/import-module.cjs']
+/** The entry point shares these modules with the library (src/entry.ts). */
+const common = ['base/errors.js', 'base/system/real-time.js']
+const modulesApart = (file, more) => ({
   name: 'modules-apart',
   resolveId(id, importer) {
     if (importer === undefined || !id.startsWith('.')) return undefined
     const path = new URL(id, pathToFileURL(importer)).href.slice(dist.length)
-    return apart.includes(path) ? { id: `./${path}`, external: true } : undefined
+    if (file === 'ringspun.js' && path === 'index.js') return { id: './library.js', external: true }
+    const up = '../'.repeat(file.split('/').length - 1) || './'
+    return [...apart, ...more].includes(path) ? { id: `${up}${path}`, external: true } : undefined
   },
-}
+})
 
-async function bundle(input, file, format) {
+async function bundle(input, file, format, more = []) {
   const program = await rolldown({
     input: `${root}/dist/${input}`,
     platform: 'node',
     external: packages,
-    plugins: [modulesApart],
+    plugins: [modulesApart(file, more)],
   })
   const path = `${root}/dist/${file}`
-  await program.write({ file: path, format })
+  await program.write({ file: path, format, comments: false })
   await program.close()
   // Escape non-ASCII characters. A single one would make V8 hold the whole file as a two-byte string.
   const escaped = (each) => `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`
   writeFileSync(path, readFileSync(path, 'utf8').replace(/[^\0-\x7f]/g, escaped))
 }
 
-await bundle('index.js', 'ringspun.js', 'esm')
-// A second bundle for programs that cannot `require` ES modules, such as Jest. Node can, and uses the bundle
-// above (`module-sync`).
+await bundle('entry.js', 'ringspun.js', 'esm', common)
+await bundle('index.js', 'library.cjs', 'cjs', common)
+await bundle('index.js', 'library.js', 'esm', common)
+// The entry point for programs that cannot `require` ES modules, such as Jest. Node can (`module-sync`).
 await bundle('index.js', 'ringspun.cjs', 'cjs')
 writeFileSync(`${root}/dist/index.d.cts`, "export * from './index.js'\n")
 const adapters = [
@@ -147,7 +152,8 @@ const modules = (await graph.watchFiles).map((path) => pathToFileURL(path).href.
 await graph.close()
 const files = [
   '../package.json',
-  ...['node', 'node-rest', 'holder', 'holder-rest', 'operator'].map((name) => `${name}.cjs`),
+  'base/system/import-module.cjs',
+  ...['library', 'node', 'node-rest', 'holder', 'holder-rest', 'operator'].map((name) => `${name}.cjs`),
   ...['page/index.html', 'page/page.css', 'page/page.js', 'charts/charts.js'].map(
     (name) => `monitor/${name}`,
   ),

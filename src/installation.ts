@@ -3,13 +3,14 @@
 //
 // Invariant: a process never loads a program of another release.
 
-import { createHash } from 'node:crypto'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
-import { setInterval } from 'node:timers'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { crc32 } from 'node:zlib'
 import { RingspunError } from './base/errors.js'
+import { codeFolder, setCodeFolder } from './base/system/code-cache.js'
 import { openCopiesFolder, PrivateCopy, renewEveryMs, stampOf } from './base/system/private-copy.js'
+import { setInterval } from './base/system/real-time.js'
 import { nodeRest, programList } from './program.js'
 import { version } from './version.js'
 
@@ -19,8 +20,8 @@ class Installation {
   readonly stamp = stampOf(this.program)
   private copy: PrivateCopy | undefined
 
-  private get id(): string {
-    return createHash('sha256').update(`${this.dist} ${this.stamp}`).digest('hex').slice(0, 16)
+  get id(): string {
+    return [this.dist, `${this.stamp}`].map((part) => crc32(part).toString(16).padStart(8, '0')).join('')
   }
 
   private readonly isInstalled = (): boolean => stampOf(this.program) === this.stamp
@@ -79,6 +80,7 @@ function currentInstallation(): Installation | undefined {
 
 /** Undefined inside an application's bundle, which has no programs next to it. */
 const installation = currentInstallation()
+export const isBundled = installation === undefined
 let renewal: NodeJS.Timeout | undefined
 
 export function packageChanged(): RingspunError {
@@ -86,6 +88,21 @@ export function packageChanged(): RingspunError {
     'package-changed',
     'ringspun was replaced or removed after this process had loaded it',
   )
+}
+
+/** Returns the folder for V8's code cache, which is next to the private copy unless another one was set. */
+export function openCodeFolder(): string | undefined {
+  if (installation === undefined || codeFolder() !== undefined) return codeFolder()
+  try {
+    const parent = openCopiesFolder()
+    if (parent === undefined) return undefined
+    const folder = join(parent, `${installation.id}-code${Number.parseInt(process.versions.node, 10)}`)
+    mkdirSync(folder, { recursive: true })
+    setCodeFolder(folder)
+  } catch {
+    // Programs also run without a cache.
+  }
+  return codeFolder()
 }
 
 /** Call this when a cluster opens. Only the first process of an installation has to copy anything. */

@@ -7,6 +7,11 @@
 
 import { arch, platform } from 'node:os'
 
+/** Everything that the entry point (entry.ts) loads on first use. */
+export function libraryProgram(): URL {
+  return new URL('./library.cjs', import.meta.url)
+}
+
 /** The program of a node's thread. */
 export function nodeProgram(): URL {
   return new URL('./node.cjs', import.meta.url)

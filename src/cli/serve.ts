@@ -34,8 +34,14 @@ const options: readonly Option[] = [
   {
     name: 'nodes',
     value: 'K',
-    help: 'number of nodes (worker threads); fixed when DIR is created',
+    help: 'number of nodes; fixed when DIR is created',
     default: 'cores, 3 to 16',
+  },
+  {
+    name: 'threads',
+    value: 'T',
+    help: 'worker threads for the nodes; 0 runs them in the main thread',
+    default: 'one per node',
   },
   { name: 'n', value: 'N', help: 'replicas of each key, on N different nodes', default: '3' },
   { name: 'r', value: 'R', help: 'replicas that must respond to a read', default: '2' },
@@ -139,6 +145,7 @@ function clusterOptions(args: readonly string[]) {
     durability: choiceOption(given, 'durability', ['memory', 'os', 'disk']),
     conflicts: choiceOption(given, 'conflicts', ['siblings', 'last-write-wins']),
     memory: memory === undefined ? undefined : memory * 1024 * 1024,
+    threads: integerOption(given, 'threads', 0, 64),
     reapAfterMs: reapAfter === undefined ? undefined : reapAfter * 1000,
     valueBytesMax: integerOption(given, 'value-max', 1, 64 * 1024 * 1024),
     home: given['home'] === undefined ? undefined : String(given['home']),

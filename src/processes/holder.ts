@@ -17,7 +17,7 @@ import { openCluster } from '../client/open-cluster.js'
 import { giveBackup } from '../client/operator/backup-thread.js'
 import { writeError } from '../client/standard-error.js'
 import { clearTimeout, setTimeout } from '../runtime/threads/clock.js'
-import { prepareThreads, type ReadyThread } from '../runtime/threads/ready-threads.js'
+import { keepThread, type ReadyThread } from '../runtime/threads/ready-threads.js'
 import { processesDirectory } from '../storage/data-directory.js'
 import { version } from '../version.js'
 import type { SharedClusterOptions } from './api.js'
@@ -41,7 +41,7 @@ export async function holdDirectory(
   options: HolderOptions,
   threads: readonly ReadyThread[],
 ): Promise<void> {
-  prepareThreads(0, threads)
+  for (const thread of threads) keepThread(thread)
   const shutdown = new Shutdown()
   const listener = new HolderListener({
     onAttach: () => shutdown.cancel(),

@@ -28,8 +28,7 @@ import { openHandle } from './thread-links.js'
  */
 export const Cluster: {
   /**
-   * Starts the nodes, each on a worker thread, and recovers the contents of the data directory. The process
-   * stays alive until `close()`.
+   * Starts the nodes and recovers the data directory. The process stays alive until `close()`.
    *
    * With `shared: true`, every process on this machine that opens the same `dir` uses the same cluster. The
    * first call starts a background holder process, which exits some time after its last client has left. If
@@ -123,6 +122,7 @@ const lingerMsDefault: Millis = 60_000
  */
 const commonNames = [
   'store',
+  'threads',
   'memory',
   'valueBytesMax',
   'reapAfterMs',

@@ -109,6 +109,8 @@ function open(path: string): HighWaterFile {
   /** True if an update is waiting for the current fsync, which must not include it. */
   let hasLateNote = false
   let isClosed = false
+  /** `syncBehind` throws it. Thrown from a callback, it would end all nodes of the thread. */
+  let failure: unknown
   const write = () => {
     hasLateNote = false
     if (writeSlot(file, slot, position)) position = secondSlotAt - position
@@ -119,8 +121,12 @@ function open(path: string): HighWaterFile {
     fdatasync(file, (error) => {
       isSyncing = false
       if (isClosed) return
-      if (error !== null && !isDiskFull(error)) throw error
-      if (hasLateNote) write()
+      if (error !== null && !isDiskFull(error)) failure = error
+      try {
+        if (hasLateNote) write()
+      } catch (thrown) {
+        failure = thrown
+      }
     })
   }
   return {
@@ -136,6 +142,7 @@ function open(path: string): HighWaterFile {
     },
     sync: () => fdatasyncSync(file),
     syncBehind() {
+      if (failure !== undefined) throw failure
       isSyncWanted = true
     },
     isInPlace: async () => isClosed || (await stillHasName(file, path)) || isClosed,

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { afterAll, beforeEach, expect, inject } from 'vitest'
-import { setCodeFolder } from '../../src/runtime/threads/ready-threads.js'
+import { setCodeFolder } from '../../src/base/system/code-cache.js'
 import { endFile } from './end-of-file.js'
 import { isTimeout } from './retried.js'
 

@@ -228,7 +228,7 @@ function closeDelivery(state: HintedHandoffState, request: RequestId, isDone: bo
 // know for which owners its predecessors stored hints, so it checks every possible node once.
 
 export function ringChanged(state: HintedHandoffState, message: RingChanged, turn: Turn): void {
-  if (state.ring === undefined) {
+  if (state.ring === undefined && !turn.isEmpty) {
     // This includes nodes that have left the cluster, whose keys have moved to other nodes.
     for (let node = 1; node <= limits.nodesMax; node++) {
       if (node !== state.self.node) hintsOf(state, node, turn.now)

@@ -18,10 +18,11 @@ import {
 } from 'node:fs'
 import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
-import { setTimeout } from 'node:timers'
 import { cachedDataVersionTag } from 'node:v8'
 import { Script } from 'node:vm'
+import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads'
 import { crc32 } from 'node:zlib'
+import { setTimeout } from './real-time.js'
 
 const headBytes = 12
 /**
@@ -44,32 +45,68 @@ interface CodeCache {
   readonly runs: number
 }
 
+const folderName = 'ringspun code'
+
+/** Sets the folder of the caches, for this thread and for those that it spawns from now on. */
+export function setCodeFolder(folder: string): void {
+  setEnvironmentData(folderName, folder)
+}
+
+export function codeFolder(): string | undefined {
+  return getEnvironmentData(folderName) as unknown as string | undefined
+}
+
+/** The caches to which this thread has yet to add. */
+const unsaved = new Set<() => void>()
+
+let isFirstRun = false
+
+/** Saves the cache now if there is none. A worker thread calls this, because it may be terminated early. */
+export function saveFirstCodeCache(): void {
+  if (isFirstRun) saveCodeCaches()
+}
+
+function saveCodeCaches(): void {
+  for (const save of unsaved) save()
+  unsaved.clear()
+  process.off('exit', saveCodeCaches)
+}
+
 /**
  * Loads a CommonJS program and returns its exports. The program cannot use `import()`, which fails in cached
- * code. `folder` is where the cache is kept, or undefined to disable caching.
+ * code. `folder` is where the cache is kept, or undefined to disable caching. `provided` has the modules that
+ * the program gets from its caller.
  */
-export function loadProgram(path: string, folder: string | undefined): unknown {
+export function loadProgram(
+  path: string,
+  folder: string | undefined,
+  provided: Readonly<Record<string, unknown>> = {},
+): unknown {
   const load = createRequire(path)
+  const program = { exports: {} }
+  const find = (name: string): unknown => provided[name] ?? load(name)
+  compile(path, folder).runInThisContext()(program.exports, find, program, path, dirname(path))
+  return program.exports
+}
+
+function compile(path: string, folder: string | undefined): Script {
+  const bytes = readFileSync(path)
+  // The build escapes all other characters than ASCII.
+  const source = `${head}${bytes.toString('latin1')}\n})`
+  const origin = { filename: path, columnOffset: -head.length }
   // Windows does not report a file's owner.
-  if (folder === undefined || process.geteuid === undefined) return load(path)
-  const source = `${head}${readFileSync(path, 'utf8')}\n})`
-  const fingerprint = crc32(`${process.version} ${process.arch} ${cachedDataVersionTag()}`, crc32(source))
+  if (folder === undefined || process.geteuid === undefined) return new Script(source, origin)
+  const fingerprint = crc32(`${process.version} ${process.arch} ${cachedDataVersionTag()}`, crc32(bytes))
   const file = join(folder, `code-${basename(path, '.cjs')}`)
   const kept = readCodeCache(file, fingerprint)
-  const script = new Script(source, {
-    filename: path,
-    columnOffset: -head.length,
-    ...(kept !== undefined && { cachedData: kept.code }),
-  })
+  const script = new Script(source, { ...origin, ...(kept !== undefined && { cachedData: kept.code }) })
   const runs = kept === undefined || script.cachedDataRejected === true ? 0 : kept.runs
-  if (runs < runsMax)
-    setTimeout(
-      () => saveCodeCache(file, fingerprint, runs + 1, () => script.createCachedData()),
-      saveAfterMs,
-    ).unref()
-  const program = { exports: {} }
-  script.runInThisContext()(program.exports, load, program, path, dirname(path))
-  return program.exports
+  if (runs >= runsMax) return script
+  if (isMainThread && unsaved.size === 0) process.on('exit', saveCodeCaches)
+  unsaved.add(() => saveCodeCache(file, fingerprint, runs + 1, () => script.createCachedData()))
+  if (runs === 0) isFirstRun = true
+  setTimeout(saveCodeCaches, saveAfterMs).unref()
+  return script
 }
 
 /** Reads the cache file. Returns undefined if there is none that can be trusted. */

@@ -2,10 +2,13 @@
 
 import { totalmem } from 'node:os'
 
+/** Node.js reads it from several files. */
+let limit: number | undefined
+
 /** The memory limit of the container, or else the memory of the machine. */
 export function availableBytes(): number {
   // Without a limit this is 0 or undefined, depending on the version of Node.js.
-  const limit = process.constrainedMemory?.() ?? 0
+  limit ??= process.constrainedMemory?.() ?? 0
   return limit > 0 ? Math.min(limit, totalmem()) : totalmem()
 }
 

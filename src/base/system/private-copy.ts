@@ -2,6 +2,7 @@
 // a process starts after a package manager has replaced or removed the installed files.
 //
 //     CACHE/ringspun/ID-N/files.json, node_modules/...       N counts up if a copy is outdated or incomplete
+//     CACHE/ringspun/ID-codeVERSION/...                      V8's code cache for one version of Node.js
 //
 // The copy is code. It is not in the data directory, which may come from elsewhere, and not in the temporary
 // folder, where another user could supply a missing optional package from a parent folder.
@@ -25,7 +26,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { homedir } from 'node:os'
-import { dirname, isAbsolute, join, resolve } from 'node:path'
+import { basename, dirname, isAbsolute, join, resolve } from 'node:path'
 import { distTarget, listPackageFiles, type PackageFile } from './package-files.js'
 
 /** A process renews its copy this often, and a copy is removed after it has missed several renewals. */
@@ -126,7 +127,9 @@ export class PrivateCopy {
     // The file system supplies the time, because an application's tests may fake the clock.
     utimesSync(this.root, atime, mtime)
     const unusedSince = lstatSync(this.root).ctimeMs - unusedMsMax
-    for (const name of readdirSync(folder).filter((each) => copyName.test(each))) {
+    const ownCode = basename(this.root).replace(/\d+$/, 'code')
+    for (const name of readdirSync(folder)) {
+      if (!copyName.test(name) || name.startsWith(ownCode)) continue
       const renewedAt = lstatSync(join(folder, name), { throwIfNoEntry: false })?.ctimeMs ?? 0
       if (renewedAt < unusedSince) rmSync(join(folder, name), { recursive: true, force: true })
     }

@@ -275,12 +275,19 @@ export function isOpenedMemory(memory: SharedArrayBuffer): boolean {
 /** The largest ArrayBuffer that V8 allocates in one piece. */
 const announcedBytesMax = 1024 * 1024 * 1024
 
+/** A collection costs more than opening a small cluster, so it waits for this much unused memory. */
+const uncollectedBytesMax = 64 * 1024 * 1024
+let uncollectedBytes = 0
+
 /**
  * Prompts V8 to collect unused shared memory soon. V8 does not count shared memory, and would retain
  * gigabytes from closed clusters until the heap itself filled up. This allocates ordinary buffers of the same
- * size, which V8 does count, and never touches their pages.
+ * size, which V8 does count, and never touches their pages. `residentBytes` estimates the part in use.
  */
-export function collectSharedMemorySoon(bytes: number): void {
+export function collectSharedMemorySoon(bytes: number, residentBytes = uncollectedBytesMax): void {
+  uncollectedBytes += residentBytes
+  if (uncollectedBytes < uncollectedBytesMax) return
+  uncollectedBytes = 0
   try {
     for (let left = bytes; left > 0; left -= announcedBytesMax)
       new ArrayBuffer(Math.min(left, announcedBytesMax))

@@ -5,6 +5,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
+import { importModule } from '../../base/system/import-module.cjs'
 import type { Millis } from '../../base/units.js'
 import { findProgram } from '../../installation.js'
 import { replicatorModule } from '../../program.js'
@@ -109,7 +110,7 @@ export class HostHome implements HomeLink {
     const record = found === undefined ? undefined : parseHostText(JSON.stringify(found))
     directory.need(feature)
     const { href } = findProgram(replicatorModule)
-    const { createReplicator } = (await import(href)) as typeof import('./create-replicator.js')
+    const { createReplicator } = (await importModule(href)) as typeof import('./create-replicator.js')
     const replicator = createReplicator({
       ...given,
       local: copies,

@@ -4,6 +4,7 @@
 import { pathToFileURL } from 'node:url'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
+import { importModule } from '../../base/system/import-module.cjs'
 import type { Millis } from '../../base/units.js'
 import type { Home } from '../../replication/home.js'
 import type { HomeSettings } from '../../replication/replicator.js'
@@ -85,11 +86,11 @@ function checkHomeSettings(given: unknown): CheckedHomeSettings {
 
 async function load(path: string): Promise<unknown> {
   const url = path.startsWith('file:') ? path : pathToFileURL(path).href
-  const found = await import(url).catch((cause: unknown) => {
+  const found = await importModule(url).catch((cause: unknown) => {
     const reason = `the module of the home cannot be loaded: ${(cause as Error).message}`
     throw new RingspunError('option-invalid', reason, { option: 'home' }, cause)
   })
-  const settings: unknown = found.home
+  const settings = (found as { readonly home?: unknown }).home
   if (settings !== undefined) return settings
   const reason = `${path} must export the settings of the home: export const home = jetstream({ ... })`
   throw new RingspunError('option-invalid', reason, { option: 'home' })

@@ -2,22 +2,21 @@
 // (CLOCK_MONOTONIC), so a deadline is valid on every thread. `wall` may jump, and tests can move it for all
 // threads at once (ringspun/testing). test/assumptions/waiting.mjs demonstrates both.
 
-import * as timers from 'node:timers'
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
 import type { Clock } from '../../base/retry.js'
 import { runtime } from '../../base/system/node-process.js'
+import { clearTimeout, hrtime, setImmediate, setTimeout, systemNow } from '../../base/system/real-time.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Millis } from '../../base/units.js'
 
-const { hrtime } = process
-
-/**
- * Node's own timers, captured when this module loads. An application's tests may replace the global timers
- * with fakes, which would never run a turn while the other threads keep running. jsdom's timers are plain
- * numbers, and keep the process alive.
- */
-export const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = timers
-export const { queueMicrotask } = globalThis
+export {
+  clearInterval,
+  clearTimeout,
+  queueMicrotask,
+  setImmediate,
+  setInterval,
+  setTimeout,
+} from '../../base/system/real-time.js'
 
 function elapsed(): Millis {
   const [seconds, nanoseconds] = hrtime()
@@ -25,7 +24,7 @@ function elapsed(): Millis {
 }
 
 /** Bun and Deno start `hrtime` at zero in each thread. The wall clock gives their threads a common origin. */
-const origin: Millis = runtime === 'node' ? 0 : Date.now() - elapsed()
+const origin: Millis = runtime === 'node' ? 0 : systemNow() - elapsed()
 
 export const now: () => Millis = runtime === 'node' ? elapsed : () => origin + elapsed()
 
@@ -45,8 +44,11 @@ export function wall(): Millis {
   return Date.now() + (movedMs[0] as Millis)
 }
 
-/** The real system clock, even if a test replaces `Date` later. */
-const systemNow = Date.now
+/** The wall clock of nodes, which ignores a fake `Date` even if they run in the application's thread. */
+export function nodeWall(): Millis {
+  return systemNow() + (movedMs[0] as Millis)
+}
+
 const loadedAt: Millis = systemNow()
 let fakeDate: unknown
 let fakeLagMs: Millis = 0

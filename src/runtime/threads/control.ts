@@ -87,7 +87,7 @@ export interface NodeControl {
   /** Sets this node's memory limit, in bytes, for the given buckets, and removes the limits of all others. */
   limitMemory(limits: readonly (readonly [bucket: string, bytes: number])[]): Promise<void>
   /**
-   * Starts recording when the node stores each put (node-thread.ts). `times` is the memory of a `PutTimes`.
+   * Starts recording when the node stores each put (put-times.ts). `times` is the memory of a `PutTimes`.
    */
   timePuts(times: SharedArrayBuffer): Promise<void>
   /** Blocks the event loop. For tests and `cluster.faults`. */

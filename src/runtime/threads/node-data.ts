@@ -33,7 +33,7 @@ import { isCorruption, isDiskFull, type Store, type StoreKind } from '../../stor
 import { type BucketMode, findModes, type ModeSources } from '../background/bucket-modes.js'
 import type { DispatcherStorage, IncarnationInfo } from '../ports.js'
 import { adoptMemory, type NotRecovered, type Recovered, recover } from '../restart/recover.js'
-import { setImmediate, setTimeout, wall } from './clock.js'
+import { setImmediate, setTimeout, nodeWall as wall } from './clock.js'
 import type { OpenReport } from './control.js'
 import { newIncarnation } from './incarnation.js'
 import type { NodeTask } from './node-task.js'
@@ -137,6 +137,7 @@ export class NodeData {
     else {
       const opened = await openStore(dir, this.storeOptions).catch((error) => this.openToRead(dir, error))
       store = opened.store
+      this.store = store
       this.damage = opened.damage
       await refuseHintsForHosts(store, dir)
       const highWater = openHighWater(`${dir}/${highWaterFile}`)
@@ -280,9 +281,15 @@ export class NodeData {
   }
 
   async close(): Promise<void> {
-    if (this.store !== undefined) await closeStore(this.store)
-    this.highWater.sync()
-    this.highWater.close()
+    const { store, highWater } = this
+    this.store = undefined
+    this.highWater = noHighWater
+    try {
+      if (store !== undefined) await closeStore(store)
+      highWater.sync()
+    } finally {
+      highWater.close()
+    }
   }
 }
 
@@ -415,9 +422,8 @@ function readHistory(store: Store): Promise<History> {
 
 /**
  * Returns the modes of all buckets that have objects in the store or unflushed in memory. Call it before the
- * first flush.
+ * first flush. An unreadable row does not fail a search for names, which the other replicas report too.
  */
-/** An unreadable row does not fail a search for names, which the other replicas report too. */
 function readModes(sources: ModeSources, wanted: 'modes' | 'names'): Promise<readonly BucketMode[]> {
   return new Promise((resolve, reject) => {
     findModes(sources, (error, modes) =>

@@ -2,11 +2,9 @@
 // there is one.
 
 import { fileURLToPath } from 'node:url'
-import { loadProgram } from '../../base/system/code-cache.js'
+import { codeFolder, loadProgram, saveFirstCodeCache } from '../../base/system/code-cache.js'
 import { nodeRest } from '../../program.js'
-import { codeFolder } from './ready-threads.js'
 
-export const { live } = loadProgram(
-  fileURLToPath(nodeRest()),
-  codeFolder(),
-) as typeof import('./node-thread.js')
+const program = loadProgram(fileURLToPath(nodeRest()), codeFolder()) as typeof import('./node-thread.js')
+
+export const live: typeof program.live = (task) => program.live(task, saveFirstCodeCache)

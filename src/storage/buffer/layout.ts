@@ -13,11 +13,9 @@
 // Invariant: an entry's key and value never change while its segment keeps its generation. Everything else
 // that a node knows about its buffer is recomputed when its next incarnation adopts the memory (adopt.ts).
 
-import { readFileSync } from 'node:fs'
 import { assert } from '../../base/assert.js'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import { libc } from '../../base/system/libc.js'
 import { createSharedMemory, takeOverMemory } from '../../base/system/shared-memory.js'
 import type { Incarnation, NodeId } from '../../base/units.js'
 import { type Geometry, slotsAt, smallestLevel } from './levels.js'
@@ -192,7 +190,6 @@ export function takeOverObjectBuffer(budgetBytes: number, node: NodeId): SharedA
 export function createObjectBuffer(budgetBytes: number): SharedArrayBuffer {
   const totalBytes = objectBufferBytes(budgetBytes)
   const memory = createSharedMemory('object buffer', totalBytes)
-  useLargePages(memory)
   const words = new Int32Array(memory, 0, headerBytes / 4)
   const shape = geometry(Math.max(budgetBytesMin, Math.floor(budgetBytes)))
   const { homes, segments, segmentUnits, tableWord, indexWord, smallWord, arenaUnit } = shape
@@ -283,44 +280,4 @@ export function ownerOf(memory: SharedArrayBuffer): Owner {
 export function setOwner(memory: SharedArrayBuffer, { node, incarnation }: Owner): void {
   new Float64Array(memory, 0, ownerBytes / 8)[incarnationAt] = incarnation
   Atomics.store(new Int32Array(memory, 0, ownerBytes / 4), nodeWord, node)
-}
-
-// Asks Linux to back an object buffer with 2 MiB huge pages instead of 4 KiB pages (madvise). Reads go to
-// random addresses, and each TLB miss costs a page table walk. Without koffi, or on other systems, the pages
-// stay small.
-
-const pageBytes = 2 * 1024 * 1024
-/** MADV_HUGEPAGE from <sys/mman.h>. */
-const hugePage = 14
-
-type Advise = (memory: SharedArrayBuffer) => boolean
-
-/** Loaded once per process. */
-let advise: Advise | undefined
-
-/** Returns true if the kernel accepted the advice. It then uses huge pages as far as they are available. */
-export function useLargePages(memory: SharedArrayBuffer): boolean {
-  // A smaller buffer may not contain a whole aligned huge page.
-  if (memory.byteLength < 2 * pageBytes) return false
-  advise ??= load()
-  return advise(memory)
-}
-
-function load(): Advise {
-  try {
-    const mode = readFileSync('/sys/kernel/mm/transparent_hugepage/enabled', 'utf8')
-    if (!mode.includes('[madvise]')) return () => false
-    const system = libc()
-    if (system === undefined) return () => false
-    return (memory) => {
-      const size = BigInt(pageBytes)
-      const begin = system.addressOf(memory)
-      const from = ((begin + size - 1n) / size) * size
-      const to = ((begin + BigInt(memory.byteLength)) / size) * size
-      return system.madvise(from, Number(to - from), hugePage) === 0
-    }
-  } catch {
-    // This is not Linux, or is a sandbox without /sys.
-    return () => false
-  }
 }

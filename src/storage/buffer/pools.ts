@@ -241,21 +241,22 @@ const sizeMin = 256
 const sizeMax = 1 << 18
 
 export class Ghosts {
-  private readonly hashes: Int32Array
+  /** It takes megabytes, so it is allocated at the first eviction. */
+  private hashes: Int32Array | undefined
   private readonly shift: number
 
   /** `size` is rounded down to a power of two. */
   constructor(size: number) {
     const places = 1 << (31 - Math.clz32(Math.min(sizeMax, Math.max(sizeMin, size))))
-    this.hashes = new Int32Array(places)
     this.shift = 32 - Math.log2(places)
   }
 
   add(hash: number): void {
+    this.hashes ??= new Int32Array(2 ** (32 - this.shift))
     this.hashes[Math.imul(hash, 0x85ebca6b) >>> this.shift] = hash
   }
 
   has(hash: number): boolean {
-    return this.hashes[Math.imul(hash, 0x85ebca6b) >>> this.shift] === (hash | 0)
+    return this.hashes?.[Math.imul(hash, 0x85ebca6b) >>> this.shift] === (hash | 0)
   }
 }

@@ -8,9 +8,9 @@
 
 import { closeSync, existsSync, fdatasync, fstatSync, openSync, statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { setImmediate } from 'node:timers'
 import { promisify } from 'node:util'
 import { RingspunError } from '../../base/errors.js'
+import { setImmediate } from '../../base/system/real-time.js'
 import { makeDirectory, syncDirectory, writeProbe } from '../directories.js'
 import { guarded } from '../native-guard.js'
 import { logFolder, openLogFiles } from '../redo-log/log-files.js'

@@ -1,0 +1,37 @@
+// The package's entry point in Node.js, with the same exports as index.ts. It loads the library when the first
+// cluster is opened or attached, with V8's code cache, so V8 parses only the functions that a program calls.
+//
+// Invariant: the library belongs to the release that was imported (installation.ts).
+
+import { fileURLToPath } from 'node:url'
+import { runInThisContext } from 'node:vm'
+import * as errors from './base/errors.js'
+import { loadProgram } from './base/system/code-cache.js'
+import { runtime } from './base/system/node-process.js'
+import * as realTime from './base/system/real-time.js'
+import { findProgram, isBundled, openCodeFolder } from './installation.js'
+import { libraryProgram } from './program.js'
+
+export { RingspunError } from './base/errors.js'
+export { checkMerge } from './core/versions/merge-function.js'
+export { version } from './version.js'
+
+type Library = typeof import('./index.js')
+
+/** The library must use this file's error class and timers. scripts/build.mjs leaves them out of it. */
+const provided = { './base/errors.js': errors, './base/system/real-time.js': realTime }
+
+let library: Library | undefined
+
+/** Returns undefined where only the application's own module loader can load the library. */
+function loadLibrary(): Library | undefined {
+  // Some test runners evaluate modules in a context of their own, with other classes such as `Map`.
+  if (isBundled || runtime !== 'node' || runInThisContext('Object') !== Object) return undefined
+  library ??= loadProgram(fileURLToPath(findProgram(libraryProgram)), openCodeFolder(), provided) as Library
+  return library
+}
+
+export const Cluster: Library['Cluster'] = {
+  open: async (options) => (loadLibrary() ?? (await import('./index.js'))).Cluster.open(options),
+  attach: async (handle) => (loadLibrary() ?? (await import('./index.js'))).Cluster.attach(handle),
+}

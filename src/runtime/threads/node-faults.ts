@@ -1,0 +1,34 @@
+// Faults that a node injects into itself on request, for tests and `cluster.faults`.
+
+import { RingspunError } from '../../base/errors.js'
+import { createSharedMemory } from '../../base/system/shared-memory.js'
+import { blockUntilWoken } from '../../base/system/waking.js'
+import { setImmediate } from './clock.js'
+import type { NodeControl } from './control.js'
+
+/** Each fault starts after the call has returned. */
+export const faults: Pick<NodeControl, 'stall' | 'crash' | 'exhaust'> = {
+  stall: async (ms) => {
+    const word = new Int32Array(createSharedMemory('word of one thread', 4), 0, 1)
+    setImmediate(() => blockUntilWoken(word, 0, 0, ms))
+  },
+  exhaust: async () => {
+    setImmediate(() => {
+      const hoard: number[][] = []
+      for (;;) hoard.push(new Array<number>(1_000_000).fill(hoard.length))
+    })
+  },
+  crash: async () => {
+    setImmediate(() => {
+      throw new Error('crashed on purpose')
+    })
+  },
+}
+
+/** In the owning thread, these faults would stop the application too. */
+export const refusedFaults: typeof faults = { stall: refuse, exhaust: refuse, crash: refuse }
+
+async function refuse(): Promise<never> {
+  const reason = 'this fault needs a worker thread, but the cluster was opened with threads: 0'
+  throw new RingspunError('option-invalid', reason, { option: 'threads' })
+}

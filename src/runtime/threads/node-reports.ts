@@ -1,0 +1,104 @@
+// Periodically writes a node's heartbeat, event loop delay and counters to the status table, where every
+// thread can read them without sending a message.
+
+import { getHeapStatistics } from 'node:v8'
+import type { NodeId } from '../../base/units.js'
+import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
+import { type Lateness, sliceReasons } from '../background/admission.js'
+import type { Dispatcher } from '../dispatcher.js'
+import type { CounterName } from '../shared/counters.js'
+import type { StatusTable } from '../shared/status-table.js'
+import { now } from './clock.js'
+import { HeartbeatTimer } from './heartbeat-timer.js'
+
+/** The window over which the maximum event loop delay is reported. */
+const delayWindowMs = 1000
+/** How often the high-water file is fsynced and the heap is measured. */
+const syncEveryMs = 1000
+
+/** Overload is shared through the status table, because the nodes of a process share its CPU cores. */
+export function latenessOf(status: StatusTable, node: NodeId): Lateness {
+  return {
+    get lateUntil() {
+      return status.greatest('lateUntil')
+    },
+    declareLate: (until) => status.setCounter(node, 'lateUntil', until),
+  }
+}
+
+function reportHints(status: StatusTable, node: NodeId, dispatcher: Dispatcher): void {
+  let count = 0
+  let bytes = 0
+  for (const kept of dispatcher.hints) {
+    count += kept.count
+    bytes += kept.bytes
+  }
+  status.setCounter(node, 'hints', count)
+  status.setCounter(node, 'hintBytes', bytes)
+  status.setCounter(node, 'hintsLost', dispatcher.hintsLost)
+  status.setCounter(node, 'reaped', dispatcher.reaped)
+  const { antiEntropy } = dispatcher
+  if (antiEntropy === undefined) return
+  status.setCounter(node, 'compared', antiEntropy.compared)
+  status.setCounter(node, 'mended', antiEntropy.total.pulled + antiEntropy.total.pushed)
+}
+
+/** Starts reporting. Stop the returned timer to end it. */
+export function startReporting(
+  status: StatusTable,
+  node: NodeId,
+  dispatcher: Dispatcher,
+  memory: ObjectBuffer,
+  sync: () => void,
+): HeartbeatTimer {
+  let expected = now()
+  let delayMax = 0
+  let windowEnds = now() + delayWindowMs
+  let syncDue = now()
+  const report = () => {
+    const at = now()
+    if (at > windowEnds) {
+      delayMax = 0
+      windowEnds = at + delayWindowMs
+    }
+    // A timer that has just sped up fires early, so the difference can be negative.
+    delayMax = Math.max(delayMax, at - expected)
+    expected = at + heartbeatTimer.everyMs
+    status.beat(node, at)
+    memory.isNodeComplete = !dispatcher.catchingUp
+    status.setComplete(node, memory.isNodeComplete)
+    const { counters, journal } = dispatcher
+    status.setCounter(node, 'loopDelayMs', Math.round(delayMax))
+    status.setCounter(node, 'ringEpoch', dispatcher.ringEpoch)
+    status.setCounter(node, 'stampFloor', journal?.stampFloor ?? 0)
+    status.setCounter(node, 'slices', Math.round(dispatcher.admission.slices))
+    status.setCounter(node, 'slicesTaken', dispatcher.admission.taken)
+    status.setCounter(node, 'slicesWaiting', dispatcher.admission.tasksWaiting)
+    status.setCounter(node, 'slicesReason', sliceReasons.indexOf(dispatcher.admission.reason))
+    status.setCounter(node, 'queued', dispatcher.queued)
+    status.setCounter(node, 'turns', counters.turns)
+    status.setCounter(node, 'puts', counters.puts)
+    status.setCounter(node, 'gets', counters.gets)
+    status.setCounter(node, 'replications', counters.replications)
+    status.setCounter(node, 'commits', journal?.counters.commits ?? 0)
+    status.setCounter(node, 'fsyncs', journal?.counters.syncs ?? 0)
+    status.setCounter(node, 'sequence', journal?.syncedSequence ?? 0)
+    status.setCounter(node, 'objects', memory.objects)
+    status.setCounter(node, 'bufferBytes', memory.liveBytes)
+    status.setCounter(node, 'dirtyBytes', memory.unflushedBytes)
+    status.setCounter(node, 'evictions', memory.evictions)
+    for (const [name, value] of Object.entries(dispatcher.lists?.report() ?? {}))
+      status.setCounter(node, name as CounterName, value)
+    reportHints(status, node, dispatcher)
+    if (at > syncDue) {
+      syncDue = at + syncEveryMs
+      // Avoid `process.memoryUsage`, which opens a file. With no file descriptors left, it would throw and
+      // crash the node.
+      status.setCounter(node, 'heapBytes', getHeapStatistics().used_heap_size)
+      sync()
+    }
+  }
+  const heartbeatTimer = new HeartbeatTimer(status, report)
+  report()
+  return heartbeatTimer
+}

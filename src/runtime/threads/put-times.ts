@@ -1,0 +1,28 @@
+import { createSharedMemory } from '../../base/system/shared-memory.js'
+import type { Key } from '../../base/units.js'
+import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
+import { now } from './clock.js'
+
+/**
+ * For each key, when the node stored its latest version, on the clock that all threads share. 0 means never.
+ */
+export type PutTimes = Float64Array
+
+export function createPutTimes(keys: number): PutTimes {
+  return new Float64Array(createSharedMemory('put times', keys * 8), 0, keys)
+}
+
+export function notePutTimes(memory: ObjectBuffer, times: PutTimes): void {
+  const put = memory.put.bind(memory)
+  memory.put = (key, hash, value, state, stored) => {
+    const isStored = put(key, hash, value, state, stored)
+    const number = numberOf(key)
+    if (number < times.length) times[number] = now()
+    return isStored
+  }
+}
+
+/** Returns NaN for a key that is not a number. */
+function numberOf(key: Key): number {
+  return Number(key.slice(key.indexOf('\0') + 1))
+}
