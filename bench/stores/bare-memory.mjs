@@ -2,7 +2,7 @@
 // one entry copied, the other compared. No keys, no hashes, no validation, no concurrent writer. How much the
 // read slows down with more objects depends only on the machine's caches.
 
-import { useLargePages } from '../../dist/storage/buffer/layout.js'
+import { useLargePages } from '../../dist/base/system/large-pages.js'
 
 /** 176 bytes for each entry, the size of an object with a value of 100 bytes. */
 const entryWords = 44

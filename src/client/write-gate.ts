@@ -30,8 +30,13 @@ export function refusedPut({ from, to, request }: Envelope, code: ErrorCode, bec
   return new PlainEnvelope(from, to, request, 0, { type: 'put-failed', code, details: { because } })
 }
 
+/** Most writes go to the bucket of the previous one, and a new string would be hashed for each lookup. */
+let last = { prefix: '\0', name: '' }
+
 function refusalOf({ buckets, record }: GatePorts, { key, change, exact }: Put): Refusal | undefined {
-  const name = bucketOf(key)
+  if (!key.startsWith(last.prefix))
+    last = { prefix: key.slice(0, key.indexOf('\0') + 1), name: bucketOf(key) }
+  const { name } = last
   if (buckets.dropped.has(name)) return ['bucket-dropped', 'the bucket was dropped']
   // A merge creates no version, and the conversion itself consists of merges.
   if (change !== 'merge') {

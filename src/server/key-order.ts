@@ -5,23 +5,22 @@
 // Invariant: a ticket enters all its lanes before the next ticket enters any. Tickets therefore wait only for
 // earlier tickets, and cannot deadlock.
 
-import { latin1Slice } from '../base/bytes.js'
+import { crc32 } from '../base/crc.js'
+import { NumberMap } from '../base/number-map.js'
 import type { Arguments, Command } from './commands/command.js'
 
 /**
- * Returns the lane name for the key at this argument index. Two buckets may share a lane, which is harmless
- * and only makes commands wait.
+ * Returns the number of the lane for the key at this argument index, which is never 0. Two keys may share a
+ * lane, which is harmless and only makes commands wait.
  */
-export function laneOf({ bucketAt }: Command, args: Arguments, at: number): string {
-  const key = args[at] as Buffer
-  const text = latin1Slice(key, 0, key.length)
-  if (bucketAt === undefined) return text
-  const bucket = (args[bucketAt] as Buffer).toString('latin1')
-  return bucket === 'default' ? text : `${bucket}\0${text}`
+export function laneOf({ bucketAt }: Command, args: Arguments, at: number): number {
+  const bucket = bucketAt === undefined ? undefined : (args[bucketAt] as Buffer)
+  const seed = bucket === undefined || bucket.toString('latin1') === 'default' ? 0 : crc32(bucket, 0)
+  return crc32(args[at] as Buffer, seed) | 0 || 1
 }
 
 export interface Lane<T> {
-  key: string
+  key: number
   readers: number
   writing: boolean
   readonly waiting: T[]
@@ -41,7 +40,7 @@ export interface Ticket<Self> {
 const spareLanesMax = 1024
 
 export class KeyOrder<T extends Ticket<T>> {
-  private readonly lanes = new Map<string, Lane<T>>()
+  private readonly lanes = new NumberMap<Lane<T>>()
   private readonly spare: Lane<T>[] = []
 
   /** The number of keys in use. */
@@ -53,7 +52,7 @@ export class KeyOrder<T extends Ticket<T>> {
    * Enters a key's lane. Call this synchronously for every key of a command. The command may then run if
    * `blockedOn` is 0.
    */
-  enter(ticket: T, key: string): void {
+  enter(ticket: T, key: number): void {
     let lane = this.lanes.get(key)
     if (lane === undefined) {
       lane = this.spare.pop() ?? { key, readers: 0, writing: false, waiting: [], last: undefined }
@@ -99,7 +98,6 @@ export class KeyOrder<T extends Ticket<T>> {
     if (lane.readers > 0 || lane.writing) return
     this.lanes.delete(lane.key)
     if (this.spare.length < spareLanesMax) {
-      lane.key = ''
       lane.last = undefined
       this.spare.push(lane)
     }

@@ -46,6 +46,12 @@ export function partitionBounds(partition: Partition): Bounds {
   return { after: objectRow(partition, '' as Key), before: endOfPartition(partition) }
 }
 
+/** The objects of one bucket in a partition. A prefix ends in NUL. */
+export function bucketBounds(partition: Partition, prefix: string): Bounds {
+  const after = objectRow(partition, prefix as Key)
+  return { after, before: `${after.slice(0, -1)}\u0001` }
+}
+
 /** Returns the first name after the partition. After the last partition, that is the letter after 'o'. */
 function endOfPartition(partition: Partition): RowKey {
   return partition === 0xffff ? 'p' : objectRow(partition + 1, '' as Key)

@@ -24,10 +24,16 @@ function chosen(writers = startLogRotation(), times: readonly number[] = [0], dw
 }
 
 describe('when choosing the log writers of direct puts', () => {
-  it('1,024 consecutive puts of any keys go to one log, and the next 1,024 to another', () => {
-    const nodes = chosen(startLogRotation(), new Array(3 * 1024).fill(5)).map(([node]) => node)
+  it('the puts of any keys go to one log for five seconds, even if they are far apart', () => {
+    const writers = startLogRotation()
+    const nodes = Array.from({ length: 300 }, (_, at) => {
+      const list = preferenceList(ring, at % ring.partitions)
+      const node = list[Math.log2(chooseLogWriters(writers, ring, list, 3, 1, at * 50))]
+      logWriterAnswered(writers, node)
+      return node
+    })
     for (const part of [0, 1, 2]) {
-      expect(new Set(nodes.slice(part * 1024, (part + 1) * 1024)).size, `part ${part}`).toBe(1)
+      expect(new Set(nodes.slice(part * 100, (part + 1) * 100)).size, `part ${part}`).toBe(1)
     }
     expect(new Set(nodes)).toEqual(new Set([1, 2, 3]))
   })
@@ -40,11 +46,11 @@ describe('when choosing the log writers of direct puts', () => {
 
     const heard = startLogRotation()
     const [[before]] = chosen(heard, [100]) as [number[]]
-    logWriterAnswered(heard, before as number, 109)
+    logWriterAnswered(heard, before as number)
     expect(chosen(heard, [115])).toEqual([[before]])
     // Responses from other nodes prove nothing about this one.
-    for (const node of [1, 2, 3]) if (node !== before) logWriterAnswered(heard, node, 119)
-    expect(chosen(heard, [121])).not.toEqual([[before]])
+    for (const node of [1, 2, 3]) if (node !== before) logWriterAnswered(heard, node)
+    expect(chosen(heard, [126])).not.toEqual([[before]])
   })
 
   it('exactly dw distinct replicas are chosen', () => {
@@ -70,8 +76,8 @@ describe('when choosing the log writers of direct puts', () => {
   it('a writer is still found after the ring has shrunk', () => {
     const writers = startLogRotation()
     const five = ringOf([1, 2, 3, 4, 5])
-    while (writers.node !== 5) chosen(writers, [writers.answeredAt + 11], 1, five)
-    const [nodes] = chosen(writers, [writers.answeredAt + 1]) as [number[]]
+    while (writers.node !== 5) chosen(writers, [writers.endsAt + 11], 1, five)
+    const [nodes] = chosen(writers, [writers.askedAt + 1]) as [number[]]
     expect([1, 2, 3]).toContain(nodes[0])
     expect(nodes).toHaveLength(1)
   })

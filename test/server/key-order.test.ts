@@ -48,7 +48,7 @@ test('the runnable commands match the model after every step, and all commands e
       for (const { keys, write } of commands) {
         const ticket = new TestTicket(keys, write)
         open.push(ticket)
-        for (const key of keys) order.enter(ticket, key)
+        for (const key of keys) order.enter(ticket, key.charCodeAt(0))
         expect(ticket.blockedOn === 0).toBe(free(ticket))
         if (ticket.blockedOn === 0) running.add(ticket)
         if ((choices.next().value as number) % 3 === 0) finishOne()

@@ -311,7 +311,8 @@ export function putFailed(state: GatewayState, envelope: Envelope, message: PutF
   if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
   if (put.requests.length > 0) return
   const mayAskNext = !isDecided(put.envelope.message) && put.tried.length < coordinatorsMax
-  if (mayAskNext && isLocalFailure(message)) tryNext(state, put, turn)
+  const isLastOverloaded = message.code === 'overloaded' && nextCoordinator(state, put) === undefined
+  if (mayAskNext && isLocalFailure(message) && !isLastOverloaded) tryNext(state, put, turn)
   else refuse(put, message.code, message.details, turn)
 }
 

@@ -163,7 +163,9 @@ function rareBranches(
       counts.set(branch, count)
     }
     count.seen++
-    if (plan.rare === 0 || isOver() || random() >= plan.rare) return false
+    // Simulated clients seldom write at the same instant, and have few keys. Odd seeds always take these paths.
+    const isBySeed = branch === 'run-of-one' || branch === 'keys-filtered'
+    if (isBySeed ? plan.seed % 2 === 0 : plan.rare === 0 || isOver() || random() >= plan.rare) return false
     count.taken++
     return true
   }

@@ -15,6 +15,7 @@ import { refusalOf } from '../../core/protocol/roles.js'
 import { createRing, type Ring } from '../../core/ring/ring.js'
 import { Dispatcher } from '../../runtime/dispatcher.js'
 import type { DispatcherPorts, Posted } from '../../runtime/ports.js'
+import { splitRun } from '../../runtime/runs/split-run.js'
 import { createDeciderTable, DeciderTable } from '../../runtime/shared/decider-table.js'
 import { createGenerations, createHomes, Generations, Homes } from '../../runtime/shared/generations.js'
 import { createServingTable, ServingTable } from '../../runtime/shared/serving-table.js'
@@ -400,8 +401,10 @@ export class World implements SimNodeWorld {
     const receiver = this.nodes.get(envelope.to.node)
     if (receiver !== undefined && (receiver.generation !== toGeneration || receiver.dispatcher === undefined))
       return
-    this.transcript.envelope(this.now(), envelope)
-    this.watch?.(envelope)
+    splitRun(envelope, (part) => {
+      this.transcript.envelope(this.now(), part)
+      this.watch?.(part)
+    })
     if (receiver === undefined) this.deliverHere(envelope)
     else {
       receiver.dispatcher?.receive(envelope)

@@ -9,13 +9,14 @@
 import { bucketPrefix } from '../../base/internal-key.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import { keyOfRow, objectRow } from '../../storage/row-keys.js'
-import type { Row, RowKey } from '../../storage/store.js'
+import type { Row } from '../../storage/store.js'
 import type { Accounts } from '../accounts/accounts.js'
 import type { Journal } from '../commit/journal.js'
 import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import { ClearedKeys, type Generations } from '../shared/generations.js'
 import type { DispatcherTurn } from '../turn.js'
 import type { Admission } from './admission.js'
+import { RowScan } from './row-scan.js'
 
 /** The approximate number of keys that one turn deletes. */
 const keysMax = 64
@@ -76,7 +77,7 @@ interface Sweep {
    */
   round: number
   partition: Partition
-  after: RowKey | undefined
+  readonly scan: RowScan
   /** Rows that have been read but not yet deleted. */
   page: readonly Row[]
   /** True if a page could not be read. */
@@ -100,7 +101,6 @@ export class Drops {
   /** True while waiting for a slice or for the store. */
   private isWaiting = false
   private due: Millis = 0
-  private pageRows = 16
   private lastKey: Key | undefined
 
   constructor(
@@ -178,7 +178,7 @@ export class Drops {
       cursor: 0,
       round: 0,
       partition: 0,
-      after: undefined,
+      scan: new RowScan(this.storage.store, pageBytes),
       page: [],
       hasFailed: false,
     }
@@ -227,14 +227,17 @@ export class Drops {
 
   /** Reads the next rows of earlier generations. */
   private sweepStore(sweep: Sweep): void {
-    const { trees, store } = this.storage
+    const { trees } = this.storage
     const [first] = sweep.buckets
     if (first === undefined) return this.endSweep(sweep)
     if (this.lastKey !== undefined && this.journal.isDeleted(this.lastKey)) {
       this.due = this.ports.now() + pauseMs
       return
     }
-    while (sweep.partition < trees.partitions && trees.isEmpty(sweep.partition)) sweep.partition++
+    while (sweep.partition < trees.partitions && trees.isEmpty(sweep.partition)) {
+      sweep.partition++
+      sweep.scan.reset()
+    }
     const { partition } = sweep
     const { bucket, generation } = first
     if (partition === trees.partitions) {
@@ -243,28 +246,23 @@ export class Drops {
       sweep.partition = 0
       return
     }
-    const after = sweep.after ?? objectRow(partition, bucket as Key)
-    const end = objectRow(partition, bucketPrefix(bucket, generation) as Key)
-    const limit = this.pageRows
+    const after = objectRow(partition, bucket as Key)
+    const before = objectRow(partition, bucketPrefix(bucket, generation) as Key)
     this.isWaiting = true
-    store.walk(after, end, limit, (error, rows) => {
+    sweep.scan.read({ after, before }, pageRowsMax, (error, rows) => {
       this.isWaiting = false
       sweep.hasFailed ||= error !== undefined
       sweep.page = error === undefined ? rows : []
-      sweep.after = sweep.page.length < limit ? undefined : sweep.page.at(-1)?.row
-      if (sweep.after === undefined) sweep.partition++
+      if (!sweep.scan.advance(sweep.page)) sweep.partition++
       this.ports.wake()
     })
   }
 
   private dropPage(sweep: Sweep): void {
-    let largest = 1
     for (const { row, value } of sweep.page) {
       const key = keyOfRow(row)
       if (!this.journal.isDeleted(key)) this.drop(key, this.hashOf(key), value)
-      largest = Math.max(largest, value.length)
     }
     sweep.page = []
-    this.pageRows = Math.min(pageRowsMax, Math.max(1, Math.floor(pageBytes / largest)))
   }
 }

@@ -18,6 +18,7 @@ import type { Row, RowKey } from '../../storage/store.js'
 import type { Journal } from '../commit/journal.js'
 import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import type { Admission } from './admission.js'
+import { RowScan } from './row-scan.js'
 
 /** The row ranges to read: all objects, then all hints. */
 const ranges: readonly Bounds[] = [
@@ -47,11 +48,9 @@ export class Warming {
   private readonly admission: Admission
   private readonly isListing: () => boolean
   private range = 0
-  private after: RowKey = (ranges[0] as Bounds).after
+  private readonly scan: RowScan
   private due: Millis
   private reading = false
-  /** Starts small, because rows can be large, and then adapts to fill one page of bytes. */
-  private pageRows = 16
   private readonly drops: number
   private readonly limitedDrops: number
   /** Whether every row read so far is in memory, tracked separately for buckets with a memory limit. */
@@ -69,6 +68,7 @@ export class Warming {
   ) {
     this.ports = ports
     this.storage = storage
+    this.scan = new RowScan(storage.store, pageBytes)
     this.journal = journal
     this.hashOf = hashOf
     this.admission = admission
@@ -98,18 +98,22 @@ export class Warming {
   }
 
   private read(): void {
-    const { memory, store } = this.storage
+    const { memory } = this.storage
     const { deletionCount: forgets } = this.journal
     const isForgetting = memory.hasPendingDeletes
     const limitedDrops = memory.limits.rowDrops
-    store.walk(this.after, (ranges[this.range] as Bounds).before, this.pageRows, (error, rows) => {
-      this.reading = false
-      this.due = this.nextPage(this.ports.now())
-      if (error !== undefined) this.isOver = true
-      else if (!isForgetting && memory.rowDrops === this.drops && this.journal.deletionCount === forgets)
-        this.loadPage(rows, limitedDrops)
-      this.ports.wake()
-    })
+    this.scan.read(
+      ranges[this.range] as Bounds,
+      this.isIdle ? pageRowsMaxIdle : pageRowsMax,
+      (error, rows) => {
+        this.reading = false
+        this.due = this.nextPage(this.ports.now())
+        if (error !== undefined) this.isOver = true
+        else if (!isForgetting && memory.rowDrops === this.drops && this.journal.deletionCount === forgets)
+          this.loadPage(rows, limitedDrops)
+        this.ports.wake()
+      },
+    )
   }
 
   private get isIdle(): boolean {
@@ -128,20 +132,14 @@ export class Warming {
 
   /** `limitedDrops` is the value of `limits.rowDrops` when the page was requested. */
   private loadPage(rows: readonly Row[], limitedDrops: number): void {
-    let largest = 1
     for (const { row, value } of rows) {
       if (!this.hasRoom()) {
         this.isOver = true
         return
       }
       this.loadRow(row, value, limitedDrops)
-      largest = Math.max(largest, value.length)
     }
-    const last = rows.at(-1)
-    if (last === undefined || rows.length < this.pageRows) this.endRange()
-    else this.after = last.row
-    const most = this.isIdle ? pageRowsMaxIdle : pageRowsMax
-    this.pageRows = Math.min(most, Math.max(1, Math.floor(pageBytes / largest)))
+    if (!this.scan.advance(rows)) this.endRange()
   }
 
   private loadRow(row: RowKey, value: Uint8Array, limitedDrops: number): void {
@@ -165,11 +163,7 @@ export class Warming {
   }
 
   private endRange(): void {
-    const next = ranges[++this.range]
-    if (next !== undefined) {
-      this.after = next.after
-      return
-    }
+    if (++this.range < ranges.length) return
     this.isOver = true
     const { memory } = this.storage
     // An evicted object may still be in the store.

@@ -10,8 +10,9 @@ import type { Key, Millis, Partition } from '../../base/units.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import { expiryBounds, totalsBoundsOf } from '../../storage/derived-rows.js'
 import { keyOfRow, partitionBounds } from '../../storage/row-keys.js'
-import type { Row, RowKey, Store } from '../../storage/store.js'
+import type { Row, Store } from '../../storage/store.js'
 import type { Admission } from '../background/admission.js'
+import { RowScan } from '../background/row-scan.js'
 import type { DispatcherPorts } from '../ports.js'
 import type { DerivedRows } from './derived-rows.js'
 
@@ -35,12 +36,12 @@ export class RowCensus {
   private readonly parts: RowCensusParts
   private isRunning = false
   private due: Millis = 0
-  /** Starts small, because rows can be large. */
-  private pageRows = 16
+  private readonly scan: RowScan
 
   constructor(ports: DispatcherPorts, parts: RowCensusParts) {
     this.ports = ports
     this.parts = parts
+    this.scan = new RowScan(parts.store)
   }
 
   nextDue(): Millis | undefined {
@@ -61,17 +62,17 @@ export class RowCensus {
     // The store orders this after the batch in flight, so the pages show every change that was not noted.
     const { after, before } = expiryBounds(partition)
     store.deleteRange(after, before, (error) => {
-      if (error === undefined) this.read(partition, partitionBounds(partition).after)
+      if (error === undefined) this.read(partition)
       else this.fail(partition)
       this.ports.wake()
     })
   }
 
-  private read(partition: Partition, after: RowKey): void {
-    const { admission, derived, store, mayRun } = this.parts
+  private read(partition: Partition): void {
+    const { admission, derived, mayRun } = this.parts
     admission.schedule(() => {
       if (!mayRun()) return this.fail(partition)
-      store.walk(after, partitionBounds(partition).before, this.pageRows, (error, rows) => {
+      this.scan.read(partitionBounds(partition), limits.walkRowsMax, (error, rows) => {
         if (error !== undefined || !derived.coverage.isAt(partition)) this.fail(partition)
         else this.count(partition, rows)
         this.ports.wake()
@@ -81,28 +82,24 @@ export class RowCensus {
 
   private count(partition: Partition, rows: readonly Row[]): void {
     const { derived, hashOf } = this.parts
-    let largest = 1
     for (const { row, value } of rows) {
       const key = keyOfRow(row)
       const hash = hashOf(key)
       // Skip a corrupt row. The totals then do not match the hash tree, so the next restart does not trust
       // them.
       if (hasValidChecksum(value, hash)) derived.countRow(key, hash, value)
-      largest = Math.max(largest, value.length)
     }
-    const last = rows.length < this.pageRows ? undefined : rows.at(-1)
-    if (rows.length > 0)
-      this.pageRows = Math.min(limits.walkRowsMax, Math.ceil(limits.walkBytesMax / largest))
-    if (last === undefined) {
+    if (!this.scan.advance(rows)) {
       this.isRunning = false
       return derived.complete(partition)
     }
-    derived.coverage.moveTo(keyOfRow(last.row))
-    this.read(partition, last.row)
+    derived.coverage.moveTo(keyOfRow((rows.at(-1) as Row).row))
+    this.read(partition)
   }
 
   private fail(partition: Partition): void {
     this.isRunning = false
+    this.scan.reset()
     this.due = this.ports.now() + retryMs
     this.parts.derived.markUnknown(partition)
   }

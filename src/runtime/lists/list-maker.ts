@@ -6,14 +6,14 @@
 // batch has written since it was requested. So an entry is never written for a row that was replaced.
 
 import { latin1Slice, viewOf } from '../../base/bytes.js'
-import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
 import { modeAt } from '../../core/versions/encoded-object.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import type { VisitEntry } from '../../storage/buffer/live-entries.js'
-import { keyOfRow, objectRow } from '../../storage/row-keys.js'
+import { bucketBounds, keyOfRow } from '../../storage/row-keys.js'
 import { isCorruption, type Row, type RowKey, type Write } from '../../storage/store.js'
 import type { Admission } from '../background/admission.js'
+import { RowScan } from '../background/row-scan.js'
 import type { Journal, JournalFollower } from '../commit/journal.js'
 import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import { type List, locate } from './list.js'
@@ -21,7 +21,6 @@ import type { Lists } from './lists.js'
 
 /** The number of slots in the object buffer's index that one step visits. */
 const placesMax = 4096
-const pageRowsFirst = 16
 const pageRowsMax = 1024
 /**
  * The pause after an object that cannot be read. Meanwhile other nodes serve ranges, and repair the object.
@@ -38,9 +37,7 @@ interface Pass {
   /** The position in memory; undefined once rows are read. */
   cursor: number | undefined
   partition: number
-  /** The last row processed in the current partition. */
-  after: RowKey | undefined
-  pageRows: number
+  readonly scan: RowScan
   /** The keys that batches have written or deleted since the current page was requested. */
   rewritten: Set<Key> | undefined
   /** A page that waits for the next batch. */
@@ -171,13 +168,7 @@ export class ListMaker implements JournalFollower {
     const lists = building.filter(
       (list) => list.prefix === prefix && list.isStored === isStored && list.built === built,
     )
-    const start = {
-      cursor: 0,
-      after: undefined,
-      pageRows: pageRowsFirst,
-      rewritten: undefined,
-      page: undefined,
-    }
+    const start = { cursor: 0, scan: new RowScan(this.storage.store), rewritten: undefined, page: undefined }
     this.pass = { prefix, isStored, lists, partition: built, ...start }
     return this.pass
   }
@@ -223,14 +214,12 @@ export class ListMaker implements JournalFollower {
   }
 
   private readPage(pass: Pass): void {
-    const { trees, store } = this.storage
+    const { trees } = this.storage
     while (pass.partition < trees.partitions && trees.isEmpty(pass.partition)) this.nextPartition(pass)
     if (pass.partition === trees.partitions) return
-    const first = objectRow(pass.partition, pass.prefix as Key)
-    if (this.ports.rarely?.('page-of-one')) pass.pageRows = 1
+    const rowsMax = this.ports.rarely?.('page-of-one') ? 1 : pageRowsMax
     pass.rewritten = new Set()
-    // A prefix ends in NUL.
-    store.walk(pass.after ?? first, `${first.slice(0, -1)}\u0001`, pass.pageRows, (error, rows) => {
+    pass.scan.read(bucketBounds(pass.partition, pass.prefix), rowsMax, (error, rows) => {
       if (this.pass !== pass) return
       if (error !== undefined && isCorruption(error)) this.ports.corruptionFound?.(error)
       const isIntact = ({ row, value }: Row) => hasValidChecksum(value, this.parts.hashOf(keyOfRow(row)))
@@ -243,20 +232,15 @@ export class ListMaker implements JournalFollower {
 
   private applyPage(pass: Pass, rows: readonly Row[], writes: Write[]): void {
     const lists = pass.lists.filter((list) => this.parts.lists.has(list))
-    let largest = 1
     for (const { row, value } of rows) {
       const key = keyOfRow(row)
-      largest = Math.max(largest, key.length + value.length)
       if (!pass.isStored) this.addToMemory(lists, key, value)
       else if (!pass.rewritten?.has(key)) for (const list of lists) list.addRow(key, locate(value), writes)
     }
     pass.lists = lists
     pass.page = undefined
     pass.rewritten = undefined
-    if (rows.length < pass.pageRows) this.nextPartition(pass)
-    else pass.after = rows.at(-1)?.row
-    if (rows.length > 0)
-      pass.pageRows = Math.max(1, Math.min(pageRowsMax, Math.floor(limits.walkBytesMax / largest)))
+    if (!pass.scan.advance(rows)) this.nextPartition(pass)
     if (writes.length > 0) for (const list of lists) this.parts.lists.save(list)
   }
 
@@ -269,7 +253,7 @@ export class ListMaker implements JournalFollower {
 
   private nextPartition(pass: Pass): void {
     pass.partition++
-    pass.after = undefined
+    pass.scan.reset()
     for (const list of pass.lists) list.built = pass.partition
   }
 }

@@ -79,6 +79,7 @@ const counterNames = [
   'puts',
   'gets',
   'replications',
+  'runCopies',
   'readRepairs',
   'commits',
   'fsyncs',

@@ -80,6 +80,7 @@ export function startReporting(
     status.setCounter(node, 'puts', counters.puts)
     status.setCounter(node, 'gets', counters.gets)
     status.setCounter(node, 'replications', counters.replications)
+    status.setCounter(node, 'runCopies', counters.runCopies)
     status.setCounter(node, 'commits', journal?.counters.commits ?? 0)
     status.setCounter(node, 'fsyncs', journal?.counters.syncs ?? 0)
     status.setCounter(node, 'sequence', journal?.syncedSequence ?? 0)

@@ -6,10 +6,13 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { GetResult, PutOptions, WriteResult } from '../../client/api.js'
+import type { ClusterBucket } from '../../client/bucket/bucket.js'
+import type { PlainPut } from '../../client/bucket/writes.js'
+import { noOptions } from '../../client/option-checks.js'
 import { wall } from '../../runtime/threads/clock.js'
 import { error, ok, type Reply, replyBytes } from '../resp/reply.js'
 import { instant, integer, isExpiryUnit, word } from './arguments.js'
-import type { Arguments, Command, Session } from './command.js'
+import type { Arguments, ByteBucket, Command, Session } from './command.js'
 import { wrongType } from './data-types.js'
 import { CommandError, syntaxError, wrongArity } from './errors.js'
 import { readMany } from './read-many.js'
@@ -98,6 +101,7 @@ function setOptions(args: Arguments): SetRequest {
       expiresAt = instant(option, args[++i], 'set')
     } else throw new CommandError(syntaxError)
   }
+  if (expiresAt !== undefined && args.length === 5) return { options: { expiresAt }, wantsPrevious }
   return {
     options: {
       ...(condition === undefined ? {} : { condition }),
@@ -109,12 +113,31 @@ function setOptions(args: Arguments): SetRequest {
   }
 }
 
+const plainPuts = new WeakMap<ByteBucket, PlainPut<Uint8Array, Reply>>()
+
+/** A put that replies OK. Only a client that tracks keys needs the result, which has the write's timestamp. */
+function putForOk(
+  { bucket, tracking }: Session,
+  key: Buffer,
+  value: Buffer,
+  options: PutOptions,
+): Promise<Reply> {
+  if (tracking !== undefined || !('plainPut' in bucket)) return bucket.put(key, value, options).then(okReply)
+  let put = plainPuts.get(bucket)
+  if (put === undefined) {
+    put = (bucket as ClusterBucket<Uint8Array>).plainPut(ok)
+    plainPuts.set(bucket, put)
+  }
+  return put(key, value, options)
+}
+
 function set(session: Session, args: Arguments): Promise<Reply> {
   const { bucket } = session
   const key = args[1] as Buffer
   const value = args[2] as Buffer
-  if (args.length === 3) return bucket.put(key, value).then(okReply)
+  if (args.length === 3) return putForOk(session, key, value, noOptions)
   const { options, wantsPrevious } = setOptions(args)
+  if (!wantsPrevious && options.condition === undefined) return putForOk(session, key, value, options)
   if (!wantsPrevious) return bucket.put(key, value, options).then(okReply, refusedCondition)
   return ifString(session, key, () =>
     bucket.put(key, value, options).then(previousValue, async (failure) => {
@@ -133,9 +156,9 @@ function setIfAbsent({ bucket }: Session, args: Arguments): Promise<Reply> {
 }
 
 function setExpiring(unit: 'EX' | 'PX', name: string): Command['run'] {
-  return ({ bucket }, args) => {
+  return (session, args) => {
     const expiresAt = instant(unit, args[2], name)
-    return bucket.put(args[1] as Buffer, args[3] as Buffer, { expiresAt }).then(okReply)
+    return putForOk(session, args[1] as Buffer, args[3] as Buffer, { expiresAt })
   }
 }
 

@@ -58,6 +58,7 @@ export interface Database {
   write(options?: { readonly capacity?: number; readonly autoDestroy?: boolean }): WriteBatch
   read(options?: { readonly capacity?: number; readonly autoDestroy?: boolean }): ReadBatch
   iterator(options: IteratorOptions): RowStream
+  flush(): Promise<void>
   currentWalFile(): Promise<WalFile>
   getProperty(name: string): Promise<string | null>
 }

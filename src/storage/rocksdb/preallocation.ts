@@ -1,7 +1,6 @@
 // Releases the disk space that RocksDB reserves when it opens a store: 1.1 write buffers for the write-ahead
 // log (WAL) and 4 MiB for the manifest, about 39 MB in all. The binding has no option for this. Truncating a
-// file to its own size frees the blocks beyond its end. Once a store has filled its first write buffer,
-// RocksDB starts another WAL, whose reservation stays.
+// file to its own size frees the blocks beyond its end. Each later WAL is trimmed likewise.
 //
 // Invariant: a file is truncated only while RocksDB cannot append to it.
 

@@ -5,7 +5,7 @@ import { crc32 } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
 import { Malformed, Writer } from '../../../src/base/bytes.js'
 import type { Key } from '../../../src/base/units.js'
-import { RecordEncoder } from '../../../src/runtime/commit/journal.js'
+import { RecordEncoder } from '../../../src/runtime/commit/record-encoder.js'
 import { readRedo, redoBounds, redoRow } from '../../../src/storage/redo-log/redo-record.js'
 import { key } from '../hand-driven.js'
 

@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest'
 import { crc32 } from '../../../src/base/crc.js'
 import { hintKey } from '../../../src/core/protocol/hint.js'
-import { RecordEncoder } from '../../../src/runtime/commit/journal.js'
+import { RecordEncoder } from '../../../src/runtime/commit/record-encoder.js'
 import { restoreRedo } from '../../../src/runtime/restart/recover.js'
 import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
 import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'

@@ -1,0 +1,71 @@
+// Holds writes back while the object buffer has no room for more unflushed objects, so that a bulk load runs
+// at the speed of the flush. The vnodes would refuse these writes, and still do if the disk fails or hangs.
+//
+// Invariant: the writes that wait stay in order, and take a bounded amount of memory.
+
+import type { Millis } from '../base/units.js'
+import type { Envelope } from '../core/protocol/envelope.js'
+import type { Journal } from './commit/journal.js'
+import { Inbox } from './timers.js'
+import type { DispatcherTurn } from './turn.js'
+
+/** A disk hangs if one batch takes this long. A put with the default timeout is then still refused in time. */
+const commitMsMax: Millis = 3_000
+const bytesMax = 32 * 1024 * 1024
+const envelopeBytes = 256
+
+export class Backpressure {
+  private readonly turn: DispatcherTurn
+  private readonly journal: Journal
+  private readonly waiting = new Inbox()
+  private bytes = 0
+  private released: Envelope | undefined
+
+  constructor(turn: DispatcherTurn, journal: Journal) {
+    this.turn = turn
+    this.journal = journal
+  }
+
+  get messages(): number {
+    return this.waiting.length
+  }
+
+  /** Keeps the envelope and returns true if it is a write that must wait. */
+  holds(envelope: Envelope): boolean {
+    if ((this.waiting.length === 0 && !this.mustWait) || envelope === this.released) return false
+    const bytes = bytesOf(envelope)
+    if (bytes === undefined || this.bytes + bytes > bytesMax) return false
+    this.bytes += bytes
+    this.waiting.push(envelope)
+    return true
+  }
+
+  private get mustWait(): boolean {
+    return this.turn.overloaded && !this.journal.isEnding && this.turn.now < this.givesUpAt
+  }
+
+  private get givesUpAt(): Millis {
+    return (this.journal.busySince ?? this.turn.now) + commitMsMax
+  }
+
+  nextDue(): Millis | undefined {
+    if (this.waiting.length === 0) return undefined
+    return this.mustWait ? this.givesUpAt : 0
+  }
+
+  /** Passes on the writes for which there is room now. */
+  release(dispatch: (envelope: Envelope) => void): void {
+    while (this.waiting.length > 0 && !this.mustWait) {
+      this.released = this.waiting.take(1)[0] as Envelope
+      this.bytes -= bytesOf(this.released) as number
+      dispatch(this.released)
+    }
+    this.released = undefined
+  }
+}
+
+/** Returns undefined for a message that is not a write. */
+function bytesOf({ message }: Envelope): number | undefined {
+  if (message.type === 'put') return envelopeBytes + message.key.length + message.value.length
+  return message.type === 'replicate' ? envelopeBytes + message.key.length + message.object.length : undefined
+}

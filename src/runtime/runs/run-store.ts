@@ -1,0 +1,82 @@
+// Stores the copies of a run in one loop, and acknowledges them together. It takes only the copies that
+// simply replace the stored object. Each other copy is split off, and goes to its vnode like any message.
+//
+// Invariant: every copy gets the response that it would have got alone.
+
+import { isSettled, replaceLatest } from '../../actors/vnode/replicate.js'
+import { Writer } from '../../base/bytes.js'
+import type { Partition } from '../../base/units.js'
+import type { Address } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import { levels } from '../../core/protocol/replicated-codec.js'
+import { eachCopy, type ReplicateRun, readHashes, writeAcknowledgement } from '../../core/protocol/run.js'
+import type { Copy, Level } from '../../core/protocol/write.js'
+import type { Backpressure } from '../backpressure.js'
+import type { Vnodes } from '../node-actors.js'
+import type { PendingReads } from '../pending-reads.js'
+import type { DispatcherCounters, DispatcherStorage } from '../ports.js'
+import type { DispatcherTurn } from '../turn.js'
+import { runCopiesMax } from './run-sender.js'
+import { partOfRun } from './split-run.js'
+
+export interface RunStoreParts {
+  readonly turn: DispatcherTurn
+  readonly vnodes: Vnodes
+  readonly reads: PendingReads
+  readonly backpressure: Backpressure
+  readonly counters: DispatcherCounters
+  readonly dispatch: (envelope: Envelope) => void
+}
+
+export class RunStore {
+  private readonly storage: DispatcherStorage
+  private readonly parts: RunStoreParts
+  private readonly hashes = new Uint32Array(runCopiesMax)
+  /** In the order of `levels`. */
+  private readonly acknowledgements = levels.map(() => new Writer())
+
+  constructor(storage: DispatcherStorage, parts: RunStoreParts) {
+    this.storage = storage
+    this.parts = parts
+  }
+
+  receive(envelope: Envelope<ReplicateRun>): void {
+    const { turn, counters, dispatch } = this.parts
+    const { message: run, from } = envelope
+    readHashes(run, this.hashes)
+    this.storage.memory.prefetch(this.hashes, run.levels.length)
+    this.storage.trees.touch(this.hashes, run.levels.length)
+    eachCopy(run, (partition, request, copy) => {
+      const stored = this.mayStore(partition, copy)
+        ? replaceLatest(partition, copy.key, copy, from.kind === 'gateway', false, turn)
+        : undefined
+      if (stored === undefined) return dispatch(partOfRun(envelope, partition, request, copy))
+      counters.replications++
+      counters.runCopies++
+      writeAcknowledgement(this.acknowledgementsAt(stored.level), partition, request, stored)
+    })
+    turn.self = envelope.to
+    for (const level of levels) this.acknowledge(from, level)
+  }
+
+  private mayStore(partition: Partition, copy: Copy): boolean {
+    const { turn, vnodes, reads, backpressure } = this.parts
+    if (backpressure.messages > 0 || turn.overloaded || turn.rarely('run-split')) return false
+    const vnode = vnodes.get(partition)
+    return !vnode.isUnsure && isSettled(vnode, copy) && !reads.mustWait(copy.key, copy.hash, partition)
+  }
+
+  private acknowledgementsAt(level: Level): Writer {
+    return this.acknowledgements[levels.indexOf(level)] as Writer
+  }
+
+  private acknowledge(sender: Address, level: Level): void {
+    const writer = this.acknowledgementsAt(level)
+    if (writer.length === 0) return
+    const acknowledgements = writer.copy()
+    writer.reset()
+    const stored = { type: 'run-stored', level, acknowledgements } as const
+    const failed = { type: 'run-failed', code: 'storage-failed', acknowledgements } as const
+    this.parts.turn.sendDurable(level, sender as Address<'host'>, stored, failed, 0)
+  }
+}

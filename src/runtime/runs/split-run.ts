@@ -1,0 +1,24 @@
+// Turns a run, or the response to one, back into the envelopes that the actors exchange.
+
+import type { Partition, RequestId } from '../../base/units.js'
+import { type Envelope, type Message, PlainEnvelope } from '../../core/protocol/envelope.js'
+import { actorAt, eachCopy, eachResponse } from '../../core/protocol/run.js'
+
+export function partOfRun(
+  { to, from, deadline }: Envelope,
+  partition: Partition,
+  request: RequestId,
+  message: Message,
+): Envelope {
+  return new PlainEnvelope(actorAt(to, partition), actorAt(from, partition), request, deadline, message)
+}
+
+/** Any other envelope is passed on as it is. */
+export function splitRun(envelope: Envelope, receive: (part: Envelope) => void): void {
+  const { message } = envelope
+  const visit = (partition: Partition, request: RequestId, part: Message) =>
+    receive(partOfRun(envelope, partition, request, part))
+  if (message.type === 'replicate-run') eachCopy(message, visit)
+  else if (message.type === 'run-stored' || message.type === 'run-failed') eachResponse(message, visit)
+  else receive(envelope)
+}
