@@ -3,9 +3,11 @@
 // Invariant: a password comes from a file or the environment, where other users of the machine cannot see it,
 // and it never appears in an error message.
 
+import { Malformed } from '../base/bytes.js'
 import { errorTable, isErrorCode, RingspunError } from '../base/errors.js'
 import { type ClientTls, type Destination, describeDestination, dial, failureOf } from '../server/dial.js'
-import { ReplyError, ReplyReader } from '../server/resp/reply-reader.js'
+import { ConnectionError, Pipe } from '../server/redis-client/pipe.js'
+import { ReplyError } from '../server/resp/reply-reader.js'
 import { type Arguments, integerOption, type Option, UsageError } from './arguments.js'
 import { parseReport, unexpectedReply } from './reply-shapes.js'
 import { passwordsIn, textIn } from './secret-files.js'
@@ -95,44 +97,31 @@ async function send(
   const socket = await dial(server).catch((error: Error) => {
     throw error instanceof RingspunError ? error : unreachable(failureOf(error))
   })
-  return new Promise((resolve, reject) => {
-    const { password } = server
-    let receivedBytes = 0
-    let isLoggedIn = password === ''
-    const fail = (reason: string) => {
-      socket.destroy()
-      reject(unreachable(reason))
-    }
-    socket.setTimeout(idleMsMax, () => fail('the server did not respond'))
-    socket.on('error', (error) => fail(failureOf(error)))
-    socket.on('end', () => fail('the server closed the connection'))
-    const reader = new ReplyReader((reply) => {
-      const isError = reply instanceof ReplyError
-      if (!isLoggedIn && (!isError || noPassword.test(reply.message))) {
-        isLoggedIn = true
-        return
-      }
-      socket.removeAllListeners('end')
-      socket.end()
-      if (isError) return reject(errorOf(reply.message))
-      const result = read(reply)
-      if (result === undefined) fail(unexpectedReply)
-      else resolve(result)
-    })
-    socket.on('data', (chunk: Buffer) => {
-      receivedBytes += chunk.length
-      if (receivedBytes > replyBytesMax) return fail(`the reply has more than ${replyBytesMax} bytes`)
-      try {
-        reader.push(chunk)
-      } catch {
-        // The server sent bytes that are not valid in the Redis protocol.
-        fail(unexpectedReply)
-      }
-    })
-    socket.resume()
-    if (password !== '') socket.write(encode(['AUTH', password]))
-    socket.write(encode(words))
+  socket.on('data', () => {
+    if (socket.bytesRead > replyBytesMax)
+      socket.destroy(new Error(`the reply has more than ${replyBytesMax} bytes`))
   })
+  const pipe = Pipe.over(socket, idleMsMax)
+  try {
+    if (server.password !== '') await pipe.send(['AUTH', server.password]).catch(unlessNoPassword)
+    const result = read(await pipe.send(words))
+    if (result === undefined) throw unreachable(unexpectedReply)
+    return result
+  } catch (error) {
+    if (error instanceof ReplyError) throw errorOf(error.message)
+    throw error instanceof ConnectionError ? unreachable(whyLost(error)) : error
+  } finally {
+    pipe.close()
+  }
+}
+
+function unlessNoPassword(error: Error): void {
+  if (!noPassword.test(error.message)) throw error
+}
+
+function whyLost({ cause }: ConnectionError): string {
+  if (cause instanceof Malformed) return unexpectedReply
+  return cause === undefined ? 'the server closed the connection' : failureOf(cause as Error)
 }
 
 /**
@@ -155,8 +144,4 @@ export function errorOf(text: string): RingspunError {
 
 function nameOf(words: readonly string[]): string {
   return (words[0] ?? '').replace('RS.', '').toLowerCase()
-}
-
-function encode(words: readonly string[]): string {
-  return `*${words.length}\r\n${words.map((word) => `$${Buffer.byteLength(word)}\r\n${word}\r\n`).join('')}`
 }

@@ -3,6 +3,7 @@
 //
 // Invariant: the writes that wait stay in order, and take a bounded amount of memory.
 
+import { assert } from '../base/assert.js'
 import type { Millis } from '../base/units.js'
 import type { Envelope } from '../core/protocol/envelope.js'
 import type { Journal } from './commit/journal.js'
@@ -60,6 +61,7 @@ export class Backpressure {
       this.bytes -= bytesOf(this.released) as number
       dispatch(this.released)
     }
+    assert(this.waiting.length > 0 || this.bytes === 0, 'only waiting writes are counted')
     this.released = undefined
   }
 }

@@ -4,6 +4,7 @@
 // Invariants: the record is written only after every lock was acknowledged. Once that write may have been
 // sent, only the record can say whether the keys get their old or their new values.
 
+import { assert } from '../base/assert.js'
 import { RingspunError } from '../base/errors.js'
 import { bucketOf } from '../base/internal-key.js'
 import type { Key, Millis } from '../base/units.js'
@@ -68,6 +69,8 @@ export class Attempt {
   /** Locks a key if it still has this version, which must not be a pending one. */
   async lock(key: Key, before: StoredObject | undefined): Promise<boolean> {
     const { keys } = this
+    assert(pendingIn(before) === undefined, 'a lock never replaces another lock')
+    assert(!this.mayHaveCommitted, 'no key is locked after the commit')
     const bytes = encodePending(this.id, this.yieldsAt, before && encodeObject(before, keys.ports.hash(key)))
     const lock: Lock = { before, context: undefined }
     const bucket = bucketOf(key)
@@ -111,6 +114,10 @@ export class Attempt {
    * record could be written. After an error, check `isInDoubt`.
    */
   async commit(writes: Writes, isWanted: () => boolean): Promise<boolean> {
+    assert(
+      [...this.locks.values()].every(({ context }) => context !== undefined),
+      'a commit follows the acknowledgement of every lock',
+    )
     const wanted = { isCommitted: true, writes }
     const step = async () => (this.isInDoubt || isWanted() ? this.decide(wanted) : aborted)
     const record = await this.keys.retry(this.deadline, step)
@@ -172,6 +179,7 @@ export class Attempt {
   }
 
   private async unlock(key: Key, { before, context }: Lock, deadline: Millis): Promise<void> {
+    assert(!this.isInDoubt, 'a key is unlocked only when the outcome is known')
     const { record } = this
     if (context !== undefined) {
       const value = this.resolver.beginUnlock(key, before, record)

@@ -4,50 +4,53 @@
 // Invariant: calls that share a lane take effect in call order, and so does an exclusive call relative to all
 // others. Calls in different lanes run concurrently and share their disk writes.
 
+import { KeyedMutex } from '../../transactions/keyed-mutex.js'
 import { rethrowAsPartial } from './job-error.js'
 
-interface Tail {
-  readonly done: Promise<void>
-  /** The items of a merged call that has not started yet. */
-  items?: unknown[] | undefined
-  results?: Promise<unknown[]>
+/** A merged call that has not started yet. */
+interface Gathering {
+  readonly items: unknown[]
+  readonly results: Promise<unknown[]>
 }
 
 export class CallOrder {
-  private readonly tails = new Map<string, Tail>()
+  private readonly mutex = new KeyedMutex()
+  /** The merged calls that are last in their lanes. */
+  private readonly gathering = new Map<string, Gathering>()
   private readonly running = new Set<Promise<void>>()
   private barrier: Promise<void> | undefined
 
   /** Runs `act` after the earlier calls in these lanes. It starts synchronously if there are none. */
   run<T>(lanes: readonly string[], act: () => Promise<T>): Promise<T> {
-    const earlier = [this.barrier, ...lanes.map((lane) => this.tails.get(lane)?.done)].filter(Boolean)
-    const result = earlier.length === 0 ? act() : Promise.all(earlier).then(act)
+    for (const lane of lanes) this.gathering.delete(lane)
+    const { ready, leave } = this.mutex.join(lanes)
+    const start = async () => act()
+    const result =
+      (ready ?? this.barrier) === undefined ? start() : Promise.all([ready, this.barrier]).then(act)
     const release = () => {
-      this.running.delete(tail.done)
-      for (const lane of lanes) if (this.tails.get(lane) === tail) this.tails.delete(lane)
+      this.running.delete(done)
+      leave()
     }
-    const tail: Tail = { done: result.then(release, release) }
-    this.running.add(tail.done)
-    for (const lane of lanes) this.tails.set(lane, tail)
+    const done = result.then(release, release)
+    this.running.add(done)
     return result.catch(rethrowAsPartial)
   }
 
   /** Like `run`, but consecutive calls that have to wait are passed to `act` together. */
   async merge<I, R>(lane: string, item: I, act: (items: I[]) => Promise<R[]>): Promise<R> {
-    const last = this.tails.get(lane)
-    if (last?.items !== undefined && this.barrier === undefined) {
+    const last = this.gathering.get(lane)
+    if (last !== undefined && this.barrier === undefined) {
       const at = last.items.push(item) - 1
-      return (await last.results)?.[at] as R
+      return (await last.results)[at] as R
     }
     const items = [item]
-    let tail: Tail | undefined
     let hasStarted = false
     const results = this.run([lane], () => {
       hasStarted = true
-      if (tail !== undefined) tail.items = undefined
+      if (this.gathering.get(lane)?.items === items) this.gathering.delete(lane)
       return act(items)
     })
-    if (!hasStarted) tail = Object.assign(this.tails.get(lane) as Tail, { items, results })
+    if (!hasStarted) this.gathering.set(lane, { items, results })
     return (await results)[0] as R
   }
 

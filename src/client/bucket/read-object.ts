@@ -3,15 +3,15 @@
 //
 // Invariant: the read is not counted as a get of the bucket. A caller that implements a get counts it itself.
 
-import { float64At, onlyMalformed } from '../../base/bytes.js'
-import type { Key, NodeId } from '../../base/units.js'
+import { float64At } from '../../base/bytes.js'
+import type { Key } from '../../base/units.js'
 import type { Get, GetAnswered } from '../../core/protocol/read.js'
 import { KeyWords } from '../../core/ring/hash.js'
 import { findLatest, ValuePlace } from '../../core/versions/encoded-object.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { expiresFlag } from '../../core/versions/object-layout.js'
-import { isPending } from '../../core/versions/pending.js'
 import { liveSiblings } from '../../core/versions/read.js'
+import type { FoundObject } from '../../runtime/shared/shared-reads.js'
 import { wall } from '../../runtime/threads/clock.js'
 import type { ObjectCopy } from '../../storage/buffer/object-copy.js'
 import { absent } from '../../storage/buffer/reader.js'
@@ -21,11 +21,7 @@ import { timeoutOf } from '../option-checks.js'
 import { isRaw } from '../values/codec.js'
 import { BucketKeys } from './bucket-keys.js'
 
-export interface FoundObject {
-  /** Undefined if the key does not exist. */
-  readonly object: StoredObject | undefined
-  readonly fastest: NodeId
-}
+export type { FoundObject }
 
 /** The number of values that a get returns before a merge function reduces them to one. */
 export function valuesIn(object: StoredObject | undefined): number {
@@ -71,18 +67,29 @@ export function readUnconfirmed(
   sought: KeyWords,
   isLoaded = false,
 ): FoundObject | undefined {
-  const found = shared?.read(sought, n, r, isLoaded)
-  if (shared === undefined || found === undefined) return undefined
-  const isEnough = shared.isEnough(sought.hash, n, r, w)
-  try {
-    const object = shared.object(found, sought, n, conflicts, isEnough)
-    // Only the commit record can tell the value of a locked key.
-    return isPending(object) ? undefined : { object, fastest: shared.firstNode }
-  } catch (error) {
-    // The checksum is wrong. A read with messages will repair this replica.
-    onlyMalformed(error)
-    return undefined
-  }
+  shared?.readValue(sought, n, r, w, isLoaded)
+  return shared?.decode(sought, n, conflicts)
+}
+
+/**
+ * Finds a key's value in shared memory, for the last-write-wins buckets of caches, and sets `place` to its
+ * location in `shared.copy`. Returns false if the key does not exist, and undefined if only `get` can tell.
+ */
+export function locate(
+  { internalKeys, properties }: { readonly internalKeys: BucketKeys; readonly properties: BucketProperties },
+  { shared, requests }: ClusterCore,
+  key: KeyInput,
+  place: ValuePlace,
+): boolean | undefined {
+  requests.check(undefined)
+  internalKeys.prepare(key)
+  if (shared === undefined) return undefined
+  const { n, r, w } = properties
+  const found = shared.readValue(internalKeys.words, n, r, w)
+  if (found === undefined) return undefined
+  if (found === absent) return false
+  const { bytes, valueStart, valueEnd } = shared.copy
+  return findLatest(bytes, valueStart, valueEnd, place)
 }
 
 // The fast path for the Redis server's GET. It reads values from shared memory like a bucket's `getSync`, but
@@ -163,9 +170,8 @@ export class ValueReads {
     // The GET may have waited for an earlier write since its memory was prefetched.
     else shared.checkView()
     const words = expected ?? keys.words
-    const found = shared.read(words, n, r, expected !== undefined)
-    if (found === undefined || !shared.isEnough(words.hash, n, r, w)) return undefined
-    if (found !== absent && !shared.isVerified(words.hash, r)) return undefined
+    const found = shared.readValue(words, n, r, w, expected !== undefined)
+    if (found === undefined) return undefined
     const value = found === absent ? null : valueIn(shared.copy, this.place)
     if (value === undefined) return undefined
     meter.countSharedGet(keys.counts, value === null ? 0 : 1)
@@ -182,26 +188,4 @@ function valueIn(copy: ObjectCopy, place: ValuePlace): Uint8Array | null | undef
   // The expiry is stored just before the value.
   if (hasExpiry && float64At(bytes, place.start - 8) <= wall()) return null
   return isRaw(place.encoding, 'bytes') ? copy.view(place.start, place.end) : undefined
-}
-
-/**
- * Finds a key's value in shared memory, for the last-write-wins buckets of caches, and sets `place` to its
- * location in `shared.copy`. Returns false if the key does not exist, and undefined if only `get` can tell.
- */
-export function locate(
-  { internalKeys, properties }: { readonly internalKeys: BucketKeys; readonly properties: BucketProperties },
-  { shared, requests }: ClusterCore,
-  key: KeyInput,
-  place: ValuePlace,
-): boolean | undefined {
-  requests.check(undefined)
-  internalKeys.prepare(key)
-  if (shared === undefined) return undefined
-  const { n, r, w } = properties
-  const keyWords = internalKeys.words
-  const found = shared.read(keyWords, n, r)
-  if (found === undefined || !shared.isEnough(keyWords.hash, n, r, w)) return undefined
-  if (found === absent) return false
-  const { bytes, valueStart, valueEnd } = shared.copy
-  return shared.isVerified(keyWords.hash, r) ? findLatest(bytes, valueStart, valueEnd, place) : undefined
 }

@@ -9,11 +9,8 @@ import { keysIn } from '../../core/protocol/key-list.js'
 import type { Scan } from '../../core/protocol/pages.js'
 import { KeyWords } from '../../core/ring/hash.js'
 import { hashOf, partitionOf } from '../../core/ring/ring.js'
-import { merge } from '../../core/versions/merge.js'
 import type { Context, StoredObject } from '../../core/versions/object.js'
-import { decodeObject } from '../../core/versions/object-codec.js'
 import { contextOf } from '../../core/versions/read.js'
-import { absent } from '../../storage/buffer/reader.js'
 import type { Checks } from './checks.js'
 import { internalKey, keyIn, keyOf, type SimRequest, type SimWrite, simBucket } from './client.js'
 import { ExactHistories, type ExactSeen } from './exact.js'
@@ -368,19 +365,16 @@ export class Sessions {
     const hash = hashOf(ring, internal)
     sought.pack(internal)
     sought.hash = hash
-    const result = world.shared.read(sought, world.copies, operation.r)
-    if (result === undefined) return
+    // With w = n, the read adds none of this thread's own writes, which could hide a stale replica.
+    world.shared.readValue(sought, world.copies, operation.r, world.copies)
+    const found = world.shared.decode(
+      sought,
+      world.copies,
+      Oracle.isLatest(key) ? 'last-write-wins' : 'siblings',
+    )
+    if (found === undefined) return
     this.outcomes.glances++
-    const conflicts = Oracle.isLatest(key) ? 'last-write-wins' : 'siblings'
-    let object: StoredObject | undefined
-    try {
-      if (result !== absent) {
-        object = merge(undefined, decodeObject(Buffer.from(world.shared.copy.value), hash), conflicts)
-      }
-    } catch {
-      // The checksum is wrong, so a real client would fall back to a message.
-      return
-    }
+    const { object } = found
     const due = checks.mustSee({ r: operation.r, isStrict: true }, key)
     checks.checkRead(foundOf(key, object), object, due, true)
   }

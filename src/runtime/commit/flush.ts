@@ -12,6 +12,7 @@
 // Invariant: a flush visits every object that was unflushed when it started, and the log is deleted only
 // after the flush has finished.
 
+import { assert } from '../../base/assert.js'
 import type { Millis } from '../../base/units.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 
@@ -212,6 +213,7 @@ export class Flush {
   }
 
   end(now: Millis): void {
+    assert(this.isRunning, 'only a running flush ends')
     this.isRunning = false
     if (this.isThorough) this.flushedTo = this.begunAt
     this.due = this.isFullSpeed ? 0 : now + flushEveryMs

@@ -7,7 +7,7 @@
 
 import type { Key, Millis, Partition } from '../../base/units.js'
 import { type Signature, sign } from '../../core/merkle/tree.js'
-import { isMortal, isMortalAt, type Located } from '../../core/versions/encoded-object.js'
+import { isMortal, isMortalAt, type Located, modeOf } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
@@ -83,9 +83,9 @@ export class DerivedRows {
     if (lifetime !== immortal) this.replacedMortals.set(key, lifetime)
   }
 
-  /** Called when a durable object is written to memory, so that the reaper need not wait for its row. */
+  /** Called when an object is written to memory, so that the reaper need not wait for its row. */
   written(partition: Partition, object: Uint8Array): void {
-    if (isMortal(object)) this.expiries.note(partition, timeOfDeath(object))
+    if (isMortal(object) && !modeOf(object).volatile) this.expiries.note(partition, timeOfDeath(object))
   }
 
   /** Records that the next batch deletes this key's row, which has this signature. */

@@ -8,6 +8,7 @@
 // Invariants: after every batch, the rows of a list are exactly the entries of the object rows, in all
 // partitions that were built. For a key with a pending change, memory holds its entry and its row is ignored.
 
+import { assert } from '../../base/assert.js'
 import type { Key, Millis } from '../../base/units.js'
 import type { Bounds } from '../../core/indexing/pages.js'
 import { entryBytes, SortedList } from '../../core/indexing/sorted-list.js'
@@ -102,6 +103,7 @@ export class List implements ListHeader {
 
   /** Records a change to a key's object. Undefined means that the object does not exist. */
   change(key: Key, before: Located | undefined, after: Located | undefined): void {
+    assert(key.startsWith(this.prefix), 'a list holds the keys of one bucket')
     let pending = this.pending.get(key)
     const old = pending === undefined ? this.entryOf(key, before) : pending.entry
     const oldEnds = pending === undefined ? endsOf(before) : pending.ends
@@ -173,6 +175,7 @@ export class List implements ListHeader {
   }
 
   private settle(pending: Pending): void {
+    assert(pending.stored === pending.entry, 'a change ends only when its row matches memory')
     pending.phase = 'written'
     this.written.push(pending)
   }
@@ -195,6 +198,10 @@ export class List implements ListHeader {
       this.pendingKeyBytes -= key.length + pendingBytes
       this.pendingEntryBytes -= bytesOf(entry)
     }
+    assert(
+      this.pending.size > 0 || this.pendingKeyBytes + this.pendingEntryBytes === 0,
+      'only changes pin memory',
+    )
     this.committed = []
   }
 
@@ -202,6 +209,7 @@ export class List implements ListHeader {
 
   /** Call this before reading rows of the list. Only one load may be in flight. */
   beginLoad(): void {
+    assert(!this.isLoading, 'a list has one load in flight at a time')
     this.isLoading = true
   }
 
@@ -209,6 +217,7 @@ export class List implements ListHeader {
    * `rows` holds all rows within the bounds, in ascending order. Undefined bounds mean that the load failed.
    */
   endLoad(bounds: Bounds | undefined, rows: readonly Row[]): void {
+    assert(this.isLoading, 'only a load in flight ends')
     const current = rows.map(entryOfRow).filter(({ entry }) => !this.isPending(this.keyOf(entry)))
     if (bounds !== undefined) this.sorted.fill(bounds, current)
     this.isLoading = false

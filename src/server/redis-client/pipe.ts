@@ -4,6 +4,7 @@
 // A broken connection is reopened. Its requests in flight fail, but may have taken effect.
 
 import type { Socket } from 'node:net'
+import { Malformed } from '../../base/bytes.js'
 import { type Outcome, RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { clearInterval, clearTimeout, now, setInterval, setTimeout } from '../../runtime/threads/clock.js'
@@ -13,12 +14,13 @@ import { nameOf, type RedisAddress } from './address.js'
 import { RequestWriter, type Word } from './request-writer.js'
 
 /** The error for a request that gets no reply because the connection is broken. */
-class ConnectionError extends Error {
+export class ConnectionError extends Error {
   readonly code = 'connection-lost'
   readonly outcome: Outcome
 
-  constructor(outcome: Outcome) {
-    super('the connection to the server is broken')
+  /** `cause` is the socket's error, a `Malformed` for an invalid reply, or undefined after an orderly close. */
+  constructor(outcome: Outcome, cause?: Error) {
+    super('the connection to the server is broken', { cause })
     this.outcome = outcome
   }
 }
@@ -52,7 +54,8 @@ const batchBytesMax = 48 * 1024
 const batchRequestsMin = 16
 
 export class Pipe {
-  private readonly address: RedisAddress
+  /** Where to reconnect. Undefined for a pipe that ends with its socket. */
+  private readonly address: RedisAddress | undefined
   private readonly silentMsMax: Millis
   private readonly itemsMax: number | undefined
   private socket: Socket | undefined
@@ -65,14 +68,15 @@ export class Pipe {
   private readonly writer = new RequestWriter()
   private unsent = 0
   private receivedAt: Millis = 0
-  private watch: NodeJS.Timeout | undefined
+  private readonly watch: NodeJS.Timeout
   private retry: NodeJS.Timeout | undefined
   private isClosed = false
 
-  private constructor(address: RedisAddress, silentMsMax: Millis, itemsMax: number | undefined) {
+  private constructor(address: RedisAddress | undefined, silentMsMax: Millis, itemsMax: number | undefined) {
     this.itemsMax = itemsMax
     this.address = address
     this.silentMsMax = silentMsMax
+    this.watch = setInterval(() => this.endIfSilent(), 1_000)
   }
 
   /** `silentMsMax` limits the wait for the next byte of a reply, and `itemsMax` the array items in one. */
@@ -82,11 +86,17 @@ export class Pipe {
     itemsMax?: number,
   ): Promise<Pipe> {
     const pipe = new Pipe(address, silentMsMax, itemsMax)
-    await pipe.connect().catch((error: unknown) => {
+    await pipe.connect(address).catch((error: unknown) => {
       pipe.close()
       throw error
     })
-    pipe.watch = setInterval(() => pipe.endIfSilent(), 1_000)
+    return pipe
+  }
+
+  /** Uses a socket from `dial` as it is: the pipe neither logs in nor reconnects. */
+  static over(socket: Socket, silentMsMax: Millis): Pipe {
+    const pipe = new Pipe(undefined, silentMsMax, undefined)
+    pipe.use(socket)
     return pipe
   }
 
@@ -119,27 +129,15 @@ export class Pipe {
     this.socket?.destroy()
   }
 
-  private async connect(): Promise<void> {
-    const { username, password, database } = this.address
-    const socket = await dial(this.address).catch((error: Error) => {
+  private async connect(address: RedisAddress): Promise<void> {
+    const { username, password, database } = address
+    const socket = await dial(address).catch((error: Error) => {
       if (error instanceof RingspunError) throw error
-      const reason = `cannot connect to ${nameOf(this.address)}: ${failureOf(error)}`
+      const reason = `cannot connect to ${nameOf(address)}: ${failureOf(error)}`
       throw new RingspunError('server-unreachable', reason)
     })
     if (this.isClosed) return void socket.destroy()
-    const reader = new ReplyReader((reply) => this.take(reply), this.itemsMax)
-    socket.on('data', (chunk) => {
-      this.receivedAt = now()
-      try {
-        reader.push(chunk)
-      } catch {
-        socket.destroy()
-      }
-    })
-    socket.on('error', () => {})
-    socket.once('close', () => this.broken())
-    socket.resume()
-    this.socket = socket
+    this.use(socket)
     // Send these together, so that no other request gets in before the database is selected.
     const greeting = [['PING']]
     if (database !== 0) greeting.unshift(['SELECT', String(database)])
@@ -150,8 +148,24 @@ export class Pipe {
       socket.destroy()
       const reason =
         error instanceof ReplyError ? describeRefusal(error, password) : 'it closed the connection'
-      throw new RingspunError('server-unreachable', `cannot use ${nameOf(this.address)}: ${reason}`)
+      throw new RingspunError('server-unreachable', `cannot use ${nameOf(address)}: ${reason}`)
     }
+  }
+
+  private use(socket: Socket): void {
+    const reader = new ReplyReader((reply) => this.take(reply), this.itemsMax)
+    socket.on('data', (chunk) => {
+      this.receivedAt = now()
+      try {
+        reader.push(chunk)
+      } catch {
+        socket.destroy(new Malformed('the reply is not valid in the Redis protocol'))
+      }
+    })
+    socket.on('error', () => {})
+    socket.once('close', () => this.broken(socket.errored ?? undefined))
+    socket.resume()
+    this.socket = socket
   }
 
   private take(reply: Reply): void {
@@ -164,22 +178,23 @@ export class Pipe {
     else next?.resolve(reply)
   }
 
-  private broken(): void {
+  private broken(cause: Error | undefined): void {
     this.socket = undefined
     this.writer.length = 0
     this.unsent = 0
     const lost = this.waiting.slice(this.answered)
     this.waiting = []
     this.answered = 0
-    for (const receiver of lost) receiver.reject(new ConnectionError('indeterminate'))
+    for (const receiver of lost) receiver.reject(new ConnectionError('indeterminate', cause))
     this.reconnectLater()
   }
 
   private reconnectLater(): void {
-    if (this.isClosed || this.retry !== undefined) return
+    const { address } = this
+    if (address === undefined || this.isClosed || this.retry !== undefined) return
     this.retry = setTimeout(() => {
       this.retry = undefined
-      if (!this.isClosed) this.connect().catch(() => this.reconnectLater())
+      if (!this.isClosed) this.connect(address).catch(() => this.reconnectLater())
     }, reconnectMs)
   }
 
@@ -188,7 +203,7 @@ export class Pipe {
    */
   private endIfSilent(): void {
     if (this.waiting.length > this.answered && now() - this.receivedAt > this.silentMsMax)
-      this.socket?.destroy()
+      this.socket?.destroy(new Error('the server did not respond'))
   }
 
   private readonly flush = (): void => {

@@ -206,6 +206,7 @@ export function noteSurvival(entries: LiveEntries, slot: number, queue: Queue): 
 function emptySegment(entries: LiveEntries, segment: number, survivors: Survivors, queue: Queue): void {
   entries.arena.reserve(segment)
   moveSurvivors(entries, segment, survivors, queue)
+  assert(entries.arena.liveIn(segment) === 0, 'a segment is reused only when it has no live entry')
   entries.arena.unreserve(segment)
 }
 

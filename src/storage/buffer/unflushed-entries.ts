@@ -10,6 +10,7 @@
 //
 // Invariant: at most one row per key is being written at a time.
 
+import { assert } from '../../base/assert.js'
 import type { HashList } from '../../base/hash-list.js'
 import type { Key } from '../../base/units.js'
 import type { Stored } from '../../core/merkle/tree.js'
@@ -166,6 +167,10 @@ export class UnflushedEntries extends LiveEntries {
   }
 
   private noteHandedOut(slot: number, unit: number): void {
+    assert(
+      this.unflushedObjects > 0 && (this.state(unit) & entryState.unflushed) !== 0,
+      'each unflushed entry is counted once',
+    )
     this.index.unflushed.remove(slot)
     this.setState(unit, entryState.unflushed | entryState.flushing)
   }

@@ -2,7 +2,6 @@
 // real protocol code, and injects the faults of clients: it stalls, loses responses, loses its holder, and
 // dies between any two requests.
 
-import { onlyMalformed } from '../../../base/bytes.js'
 import { RingspunError } from '../../../base/errors.js'
 import { bucketOf, bucketPrefix } from '../../../base/internal-key.js'
 import { type Random, randomBelow } from '../../../base/random.js'
@@ -222,14 +221,8 @@ export class TransactionClient implements TransactionPorts {
     const end = key.indexOf('\0') + 1
     const words = new KeyWords(key.slice(0, end))
     packAndHash(world.ring, words, key.slice(end))
-    const found = world.shared.read(words, quorums.n, quorums.r)
-    try {
-      if (found === undefined) return undefined
-      return { object: world.shared.object(found, words, quorums.n, 'last-write-wins', true) }
-    } catch (error) {
-      onlyMalformed(error)
-      return undefined
-    }
+    world.shared.readValue(words, quorums.n, quorums.r, quorums.n)
+    return world.shared.decode(words, quorums.n, 'last-write-wins')
   }
 
   hash(key: Key): number {

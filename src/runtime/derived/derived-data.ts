@@ -1,0 +1,59 @@
+// The one place through which a change to an object reaches everything that a node derives from its objects:
+// the hash trees, the accounts, the sorted lists, the shadowed values and the derived rows. Hints have none.
+//
+// Invariant: each method is called before the object buffer changes, because `before` points into it.
+
+import type { Key, Millis, Partition } from '../../base/units.js'
+import type { Stored } from '../../core/merkle/tree.js'
+import type { Located } from '../../core/versions/encoded-object.js'
+import type { Accounts } from '../accounts/accounts.js'
+import type { Lists } from '../lists/lists.js'
+import type { DispatcherStorage } from '../ports.js'
+
+export class DerivedData {
+  private readonly lists: Lists | undefined
+  private readonly storage: DispatcherStorage
+  private readonly accounts: Accounts | undefined
+
+  constructor(storage: DispatcherStorage, accounts: Accounts | undefined, lists: Lists | undefined) {
+    this.lists = lists
+    this.storage = storage
+    this.accounts = accounts
+  }
+
+  /** Undefined means that there is no object. Returns the signature of `before`, until the next call. */
+  objectChanged(
+    partition: Partition,
+    key: Key,
+    hash: number,
+    before: Located | undefined,
+    after: Uint8Array | undefined,
+    now: Millis,
+  ): Stored {
+    const { trees, derived, shadowed } = this.storage
+    const stored = trees.update(hash, before, after, now)
+    this.accounts?.update(partition, key, hash, before, after, stored, trees.signatureAfter)
+    this.lists?.update(key, hash, before, after)
+    if (before !== undefined) derived?.replacing(key, hash, before)
+    if (after === undefined) return stored
+    shadowed?.note(key, after)
+    derived?.written(partition, after)
+    return stored
+  }
+
+  rowDeleted(key: Key, hash: number, row: Stored): void {
+    this.storage.trees.deleteStored(hash, row)
+    this.storage.derived?.deleting(key, hash, row)
+  }
+
+  /** A corrupt row's bytes do not reveal how it was counted. Of an unreadable one, not even the version is known. */
+  corruptRowReplaced(key: Key, hash: number, isUnreadable: boolean): void {
+    const { trees, derived } = this.storage
+    const partition = trees.partitionOf(hash)
+    derived?.markUnknown(partition)
+    if (!isUnreadable) return
+    trees.markUnsound(partition)
+    this.accounts?.markUnknown(partition)
+    this.lists?.replacesCorrupt(key)
+  }
+}
