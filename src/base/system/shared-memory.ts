@@ -288,6 +288,11 @@ export function collectSharedMemorySoon(bytes: number, residentBytes = uncollect
   uncollectedBytes += residentBytes
   if (uncollectedBytes < uncollectedBytesMax) return
   uncollectedBytes = 0
+  promptCollection(bytes)
+}
+
+/** V8 starts a full collection when the memory of buffers has grown by 64 MB. */
+export function promptCollection(bytes = 80 * 1024 * 1024): void {
   try {
     for (let left = bytes; left > 0; left -= announcedBytesMax)
       new ArrayBuffer(Math.min(left, announcedBytesMax))

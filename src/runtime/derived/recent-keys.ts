@@ -59,7 +59,8 @@ export class RecentKeys {
       writes.push({ row, value: undefined })
     }
     const row = recentRow(sequence)
-    const value = encodeKeys(keys)
+    // The encoded bytes are part of a slab of messages, which they would keep alive.
+    const value = new Uint8Array(encodeKeys(keys))
     this.add(row, value)
     writes.push({ row, value })
   }

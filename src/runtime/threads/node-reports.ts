@@ -49,7 +49,7 @@ export function startReporting(
   node: NodeId,
   dispatcher: Dispatcher,
   memory: ObjectBuffer,
-  sync: () => void,
+  eachSecond: (heapBytes: number) => void,
 ): HeartbeatTimer {
   let expected = now()
   let delayMax = 0
@@ -95,8 +95,9 @@ export function startReporting(
       syncDue = at + syncEveryMs
       // Avoid `process.memoryUsage`, which opens a file. With no file descriptors left, it would throw and
       // crash the node.
-      status.setCounter(node, 'heapBytes', getHeapStatistics().used_heap_size)
-      sync()
+      const heap = getHeapStatistics()
+      status.setCounter(node, 'heapBytes', heap.used_heap_size)
+      eachSecond(heap.used_heap_size + heap.external_memory)
     }
   }
   const heartbeatTimer = new HeartbeatTimer(status, report)

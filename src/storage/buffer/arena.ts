@@ -52,6 +52,8 @@ const runRest = 4
 const reserved = 5
 
 export class Arena {
+  /** True while saving memory matters more than the cost of compaction. */
+  isThrifty = false
   readonly segments: number
   readonly segmentUnits: number
   private readonly words: Int32Array

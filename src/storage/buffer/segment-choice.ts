@@ -23,6 +23,7 @@ import type { Pools } from './pools.js'
  * leave a fifteenth.
  */
 const usedPerLive = 3
+const usedPerLiveThrifty = 1.25
 /** The segments that a pool may have beyond its limit: two that are open, and two that are being emptied. */
 const spareSegments = 4
 /** Taking space from another pool costs this many times as much as taking it from pool 0. */
@@ -39,7 +40,7 @@ export function shouldCompact(arena: Arena): boolean {
   // One free segment is kept for survivors.
   for (let segment = arena.freeFrom; segment < touched; segment++)
     if (state[segment] === free && ++spare > 1) return false
-  return arena.liveUnits * usedPerLive < touched * arena.segmentUnits
+  return arena.liveUnits * (arena.isThrifty ? usedPerLiveThrifty : usedPerLive) < touched * arena.segmentUnits
 }
 
 /** Returns the sealed segment with the fewest live units, or -1 if that is more than `unitsMax`. */
