@@ -47,10 +47,7 @@ export function isAlive(known: KnownNodes, node: NodeId): boolean {
   return acceptsWrites(known, node) || known.nodes[node]?.state === 'full'
 }
 
-/**
- * Whether the node has died or restarted since it had this start count, and so has lost the requests sent to
- * it.
- */
+/** Whether the node has died or restarted since this start count, and so has lost the requests sent to it. */
 export function hasDiedOrRestarted(known: KnownNodes, node: NodeId, generation: number): boolean {
   return !isAlive(known, node) || generationOf(known, node) !== generation
 }

@@ -35,9 +35,7 @@ function namesNoServer(given: unknown): boolean {
 
 type DefaultBackend = Pick<typeof Bullmq, 'getDefaultBackendFactory' | 'setDefaultBackendFactory'>
 
-/**
- * The adapter needs only BullMQ's types, so it also works where it cannot resolve BullMQ, as in some bundles.
- */
+/** The adapter needs only BullMQ's types, so it works even if it cannot find BullMQ, as in some bundles. */
 function loadBullmq(): DefaultBackend | undefined {
   try {
     return createRequire(import.meta.url)('bullmq')

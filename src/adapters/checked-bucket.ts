@@ -11,10 +11,7 @@ import { type AdapterBucket, awaitedBucket } from './awaited-bucket.js'
 /** A bucket, or a promise of one. Calls wait until the promise is settled. */
 export type BucketSource = Bucket<unknown> | PromiseLike<Bucket<unknown>>
 
-/**
- * Throws `option-invalid` for an unsuitable bucket. If a promise resolves to one, every call fails with that
- * error.
- */
+/** Throws `option-invalid` for an unsuitable bucket. If a promise yields one, every call fails that way. */
 export function checkedBucket<T>(source: BucketSource, adapter: string): AdapterBucket<T> {
   const check = (bucket: Bucket<unknown>) => checkBucket<T>(bucket, adapter)
   const isPromise = typeof (source as Partial<PromiseLike<unknown>> | undefined)?.then === 'function'
@@ -43,10 +40,7 @@ export function boundedKey(key: string): string {
   return key.length <= keyCharactersMax ? key : `sha256:${createHash('sha256').update(key).digest('hex')}`
 }
 
-/**
- * A TTL of a thousand years or more counts as infinite. A bucket accepts expiry times only up to the year
- * 9999.
- */
+/** A TTL of 1,000 years or more counts as infinite. Buckets accept expiry times only up to the year 9999. */
 const endless: Millis = 1_000 * 366 * 86_400_000
 
 /**

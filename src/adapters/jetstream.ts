@@ -74,10 +74,7 @@ export function jetstream(options: JetstreamOptions): HomeSettings {
 const responseMsMax: Millis = 5_000
 /** An allowance for the headers of `put`, which NATS counts toward the message size. */
 const headerBytesMax = 512
-/**
- * The descriptor normally exists after the first attempt, or after the second if another host has just
- * written it.
- */
+/** The descriptor normally exists after one attempt, or after two if another host has just written it. */
 const joinTriesMax = 5
 const joinPollMs: Millis = 100
 
@@ -242,10 +239,7 @@ class JetstreamHome implements Home {
     }
   }
 
-  /**
-   * Converts a stream message. Returns undefined for the home's descriptor, and for messages from other
-   * programs.
-   */
+  /** Converts a stream message. Returns undefined for the home's descriptor and other programs' messages. */
   private newsOf({ subject, bytes, revision, at, pending }: StreamMessage): HomeNews | undefined {
     const { prefix } = this
     const id = subject.slice(prefix.length + 2)

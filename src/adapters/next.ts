@@ -122,10 +122,7 @@ export function nextIncrementalCacheHandler(
   return class {
     private readonly build: string
     private readonly createdAt = nextTime()
-    /**
-     * When this request first asked for each entry. An entry that it then generates reflects no later
-     * revalidation.
-     */
+    /** When this request first asked for each entry. Entries it generates reflect no later revalidation. */
     private readonly askedAt = new Map<string, Millis>()
 
     constructor({ fs, serverDistDir }: Any = {}) {
@@ -165,9 +162,7 @@ export function nextIncrementalCacheHandler(
 
     resetRequestCache() {}
 
-    /**
-     * Routes are keyed by build, because they refer to that build's scripts. Fetched data outlives builds.
-     */
+    /** Routes are keyed by build, as they refer to that build's scripts. Fetched data outlives builds. */
     private keyOf(key: string, isFetched: boolean): string {
       return entryKey(isFetched || this.build === '' ? key : `${this.build}:${key}`)
     }
@@ -178,10 +173,7 @@ function entryKey(key: string): string {
   return boundedKey(`entry:${key}`)
 }
 
-/**
- * Stores an entry. If that fails, deletes the previous entry, which Next.js would otherwise serve until it
- * expires.
- */
+/** Stores an entry. On failure, deletes the old one, which Next.js would otherwise serve until it expires. */
 async function replace<T>(bucket: AdapterBucket<T>, key: string, entry: T, expire = 0): Promise<void> {
   try {
     await bucket.put(key, entry, lifetime(expire * 1000))

@@ -24,9 +24,7 @@ type Peer = keyof typeof oldestTested
 
 const checked = new Set<Peer>()
 
-/**
- * Emits a process warning, once per library, if the installed version is older than the oldest tested one.
- */
+/** Emits a process warning, once per library, if the installed version predates the oldest tested one. */
 export function checkPeerVersion(name: Peer): void {
   if (checked.has(name)) return
   checked.add(name)

@@ -86,10 +86,7 @@ type Any = any
 /** The callback through which `@fastify/rate-limit` receives a count. */
 export type Answer = (error: Error | null, result?: { current: number; ttl: Millis }) => void
 
-/**
- * The settings that @fastify/rate-limit passes to its store, for the limiter or for a route with its own
- * limit.
- */
+/** The settings that @fastify/rate-limit gives its store, for the limiter or a route with its own limit. */
 interface Parameters {
   readonly continueExceeding?: boolean
   readonly exponentialBackoff?: boolean
@@ -155,10 +152,7 @@ class FastifyStore implements FastifyRateLimitStore {
   }
 }
 
-/**
- * Calls back outside the promise chain, so that an exception from the application is not mistaken for a store
- * failure.
- */
+/** Calls back outside the promise chain, so an application exception is not mistaken for a store failure. */
 function reply(counted: Promise<Count | undefined>, answer: Answer): void {
   counted.then(
     (count = nothing) =>

@@ -168,10 +168,7 @@ class RedisTier<T> implements Tier<T> {
     }
   }
 
-  /**
-   * Runs a request for a load, which can proceed without the tier. It fails fast if the server has just timed
-   * out.
-   */
+  /** Runs a request for a load, which can do without the tier. Fails fast if the server just timed out. */
   private async load<R>(signal: AbortSignal | undefined, work: () => Promise<R>): Promise<R> {
     if (now() < this.pausedUntil) throw new RingspunError('tier-failed', 'Redis timed out a moment ago')
     return this.request(signal, work, () => {

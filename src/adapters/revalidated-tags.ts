@@ -83,9 +83,7 @@ export class RevalidatedTags {
   }
 }
 
-/**
- * Adds a mark, and drops the marks that it supersedes: those that cover fewer entries and expire no sooner.
- */
+/** Adds a mark and drops the marks it supersedes: those that cover fewer entries and expire no sooner. */
 function withMark(marks: readonly Mark[], mark: Mark): readonly Mark[] {
   const kept = marks.filter(
     ({ before, expiresAt }) => before > mark.before || Math.max(expiresAt, mark.before) < mark.expiresAt,

@@ -260,10 +260,7 @@ export function sessionStore(of: BucketSource): SessionStore {
   return Object.assign(new EventEmitter(), methods)
 }
 
-/**
- * Calls back outside the promise chain, so that an exception from the application is not mistaken for a store
- * failure.
- */
+/** Calls back outside the promise chain, so an application exception is not mistaken for a store failure. */
 function callBack<T>(promise: Promise<T>, callback: ((error: Any, result?: Any) => void) | undefined): void {
   promise.then(
     (result) => callback && process.nextTick(callback, null, result),

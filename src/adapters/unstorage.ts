@@ -71,9 +71,7 @@ function expiryOf(options: SetOptions | undefined): PutOptions {
   return options?.ttl ? { ttl: options.ttl * 1000 } : {}
 }
 
-/**
- * Converts a base into a key prefix. unstorage ends a base with a colon, and passes none to mean all keys.
- */
+/** Converts a base to a key prefix. unstorage ends a base with a colon, and passes none to mean all keys. */
 function under(base: string | undefined): { readonly prefix?: string } {
   return base ? { prefix: base } : {}
 }

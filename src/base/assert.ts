@@ -1,9 +1,6 @@
 // Assertions that also run in production: a broken invariant stops the node before the fault spreads.
 
-/**
- * Asserts an internal invariant. Never use it to validate external input. `invariant` is the text that gets
- * logged.
- */
+/** Asserts an internal invariant. Never use it to validate external input. `invariant` is the text to log. */
 export function assert(condition: boolean, invariant: string): asserts condition {
   if (!condition) throw new Error(`invariant broken: ${invariant}`)
 }

@@ -37,9 +37,7 @@ export function textOf(bytes: Uint8Array, start: number, end: number): string {
 
 const set = Uint8Array.prototype.set
 
-/**
- * Equivalent to `target.set(source, at)`, but avoids looking up `set` through a Buffer's three prototypes.
- */
+/** Like `target.set(source, at)`, but avoids looking up `set` through a Buffer's three prototypes. */
 export function setBytes(target: Uint8Array, source: Uint8Array, at: number): void {
   set.call(target, source, at)
 }

@@ -3,9 +3,7 @@
 // Invariant: a *refused* operation had no effect. An *indeterminate* one may have taken effect, or may still
 // do so. Codes are part of the public interface; messages and remedies are not.
 
-/**
- * `'refused'`: the operation had no effect. `'indeterminate'`: it may have taken effect, or may still do so.
- */
+/** `'refused'`: the operation had no effect. `'indeterminate'`: it may have taken effect, or still may. */
 export type Outcome = 'refused' | 'indeterminate'
 
 interface Entry {

@@ -49,10 +49,7 @@ export function literalPrefix(pattern: Uint8Array): Uint8Array {
   return end < 0 ? pattern : pattern.subarray(0, end)
 }
 
-/**
- * Matches `byte` against the pattern element at `at`. Returns the position of the next element, or -1 on a
- * mismatch.
- */
+/** Matches `byte` to the pattern element at `at`. Returns the next element's index, or -1 on a mismatch. */
 function step(pattern: Uint8Array, at: number, byte: number): number {
   const token = pattern[at]
   if (token === question) return at + 1
@@ -61,10 +58,7 @@ function step(pattern: Uint8Array, at: number, byte: number): number {
   return token === byte ? at + 1 : -1
 }
 
-/**
- * Like `step`, for a character class such as [a-z]. As in Redis, a class without its `]` extends to the end
- * of the pattern.
- */
+/** Like `step`, for a class such as [a-z]. As in Redis, a class with no `]` extends to the pattern's end. */
 function stepClass(pattern: Uint8Array, start: number, byte: number): number {
   let at = start
   const negated = pattern[at] === caret

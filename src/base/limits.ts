@@ -33,15 +33,9 @@ export const limits = {
   nodesMax: 64,
   /** Maximum size of a host or zone name. */
   hostNameBytesMax: 64,
-  /**
-   * Maximum number of membership changes over the lifetime of a cluster. Gossip sends the whole history in
-   * one message.
-   */
+  /** Maximum number of membership changes in a cluster's lifetime. Gossip sends them all in one message. */
   membershipChangesMax: 4096,
-  /**
-   * Maximum number of buckets that `clear` can empty in a single step. Any further bucket is cleared key by
-   * key.
-   */
+  /** Maximum number of buckets that `clear` can empty in one step. Any others are cleared key by key. */
   clearedBucketsMax: 4096,
   /** Maximum number of buckets that are replicated through a home. */
   homedBucketsMax: 1024,
@@ -53,14 +47,9 @@ export const limits = {
   copiesMax: 16,
   /** Maximum number of in-flight requests per client thread. */
   requestsInFlightMax: 65_536,
-  /**
-   * Maximum bytes queued for one full mailbox, not counting the message being sent. Further requests are
-   * refused.
-   */
+  /** Maximum bytes queued per full mailbox, besides the message being sent. Further requests are refused. */
   outboxBytesMax: 8 * MiB,
-  /**
-   * Size of a mailbox. Each pair of threads has two, and the operating system allocates pages on first use.
-   */
+  /** Size of a mailbox. Each thread pair has two, and the operating system allocates pages on first use. */
   mailboxBytes: 2 * MiB,
   /** Maximum number of messages that a node handles in one turn before it sends the results. */
   turnMessagesMax: 128,
@@ -70,10 +59,7 @@ export const limits = {
   batchOperationsMax: 4096,
   /** Maximum size of one RocksDB batch. */
   batchBytesMax: 4 * MiB,
-  /**
-   * Maximum unflushed data on one node, or half of the node's `memory` if that is less. Further puts are
-   * refused.
-   */
+  /** Maximum unflushed data per node, or half of its `memory` if that is less. Further puts are refused. */
   dirtyBytesMax: 256 * MiB,
   /** Maximum number of partitions covered by one message of a `count`. */
   tallyPartitionsMax: 4096,
@@ -81,9 +67,7 @@ export const limits = {
   walkRowsMax: 512,
   /** Maximum number of keys in one page of a listing without values. */
   listedKeysMax: 16_384,
-  /**
-   * Maximum number of rows that a replica copies from another at once. Requests wait until they are stored.
-   */
+  /** Maximum number of rows a replica copies from another at once. Requests wait until they are stored. */
   repairRowsMax: 128,
   /** Maximum size of one page of a scan or repair. A page always has at least one row. */
   walkBytesMax: 512 * KiB,
@@ -188,9 +172,7 @@ export const limits = {
   bucketsWithMemoryMax: 64,
   /** Maximum number of buckets that metrics label by name. Further buckets share one label. */
   bucketsNamedMax: 32,
-  /**
-   * Maximum number of restarts of one node within `restartWindowMs`. After that, the node counts as failed.
-   */
+  /** Maximum number of restarts per node within `restartWindowMs`. After that, the node counts as failed. */
   restartsMax: 10,
   /** Length of the window in which a node's restarts are counted. */
   restartWindowMs: 60_000 as Millis,

@@ -13,9 +13,7 @@ function mix(seed: number, stream: number): number {
   return (h ^ (h >>> 16)) >>> 0
 }
 
-/**
- * Creates a generator. The streams of one seed are independent, so removing one does not affect the others.
- */
+/** Creates a generator. A seed's streams are independent, so removing one does not affect the others. */
 export function seededRandom(seed: number, stream = 0): Random {
   let a = mix(seed, stream * 4 + 1) | 1
   let b = mix(seed, stream * 4 + 2)

@@ -13,10 +13,7 @@ export type NodeId = number
 /** Index of a partition, 0 <= partition < Q. */
 export type Partition = number
 
-/**
- * Uniquely identifies one run of a node. It is chosen at random, and persisted before that run's first write.
- * 1 <= x < 2^53.
- */
+/** A unique random ID for one run of a node, persisted before that run's first write. 1 <= x < 2^53. */
 export type Incarnation = number
 
 /** A request ID, which is unique among a requester's pending requests. 0 <= id < 2^32. */

@@ -82,10 +82,7 @@ function warnIfWorldReadable(path: string, log: Log): void {
   log('warn', `every user of this machine can read ${path}: chmod 600 ${path}`)
 }
 
-/**
- * Calls `reload` whenever one of the files changes. Call this before the first read, so that no change is
- * missed.
- */
+/** Calls `reload` whenever one of the files changes. To miss no change, call this before the first read. */
 function watchFiles(paths: readonly string[], log: Log, reload: () => void): void {
   let known = paths.map(fingerprintOf)
   const poll = () => {
@@ -106,10 +103,7 @@ function watchFiles(paths: readonly string[], log: Log, reload: () => void): voi
   setInterval(poll, pollEveryMs).unref()
 }
 
-/**
- * Returns a string that changes whenever the file does. It is constant for a pipe, which can be read only
- * once.
- */
+/** Returns a string that changes with the file. It is constant for a pipe, which can be read only once. */
 function fingerprintOf(path: string): string {
   try {
     const found = statSync(path)

@@ -22,10 +22,7 @@ export function readArguments(args: readonly string[], options: readonly Option[
   return parse(args, options, false).given
 }
 
-/**
- * Parses the options and at most one positional argument, such as a file name, which may come before or after
- * them.
- */
+/** Parses the options and at most one positional argument, such as a file name, before or after them. */
 export function readWithPositional(
   args: readonly string[],
   options: readonly Option[],

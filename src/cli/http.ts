@@ -26,9 +26,7 @@ export interface Http {
   readonly names: readonly string[]
 }
 
-/**
- * Parses the HTTP options. `taken` is an address on which the command already listens for another purpose.
- */
+/** Parses the HTTP options. `taken` is an address the command already listens on for another purpose. */
 export function readHttp(
   given: Arguments,
   taken?: { readonly host: string; readonly port: number },
@@ -47,10 +45,7 @@ export function readHttp(
   return { host, port, names: name === undefined ? [] : [String(name)] }
 }
 
-/**
- * Whether servers on these two hosts can certainly share a port number. A host name may resolve to any
- * address.
- */
+/** Whether servers on these two hosts can certainly share a port. A host name may resolve to any address. */
 function areDistinct(host: string, other: string): boolean {
   if (isIP(host) === 0 || isIP(other) === 0) return false
   const family = (address: string) => (isIP(address) === 4 ? 'ipv4' : 'ipv6')

@@ -242,10 +242,7 @@ export class LoadProgress {
     this.say(shown.join('  '))
   }
 
-  /**
-   * Shows a phase that produces no per-second rows. A workload may write fewer initial keys than `keys`, or
-   * none.
-   */
+  /** Shows a phase that has no per-second rows. A workload may write fewer initial keys than `keys`, or 0. */
   showPhase(target: number, phase: Phase): void {
     const { keys } = this.settings
     if (phase === 'measure') return

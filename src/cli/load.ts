@@ -187,9 +187,7 @@ function numbered(path: string, target: number): string {
   return target === 0 ? path : `${path.slice(0, path.length - extension.length)}-${target + 1}${extension}`
 }
 
-/**
- * Runs the load. The first Ctrl+C stops the run and still produces a report. The second exits immediately.
- */
+/** Runs the load. The first Ctrl+C stops it and still produces a report. The second exits immediately. */
 async function measure(
   targets: readonly string[],
   common: CommonOptions,

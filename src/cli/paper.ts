@@ -72,10 +72,7 @@ function describeMachineAndDisk(dir: string): string {
   return describeMachine() + disk
 }
 
-/**
- * Checks that the output can be written. This runs first, so that a long measurement does not fail at its
- * end.
- */
+/** Checks up front that the output can be written, so that a long measurement does not fail at its end. */
 function checkOutput(out: string, figures: string | undefined, parent: string): void {
   try {
     for (const folder of [dirname(out), parent, ...(figures === undefined ? [] : [figures])]) {

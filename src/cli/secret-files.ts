@@ -12,9 +12,7 @@ const passwordsMax = 2
 
 const blank = /^[\s\p{Default_Ignorable_Code_Point}]*$/u
 const comment = /^\s*(#+|\/\/|;)(\s|$)/
-/**
- * A tab is the only control character that people type. NUL usually means UTF-16 without a byte order mark.
- */
+/** Tab is the only control character people type. NUL usually means UTF-16 without a byte order mark. */
 const controlCharacter = /[^\P{Cc}\t]/u
 
 function invalid(path: string, reason: string, cause?: unknown): RingspunError {

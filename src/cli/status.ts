@@ -83,9 +83,7 @@ function queueLines({ queues = [], queuesIncomplete }: Queues): string[] {
   ]
 }
 
-/**
- * Describes replication between hosts: the keys that are not yet uploaded, and how far this host is behind.
- */
+/** Describes replication between hosts: the keys not yet uploaded, and how far this host is behind. */
 function homeLines({
   connected,
   owedKeys,

@@ -116,9 +116,7 @@ export type IndexesOf<T, Index extends string> = Readonly<
 
 /** Selects the entries of a range. */
 export interface RangeBounds<Index extends string = string> extends RequestOptions {
-  /**
-   * The name of the index that orders the range. By default, entries are ordered by the bytes of their keys.
-   */
+  /** The name of the index that orders the range. By default, entries are ordered bytewise by key. */
   readonly index?: Index | undefined
   /**
    * The required values of the index's leading fields. `from`, `to` and `prefix` then apply to the next

@@ -8,10 +8,7 @@ import type { ChangeReport, Comparison, HintReport, Plan, RingReport } from './a
  * an unknown number throws `option-invalid`.
  */
 export interface Faults {
-  /**
-   * Terminates the node's thread, as a crash would. The node restarts automatically and keeps its in-memory
-   * data.
-   */
+  /** Kills the node's thread as in a crash. The node restarts automatically and keeps its in-memory data. */
   kill(node: NodeId): void
   /** Blocks the node's event loop for 1 to 600,000 milliseconds. Resolves when the stall starts. */
   stall(node: NodeId, ms: Millis): Promise<void>
@@ -51,9 +48,7 @@ export interface PlanOptions {
   readonly join?: number | readonly JoinOptions[]
   /** The nodes to remove. Their partitions move to other nodes first. */
   readonly leave?: readonly NodeId[]
-  /**
-   * The nodes to replace, which may be dead. Each new node takes over exactly the partitions of the old one.
-   */
+  /** The nodes to replace, which may be dead. Each new node takes over exactly the old one's partitions. */
   readonly replace?: readonly ({ readonly node: NodeId } & JoinOptions)[]
   /** New weights for nodes, which change their share of the partitions. */
   readonly weight?: readonly { readonly node: NodeId; readonly weight: number }[]
@@ -142,9 +137,7 @@ export interface Admin {
   pauseHints(owner: NodeId): Promise<void>
   /** Resumes the delivery of hints to this node after `pauseHints`. */
   resumeHints(owner: NodeId): Promise<void>
-  /**
-   * Deletes the hints for this node, even if it has left the cluster. Anti-entropy repairs the node later.
-   */
+  /** Deletes the hints for this node, even if it has left the cluster. Anti-entropy repairs it later. */
   dropHints(owner: NodeId): Promise<void>
 }
 

@@ -19,10 +19,7 @@ export interface NodeStatus {
   readonly generation: number
   /** The number of partitions for which the node is a primary, with the cluster's default n. */
   readonly partitions: number
-  /**
-   * False while the node is recovering lost writes from other nodes. Until then, its responses do not count
-   * toward r.
-   */
+  /** False while the node recovers lost writes from peers. Meanwhile, its responses do not count toward r. */
   readonly complete: boolean
   /** Writes that the node coordinated. Writes that a client coordinates count only as `replications`. */
   readonly puts: number
@@ -156,9 +153,7 @@ export interface Comparison {
   readonly partitions: number
   /** Partitions with a replica that could not be compared, because its node was down or did not respond. */
   readonly missing: number
-  /**
-   * Keys that were compared individually: all keys with `deep`, otherwise those where the hash trees differ.
-   */
+  /** Keys compared individually: all keys with `deep`, otherwise those where the hash trees differ. */
   readonly listed: number
   readonly differing: number
   /** Corrupt replicas (checksum mismatches), counted once per comparison. Always 0 without `deep`. */
@@ -184,10 +179,7 @@ export interface HintReport {
   readonly owner: NodeId
   readonly count: number
   readonly bytes: number
-  /**
-   * How long `keeper` has continuously held hints for `owner`, in milliseconds. It resets when `keeper`
-   * restarts.
-   */
+  /** How long `keeper` has continuously held hints for `owner`, in milliseconds, since `keeper` started. */
   readonly ageMs: Millis
   /** True if `pauseHints` has stopped the delivery of these hints. */
   readonly paused: boolean
@@ -228,14 +220,9 @@ export interface Plan {
   readonly replicaMoves: number
   /** Estimated bytes to copy. */
   readonly bytes: number
-  /**
-   * The ratio of the mean to the maximum partitions per unit of weight before the change. 1 is perfectly
-   * even.
-   */
+  /** The mean-to-maximum ratio of partitions per unit of weight before the change. 1 is perfectly even. */
   readonly balanceBefore: number
-  /**
-   * The ratio of the mean to the maximum partitions per unit of weight after the change. 1 is perfectly even.
-   */
+  /** The mean-to-maximum ratio of partitions per unit of weight after the change. 1 is perfectly even. */
   readonly balanceAfter: number
   /** Partitions with two replicas on the same node, host or zone before the change. */
   readonly violationsBefore: Readonly<Record<'nodes' | 'hosts' | 'zones', number>>
@@ -304,16 +291,10 @@ export interface Explanation {
     /** True if the node did not respond, so its messages are missing from this trace. */
     readonly isSilent: boolean
   }[]
-  /**
-   * Notes on whether shared memory would answer an ordinary get, what a cache contained, and whether a loader
-   * ran.
-   */
+  /** Notes on whether shared memory would serve a plain get, what a cache held, and whether a loader ran. */
   readonly remarks: readonly string[]
   readonly exchanges: readonly Exchange[]
-  /**
-   * Every version that was seen, newest first. In a last-write-wins bucket, the later of two concurrent
-   * versions wins.
-   */
+  /** All versions seen, newest first. In a last-write-wins bucket, the later of two concurrent ones wins. */
   readonly versions: readonly (Version & { readonly nodes: readonly string[] })[]
   /** The decisions that any thread made during the request, with their reasons. */
   readonly decisions: readonly string[]
@@ -326,9 +307,7 @@ export interface Exchange {
   readonly message: string
   readonly sentAt?: Millis
   readonly arrivedAt?: Millis
-  /**
-   * The response, if there was one. A response that promises durability is sent only after the disk write.
-   */
+  /** The response, if any. A response that promises durability is sent only after the disk write. */
   readonly answer?: string
   readonly answeredAt?: Millis
   readonly heardAt?: Millis

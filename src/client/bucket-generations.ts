@@ -51,10 +51,7 @@ export class BucketGenerations {
     this.shared = generations
   }
 
-  /**
-   * Called when a bucket's objects start to outlive the process. The file must then have their exact
-   * generation.
-   */
+  /** Called when a bucket's objects become durable. The file must then have their exact generation. */
   becomesDurable(bucket: string): void {
     const generation = this.shared?.of(bucket) ?? 0
     if (generation > 0) this.stored.set(bucket, generation)

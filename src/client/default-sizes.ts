@@ -9,9 +9,7 @@ import { availableBytes } from '../base/system/machine-memory.js'
 const MiB = 1024 * 1024
 /** Enough for three replicas, as in the paper. */
 const nodesMin = 3
-/**
- * The memory that a node needs under load besides its objects: its heap, its mailboxes and RocksDB's buffers.
- */
+/** The memory a node needs under load besides its objects: its heap, its mailboxes and RocksDB's buffers. */
 const nodeOverheadBytes = 128 * MiB
 /** The cluster leaves at least this share of the memory to the application. */
 const applicationShare = 0.2

@@ -28,10 +28,7 @@ const silentMsMax: Millis = 250
 /** How long to wait for late responses that the request did not need. */
 const lateResponsesMsMax: Millis = 200
 
-/**
- * Explains a call for one key. `run` is called immediately, and must not send anything before `ready`
- * resolves.
- */
+/** Explains a call for one key. `run` is called immediately, and must send nothing until `ready` resolves. */
 export function explainCall<R extends object>(
   core: ClusterCore,
   bucket: string,

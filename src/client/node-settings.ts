@@ -43,10 +43,7 @@ export class NodeSettings {
     this.callNodes(nodes, (control) => control.limitMemory(wanted))
   }
 
-  /**
-   * Makes a control call to each node. Failures are ignored, because a node that is down is updated when it
-   * restarts.
-   */
+  /** Makes a control call to each node. Failures are ignored: a node that is down is updated on restart. */
   private callNodes(nodes: readonly NodeId[], call: Parameters<RemoteControl['call']>[0]): void {
     for (const node of nodes)
       this.machine

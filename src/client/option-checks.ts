@@ -14,15 +14,10 @@ import type { RequestOptions } from './api.js'
 import { isSignal } from './call-arguments.js'
 import { describe } from './keys.js'
 
-/**
- * Throws if the value is invalid. It is never called with undefined, which means that the option was omitted.
- */
+/** Throws if the value is invalid. It is never called with undefined, which denotes an omitted option. */
 export type Check = (name: string, value: unknown) => unknown
 
-/**
- * Maps each option to its check. Given the type of the options, the compiler reports any option without a
- * check.
- */
+/** Maps each option to its check. Given the type of the options, the compiler reports any missing check. */
 export type Shape<Options = Record<string, unknown>> = { readonly [Name in keyof Options]-?: Check }
 
 /** The options of a call that has none. Checks recognize it by identity and skip it. */
@@ -51,10 +46,7 @@ function layoutOf(shape: Shape): Layout {
   return layout
 }
 
-/**
- * Validates the options on every call, because the caller may have changed the object. `where` names the
- * method.
- */
+/** Validates the options on every call, as the caller may have changed them. `where` names the method. */
 export function checkOptions(options: object, shape: Shape, where: string): void {
   if (options === noOptions) return
   checkNames(options, shape, where)
@@ -128,16 +120,10 @@ export function checkFlag(name: string, value: unknown): boolean {
 
 // Checks for use in shapes.
 
-/**
- * Defers the check to the code that uses the option, because its range depends on other options or it is read
- * again there.
- */
+/** Defers the check until the option is used, as its range depends on other options or it is reread then. */
 export const onUse: Check = () => {}
 
-/**
- * Refuses a flag that the type of the options allows, but this method cannot honor. An explicit `false` is
- * accepted.
- */
+/** Refuses a flag that the options type allows but this method cannot honor. Accepts an explicit `false`. */
 export const unsupported: Check = (option, value) => {
   if (value === false) return
   const reason = `this method does not support the option "${option}"`
@@ -202,9 +188,7 @@ export function timeoutOf({ signal, timeout }: RequestOptions): Millis {
   return timeout === undefined ? timeoutMsDefault : checkInteger('timeout', timeout, 1, limits.timeoutMsMax)
 }
 
-/**
- * Copies the options that later requests of the same call need, because the caller may change the original.
- */
+/** Copies the options that later requests of the same call need, as the caller may change the original. */
 export function copyWaitOptions(options: RequestOptions, where: string): RequestOptions {
   checkObject(options, where)
   const { timeout, signal } = options

@@ -458,10 +458,7 @@ export const clusterMetrics: readonly Metric[] = [
   ...machine,
 ]
 
-/**
- * Returns undefined if the process is out of file descriptors, because Node.js cannot measure the memory
- * then.
- */
+/** Returns undefined if the process is out of file descriptors, as Node.js then cannot measure the memory. */
 function residentBytes(): number | undefined {
   try {
     return process.memoryUsage.rss()

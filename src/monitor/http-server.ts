@@ -41,10 +41,7 @@ export interface Monitor {
 const connectionsMax = 128
 const headerBytesMax = 8 * 1024
 const headersMsMax = 5_000
-/**
- * The idle timeout of a connection. An open dashboard never reaches it, because it gets an event every
- * second.
- */
+/** A connection's idle timeout. An open dashboard never reaches it, because it gets an event every second. */
 const idleMsMax = 10_000
 const closeMsMax = 500
 
@@ -247,10 +244,7 @@ function send(response: ServerResponse, status: number, body: Buffer | string, h
 // and would then be allowed to read the responses. But the browser sends that name in the Host header, and
 // this check refuses it.
 
-/**
- * Returns the host from a Host header, in lower case and without the port, or undefined if the header is
- * malformed.
- */
+/** Returns a Host header's host, in lower case without the port, or undefined if the header is malformed. */
 function namedHost(header: string | undefined): string | undefined {
   const found = /^(?:\[([0-9a-f:.]+)\]|([^:[\]@/\s]+))(?::\d{1,5})?$/i.exec(header ?? '')
   return (found?.[1] ?? found?.[2])?.toLowerCase()

@@ -47,10 +47,7 @@ export interface PageOptions {
   readonly tls?: PageTls
 }
 
-/**
- * A certificate and private key, as PEM strings. With `ca`, every client must present a certificate signed by
- * that authority.
- */
+/** A certificate and private key, as PEM strings. With `ca`, each client needs a certificate signed by it. */
 export interface PageTls {
   readonly cert: string
   readonly key: string
@@ -117,10 +114,7 @@ export function metricsOf(cluster: Cluster | AttachedCluster): string {
   return exposition(familiesOf(reader.read()))
 }
 
-/**
- * Rejects an empty host. Node.js would listen on all addresses, but it usually means that a setting is
- * missing.
- */
+/** Rejects an empty host, which usually means a missing setting. Node.js would listen on all addresses. */
 function checkHost(option: string, host: unknown): void {
   if (typeof host === 'string' && host !== '') return
   const reason = `host must be an address or a name, got ${host === '' ? 'an empty string' : describe(host)}`

@@ -18,10 +18,7 @@ import type { Monitor } from './http-server.js'
 
 type Log = (level: 'info' | 'warn' | 'error', text: string) => void
 
-/**
- * How often to retry a port that is in use. The previous holder process or another program may still release
- * it.
- */
+/** How often to retry a port in use. The previous holder process or another program may still release it. */
 const retryMs: Millis = 2_000
 
 export function openService(cluster: Cluster, log: Log): OperatorService {

@@ -49,10 +49,7 @@ export class ClusterReader {
   private readonly server: (() => ServerCounts) | undefined
   private disk: Disk | undefined
   private isRefreshingDisk = false
-  /**
-   * The buckets and caches that have been reported by name. They stay named, so that no counter ever
-   * decreases.
-   */
+  /** The buckets and caches reported by name so far. They stay named, so that no counter ever decreases. */
   private readonly named = { bucket: new Set<string>(), cache: new Set<string>() }
 
   constructor(cluster: AttachedCluster, server?: () => ServerCounts) {
@@ -95,9 +92,7 @@ export class ClusterReader {
     return use && { ...use, most: core.propertiesOf(bucket).memory ?? 0 }
   }
 
-  /**
-   * Fetches the disk usage in the background for the next reading, because a network file system may be slow.
-   */
+  /** Fetches the disk usage in the background for the next reading, as a network file system may be slow. */
   private refreshDisk(): void {
     const { dir } = this.cluster.options
     if (dir === undefined || this.isRefreshingDisk) return

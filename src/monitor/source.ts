@@ -93,10 +93,7 @@ export interface KeyPage {
 export interface StoredValue {
   /** The whole key, if its label is truncated. */
   readonly key?: string
-  /**
-   * The key's values, with the latest last. There are several after concurrent writes, and none if the key
-   * does not exist.
-   */
+  /** The key's values, with the latest last: several after concurrent writes, none if the key is missing. */
   readonly siblings: readonly {
     readonly text: string
     readonly isCut: boolean

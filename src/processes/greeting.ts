@@ -47,10 +47,7 @@ export interface Greeting extends PeerInfo {
 }
 
 export interface GreetingResponse extends PeerInfo {
-  /**
-   * With 'closing', the holder is about to exit, which closes this connection. With 'refused', `reason` says
-   * why.
-   */
+  /** With 'closing', the holder will soon exit, closing this connection. With 'refused', see `reason`. */
   readonly state: 'open' | 'closing' | 'refused'
   readonly reason?: string
   /**
@@ -58,9 +55,7 @@ export interface GreetingResponse extends PeerInfo {
    * connection as a request to attach.
    */
   readonly takesCommands?: true
-  /**
-   * A sample of the holder's shared memory. A process that cannot map it reconnects with `memory: 'socket'`.
-   */
+  /** A sample of the holder's shared memory. If it cannot be mapped, reconnect with `memory: 'socket'`. */
   readonly memory?: MemoryName
 }
 

@@ -126,10 +126,7 @@ export function publishedPipe(folder: string): string | undefined {
   }
 }
 
-/**
- * Calls `use` with a path to the named socket that fits in a socket address, through a temporary symlink if
- * necessary.
- */
+/** Calls `use` with the named socket's path, via a temporary symlink if needed to fit a socket address. */
 export async function withSocketPath<T>(
   folder: string,
   name: string,

@@ -162,10 +162,7 @@ export class HolderLink implements HandleOwner {
     })
   }
 
-  /**
-   * Returns the options for a new holder: the ones that this process gave, with the rest inherited from the
-   * previous holder.
-   */
+  /** Returns a new holder's options: those this process gave, with the rest from the previous holder. */
   private holderOptions(): HolderOptions {
     const { dir, log: _log, routing: _routing, shared: _shared, ...given } = this.opening.given
     if (this.attachment === undefined) return given

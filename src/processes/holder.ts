@@ -80,10 +80,7 @@ export async function holdDirectory(
   await cluster.close().finally(() => listener.close())
 }
 
-/**
- * The entry point of a backup thread, which loads this program because it contains everything that the thread
- * needs.
- */
+/** The entry point of a backup thread, which loads this program because it has all that the thread needs. */
 export function makeBackup(task: Parameters<typeof giveBackup>[0]): Promise<void> {
   return giveBackup(task, (source) =>
     'kind' in source

@@ -32,10 +32,7 @@ export interface OfferedMemory {
   readonly memory: SharedArrayBuffer
 }
 
-/**
- * Lets other processes map the shared memory that this process creates from here on. Throws if that is not
- * possible.
- */
+/** Lets other processes map the shared memory that this process creates from now on. Throws if it cannot. */
 export function offerMemories(folder: string): OfferedMemory {
   offerMemory(folder)
   const memory = createSharedMemory('clock', 8)

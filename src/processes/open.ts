@@ -71,9 +71,7 @@ async function openAlone(options?: ClusterOptions): Promise<ClusterApi> {
   return cluster
 }
 
-/**
- * Listens for operator commands. If the file system does not support sockets, the cluster runs without them.
- */
+/** Listens for operator commands. If the file system has no socket support, the cluster runs without them. */
 async function listenToOperators(cluster: LocalCluster, log: ClusterSettings['log']): Promise<void> {
   const { dir } = cluster.options
   if (dir === undefined) return
@@ -94,9 +92,7 @@ async function listenToOperators(cluster: LocalCluster, log: ClusterSettings['lo
   cluster.directoryLost = () => listener.close()
 }
 
-/**
- * Opens the cluster. If a holder without clients is lingering in the directory, it is asked to exit first.
- */
+/** Opens the cluster. A holder lingering in the directory without clients is asked to exit first. */
 async function openAfterIdleHolder(options?: ClusterOptions): Promise<LocalCluster> {
   try {
     return await openCluster(options)
@@ -116,10 +112,7 @@ async function openAfterIdleHolder(options?: ClusterOptions): Promise<LocalClust
 /** Longer than a deployment that stops all workers and then starts new ones. */
 const lingerMsDefault: Millis = 60_000
 
-/**
- * The cluster-wide options, for which the holder's values apply. The remaining ones are fixed by the
- * directory.
- */
+/** The cluster-wide options, for which the holder's values apply. The rest are fixed by the directory. */
 const commonNames = [
   'store',
   'threads',

@@ -309,10 +309,7 @@ const silentRoundsMax = 10
 
 export type Wants = Pick<Greeting, 'wants' | 'lingerMs' | 'memory' | 'http' | 'mayHold'>
 
-/**
- * Sends a greeting and returns the response, or undefined if the holder has exited. Fails if the holder is
- * unresponsive.
- */
+/** Greets the holder and returns its response, or undefined if it has exited. Fails if it is unresponsive. */
 async function greet(folder: string, socket: Socket, wants: Wants): Promise<GreetingResponse | undefined> {
   socket.write(lineOf(wants))
   let rounds = 0

@@ -38,10 +38,7 @@ export class SocketPort extends EventEmitter implements AttachPort {
   /** The number of bytes that must be buffered before parsing can continue. */
   private wanted = headBytes
   private isReading = false
-  /**
-   * Set if a message could not be decoded, for example because its memory cannot be mapped. The port is then
-   * closed.
-   */
+  /** Set if decoding a message fails, for example if its memory cannot be mapped. The port is then closed. */
   failure: Error | undefined
 
   /** Messages stay in the socket until a 'message' listener is added. */

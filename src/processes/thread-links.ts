@@ -38,10 +38,7 @@ export async function openHandle(opening: Opening): Promise<SharedCluster> {
   return first
 }
 
-/**
- * Returns the key under which a link is shared. The inode distinguishes a directory from a new one at the
- * same path.
- */
+/** Returns a shared link's key. The inode distinguishes a directory from a new one at the same path. */
 function keyOf({ folder, settings, lingerMs, memory, http }: Opening): string {
   const { ino } = statSync(folder, { bigint: true })
   const { routing, decodedBytesMax } = settings

@@ -162,10 +162,7 @@ async function identityOf(
   return parseHomeText(await withTimeout(clock, 'a join', join, ms + patience))
 }
 
-/**
- * Rethrows any error that has a ringspun error code as a `RingspunError`. This is how a custom home refuses a
- * join.
- */
+/** Rethrows any error with a ringspun code as a `RingspunError`. This is how a custom home refuses a join. */
 function refusedByHome(error: unknown): never {
   const { code = '', message } = Object(error) as Partial<RingspunError>
   if (error instanceof RingspunError || !isErrorCode(code)) throw error
@@ -232,10 +229,7 @@ async function hasKeys(local: LocalCopies): Promise<boolean> {
   return false
 }
 
-/**
- * Whether the home has any entries. This needs a timeout, because the watch on an empty home may deliver
- * nothing at all.
- */
+/** Whether the home has entries. This needs a timeout, as a watch on an empty home may deliver nothing. */
 async function hasEntries(home: Home, clock: ReplicatorClock): Promise<boolean> {
   let end = (_: boolean) => {}
   const found = new Promise<boolean>((resolve) => {

@@ -39,10 +39,7 @@ export type HomeNews =
 
 /** An open watch on a home. */
 export interface HomeWatch {
-  /**
-   * True if there was nothing to deliver when the watch started. This saves waiting for the watch to go
-   * quiet.
-   */
+  /** True if there was nothing to deliver when the watch started. This saves waiting for it to go quiet. */
   readonly isAtEnd?: boolean
   close(): void
 }
@@ -118,9 +115,7 @@ export interface LocalCopies {
     missed: (until?: Promise<void>) => void,
   ): { close(): void }
 
-  /**
-   * Returns this host's object: the merged responses of r replicas, including tombstones and expired values.
-   */
+  /** Returns this host's object, merged from r replicas, including tombstones and expired values. */
   read(key: HomedKey): Promise<StoredObject | undefined>
 
   /**
@@ -139,8 +134,6 @@ export interface LocalCopies {
   /** True while this host's requests are waiting for their nodes. The replicator then gives them priority. */
   areRequestsLate(): boolean
 
-  /**
-   * Retains the tombstones and expired values in buckets with a home that have this timestamp or a later one.
-   */
+  /** In buckets with a home, retains the tombstones and expired values with this timestamp or a later one. */
   keepFrom(stamp: Timestamp): void
 }

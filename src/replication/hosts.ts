@@ -18,13 +18,9 @@ export interface Heartbeat {
   /** When the heartbeat was sent, on the monotonic clock of that run. */
   readonly sent: Millis
   readonly position: Revision
-  /**
-   * When the heartbeat was sent, the home had every version of this host with an earlier timestamp than this.
-   */
+  /** When the heartbeat was sent, the home had every version of this host older than this timestamp. */
   readonly through: Timestamp
-  /**
-   * True if the home had lost the last heartbeat that this host knew, which means that it was rolled back.
-   */
+  /** True if the home had lost the last heartbeat that this host knew, meaning that it was rolled back. */
   readonly isAfterLoss: boolean
 }
 
@@ -76,10 +72,7 @@ export class Hosts {
     this.seen.clear()
   }
 
-  /**
-   * Resets all positions after a rollback: the home may have lost what the hosts had received, and will reuse
-   * the revisions.
-   */
+  /** Resets all positions: a rolled-back home may have lost what hosts received, and will reuse revisions. */
   resetPositions(): void {
     for (const [host, { at }] of this.seen) this.seen.set(host, { host, position: 0, at })
   }

@@ -25,16 +25,11 @@ import { type Throttle, withoutPurged } from './walks.js'
  */
 type Outcome = 'uploaded' | 'again' | 'fetch' | 'too-large' | 'full'
 
-/**
- * A put starts only while fewer bytes are in flight. This keeps responses within their timeout on a 5 Mbit/s
- * link.
- */
+/** A put starts only while fewer bytes are in flight, so responses do not time out on a 5 Mbit/s link. */
 const sentBytesMax = 2_097_152
 /** A merge takes longer than this only if the disk is failing. */
 const mergeMsMax: Millis = 5_000
-/**
- * The delay before restoring what the home is missing. If another host restores it first, this host need not.
- */
+/** The delay before restoring what the home is missing. If another host does so first, this host need not. */
 const othersFirstMs: Millis = 20
 const othersFirstRandomMs: Millis = 80
 
@@ -260,10 +255,7 @@ export class Uploader {
     return now < this.backoffUntil ? 0 : 1
   }
 
-  /**
-   * Sets the timer for the next due key. A key that is already due needs none: it starts when an upload
-   * finishes.
-   */
+  /** Sets the timer for the next due key. A key that is already due starts when an upload ends instead. */
   private wakeFor(now: Millis): void {
     const { pending, clock, throttle } = this.parts
     const rest = this.failures < failuresMax ? 0 : this.backoffUntil
@@ -349,10 +341,7 @@ interface Sent extends OwnPut {
 
 /** How often to check for timeouts. One timer serves all puts. */
 const checkEveryMs: Millis = 500
-/**
- * Limits on the number and size of acknowledged puts to remember. Other puts are decoded like the entries of
- * other hosts.
- */
+/** Limits on the count and size of acknowledged puts kept. The rest are decoded like other hosts' entries. */
 const keptMax = 2_048
 const keptBytesMax = 4_096
 
@@ -370,10 +359,7 @@ export class OwnPuts {
     this.clock = clock
   }
 
-  /**
-   * Calls `Home.put`. If the watch delivers the entry first, that counts as the response, since the real one
-   * may be lost.
-   */
+  /** Calls `Home.put`. The response may be lost, so if the watch delivers the entry first, that counts. */
   put(name: HomeKey, { key, bytes, diesAt }: OwnPut, expected: Revision): Promise<Revision | 'changed'> {
     return new Promise((resolve, reject) => {
       const at = this.clock.now()
@@ -444,10 +430,7 @@ export class OwnPuts {
     return isOwn ? sent : undefined
   }
 
-  /**
-   * Discards the finished puts after a rollback, in which the home may have lost entries that it had not yet
-   * delivered.
-   */
+  /** Discards the finished puts after a rollback, in which the home may have lost undelivered entries. */
   clear(): void {
     for (const sent of this.sent.values()) if (sent.isOver) this.sent.delete(sent.name)
   }

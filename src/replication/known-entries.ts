@@ -11,10 +11,7 @@ import type { HomedKey, HomeKey, Revision } from './home.js'
 const entriesMax = 65_536
 
 export interface KnownEntry {
-  /**
-   * The key's name in the home. It is cached because hashing the key again would cost more than everything
-   * else here.
-   */
+  /** The key's name in the home, cached because rehashing would cost more than everything else here. */
   readonly name: HomeKey
   readonly revision: Revision
   /** The result of `versionsOf` for the entry's object. */

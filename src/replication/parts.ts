@@ -24,9 +24,7 @@ export interface ReplicatorOptions {
   readonly local: LocalCopies
   /** The name of this host: 1 to 32 characters of A-Z a-z 0-9 _ -. */
   readonly host: string
-  /**
-   * The checkpoint that was last passed to `keep`, or undefined if this data directory has never had a home.
-   */
+  /** The checkpoint last passed to `keep`, or undefined if this data directory has never had a home. */
   readonly record: HostRecord | undefined
   /**
    * Replaces the checkpoint on disk. Throws or rejects if the disk fails. It is called at most once a second,
@@ -34,10 +32,7 @@ export interface ReplicatorOptions {
    */
   readonly keep: (record: HostRecord) => void | Promise<void>
   readonly clock: ReplicatorClock
-  /**
-   * Returns a number from 0 to 1. It must be unpredictable, because the secret that signs contexts is derived
-   * from it.
-   */
+  /** Returns a number from 0 to 1. It must be unpredictable: the context-signing secret derives from it. */
   readonly random: () => number
   readonly log: (level: 'info' | 'warn' | 'error', text: string) => void
   /** The maximum time between the creation of a write and its report to the replicator. */

@@ -45,10 +45,7 @@ export class Purger {
     else this.dead.set(key, { revision, diesAt, receivedAt: this.parts.clock.now() })
   }
 
-  /**
-   * Called when the home starts to deliver all entries again, including the dead ones that did not fit
-   * before.
-   */
+  /** Called when the home starts to redeliver all entries, including dead ones that did not fit before. */
   restartTracking(): void {
     this.isOverfull = false
   }

@@ -47,10 +47,7 @@ export class Receiver {
     return this.merging >= mergingMax || this.mergingBytes >= mergingBytesMax
   }
 
-  /**
-   * Handles an entry from the watch. Returns a promise if the watch should wait before delivering the next
-   * one.
-   */
+  /** Handles an entry from the watch. Returns a promise if the watch should wait before the next entry. */
   receive(name: HomeKey, entry: HomeEntry): Promise<void> | undefined {
     const merged = this.position.begin(entry.revision)
     const own = this.parts.sync.ownPuts.match(name, entry)
@@ -70,9 +67,7 @@ export class Receiver {
     this.parts.purger.track(name, revision, diesAt)
   }
 
-  /**
-   * Returns a promise that resolves when there is room for the next entry, or undefined if there is room now.
-   */
+  /** Returns a promise that resolves when there is room for the next entry, or undefined if it fits now. */
   untilRoom(): Promise<void> | undefined {
     if (!this.isFull) return undefined
     this.room ??= promised()

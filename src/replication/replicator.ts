@@ -36,9 +36,7 @@ export interface ReplicatorStatus {
 /** How long an error stays visible in the status. */
 const errorMs: Millis = 60_000
 const closingPollMs: Millis = 10
-/**
- * The nodes report a write a few milliseconds after acknowledging it, and later than that on a busy machine.
- */
+/** The nodes report a write a few milliseconds after acknowledging it, or later on a busy machine. */
 const reportDelayMsMax: Millis = 50
 
 type AllParts = SessionParts & { readonly walls: WallWindow; readonly session: Session }

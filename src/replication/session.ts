@@ -43,10 +43,7 @@ const steadyMs: Millis = 30_000
 /** How long to assume that another host has this host's name, after receiving its last heartbeat. */
 const duplicateHostMs: Millis = 60_000
 const skewMsMax: Millis = 1_000
-/**
- * A host resynchronizes after this fraction of `hostAwayMs`, shortly before the others start purging without
- * it.
- */
+/** A host resynchronizes after this fraction of `hostAwayMs`, just before others start purging without it. */
 const awayShare = 0.9
 const joinedPollMs: Millis = 10
 const never = Number.POSITIVE_INFINITY
@@ -71,10 +68,7 @@ export class Session {
   phase: Phase = 'closed'
   /** This host's clock minus the home's. */
   clockSkewMs: Millis = 0
-  /**
-   * When the latest returned heartbeat was sent. This host has received everything that the home had at that
-   * time.
-   */
+  /** When the latest returned heartbeat was sent. This host has received everything the home had then. */
   receivedUntil: Millis
   private readonly parts: SessionParts
   /** If set, the reason why this host must not accept anything from the home. */
@@ -125,9 +119,7 @@ export class Session {
     }
   }
 
-  /**
-   * Waits until the home has confirmed its identity. Rejects if it does not respond, or is a different home.
-   */
+  /** Waits for the home to confirm its identity. Rejects if it does not respond, or is a different home. */
   async joined(): Promise<void> {
     const { clock, pauses } = this.parts
     const until = clock.now() + responseMsMax
@@ -272,9 +264,7 @@ export class Session {
     return JSON.stringify(beat)
   }
 
-  /**
-   * Sends a heartbeat, and never rejects. If it is refused or its response is lost, the watch reveals that.
-   */
+  /** Sends a heartbeat, and never rejects. The watch reveals a refusal or a lost response. */
   private async beat(): Promise<void> {
     const { home, clock, known, progress, failed } = this.parts
     const { latest } = known
@@ -369,9 +359,7 @@ export class Session {
     if (reconciliation?.stage === 'receiving') void this.findUnnamed(reconciliation)
   }
 
-  /**
-   * The second half of a reconciliation: finds the local keys that the home did not mention. Never rejects.
-   */
+  /** The second half of a reconciliation: finds local keys that the home did not mention. Never rejects. */
   private async findUnnamed(reconciliation: Reconciliation): Promise<void> {
     const { clock, pauses, receiver, sync, walks, pending, known, progress, uploader } = this.parts
     reconciliation.stage = 'scanning'

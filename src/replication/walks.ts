@@ -37,9 +37,7 @@ export class Walks {
     return least
   }
 
-  /**
-   * Schedules a walk for when `begin` resolves. Until then, keys may become pending without being reported.
-   */
+  /** Schedules a walk for when `begin` resolves. Until then, newly pending keys may go unreported. */
   async requestAfter(begin: Promise<void>, since: Timestamp): Promise<void> {
     const walk = { since }
     this.later.add(walk)
@@ -102,9 +100,7 @@ export class Walks {
 
 export class Reconciliation {
   readonly named = new NamedKeys()
-  /**
-   * The home may be missing versions from this timestamp on. Infinity if it is missing only the pending keys.
-   */
+  /** The home may be missing versions from this timestamp on. Infinity if only pending keys are missing. */
   since: Timestamp
   /** The revision from which a later watch resumes. */
   position: Revision = 0
@@ -160,10 +156,7 @@ export function withoutPurged(
   return deletedNow(held, dot())
 }
 
-/**
- * Returns a tombstone that is later than the held versions, but earlier than anything that another host
- * writes now.
- */
+/** Returns a tombstone later than the held versions, but earlier than anything another host writes now. */
 function deletedNow(held: StoredObject, dot: Dot): StoredObject {
   const latest = latestOf(held)
   const stamp = latest.stamp + 1

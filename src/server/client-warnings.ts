@@ -16,10 +16,7 @@ export class ClientWarnings {
     this.log = log
   }
 
-  /**
-   * Logs up to `linesMax` lines a minute. The first warning of the next minute also reports how many were
-   * dropped.
-   */
+  /** Logs up to `linesMax` lines a minute. The next minute's first warning includes the number dropped. */
   warn(text: string): void {
     const now = Date.now()
     if (now >= this.windowEnds) {

@@ -11,10 +11,7 @@ export interface ConnectionLimits {
   readonly inFlightBytesMax: number
   /** The connection stops reading once this many bytes of replies are waiting (backpressure). */
   readonly outputPauseBytes: number
-  /**
-   * If more bytes of replies are waiting, a client that has read nothing for `outputStallMsMax` is
-   * disconnected.
-   */
+  /** If more reply bytes are waiting, a client that reads nothing for `outputStallMsMax` is disconnected. */
   readonly outputBytesMax: number
   readonly outputStallMsMax: Millis
   /**
@@ -94,10 +91,7 @@ export class CommandWindow {
     this.limits = limits
   }
 
-  /**
-   * Whether another command may start while `open` commands are in flight, using only this share of each
-   * limit.
-   */
+  /** Whether another command may start with `open` commands in flight, within this share of each limit. */
   hasRoom(open: number, share: number): boolean {
     const { inFlightMax, inFlightBytesMax } = this.limits
     const bytes = Math.max(open * this.replySize.bytes, this.requestBytes)

@@ -57,9 +57,7 @@ export class CursorTable {
     return number
   }
 
-  /**
-   * Ends an iteration whose last page was read with `number`. That number is kept in case the client retries.
-   */
+  /** Ends an iteration whose last page was read with `number`, which is kept in case the client retries. */
   end(number: number): void {
     this.forget(this.entries.get(number)?.previous)
   }

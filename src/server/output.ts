@@ -21,10 +21,7 @@ export class Output implements ReplyAccount {
   /** The bytes of replies that are finished but not encoded yet. The connection maintains it. */
   finishedBytes = 0
   private draftBytes = 0
-  /**
-   * The drafts that are waiting for memory. Each function retries its reservation, and returns true on
-   * success.
-   */
+  /** The drafts waiting for memory. Each function retries its reservation, and returns true on success. */
   private waitingDrafts: (() => boolean)[] = []
   /** Encoded bytes that have not been passed to the socket yet, starting at `backlogStart`. */
   private backlog: (Buffer | undefined)[] = []

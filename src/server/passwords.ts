@@ -7,10 +7,7 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import type { Millis } from '../base/units.js'
 
-/**
- * The result of a check. 'too-many' means that the attempt was rate-limited, and the password was not
- * compared.
- */
+/** The result of a check. 'too-many' means the attempt was rate-limited without comparing the password. */
 export type Verdict = 'right' | 'wrong' | 'too-many'
 
 const pauseMs: Millis = 250

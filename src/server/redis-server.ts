@@ -47,10 +47,7 @@ export interface RedisServerOptions {
   readonly connectionsMax?: number
   /** Allows RS.FAULT. Defaults to false. */
   readonly faults?: boolean
-  /**
-   * Creates a metrics source for RS.FIGURES. Each connection gets its own, because rates cover the time since
-   * it last asked.
-   */
+  /** Creates an RS.FIGURES metrics source for each connection, as rates span the time since it last asked. */
   readonly openFigures?: (() => () => object) | undefined
   /** Overrides for the default connection limits. */
   readonly limits?: Partial<ConnectionLimits>

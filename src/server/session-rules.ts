@@ -15,9 +15,7 @@ export function isSilent(session: Session): boolean {
   return session.replies !== 'on'
 }
 
-/**
- * The only commands that a RESP2 subscriber may send, because RESP2 cannot distinguish replies from messages.
- */
+/** The only commands that a RESP2 subscriber may send, as RESP2 cannot distinguish replies from messages. */
 const subscriberCommands: ReadonlySet<string> = new Set(
   'subscribe psubscribe unsubscribe punsubscribe ping quit reset'.split(' '),
 )

@@ -53,20 +53,14 @@ export class TlsIdentity {
     this.servers.push(server)
   }
 
-  /**
-   * Replaces the files, without affecting open connections. Throws `option-invalid` for files that cannot be
-   * used.
-   */
+  /** Replaces the files, without affecting open connections. Throws `option-invalid` for unusable files. */
   renew(files: TlsFiles): void {
     this.certificate = check(files)
     this.files = files
     for (const server of this.servers) server.setSecureContext(this.options)
   }
 
-  /**
-   * Whether the certificate is valid for this host name. If so, a browser that connected with that name has
-   * verified it.
-   */
+  /** Whether the certificate is valid for this host name. If so, a browser using the name has verified it. */
   covers(host: string): boolean {
     const { certificate } = this
     return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined

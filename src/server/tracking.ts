@@ -30,10 +30,7 @@ import type { Reply } from './resp/reply.js'
 
 /** How many of its own writes a NOLOOP connection remembers, in order to recognize their events. */
 const ownWritesMax = 4_096
-/**
- * A key's stale readers are pruned once it has this many readers more than twice the number of tracking
- * connections.
- */
+/** A key's stale readers are pruned once its readers exceed twice the tracking connections by this many. */
 const readersMin = 16
 
 /** The tracking state of one connection. */
@@ -311,10 +308,7 @@ export class KeyspaceNotifications {
     return this.flags_
   }
 
-  /**
-   * Sets the flags, and resolves once events are being delivered. Returns false for a flag that Redis does
-   * not know.
-   */
+  /** Sets the flags, and resolves once event delivery starts. Returns false for a flag unknown to Redis. */
   async set(text: string): Promise<boolean> {
     const wanted = new Set(text.replace('A', allKinds))
     if ([...wanted].some((flag) => !allKinds.includes(flag) && !otherFlags.includes(flag))) return false

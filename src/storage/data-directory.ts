@@ -86,10 +86,7 @@ export interface DataDirectory {
   readonly created: boolean
   /** Warnings about weak permissions. They do not prevent opening. */
   readonly concerns: readonly string[]
-  /**
-   * Returns a node's directory. Creates it if it is missing, because it may have been deleted since the node
-   * last ran.
-   */
+  /** Returns a node's directory, creating it if missing: it may have been deleted since the node last ran. */
   nodeDirectory(node: NodeId): string
   /**
    * Marks the directory as requiring a feature, so that only versions that support it can open the directory.
@@ -111,10 +108,7 @@ export interface DataDirectory {
    * Call it once all the files have been read and validated.
    */
   repair(): string[]
-  /**
-   * Returns an error if the directory is no longer at its path, in which case this process must stop using
-   * it.
-   */
+  /** Returns an error if the directory is no longer at its path. This process must then stop using it. */
   loss(): Promise<RingspunError | undefined>
   readonly isOpen: boolean
   close(): void
@@ -303,10 +297,7 @@ function invalid(dir: string, reason: string, cause?: unknown): RingspunError {
   return new RingspunError('data-dir-invalid', `${dir} ${reason}`, { dir }, cause)
 }
 
-/**
- * Returns the identity of the cluster in the directory, or undefined if it is empty. Throws if it cannot be
- * opened.
- */
+/** Returns the directory's cluster identity, or undefined if it is empty. Throws if it cannot be opened. */
 function checkDirectory(dir: string, wanted: WantedLayout, reader: Reader): ClusterIdentity | undefined {
   if (prepareDirectory(dir)) return undefined
   // This comes first, because another process may record SQLite and create the stores at any moment.
@@ -333,9 +324,7 @@ function checkOwner(dir: string, { id }: ClusterIdentity, node: NodeId): void {
   throw invalid(dir, `has a folder node-${node} that belongs to node ${number} of ${whose}`)
 }
 
-/**
- * `hasBegun` is true if this cluster's nodes have been started before, so a missing store may have held data.
- */
+/** `hasBegun` is true if this cluster's nodes have started before, so a missing store may have held data. */
 function makeNodeDirectory(dir: string, { id }: ClusterIdentity, node: NodeId, hasBegun: boolean): void {
   const path = nodePath(dir, node)
   try {
@@ -347,10 +336,7 @@ function makeNodeDirectory(dir: string, { id }: ClusterIdentity, node: NodeId, h
   if (!existsSync(join(path, ownerFile))) writeJson(join(path, ownerFile), { cluster: id, node }, true)
 }
 
-/**
- * These problems are only reported, because container volumes are often world-writable or owned by another
- * user.
- */
+/** These problems are only reported: container volumes are often world-writable or owned by another user. */
 function concernsOf(dir: string): string[] {
   if (process.getuid === undefined) return []
   const concerns: string[] = []

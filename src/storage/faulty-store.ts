@@ -13,10 +13,7 @@ import type { CommitLevel, Done, Row, RowKey, Store, Write } from './store.js'
 /** `sync` counts the commits at level 'disk'. When it fails, the batch is applied but its fsync fails. */
 export type FaultyCall = 'commit' | 'sync' | 'read' | 'walk'
 
-/**
- * Selects calls of one kind: those from `first` to `last`, counting from 1, or each with a probability from 0
- * to 1.
- */
+/** Selects calls of one kind: `first` to `last`, counting from 1, or each with a probability from 0 to 1. */
 export type FaultTime = { readonly first: number; readonly last: number } | { readonly chance: number }
 
 export type Fault =

@@ -159,10 +159,7 @@ class SortedStore implements MemoryStore {
     return copy
   }
 
-  /**
-   * Schedules a callback. A call made before `close` gets its result. After a crash, every call gets an
-   * error.
-   */
+  /** Schedules a callback. A call made before `close` gets its result. After a crash, every call fails. */
   private answer(refused: boolean, done: Done): void {
     this.schedule(() => {
       if (this.crashed) done(new RingspunError('storage-failed', 'the store has crashed'))

@@ -12,10 +12,7 @@ import { clockTimestamp } from '../core/versions/timestamp.js'
 import type { Meta } from './meta.js'
 
 export interface Findings {
-  /**
-   * True if the cluster is being created, or its first open was interrupted, so nothing was ever
-   * acknowledged.
-   */
+  /** True if nothing was ever acknowledged because the cluster is new or its first open was interrupted. */
   readonly newborn: boolean
   readonly meta: Meta | undefined
   /** The last batch in the high-water file, or undefined if the file is missing or corrupt. */
@@ -38,26 +35,17 @@ export interface Adopted {
 }
 
 export interface Verdict {
-  /**
-   * The timestamp from which the node may be missing writes, or undefined if it has every write that it has
-   * acknowledged.
-   */
+  /** The timestamp from which the node may be missing writes, or undefined if it has all it acknowledged. */
   readonly lacksSince: Timestamp | undefined
   /** True if the store has lost writes that it had on disk, as opposed to writes that were never logged. */
   readonly amnesia: boolean
   readonly reason: string
 }
 
-/**
- * A write may wait in a mailbox until its deadline before it is stored, so its timestamp may be this much
- * older.
- */
+/** A write may wait in a mailbox until its deadline, so its timestamp may be this old when it is stored. */
 export const stampMarginMs: Millis = 60_000
 
-/**
- * More timestamps than an incarnation can issue while the clock is behind them: a million per second for half
- * an hour.
- */
+/** More timestamps than an incarnation can issue ahead of the clock: a million a second for half an hour. */
 const countedMax: Timestamp = 2 ** 31
 
 /**

@@ -69,9 +69,7 @@ export class ExactKeys {
     return (await ports.get(message, deadline)).object
   }
 
-  /**
-   * Replaces exactly this version. Returns the new version's context, or undefined if the key has changed.
-   */
+  /** Replaces exactly this version. Returns the new version's context, or undefined if the key changed. */
   replace(
     key: Key,
     old: StoredObject | undefined,

@@ -22,10 +22,7 @@ import type { AntiEntropyState, Pair } from './state.js'
  * partition, but a source that misses the message has to find the leftovers itself.
  */
 const leftoversEveryMs: Millis = 60_000
-/**
- * The longest pause while replicas are equal. A round of 256 partitions on 3 nodes with n = 3 then takes
- * about 3 minutes.
- */
+/** The longest pause while replicas match: about 3 minutes per round of 256 partitions on 3 nodes (n = 3). */
 const equalPauseMsMax: Millis = 1_000
 /**
  * The pause while the cluster is idle and a whole round has found no difference. No write can have been
@@ -127,9 +124,7 @@ function antiEntropyDue(state: AntiEntropyState, turn: Turn): void {
   turn.send(vnodeAddress(state.self.node, partition), message, state.syncRequest)
 }
 
-/**
- * Returns the next pair whose peer is up, or undefined at the end of a round or while the node is overloaded.
- */
+/** Returns the next pair whose peer is up, or undefined if the round is over or the node is overloaded. */
 function nextPair(state: AntiEntropyState, turn: Turn): Pair | undefined {
   if (turn.overloaded) return undefined
   for (const list of [state.urgent, state.pairs]) {
@@ -179,9 +174,7 @@ function returnLeftovers(state: AntiEntropyState, turn: Turn): void {
   }
 }
 
-/**
- * Schedules syncs with the nodes that have missed writes as soon as they are up, ahead of all other pairs.
- */
+/** Schedules syncs with nodes that missed writes as soon as they are up, ahead of all other pairs. */
 function syncLaggingNodes(state: AntiEntropyState, turn: Turn): void {
   for (const node of state.lacking) {
     if (state.nodes[node]?.state !== 'up') continue

@@ -22,10 +22,7 @@ import type { AntiEntropyState, RaiseScan } from './state.js'
 /** The pause between pages, which leaves time for the writes that a page causes. */
 const pageEveryMs: Millis = 20
 const roundEveryMs: Millis = 1_000
-/**
- * How long after the change a put with the old n may still arrive. Unreadable objects are retried for the
- * same time.
- */
+/** How long after the change a put with the old n may arrive, and how long unreadable objects are retried. */
 const oldPutMsMax: Millis = 10_000
 
 export function newRaiseScan(): RaiseScan {

@@ -26,10 +26,7 @@ import { type Actor, generationOf, type Turn } from '../actor.js'
 export interface TransferState {
   readonly transfer: Transfer
   stage: 'waiting' | 'running' | 'done'
-  /**
-   * The start counts of both nodes when the transfer started. A restarted node knows nothing about the
-   * transfer.
-   */
+  /** The start counts of both nodes when the transfer started. A restarted node knows nothing about it. */
   receiverGeneration: number
   giverGeneration: number
   begunAt: Millis
@@ -378,10 +375,7 @@ function transferProgress(state: ClaimantState, message: TransferProgress, turn:
   each.bytes = message.bytes
 }
 
-/**
- * Tells sources to delete the partitions that they transferred, once no node treats them as replicas any
- * longer.
- */
+/** Tells sources to delete the partitions they transferred, once no node still treats them as replicas. */
 function dropTransferred(state: ClaimantState, turn: Turn): void {
   const due = state.drops.filter((drop) => drop.due <= turn.now)
   if (due.length === 0) return

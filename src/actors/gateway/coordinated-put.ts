@@ -42,10 +42,7 @@ const coordinatorsMax = 5
  * move to other nodes within a few sweeps.
  */
 const hedgedMax = 64
-/**
- * The lower limit that applies while all nodes are slow for lack of CPU, when every extra attempt adds to
- * their load.
- */
+/** The reduced limit while all nodes are slow for lack of CPU, when each extra attempt adds to their load. */
 const hedgedMaxOverloaded = 4
 
 /** What the gateway did for the put before it needed a coordinator. */

@@ -64,10 +64,7 @@ function runsByNode(ring: Ring, partitions: readonly Partition[], n: number): re
 
 const noHints: PendingTally['hinted'] = new Map()
 
-/**
- * Returns, for each partition, the replicas that may be missing writes because other nodes store hints for
- * them.
- */
+/** Returns each partition's replicas that may be missing writes because other nodes store hints for them. */
 export function hintedReplicas(
   ring: Ring,
   { partitions, n }: Pick<Tally, 'partitions' | 'n'>,

@@ -18,10 +18,7 @@ import type { SettledTerm } from '../deciders.js'
 
 export type ReplicaRead = Omit<PriorRead, 'term'>
 
-/**
- * Returns what querying all primaries with messages could find right now, or undefined if the read must use
- * messages.
- */
+/** Returns what messaging all primaries could find right now, or undefined if the read must use messages. */
 export function readMemory(message: Get | Put, turn: Turn): ReplicaRead | undefined {
   const { key, hash, conflicts, n, w = n } = message
   const copies = turn.rarely('read-by-messages') ? undefined : turn.primaryCopies(key, hash, n)

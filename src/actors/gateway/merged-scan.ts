@@ -26,10 +26,7 @@ import { collectHints, hasFullDisk, hintSources } from './hints-first.js'
 import { addPending, awaitCatchUp, fail, type RequestKind } from './pending-requests.js'
 import type { GatewayState, HintQuery, PendingScan, ReadPage, ReadRow } from './state.js'
 
-/**
- * How long to wait for other replicas if one that has responded may be missing writes that are still stored
- * as hints.
- */
+/** How long to wait for other replicas if one that responded may be missing writes still stored as hints. */
 const hintedWaitMs: Millis = 250
 
 export function readAllReplicas(state: GatewayState, ring: Ring, envelope: Envelope<Scan>, turn: Turn): void {

@@ -8,19 +8,14 @@ import type { Address } from '../../core/protocol/address.js'
 import { nextRequest, type Turn } from '../actor.js'
 import type { GatewayState, Pending, PendingCatchUp } from './state.js'
 
-/**
- * The interval between sweeps, and thus the precision of deadlines. A lower value means scanning the table
- * more often.
- */
+/** The sweep interval, and thus the precision of deadlines. A lower value means more frequent table scans. */
 export const sweepMs = 25
 
 /** The timeout and failure handlers for one kind of pending request. */
 export interface RequestKind<P extends Pending> {
   /** Called when node states change. A node that has died or restarted has lost the requests sent to it. */
   nodesChanged(state: GatewayState, request: RequestId, pending: P, turn: Turn): void
-  /**
-   * Called on every sweep, every 25 ms. Returning true exempts the request from its deadline in this sweep.
-   */
+  /** Called on each sweep (every 25 ms). Returning true waives the request's deadline for this sweep. */
   due?(state: GatewayState, request: RequestId, pending: P, turn: Turn): boolean
   /**
    * Called after the deadline has passed and the request has been removed. Returns true if the client already

@@ -7,14 +7,9 @@
 import type { Incarnation } from '../../base/units.js'
 import { isFirstAttempt, nextInSeries, nextSeries } from '../../core/versions/attempts.js'
 
-/**
- * Keys are grouped by their hash. With this many groups, concurrent puts of different keys rarely collide.
- */
+/** Keys are grouped by hash. With this many groups, concurrent puts of different keys rarely collide. */
 const groups = 1024
-/**
- * The maximum number of idle series kept per group. More are needed only while that many puts of one group
- * are in flight.
- */
+/** The limit on idle series per group. More are needed only while a group has that many puts in flight. */
 const idleMax = 128
 
 export class PutSeries {
@@ -35,9 +30,7 @@ export class PutSeries {
     return this.lastStarted
   }
 
-  /**
-   * Reports that a put was acknowledged, so `last` remains its last attempt. A failed put ends its series.
-   */
+  /** Reports that a put was acknowledged, so `last` stays its last attempt. A failed put ends its series. */
   acknowledged(hash: number, last: Incarnation): void {
     const next = isFirstAttempt(last) ? nextInSeries(last) : undefined
     if (next === undefined) return

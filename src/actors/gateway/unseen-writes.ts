@@ -45,10 +45,7 @@ export class UnseenWrites {
     return now < this.overflowUntil || this.young.has(hash | 0) || this.old.has(hash | 0)
   }
 
-  /**
-   * Records that the first replica has the write with this counter, or every write of the key if no counter
-   * is given.
-   */
+  /** Records that the first replica has the write with this counter or, if omitted, all writes of the key. */
   forget(hash: number, counter?: number): void {
     for (const notes of [this.young, this.old])
       if (counter === undefined || notes.get(hash | 0) === counter) notes.delete(hash | 0)

@@ -189,19 +189,13 @@ function gossipHistory(state: GossipState, envelope: Envelope, message: GossipHi
   if (isPeerBehind) sendHistory(state, envelope.from.node, turn)
 }
 
-/**
- * Sends a change that was requested at this node to a few nodes immediately. The others learn of it in later
- * rounds.
- */
+/** Sends a change requested at this node to a few nodes immediately. The rest learn of it in later rounds. */
 function spreadHistory(state: GossipState, turn: Turn): void {
   for (const peer of choosePeers(state, state.fanout, turn)) sendHistory(state, peer, turn)
   for (const observer of state.observers) sendHistory(state, observer, turn)
 }
 
-/**
- * Sends the ring to a peer that has an older one. A peer with a newer ring gets a digest, which makes it send
- * its ring.
- */
+/** Sends the ring to a peer with an older one. A peer with a newer ring gets a digest and sends its ring. */
 function exchangeRings(state: GossipState, peer: NodeId, epoch: number, turn: Turn): void {
   const { ring } = state
   if (ring !== undefined && ring.epoch > epoch) {

@@ -35,9 +35,7 @@ const checkEveryMs: Millis = 200
 /** A new round starts if the hints of a page are not acknowledged within this time. */
 const deliveryMsMax: Millis = 10_000
 
-/**
- * Sets the `hints-due` timer if there is an owner to deliver to, unless it is already set to fire earlier.
- */
+/** Sets the `hints-due` timer if there is an owner to deliver to, unless it is set to fire earlier. */
 export function armDelivery(state: HintedHandoffState, turn: Turn, delay: Millis = checkEveryMs): void {
   if (state.deliveryDue !== 0 && state.deliveryDue <= turn.now + delay) return
   for (const owner of state.owners.keys()) {
@@ -77,10 +75,7 @@ function startRound(state: HintedHandoffState, owner: NodeId, hints: OwnerHints,
   readPage(state, hints.round, turn)
 }
 
-/**
- * Abandons the deliveries in flight, so that late acknowledgements delete nothing. The next round resends
- * these hints.
- */
+/** Abandons in-flight deliveries so late acknowledgements delete nothing. The next round resends them. */
 export function endRound(state: HintedHandoffState, owner: NodeId, hints: OwnerHints): void {
   hints.round = undefined
   for (const [request, delivery] of state.deliveries) {
@@ -198,10 +193,7 @@ export function replicateFailed(
   closeDelivery(state, envelope.request, isCorrupt, turn)
 }
 
-/**
- * Finishes a delivery. If `isDone`, the hint is no longer needed, and is deleted unless it has changed since
- * it was sent.
- */
+/** Finishes a delivery. If `isDone`, deletes the obsolete hint, unless it has changed since it was sent. */
 function closeDelivery(state: HintedHandoffState, request: RequestId, isDone: boolean, turn: Turn): void {
   const delivery = state.deliveries.get(request)
   if (delivery === undefined) return

@@ -18,10 +18,7 @@ import type { PageWalk } from '../page-walk.js'
 export interface OwnerHints {
   count: number
   bytes: number
-  /**
-   * Since when this node has continuously had hints for the owner. It is never earlier than the start of this
-   * incarnation.
-   */
+  /** Since when this node has continuously had hints for the owner. It never predates this incarnation. */
   since: Millis
   /**
    * The number of hints stored since the delivery round or drop pass started. Unless it is 0, a round that
@@ -55,10 +52,7 @@ export interface Delivery {
   readonly hash: number
   readonly partition: Partition
   readonly bytes: number
-  /**
-   * Whether the hint has changed since it was sent, in which case the acknowledgement does not cover its new
-   * state.
-   */
+  /** Whether the hint has changed since it was sent, so the acknowledgement does not cover its new state. */
   isStale: boolean
 }
 

@@ -34,10 +34,7 @@ export function contextOfEarlier(
   return coversRetry(local.clock, number) ? context : undefined
 }
 
-/**
- * Returns the put's context extended by the earlier attempts, so that the new version supersedes whatever
- * they stored.
- */
+/** Returns the put's context plus its earlier attempts, so the new version supersedes whatever they wrote. */
 export function withEarlier({ context, attempt }: Put, time: number): Context | undefined {
   if (attempt === undefined || isFirstAttempt(attempt.number)) return context
   return {
@@ -57,10 +54,7 @@ export function originalTimestamp({ attempt, conflicts }: Put, turn: Turn): Time
   return isFirstAttempt(number) && turn.now < begunAt + coordinatorSilentMs ? undefined : stamp
 }
 
-/**
- * Whether the stored value was written after this put started. The two writes were concurrent, and the later
- * one wins.
- */
+/** Whether the stored value was written after this put started. The later of these concurrent writes wins. */
 function isOvertaken(message: Put, latest: Sibling, turn: Turn): boolean {
   const stamp = originalTimestamp(message, turn)
   // A timestamp in the future means that the clock moved backwards, not that the write is later.

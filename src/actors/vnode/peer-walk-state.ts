@@ -11,10 +11,7 @@ export interface WalkedPeer {
   isOptional: boolean
 }
 
-/**
- * The progress of a failed sync's full listing. It is valid only for this peer, and only until the peer
- * restarts.
- */
+/** The progress of a failed sync's full listing. It is valid only for this peer, until the peer restarts. */
 export interface InterruptedSync {
   readonly peer: NodeId
   readonly generation: number
@@ -25,10 +22,7 @@ export interface InterruptedSync {
 export interface PeerWalk {
   /** True if the current peer is copied page by page, false if it is synced. */
   copiesPages: boolean
-  /**
-   * This node's index in the preference list. It holds the objects whose replica count is greater than this
-   * index.
-   */
+  /** This node's index in the preference list. It holds the objects whose replica count exceeds the index. */
   readonly place: number
   /** The remaining peers, starting with the current one. Empty when the walk is over. */
   readonly peers: WalkedPeer[]
@@ -37,10 +31,7 @@ export interface PeerWalk {
   /** The current page holds keys greater than `after`. `next` is the `after` of the page that follows. */
   after: string
   next: string | undefined
-  /**
-   * The pending request to the current peer (0 for none), when it was sent, and the peer's start count at
-   * that time.
-   */
+  /** The pending request to the current peer (or 0), when it was sent, and the peer's start count then. */
   request: RequestId
   askedAt: Millis
   generation: number

@@ -23,10 +23,7 @@ import { noteUnsynced, type VnodeState } from './state.js'
 
 /** The delay before retrying after a peer has failed to respond, or while no peer is up. */
 const retryMs: Millis = 250
-/**
- * A disk error may clear within seconds. After this many attempts, the corrupt object is left for the other
- * peers to supply.
- */
+/** A disk error may clear in seconds. After this many tries, other peers must supply the corrupt object. */
 const corruptTriesMax = 20
 /** How long the walk waits for an optional peer that is down. */
 const optionalMs: Millis = 10_000
@@ -78,10 +75,7 @@ export function continueWalk(state: VnodeState, walk: PeerWalk, turn: Turn): voi
   else if (walk.peers.length > 0) turn.after(retryMs, state.self, { type: 'catch-up-due' })
 }
 
-/**
- * Returns the first peer that is up, and moves it to the front. Peers that the walk no longer waits for are
- * removed.
- */
+/** Moves the first live peer to the front and returns it. Removes peers that the walk no longer waits for. */
 function nextPeer(state: VnodeState, walk: PeerWalk, turn: Turn): WalkedPeer | undefined {
   const { peers } = walk
   const [current] = peers
@@ -137,10 +131,7 @@ function askPeer(state: VnodeState, walk: PeerWalk, { node, copiesMin }: WalkedP
   turn.after(timeoutMs, state.self, { type: 'catch-up-due' })
 }
 
-/**
- * Stores a page by sending each row to this vnode itself. The next page is requested once all rows are
- * stored.
- */
+/** Stores a page by sending each row to this same vnode. The next page is requested once all are stored. */
 export function storePage(
   state: VnodeState,
   envelope: Envelope,

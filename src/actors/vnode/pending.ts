@@ -68,9 +68,7 @@ interface PendingWalk {
   readonly walk: PeerWalk
 }
 
-/**
- * A leftover that was sent to a replica. Its signature later shows whether it is still the stored version.
- */
+/** A leftover sent to a replica. Its signature later shows whether it is still the stored version. */
 export interface PendingLeftover extends Signature {
   readonly type: 'leftover'
   readonly run: LeftoverRun
@@ -84,9 +82,7 @@ export interface ForwardedWrite {
   readonly transfer: Transfer
 }
 
-/**
- * A request that was relayed to the node that has taken over. Any response is passed back to the requester.
- */
+/** A request relayed to the node that has taken over. Any response is passed back to the requester. */
 export interface RelayedRequest {
   readonly type: 'relayed'
   readonly envelope: Envelope

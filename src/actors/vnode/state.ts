@@ -94,10 +94,7 @@ export function isAmong(list: readonly NodeId[], n: number, node: NodeId): boole
   return at >= 0 && at < n
 }
 
-/**
- * Whether this vnode serves complete reads by itself. Only then may other threads read its objects from
- * shared memory.
- */
+/** Whether this vnode serves complete reads alone. Only then may other threads read it via shared memory. */
 export function isServing(state: VnodeState): boolean {
   const { complete, receiving, clearing, transfers } = state
   if (!complete || receiving !== undefined || clearing !== 0) return false
@@ -122,10 +119,7 @@ export function notePeerSynced(state: VnodeState, peer: NodeId): void {
   if (state.complete) noteComplete(state)
 }
 
-/**
- * Returns an actor ID that has never issued a dot. The odd multiplier maps each counter of an incarnation to
- * a different ID.
- */
+/** Returns an actor ID that never issued a dot. The odd multiplier keeps IDs unique within an incarnation. */
 export function newActor(state: VnodeState): Incarnation {
   state.counter++
   const actor = BigInt.asUintN(53, BigInt(state.actor) + BigInt(state.counter) * 0x1b_873f_9d3a_c5a7n)
@@ -146,17 +140,11 @@ export function isCatchingUp(state: VnodeState, copies: number): boolean {
 export interface Term {
   /** The ownership word as this node last wrote it, or undefined if this node is not the decider. */
   word: DeciderWord | undefined
-  /**
-   * The timestamp with which the node took the word. Reads that a gateway made earlier are not valid in this
-   * term.
-   */
+  /** The timestamp with which the node took the word. Earlier gateway reads are not valid in this term. */
   since: Timestamp
   /** Until this time, copies decided in earlier terms may still be in flight. */
   strayUntil: Millis
-  /**
-   * When this node first got a request after ceasing to be a primary, or 0 if that has not happened in this
-   * term.
-   */
+  /** When this node first got a request after ceasing to be a primary, or 0 if it has not in this term. */
   leavesSince: Millis
   /** The latest put of each key in an exact bucket, while it is pending. */
   readonly open: Map<Key, PendingPut>

@@ -23,10 +23,7 @@ const leaveMs: Millis = 300
 /** With more keys in doubt than this, the node starts a new term. */
 const doubtedMax = 1_000
 
-/**
- * Whether this node may decide the put now. If not, the put is refused without effect and the gateway
- * retries.
- */
+/** Whether this node may decide the put now. If not, it is refused without effect and the gateway retries. */
 export function decides(
   state: VnodeState,
   envelope: Envelope,
@@ -174,10 +171,7 @@ function hasOpenDecisions({ pending }: VnodeState): boolean {
   return false
 }
 
-/**
- * Releases the ownership word. Call it before the node deletes its copies, because it must not decide without
- * them.
- */
+/** Releases the ownership word. Call it before deleting the node's copies, which the node needs to decide. */
 export function releaseWord({ self, term }: VnodeState, turn: Turn): void {
   const word = turn.deciders.read(self.partition)
   if (nodeIn(word) === self.node)

@@ -145,9 +145,7 @@ async function tryToAdd(queue: JobQueue, { show }: Batch, job: StoredJob): Promi
   return id
 }
 
-/**
- * Attaches an existing job to a parent, which the caller then links. Returns false if the job has changed.
- */
+/** Attaches an existing job to a parent, which the caller then links. Returns false if the job changed. */
 export async function adopt(
   queue: JobQueue,
   existing: StoredJob,

@@ -34,10 +34,7 @@ export interface Link extends Place {
   readonly earlier?: { readonly state: ChildState; readonly value: string | undefined } | undefined
 }
 
-/**
- * One instance of a parent. A later job with the same id has a different `name`, and therefore different
- * links.
- */
+/** One instance of a parent. A later job with the same id has a different `name`, and so different links. */
 export interface Family {
   readonly queue: JobQueue
   readonly parentId: string
@@ -320,9 +317,7 @@ export async function isReleasedEarly(queue: JobQueue, parent: StoredJob): Promi
   return !(await hasOutcomes(family, (parent.expected ?? 0) - unprocessed))
 }
 
-/**
- * Checks that every child that the parent waits for exists and is unfinished, and corrects the other links.
- */
+/** Checks that every child the parent waits for exists and is unfinished, and corrects the other links. */
 export async function verifyLinks(family: Family): Promise<void> {
   await inChunks(await linksOf(family, 'unprocessed'), async ({ child: name }) => {
     const child = await family.queue.store.read<StoredJob>(keyOf('job', name.queue, name.id))

@@ -56,9 +56,7 @@ export function countByPriority({ lists }: JobQueue, priorities: readonly number
   return Promise.all(priorities.map(Number).map((rank) => (rank === 0 ? lists.count('wait') : countOf(rank))))
 }
 
-/**
- * BullMQ reverses the ascending pages of `wait` and `active`, because Redis keeps those lists newest first.
- */
+/** BullMQ reverses the ascending pages of `wait` and `active`, as Redis keeps those lists newest first. */
 export function pagesOfIds(
   queue: JobQueue,
   types: readonly JobType[],

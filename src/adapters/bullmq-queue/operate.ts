@@ -178,9 +178,7 @@ export async function detachFromParent(queue: JobQueue, id: string, parentKey: s
   return true
 }
 
-/**
- * Removes jobs in bulk and returns their ids. The planned job of a scheduler stays, unless it has finished.
- */
+/** Removes jobs in bulk and returns their ids. A scheduler's planned job stays, unless it has finished. */
 async function removeMany(
   queue: JobQueue,
   keys: readonly string[],

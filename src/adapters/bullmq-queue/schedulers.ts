@@ -83,10 +83,7 @@ function nextTime(every: Millis, last: Millis | undefined, offset: Millis, start
   return Math.floor(offset > 0 ? upcoming : now)
 }
 
-/**
- * The first of the times `from`, `from + step` and so on whose id is free or has a job that may be
- * overwritten.
- */
+/** The first of the times `from`, `from + step` and so on whose id is free or has a replaceable job. */
 async function findSlot(
   queue: JobQueue,
   key: string,
@@ -102,10 +99,7 @@ async function findSlot(
   return undefined
 }
 
-/**
- * Makes one attempt to plan a job and to write the scheduler. Returns the job, or undefined after a lost
- * race.
- */
+/** Tries once to plan a job and write the scheduler. Returns the job, or undefined after a lost race. */
 async function plan(
   queue: JobQueue,
   current: Current,
@@ -186,9 +180,7 @@ function fieldsOf(
   return Object.fromEntries(known.map(([field, value]) => [field, String(value)]))
 }
 
-/**
- * Makes one attempt to plan the job after the planned one. `patternTime` applies without a fixed interval.
- */
+/** Tries once to plan the job after the planned one. `patternTime` applies if there is no fixed interval. */
 async function planFollowing(
   queue: JobQueue,
   current: Current,
@@ -265,9 +257,7 @@ export async function auditScheduler(queue: JobQueue, key: string): Promise<void
   }
 }
 
-/**
- * Returns false if the scheduler does not exist. The job goes first, so that a crash cannot leave it behind.
- */
+/** Returns false if the scheduler does not exist. The job is removed first, so a crash cannot orphan it. */
 export async function removeScheduler(queue: JobQueue, key: string): Promise<boolean> {
   for (;;) {
     const { scheduler, version, planned } = await currentOf(queue, key)

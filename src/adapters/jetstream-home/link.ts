@@ -56,10 +56,7 @@ export class Link {
   private current: Promise<Session> | undefined
   private failures = 0
 
-  /**
-   * `prepare` gets the server ready for calls. It throws a `RingspunError` for problems that need an
-   * operator.
-   */
+  /** `prepare` readies the server for calls. It throws a `RingspunError` if a problem needs an operator. */
   constructor(
     connect: () => NatsConnection | Promise<NatsConnection>,
     prepare: (session: Session) => Promise<void>,

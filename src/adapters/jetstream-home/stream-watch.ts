@@ -165,10 +165,7 @@ export class StreamWatch {
     this.remove(consumer)
   }
 
-  /**
-   * Deletes the consumer without waiting for `inactiveMsMax`. If the request fails, the server deletes it
-   * after that time.
-   */
+  /** Deletes the consumer now. If the request fails, the server deletes it after `inactiveMsMax`. */
   private remove({ session, name }: Consumer): void {
     if (name === undefined || session.connection.isClosed()) return
     session.manager.consumers.delete(this.stream, name).catch(() => {})

@@ -167,10 +167,7 @@ interface NodeRedisCluster extends RedisClient {
   nodeClient(master: object): Promise<NodeRedis> | NodeRedis
 }
 
-/**
- * The options that return strings as Buffers: `typeMapping` for node-redis 5 and later, and `returnBuffers`
- * for 4.
- */
+/** The options that return strings as Buffers: `typeMapping` for node-redis 5+, and `returnBuffers` for 4. */
 const asBuffers = { typeMapping: { 36: Buffer }, returnBuffers: true }
 
 function nodeRedisCommands(client: NodeRedis): RedisCommands {

@@ -54,9 +54,7 @@ export class InvalidationLog {
     return epoch < this.floor || tags.some((tag) => (this.tags.get(tag) ?? 0n) > epoch)
   }
 
-  /**
-   * Reads the new entries. It also rereads the last known entry: if that is gone, others may be missing too.
-   */
+  /** Reads the new entries, and rereads the last known one: if that is gone, others may be missing too. */
   async read(): Promise<void> {
     const { position } = this
     const reply = await this.redis.send(['XRANGE'], this.key, [position ? idOf(position) : '-', '+'])

@@ -53,10 +53,7 @@ export function encodeRecord({ writer, expiresAt, epoch, tags }: Head, encoded?:
   return Buffer.concat([head, names, encoded?.bytes ?? Buffer.alloc(0)])
 }
 
-/**
- * Decodes a record, or returns undefined for a tombstone. Throws `value-undecodable` for data that another
- * program wrote.
- */
+/** Decodes a record, or returns undefined for a tombstone. Throws `value-undecodable` for foreign data. */
 export function decodeRecord(bytes: Buffer): StoredRecord | undefined {
   if (bytes.length < headBytes || bytes.readUInt32LE() !== mark) {
     throw new RingspunError('value-undecodable', 'another program has written this value in Redis')

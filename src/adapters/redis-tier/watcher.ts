@@ -45,9 +45,7 @@ export class Watcher {
     this.timer.unref()
   }
 
-  /**
-   * Resolves once changes are being received from every server. Rejects while any of them is disconnected.
-   */
+  /** Resolves once changes are being received from every server. Rejects while any is disconnected. */
   async ready(): Promise<void> {
     const { redis, logKey } = this.watched
     if (this.listeners.size === 0) {
@@ -194,10 +192,7 @@ class Listener {
     this.pingLater()
   }
 
-  /**
-   * Starts tracking. The connection redirects invalidations to itself, which needs neither RESP3 nor a second
-   * connection.
-   */
+  /** Starts tracking. The connection redirects invalidations to itself, so one RESP2 connection suffices. */
   private async track(connection: RedisConnection): Promise<void> {
     const id = String(await connection.send(['CLIENT', 'ID']))
     try {

@@ -128,10 +128,7 @@ export function readCodeCache(file: string, fingerprint: number): CodeCache | un
   }
 }
 
-/**
- * Saves the cache. Threads that run the same program try to do so at the same time, and only one of them
- * proceeds.
- */
+/** Saves the cache. Threads running the same program try to do so at the same time, and only one proceeds. */
 export function saveCodeCache(file: string, fingerprint: number, runs: number, make: () => Buffer): void {
   if ((readCodeCache(file, fingerprint)?.runs ?? 0) >= runs) return
   const temporary = `${file}.new`

@@ -20,10 +20,7 @@ export interface Libc {
   fallocate(file: number, mode: number, from: number, bytes: number): number
   /** `posix_fallocate`. Returns an error number, or 0 on success. */
   posixFallocate(file: number, from: number, bytes: number): number
-  /**
-   * Returns a descriptor that Node.js does not track. Node.js closes its own descriptors when a worker thread
-   * exits.
-   */
+  /** Returns a descriptor that Node.js does not track. Node.js closes its own when a worker thread exits. */
   open(path: string, flags: number): number
   close(file: number): number
   /** Creates a pipe, and stores its read and write ends in `ends`. */
@@ -33,9 +30,7 @@ export interface Libc {
 let known: Libc | undefined
 let isLoaded = false
 
-/**
- * Returns the bindings, or undefined if koffi is unavailable or the system is missing one of the functions.
- */
+/** Returns the bindings, or undefined if koffi is unavailable or one of the system functions is missing. */
 export function libc(): Libc | undefined {
   if (!isLoaded) {
     isLoaded = true

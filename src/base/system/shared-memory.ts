@@ -79,10 +79,7 @@ function allocate(bytes: number): SharedArrayBuffer {
 }
 
 interface Offer {
-  /**
-   * The file that backs all regions but the largest, so that a process with many clients needs few
-   * descriptors.
-   */
+  /** The file that backs all but the largest regions, so a process needs few descriptors for many clients. */
   readonly common: MemoryFile
   /** The fence file, until the status table is created and takes it over. */
   fenceFile: FenceFile | undefined
@@ -135,10 +132,7 @@ function newFenceFile(directory: string): FenceFile {
   return createFenceFile(directory, (descriptor) => tryReadOnlyPages(allocate(8), descriptor))
 }
 
-/**
- * Closes the files behind regions that this process has garbage-collected. Other processes keep their
- * mappings.
- */
+/** Closes the files behind regions garbage-collected in this process. Other processes keep their mappings. */
 const dropped = new FinalizationRegistry((close: () => void) => close())
 
 /** Backs a new region with pages that other processes can map. */
@@ -194,10 +188,7 @@ export function takeOverMemory(
 
 const names = new WeakMap<SharedArrayBuffer, MemoryName>()
 
-/**
- * Returns the name by which other processes can map this region, or undefined if it was created before memory
- * was offered.
- */
+/** Returns the name other processes use to map this region, or undefined if it predates memory sharing. */
 export function describeMemory(memory: SharedArrayBuffer): MemoryName | undefined {
   return names.get(memory)
 }
@@ -264,10 +255,7 @@ function openFile({ path, file, from, bytes }: MemoryName, map: (descriptor: num
   }
 }
 
-/**
- * Whether the region was mapped from another process. V8's wake-ups do not cross process boundaries
- * (wake-pipe.ts).
- */
+/** Whether the region was mapped from another process. V8's wake-ups are process-local (wake-pipe.ts). */
 export function isOpenedMemory(memory: SharedArrayBuffer): boolean {
   return openedMemory.has(memory)
 }
@@ -375,10 +363,7 @@ function remove(path: string): void {
   }
 }
 
-/**
- * Returns the previous holder's regions that live processes still have open, and removes the notes of earlier
- * holders.
- */
+/** Returns the previous holder's regions still open in live processes, and removes earlier holders' notes. */
 function findKeptMemory(directory: string): KeptMemory[] {
   const notes = readNotes(directory)
   const last = Math.max(...Array.from(notes.values(), ({ keeping }) => keeping.since))

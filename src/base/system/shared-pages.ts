@@ -106,10 +106,7 @@ export class MemoryFile {
     return from
   }
 
-  /**
-   * Allocates the pages up front, so that running out of memory is a plain error here rather than a SIGBUS
-   * later.
-   */
+  /** Preallocates the pages, so running out of memory is a plain error here rather than a SIGBUS later. */
   private allocate(from: number, bytes: number): void {
     if (system().posixFallocate(this.descriptor, from, bytes) !== 0)
       throw new Error(`the system cannot allocate ${bytes} bytes of memory`)

@@ -111,9 +111,7 @@ export class SharedWaits {
     if (this.pipes !== undefined) Atomics.store(this.words, this.marksAt + this.thread, mark)
   }
 
-  /**
-   * Checks the pending waits after another process has woken this thread, possibly for an unrelated reason.
-   */
+  /** Checks the pending waits after another process wakes this thread, possibly for an unrelated reason. */
   private checkWaits(): void {
     for (const { at, seen, end } of [...this.open]) {
       if (Atomics.load(this.words, at) === seen) continue

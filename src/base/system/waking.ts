@@ -7,10 +7,7 @@ export function wakeWaiters(words: Int32Array, at: number): void {
   Atomics.notify(words, at)
 }
 
-/**
- * Blocks this thread until it is woken or `msMax` has elapsed. Returns immediately if the word no longer
- * equals `seen`.
- */
+/** Blocks this thread until it is woken or `msMax` elapses. Returns immediately if the word is not `seen`. */
 export function blockUntilWoken(words: Int32Array, at: number, seen: number, msMax?: number): void {
   Atomics.wait(words, at, seen, msMax)
 }

@@ -100,10 +100,7 @@ export class ForwardingAdmin implements AttachedAdmin {
   }
 }
 
-/**
- * Three of the membership calls are synchronous, so they cannot be forwarded. The fourth, `commit`, needs a
- * plan.
- */
+/** Three membership calls are synchronous and cannot be forwarded. The fourth, `commit`, needs a plan. */
 function ownerOnly(method: string): never {
   const refuse = () => {
     const reason = `admin.${method} is only available in the thread that owns the nodes: run \`ringspun ${method} --dir DIR\``

@@ -277,9 +277,7 @@ export class Attachment {
     return this.calls.size > 0 || this.client.core.requests.isBusy
   }
 
-  /**
-   * Called when the nodes are stopping and another process will take over. New requests wait for `moveTo`.
-   */
+  /** Called when the nodes are stopping and another process will take over. New requests await `moveTo`. */
   hold(): void {
     const { requests, caches } = this.client.core
     this.isHeld = true
@@ -436,9 +434,7 @@ function relayOf(port: AttachPort, { relay: start, thread, ring }: Welcome): Cli
   return relay
 }
 
-/**
- * Assembles this thread's view of shared memory: its own mailboxes, and the tables that all threads share.
- */
+/** Builds this thread's view of shared memory: its own mailboxes, and the tables that all threads share. */
 function sharedOf({ thread, wires, memories, shared, ring }: Welcome): SharedState {
   const mailboxes: (SharedArrayBuffer | undefined)[][] = []
   const own: (SharedArrayBuffer | undefined)[] = []

@@ -16,10 +16,7 @@ import type { HomeState } from '../home/home-link.js'
 import { describe } from '../keys.js'
 import type { ClusterSettings } from '../options.js'
 
-/**
- * The channel between an attached thread and the owning thread: a MessagePort, or a socket to another
- * process.
- */
+/** The channel between an attached thread and the owning thread: a MessagePort or an interprocess socket. */
 export interface AttachPort {
   on<M>(event: 'message' | 'close', listener: (message: M) => void): unknown
   once(event: 'close', listener: () => void): unknown
@@ -98,20 +95,14 @@ export type AdminCall =
 export type OwnerRequest =
   /** The result is undefined, or a `NotStored`. With `isWritten`, even no properties are recorded. */
   | { readonly type: 'set-bucket'; readonly bucket: GivenBucket; readonly isWritten: boolean }
-  /**
-   * Clears a bucket by starting a new generation. The result is false if that is not possible, and nothing
-   * has changed.
-   */
+  /** Clears a bucket by starting a new generation. If it cannot, the result is false and nothing changes. */
   | { readonly type: 'clear'; readonly bucket: string }
   | { readonly type: 'declare-types' }
   | { readonly type: 'declare-transactional'; readonly bucket: string }
   /** The result is a `Resumption` too. */
   | { readonly type: 'resume-snapshots'; readonly pid: number; readonly request: Resumption }
   | { readonly type: 'admin'; readonly call: AdminCall }
-  /**
-   * 'carry' waits until the home has this host's version of the key, and 'refresh' until this host has the
-   * home's version.
-   */
+  /** 'carry' waits until the home has this host's version of the key, and 'refresh' waits for the reverse. */
   | { readonly type: 'carry' | 'refresh'; readonly key: HomedKey }
 
 /** A step of a conversion or a drop (operator/bucket-changes.ts). The response is `bucket-confirmed`. */

@@ -57,9 +57,7 @@ export class UnstoredBuckets {
     this.ports = ports
   }
 
-  /**
-   * Applies the properties of a new `Bucket` object. Throws if this thread can tell that they are invalid.
-   */
+  /** Applies a new `Bucket` object's properties. Throws if this thread can tell that they are invalid. */
   use(name: string, properties: Given): void {
     const { buckets } = this.ports
     this.dropRejected(name)
@@ -101,10 +99,7 @@ export class UnstoredBuckets {
     return true
   }
 
-  /**
-   * Hands the changes to the attachment that replaces this one. `Requests` moves or fails the waiting
-   * requests.
-   */
+  /** Hands the changes to this attachment's replacement. `Requests` moves or fails the waiting requests. */
   moveTo(next: UnstoredBuckets): void {
     for (const [name, { changes }] of this.unstored) {
       for (const change of changes) {
@@ -174,9 +169,7 @@ export class UnstoredBuckets {
     this.ports.reply(refusedPut(envelope, code, reason))
   }
 
-  /**
-   * Invalid properties will never be stored, so the next call that opens or changes the bucket discards them.
-   */
+  /** Invalid properties are never stored, so the next call that opens or changes the bucket discards them. */
   private dropRejected(name: string): void {
     const bucket = this.unstored.get(name)
     const failure = bucket?.failure

@@ -19,9 +19,7 @@ export class BucketKeys {
   generation = 0
   private readonly core: ClusterCore
   private readonly bucket: string
-  /**
-   * The generation table of the current nodes, and the value of its `changes` for which the prefix is valid.
-   */
+  /** The current nodes' generation table, and the value of its `changes` for which the prefix is valid. */
   private generations: Generations
   private changes = 0
   private currentPrefix: string

@@ -75,9 +75,7 @@ export function valueChange(value: unknown, options: PutOptions, ttl: Millis, at
   }
 }
 
-/**
- * Returns the options for one entry of `putMany`. If the entry has its own expiry, it replaces the batch's.
- */
+/** Returns the options for one entry of `putMany`. The entry's own expiry, if any, replaces the batch's. */
 export function entryOptions(own: PutOptions | undefined, options: PutOptions): PutOptions {
   if (own === undefined) return options
   checkOptions(own, expiryShape, 'an entry of putMany')

@@ -16,10 +16,7 @@ import { countPartitions, partitionsFrom } from './partition-counts.js'
 import type { Scanned } from './scan.js'
 import { pagesOf, type Walk, walkOf } from './walk.js'
 
-/**
- * How often a partition is queried before it is scanned. Replicas may disagree briefly while writes are in
- * flight.
- */
+/** How many times to query a partition before scanning it. Replicas may disagree briefly during writes. */
 const triesMax = 4
 
 export interface KeyCount {

@@ -54,10 +54,7 @@ export function mergingPut(key: Pick<Put, 'key' | 'hash'>, value: Uint8Array, ne
   return new ClientPut(key, merging, encoded, seen, { ...needs, exact: false })
 }
 
-/**
- * Asks the replicas to merge an encoded object into their own. The object keeps its versions, and no event is
- * emitted.
- */
+/** Asks the replicas to merge an encoded object into theirs, keeping its versions and emitting no event. */
 export function mergeObject(
   core: ClusterCore,
   key: Pick<Put, 'key' | 'hash'>,

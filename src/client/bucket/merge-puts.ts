@@ -16,10 +16,7 @@ export interface Merger {
   /** Appends the next put. Returns false if it cannot join. */
   add(put: Put): boolean
   merged(): Put
-  /**
-   * Returns one outcome per put, or undefined if the request had no effect and each put must be sent
-   * separately.
-   */
+  /** Returns one outcome per put, or undefined if the request had no effect and each must be sent alone. */
   split(outcome: Outcome): readonly Outcome[] | undefined
 }
 

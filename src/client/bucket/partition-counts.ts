@@ -9,9 +9,7 @@ import type { BucketProperties, RequestOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import { timeoutOf } from '../option-checks.js'
 
-/**
- * The nodes respond immediately. If one does not, it is hung, and the partitions are scanned on the others.
- */
+/** Nodes respond immediately. If one does not, it is hung, and the partitions are scanned on the others. */
 const countMsMax: Millis = 1_000
 
 interface PartitionCounts {

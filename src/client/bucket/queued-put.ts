@@ -14,10 +14,7 @@ import type { Answer, WriteReader } from '../requests/requests.js'
 import type { KeyQueue } from '../requests/write-queue.js'
 import { type Merger, mergerFor } from './merge-puts.js'
 
-/**
- * Sends a put, or queues it behind earlier writes of its key. `isOrdered` is false for a caller that orders
- * its own writes.
- */
+/** Sends a put or queues it behind its key's prior writes. `isOrdered` is false if the caller orders them. */
 export function sendPut<R>(
   core: ClusterCore,
   put: Put,
@@ -53,9 +50,7 @@ const ignore = () => {}
 export class QueuedPut<R> extends QueuedWrite<R> {
   private readonly put: Put
   private readonly reader: WriteReader<R>
-  /**
-   * False after a merged request that included this put was refused for a reason that may not apply to it.
-   */
+  /** False after a merged request with this put was refused for a reason that may not apply to it. */
   private mayMerge = true
 
   constructor(core: ClusterCore, put: Put, waits: RequestOptions, reader: WriteReader<R>) {

@@ -47,10 +47,7 @@ const scanShape = { ...pageShape, values: checkFlag }
 const limitDefault = 128
 /** The maximum number of partitions that are read concurrently. */
 export const parallelMax = 16
-/**
- * The maximum number of concurrent partitions for a keys-only page, where each response has at most a quarter
- * of the bytes.
- */
+/** The limit on concurrent partitions for a keys-only page, where each reply has at most 1/4 of the bytes. */
 const keyPartitionsMax = 64
 /** A cursor consists of three numbers and a key in base64. */
 const cursorLengthMax = Math.ceil((limits.keyBytesMax * 4) / 3) + 40

@@ -9,9 +9,7 @@ import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
 import { type Lease, type LeaseKey, Leases } from '../../runtime/threads/leases.js'
 import type { CacheTables } from '../cache/tables.js'
 
-/**
- * A thread that does not renew its place for this long loses it, so a hung thread cannot block the others.
- */
+/** A thread that does not renew its place for this long loses it, so a hung thread cannot block others. */
 const placeMsMax: Millis = 1_000
 const renewEveryMs: Millis = 250
 /** For this long after a conflict with another writer, a thread joins the line before its first attempt. */
@@ -51,9 +49,7 @@ export class UpdateLine {
     return this.isJoined && now() > this.renewedAt + renewEveryMs
   }
 
-  /**
-   * Joins the line or renews the place in it. Resolves when it is this thread's turn or `isWanted` is false.
-   */
+  /** Joins the line or renews the place in it. Resolves on this thread's turn or when `isWanted` is false. */
   async waitForTurn(isWanted: () => boolean): Promise<void> {
     const { leases } = this.tables
     while (isWanted()) {

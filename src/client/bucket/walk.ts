@@ -31,10 +31,7 @@ const listingMsDefault: Millis = 60_000
 
 type Rows = ScanAnswered['rows']
 
-/**
- * The number of keys after which the walk yields to the event loop, so that the thread's other requests make
- * progress.
- */
+/** The walk yields to the event loop after this many keys, so the thread's other requests make progress. */
 const keysPerYieldMax = 1024
 
 export interface Walk extends Listing {

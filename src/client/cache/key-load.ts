@@ -22,9 +22,7 @@ import { type LoadContext, type LoadRequest, type Outcome, outcomeOf, storeOutco
 import type { LoadInFlight } from './tables.js'
 import { tierWrite } from './tier-link.js'
 
-/**
- * The statistic under which the call that started a load is counted. It is reported as soon as it is known.
- */
+/** The statistic that counts the call that started a load. It is reported as soon as it is known. */
 export type CallKind = 'hits' | 'misses' | 'joined'
 
 /** How long after the load's timeout another thread may take over the lease. */
@@ -47,10 +45,7 @@ export class KeyLoad<T> implements LoadInFlight {
   /** The decoded value of `previous`, once the loader has accessed it. */
   private decodedPrevious: { readonly value: unknown } | undefined
   private hasFailedBefore = false
-  /**
-   * True if the value is being refreshed before it expires. The tier then has the same value, which must not
-   * be reused.
-   */
+  /** True if the value is being refreshed before expiry. The tier's identical value must not be reused. */
   private isEarly = false
 
   /** Without the callback, the load is a background refresh. */
@@ -79,9 +74,7 @@ export class KeyLoad<T> implements LoadInFlight {
     this.controller.abort(reason)
   }
 
-  /**
-   * Waits for the outcome. After `patienceMs`, it returns undefined and the load continues in the background.
-   */
+  /** Waits for the outcome. After `patienceMs`, returns undefined while the load runs in the background. */
   wait(signal: AbortSignal | undefined): Promise<Outcome<T>>
   wait(signal: AbortSignal | undefined, patienceMs: Millis): Promise<Outcome<T> | undefined>
   wait(

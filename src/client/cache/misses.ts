@@ -42,10 +42,7 @@ export class Misses<T> {
     return entries.valueOf(entry) as T
   }
 
-  /**
-   * Loads a key in the background, unless this thread is already loading it. `createdAt` identifies the entry
-   * to replace.
-   */
+  /** Loads a key in the background unless this thread already is. `createdAt` names the entry to replace. */
   refresh(call: Omit<Call<T>, 'onClassified'>, createdAt: Millis): void {
     const request = this.requestOf(call, createdAt)
     if (this.context.loads.get(request.text)?.isCurrent !== true) this.startLoad(request, undefined)
@@ -73,10 +70,7 @@ export class Misses<T> {
     return load
   }
 
-  /**
-   * Starts or joins a load and returns its value. `hasFallback` is true if the key has an entry within
-   * `grace`.
-   */
+  /** Starts or joins a load and returns its value. `hasFallback` means the key has an entry in `grace`. */
   private async waitForLoad(call: Call<T>, startNumber: number, hasFallback: boolean): Promise<T> {
     const { invalidations } = this.core.caches
     const { counts, entries, settings, scopeSlots } = this.context

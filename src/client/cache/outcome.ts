@@ -123,10 +123,7 @@ async function storeInTier<T>(
   if (isVoid()) await tier.removeVoid(text)
 }
 
-/**
- * Encodes a value that is not cached, for the calls in other threads. They receive an error if it cannot be
- * encoded.
- */
+/** Encodes an uncached value for the calls in other threads. They receive an error if encoding fails. */
 function sharedValue<T>(context: LoadContext<T>, value: T, { number }: Entry): Entry {
   const { settings, valueBytesMax } = context
   const times = { createdAt: cacheWall(), loadMs: 0, ttl: outcomeMs, stale: 0, grace: 0 }

@@ -153,10 +153,7 @@ export class TierLink<T> {
     await this.tier.delete?.(key)
   }
 
-  /**
-   * Removes a value that was invalidated while it was being written to the tier. Reports a failure instead of
-   * throwing.
-   */
+  /** Removes a value invalidated while being written to the tier. Reports a failure instead of throwing. */
   async removeVoid(key: string): Promise<void> {
     try {
       await this.remove(key)

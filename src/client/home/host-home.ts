@@ -88,10 +88,7 @@ export class HostHome implements HomeLink {
     this.served = { cluster, publish, copies: new ClusterCopies(host, isHomed) }
   }
 
-  /**
-   * Creates a bucket that another host has added to the home. It has no keys here, so there is nothing to
-   * upload.
-   */
+  /** Creates a bucket that another host has added to the home. It has no local keys to upload. */
   private adopt<R>(make: () => R): R {
     this.isAdopting = true
     try {

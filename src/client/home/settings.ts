@@ -47,10 +47,7 @@ export type CheckedHomeSettings = {
   readonly [Name in keyof HomeSettings]-?: NonNullable<HomeSettings[Name]>
 }
 
-/**
- * Returns the validated settings. `given` is either the settings, or the path of a module that exports them
- * as `home`.
- */
+/** Returns validated settings. `given` is the settings, or the path of a module exporting them as `home`. */
 export async function readHomeSettings(given: HomeSettings | string): Promise<CheckedHomeSettings> {
   return checkHomeSettings(typeof given === 'string' ? await load(given) : given)
 }

@@ -177,10 +177,7 @@ function quorumOf(cluster: BackedUp, name: string): BucketProperties {
   return { ...properties, r: Math.max(r, n - w + 1) }
 }
 
-/**
- * Returns whether a bucket is persistent. Memory-only buckets are skipped, because a restart would empty them
- * anyway.
- */
+/** Whether a bucket is persistent. Memory-only buckets are skipped, as a restart would empty them anyway. */
 function isPersistent(cluster: BackedUp, name: string): boolean {
   return quorumOf(cluster, name).durability !== 'memory'
 }

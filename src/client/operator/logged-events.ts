@@ -34,9 +34,7 @@ export function loggedEvents(log: ClusterSettings['log']): LoggedEvents {
 /** The delay before a decision is logged, so that its repetitions have been counted. */
 const logDelayMs = 1_000
 
-/**
- * Starts logging decisions, if that is enabled. Returns a function that stops it and logs the remaining ones.
- */
+/** Starts logging decisions, if enabled. Returns a function that stops it and logs the remaining ones. */
 export function logDecisions(decisions: Decisions, log: ClusterSettings['log']): () => void {
   if (!areDecisionsLogged()) return () => {}
   let last = 0

@@ -29,10 +29,7 @@ import type { JoinOptions, PlanOptions } from '../api-operator.js'
 import type { Plan } from '../api-reports.js'
 import { checkInteger, checkOptions, invalidOption, onUse } from '../option-checks.js'
 
-/**
- * The delay between adopting a ring without a node and stopping that node. By then, all threads use the new
- * ring.
- */
+/** The delay from adopting a ring without a node to stopping the node. By then, all threads use that ring. */
 const leaveMs: Millis = 10_000
 /** The pause before a failed write of the ring is retried. */
 const retryMs: Millis = 1_000
@@ -310,9 +307,7 @@ export class Membership {
     return changes
   }
 
-  /**
-   * Resolves when the claimant has started on these changes, or when they turn out not to affect the ring.
-   */
+  /** Resolves when the claimant has started on these changes, or they turn out not to affect the ring. */
   private whenBegun(changes: readonly Change[]): Promise<void> {
     const text = JSON.stringify(changes)
     const isSettled = () => this.settled.entries.some((entry) => JSON.stringify(entry.changes) === text)

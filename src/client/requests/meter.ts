@@ -66,9 +66,7 @@ export class Meter {
     this.values[bucket + writesField]!++
   }
 
-  /**
-   * Returns the start time of a shared-memory read, to pass to `endGets`, or 0 if the read is not sampled.
-   */
+  /** Returns the start time of a shared-memory read, for `endGets`, or 0 if the read is not sampled. */
   beginGets(): Millis {
     return this.untimed < this.untimedMax ? 0 : now()
   }

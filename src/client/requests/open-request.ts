@@ -44,10 +44,7 @@ export class OpenRequest {
   /** The queue that this write occupies until it ends. */
   queue: KeyQueue | undefined
   unsubscribe: (() => void) | undefined
-  /**
-   * True if the caller has aborted this write. It stays in flight only so that the next write cannot overtake
-   * it.
-   */
+  /** True if the caller aborted this write. It stays in flight only so the next write cannot overtake it. */
   isAbandoned = false
   /** True while the request waits for a transaction to unlock its key. It has had no effect so far. */
   isBlocked = false

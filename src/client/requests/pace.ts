@@ -5,10 +5,7 @@ import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { now, setImmediate } from '../../runtime/threads/clock.js'
 
-/**
- * The number of consecutive results before yielding to the event loop, which is less than a millisecond of
- * reads.
- */
+/** The number of consecutive results before yielding to the event loop: under a millisecond of reads. */
 const consecutiveMax = 512
 
 export class Pace {

@@ -19,9 +19,7 @@ import { KeyQueue, type Waiter } from './write-queue.js'
 const ignore = () => {}
 
 export abstract class QueuedWrite<R> implements Waiter {
-  /**
-   * The request table that admitted the call. It forwards the call if another process takes over the nodes.
-   */
+  /** The request table that admitted the call, and forwards it if another process takes over the nodes. */
   readonly requests: Requests
   readonly flow: Flow
   readonly key: Key
@@ -121,9 +119,7 @@ export abstract class QueuedWrite<R> implements Waiter {
     if (!this.isReady) this.end()
   }
 
-  /**
-   * Puts a write that has left its queue back at the head, because it was called before the waiting writes.
-   */
+  /** Puts a dequeued write back at the head of its queue, because it was called before the waiting writes. */
   protected requeue(): void {
     const { key, hash } = this
     const { writes } = this.requests

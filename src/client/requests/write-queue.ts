@@ -80,10 +80,7 @@ export class KeyQueue {
     this.head = 0
   }
 
-  /**
-   * Lets the next write start. That happens in a microtask, because the dispatcher is running when a response
-   * arrives.
-   */
+  /** Lets the next write start, in a microtask because the dispatcher is running when a response arrives. */
   release(): void {
     if (this.peek() === undefined) this.advance()
     else this.advanceSoon()

@@ -10,10 +10,7 @@ import { moveClock, threadWall } from '../../runtime/threads/clock.js'
  * test advances it. Request timeouts always use real time.
  */
 export const clock = {
-  /**
-   * Returns the current time in milliseconds since 1970. Use it instead of `Date.now()` to compute an
-   * `expiresAt`.
-   */
+  /** Returns the current Unix time in milliseconds. Use it, not `Date.now()`, to compute an `expiresAt`. */
   now(): Millis {
     return threadWall()
   },

@@ -102,9 +102,7 @@ export interface DataMap<T = unknown> {
   delete(fields: DataName | readonly DataName[], options?: ChangeOptions): Promise<number>
   /** Adds an integer (1 by default) to a numeric field, and returns the new value. */
   add(field: DataName, amount?: number, options?: AddOptions): Promise<number>
-  /**
-   * Adds members to a set-valued field, and returns how many are new. `get` returns such a field as an array.
-   */
+  /** Adds members to a set-valued field and returns how many are new. `get` returns the field as an array. */
   addTo(field: DataName, members: DataName | readonly DataName[], options?: ChangeOptions): Promise<number>
   /** Removes members from a set-valued field, and returns how many of them existed. */
   deleteFrom(
@@ -134,10 +132,7 @@ export interface DataSet {
   size(options?: DataReadOptions): Promise<number>
 }
 
-/**
- * A bucket's access to CRDTs. `bucket.get` returns a counter as a number, a map as an object, and a set as an
- * array.
- */
+/** A bucket's CRDT API. `bucket.get` returns counters as numbers, maps as objects, and sets as arrays. */
 export interface DataTypes {
   /** Returns the counter stored under this key. */
   counter(key: DataName): Counter

@@ -19,15 +19,10 @@ export interface EncodedValue {
   readonly bytes: Uint8Array
 }
 
-/**
- * Up to this size, a slice of a slab costs less than half as much as a separate Buffer: 50 ns versus 130 ns
- * for 100 bytes.
- */
+/** Up to this size, a slab slice is under half the cost of a new Buffer: 50 versus 130 ns for 100 bytes. */
 const smallBytesMax = 512
 
-/**
- * Encodes a value. The result is always a copy, because the caller may change the value before it is sent.
- */
+/** Encodes a value. It always returns a copy, because the caller may change the value before it is sent. */
 export function encodeValue(value: unknown, codec: 'auto' | 'bytes', bytesMax: number): EncodedValue {
   if (isBytes(value)) {
     checkLength(value.length, bytesMax)
@@ -89,9 +84,7 @@ function alignedDown(value: Uint8Array): Uint8Array {
   return viewIn(buffer, byteOffset - shift, byteOffset - shift + length)
 }
 
-/**
- * Decodes a value that is not raw, from `start` to `end`. The result shares no memory with the stored bytes.
- */
+/** Decodes a non-raw value from `start` to `end`. The result shares no memory with the stored bytes. */
 export function decodeBytes(bytes: Uint8Array, start: number, end: number, mode: number): unknown {
   const encoding = codecOf(mode)
   if (encoding === encodings.text) return textOf(bytes, start, end)

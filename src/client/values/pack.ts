@@ -248,10 +248,7 @@ class Packer {
     )
   }
 
-  /**
-   * Writes bytes and dates. Other built-in objects, such as a Map, are refused because they would lose their
-   * content.
-   */
+  /** Writes bytes and dates. Refuses other built-in objects, such as Maps, which would lose their content. */
   private special(value: object): void {
     if (isBytes(value)) return this.binary(value)
     if (!types.isDate(value))

@@ -34,10 +34,7 @@ export interface ClientEventsPorts {
   readonly generations: Generations
   /** Returns the default r of a bucket. */
   readonly rOf: (bucket: string) => number
-  /**
-   * Returns the nodes whose threads are running. It can be omitted if node changes are announced without
-   * delay.
-   */
+  /** Returns the nodes whose threads are running. Optional if node changes are announced without delay. */
   readonly aliveNodes?: () => readonly NodeId[]
   /** Defaults to this thread's clock and timers. */
   readonly timing?: Timing
@@ -50,10 +47,7 @@ export class ClientEvents {
   private readonly follower: Follower
   private readonly timing: Timing
   private endSweeping: (() => void) | undefined
-  /**
-   * The subscription changes that have not been sent to the nodes yet. Changes made in the same tick are sent
-   * together.
-   */
+  /** The subscription changes not yet sent to the nodes. Changes made in the same tick are sent together. */
   private changed: Map<string, readonly [SubscriptionKind, string]> | undefined
   private onClose = new Set<() => void>()
   private isClosed = false
@@ -92,10 +86,7 @@ export class ClientEvents {
     return () => onClose.delete(end)
   }
 
-  /**
-   * Takes over the watches and subscriptions of `last`, whose nodes have stopped. Each watch receives another
-   * `begun` event.
-   */
+  /** Adopts the watches and subscriptions of `last`, whose nodes stopped. Each watch gets another `begun`. */
   takeOver(last: ClientEvents): void {
     const watches = last.watches.all()
     for (const watch of watches) watch.isActive = false
@@ -108,10 +99,7 @@ export class ClientEvents {
 
   // -- buckets ------------------------------------------------------------------------------------------
 
-  /**
-   * Adds watches. Resolves once all nodes are reporting changes, and the watches have received their `begun`
-   * event.
-   */
+  /** Adds watches. Resolves once all nodes are reporting changes and the watches have received `begun`. */
   async watch(watches: readonly BucketWatch[]): Promise<void> {
     for (const watch of watches) this.watches.add(watch)
     this.endSweeping ??= this.timing.every(sweepEveryMs, () => this.watches.sweep())
@@ -140,10 +128,7 @@ export class ClientEvents {
 
   // -- channels -----------------------------------------------------------------------------------------
 
-  /**
-   * Subscribes a listener, and resolves once it will receive all messages published from then on. Names are
-   * binary strings.
-   */
+  /** Subscribes a listener. Resolves once it will receive all future messages. Names are binary strings. */
   subscribe(kind: SubscriptionKind, name: string, listener: ChannelListener): Promise<void> {
     if (!this.channels.add(kind, name, listener)) return Promise.resolve()
     this.noteChanged(kind, name)
@@ -183,10 +168,7 @@ export class ClientEvents {
     this.channels.deliver(channel, message)
   }
 
-  /**
-   * Publishes a message, and returns the number of subscribers in all threads that it was sent to. Delivery
-   * is at most once.
-   */
+  /** Publishes a message, delivered at most once. Returns how many subscribers in all threads it went to. */
   async publish(channel: string, message: Uint8Array, options: RequestOptions = {}): Promise<number> {
     const host = this.hostOf(channel)
     const { requests } = this.ports
@@ -199,9 +181,7 @@ export class ClientEvents {
     return ((await sent) as Published).receivers
   }
 
-  /**
-   * Counts the subscribers of these channels, or of all channels that have any, and the number of patterns.
-   */
+  /** Counts the patterns, and the subscribers of these channels or of all channels that have any. */
   async countSubscribers(channels: readonly string[] | undefined): Promise<SubscribersCounted> {
     const { requests } = this.ports
     const message = { type: 'count-subscribers', channels } as const

@@ -22,10 +22,7 @@ export class EventQueue<E> implements AsyncIterableIterator<E> {
   private release: () => void = () => {}
   private readonly overflow: (queue: EventQueue<E>) => void
 
-  /**
-   * `overflow` is called when an event does not fit. It may empty the queue and push a different event, or
-   * end the queue.
-   */
+  /** `overflow` runs if an event does not fit. It may end the queue, or empty it and push another event. */
   constructor(overflow: (queue: EventQueue<E>) => void) {
     this.overflow = overflow
   }

@@ -30,10 +30,7 @@ interface Subscriptions {
 
 const running: readonly NodeState[] = ['up', 'slow', 'suspected', 'full']
 
-/**
- * True for a node that has crashed, and may restart. A node that shuts down gracefully has already reported
- * everything.
- */
+/** True if a node crashed and may restart. A node that stops gracefully has already reported everything. */
 function hasCrashed({ state, generation }: NodeView): boolean {
   return state === 'down' || state === 'failed' || (state === 'starting' && generation > 1)
 }
@@ -109,9 +106,7 @@ export class Follower {
     return { type: 'follow', number: this.number, isWhole, watched: this.things.watched(), subscribers }
   }
 
-  /**
-   * Called when the client's watches or subscriptions have changed. `subscribers` are the counts that differ.
-   */
+  /** Called after the client's watches or subscriptions change. `subscribers` are the counts that differ. */
   changed(subscribers: readonly SubscriberCount[]): void {
     this.number++
     const isNeeded = this.things.watched().length + this.things.subscribers().length > 0
@@ -217,9 +212,7 @@ interface KeyRecord {
   versions: Version[]
 }
 
-/**
- * True for a change that a later one has superseded, and for the write of a value that has already expired.
- */
+/** True for a change superseded by a later one, and for the write of a value that has already expired. */
 function isSuperseded({ lastStamp, hasExpired }: KeyRecord, { stamp, kind }: Change): boolean {
   return stamp < lastStamp || (stamp === lastStamp && hasExpired && kind !== 'expire')
 }

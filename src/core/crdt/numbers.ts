@@ -12,9 +12,7 @@ export const integerMax = 2n ** 63n - 1n
 const integerForm = /^(?:0|-?[1-9][0-9]{0,18})$/
 const digitsMax = 20
 
-/**
- * Parses a stored integer. Returns undefined if the bytes are not an integer or it does not fit in 64 bits.
- */
+/** Parses a stored integer. Returns undefined unless the bytes are an integer that fits in 64 bits. */
 export function integerOf(codec: number, bytes: Uint8Array): bigint | undefined {
   if (codec === codecs.messagePack) return packedInteger(bytes)
   if (bytes.length === 0 || bytes.length > digitsMax) return undefined

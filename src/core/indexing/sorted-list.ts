@@ -181,10 +181,7 @@ export class SortedList {
     return { entries: found, isCut: false }
   }
 
-  /**
-   * Returns the gap to load. It extends past the read's far bound, so that a moving bound does not cause a
-   * load each time.
-   */
+  /** Returns the gap to load, extended past the read's far bound to avoid a load whenever the bound moves. */
   private gapIn(at: number, from: string, to: string): Gap {
     const first = (this.pieces[at] as Piece).from
     const last = this.endOf(at)

@@ -33,10 +33,7 @@ const types = { unordered: 0, no: 1, yes: 2, number: 3, date: 4, text: 5 } as co
 /** The smallest term of a value that can be compared with a bound. */
 export const firstOrdered = String.fromCharCode(types.no)
 const doubleBytes = 8
-/**
- * From this magnitude on, doubles skip integers, so the term ends with the integer's distance from its
- * double.
- */
+/** Doubles skip integers from this magnitude on, so a term ends with the integer's offset from its double. */
 const inexactMin = 2 ** 53
 const distanceBytes = 2
 /** Follows a NUL within a string. Two NULs end a string, so that it sorts before its extensions. */
@@ -44,10 +41,7 @@ const escaped = 0xff
 /** One byte more than a bound may have, so that a truncated string never equals a bound. */
 const textBytesKept = limits.indexedTextBytesMax + 1
 
-/**
- * The scratch buffer in which entries are built. A concatenated string would retain its parts, which triples
- * its size in V8.
- */
+/** The scratch buffer for building entries. A concatenated V8 string retains its parts, tripling its size. */
 const scratch = Buffer.allocUnsafeSlow(
   limits.keyBytesMax + limits.indexFieldsMax * (2 * textBytesKept + 3 + doubleBytes),
 )
@@ -60,9 +54,7 @@ export function fieldOf(name: string): Field {
   return nested.length === 1 ? [nested] : [nested, [Buffer.from(name)]]
 }
 
-/**
- * Returns a key's entry for key order. It is a flat copy, because a substring would retain the whole string.
- */
+/** Returns a key's entry for key order as a flat copy, because a substring would retain the whole string. */
 export function keyEntry(key: string, start = 0): string {
   used = 0
   return withKey(key, start)

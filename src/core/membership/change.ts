@@ -59,10 +59,7 @@ export const weightMax = 1_000
 /** Printable ASCII without spaces, which has the same bytes on every host. */
 const name = /^[\x21-\x7e]*$/
 
-/**
- * Describes the first problem with a plan, which may be a value of any type. Returns undefined if the plan is
- * valid.
- */
+/** Describes the first problem with a plan, which may be of any type. Returns undefined for a valid plan. */
 export function problemIn(changes: unknown): string | undefined {
   if (!Array.isArray(changes) || changes.length < 1 || changes.length > limits.nodesMax) {
     return `a plan has 1 to ${limits.nodesMax} changes`

@@ -133,10 +133,7 @@ function fieldsOf(change: Change): readonly (string | number)[] {
   }
 }
 
-/**
- * Returns the union, which is commutative, associative and idempotent. Returns `a` itself if `b` adds
- * nothing.
- */
+/** Returns the union (commutative, associative and idempotent), or `a` itself if `b` adds nothing. */
 export function mergeHistories(a: History, b: History): History {
   if (a === b) return a
   const entries: Entry[] = []

@@ -56,10 +56,7 @@ export class VersionTree {
     this.words = new Uint32Array(2 * (1 + (this.depth === 1 ? 0 : fanOut) + leaves))
   }
 
-  /**
-   * Adds a signature, or removes it if it is present. To replace one signature with another, pass their XOR
-   * as (high, low).
-   */
+  /** Adds a signature, or removes it if present. To swap one for another, pass their XOR as (high, low). */
   toggle(leaf: number, high: number, low: number): void {
     const { words, starts } = this
     let at = leaf

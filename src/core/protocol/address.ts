@@ -33,10 +33,7 @@ export type Kind =
 
 export interface Address<K extends Kind = Kind> {
   readonly kind: K
-  /**
-   * The thread ID: 0 for the owning thread, 1 to `nodesMax` for nodes, and greater numbers for attached
-   * clients.
-   */
+  /** The thread ID: 0 for the owning thread, 1 to `nodesMax` for nodes, and higher for attached clients. */
   readonly node: NodeId
   /** The vnode's partition, or 0 for any other kind. */
   readonly partition: Partition

@@ -10,9 +10,7 @@ import type { Timestamp } from '../versions/object.js'
 
 export type ChangeKind = 'put' | 'delete' | 'expire'
 
-/**
- * A change reported by one replica: it has stored this version of the key, or the version has expired there.
- */
+/** A change reported by one replica: this version of the key has been stored or has expired there. */
 export interface ReportedChange {
   readonly kind: ChangeKind
   readonly key: Key

@@ -23,10 +23,7 @@ export interface Gossip {
   readonly epoch: number
 }
 
-/**
- * The response to a `gossip` whose digest differs. A recipient that knows more entries sends its own history
- * back.
- */
+/** The response to a `gossip` whose digest differs. A recipient with more entries sends its history back. */
 export interface GossipHistory {
   readonly type: 'gossip-history'
   readonly history: History

@@ -23,9 +23,7 @@ export interface StartTransfer {
   readonly type: 'start-transfer'
   /** Index in the preference list, 0 for the first node. */
   readonly place: number
-  /**
-   * The source node, or 0 if it will not come back. The receiver then copies from all other replicas instead.
-   */
+  /** The source node, or 0 if it will not come back. The receiver then copies from all other replicas. */
   readonly giver: NodeId
 }
 
@@ -76,10 +74,7 @@ export interface TakeOver {
   readonly type: 'take-over'
 }
 
-/**
- * The receiver has every write that the source has acknowledged. From this point on, the source relays
- * requests to it.
- */
+/** The receiver has every write acknowledged by the source. From now on, the source relays requests to it. */
 export interface TakenOver {
   readonly type: 'taken-over'
   /** Whether the source had every write that it had ever logged (`Fetched.intact`). */
@@ -91,10 +86,7 @@ export interface TakeOverRefused {
   readonly type: 'take-over-refused'
 }
 
-/**
- * Claimant to a former source: delete the partition, unless this node turns out to be a replica of it. There
- * is no response.
- */
+/** Claimant to a former source, with no response: delete the partition unless this node replicates it. */
 export interface DropPartition {
   readonly type: 'drop-partition'
   /** The number of replicas, counted from the start of the preference list. */
@@ -109,10 +101,7 @@ export interface ReturnLeftovers {
   readonly type: 'return-leftovers'
 }
 
-/**
- * Client to claimant: change the ring to these owners, one per partition. It is ignored while another change
- * is in progress.
- */
+/** Client to claimant: change the ring to these owners, one per partition. Ignored during another change. */
 export interface ChangeOwners {
   readonly type: 'change-owners'
   readonly owners: readonly NodeId[]

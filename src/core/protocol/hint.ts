@@ -46,9 +46,7 @@ export interface FetchHint {
 export interface HintFetched {
   readonly type: 'hint-fetched'
   readonly owner: NodeId
-  /**
-   * Undefined if there is no hint. The key may still exist, because the owner may have an earlier version.
-   */
+  /** Undefined if there is no hint. The key may still exist, as the owner may have an earlier version. */
   readonly object: Uint8Array | undefined
 }
 

@@ -64,9 +64,7 @@ export function textsIn(list: Uint8Array): string[] {
   return texts
 }
 
-/**
- * Returns the end of a group of whole keys that fit in `sharedBytesMax`, or of a single key that is longer.
- */
+/** Returns the end of a group of whole keys that fit in `sharedBytesMax`, or of a single longer key. */
 function endOfGroup(list: Uint8Array, start: number): number {
   let end = findKey(list, start).end
   while (end < list.length) {

@@ -23,10 +23,7 @@ export type NodeState = 'starting' | 'up' | 'slow' | 'suspected' | 'full' | 'dow
 export interface NodeView {
   readonly node: NodeId
   readonly state: NodeState
-  /**
-   * The node's start count, beginning at 1. When it changes, all requests that were pending on the node are
-   * lost.
-   */
+  /** The node's start count, beginning at 1. When it changes, all requests pending on the node are lost. */
   readonly generation: number
 }
 
@@ -41,10 +38,7 @@ export interface NodesChanged {
   readonly nodes: readonly NodeView[]
 }
 
-/**
- * Claimant to every dispatcher, or gossip to a dispatcher with an older ring. The dispatcher notifies its
- * actors.
- */
+/** Claimant to every dispatcher, or gossip to one with an older ring. The dispatcher notifies its actors. */
 export interface RingChanged {
   readonly type: 'ring-changed'
   readonly ring: Ring
@@ -68,10 +62,7 @@ export interface NodeRemoved {
   readonly node: NodeId
 }
 
-/**
- * Supervisor to machine: start a new incarnation of this node. It is followed by `node-ready` or
- * `node-exited`.
- */
+/** Supervisor to machine: start a new incarnation of this node. `node-ready` or `node-exited` follows. */
 export interface Spawn {
   readonly type: 'spawn'
   readonly node: NodeId

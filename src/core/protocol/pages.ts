@@ -125,16 +125,11 @@ export interface PageFailed {
   readonly code: ErrorCode
 }
 
-/**
- * Dispatcher to the actor that requested rows with `turn.walk`. The envelope's `from` is that actor itself.
- */
+/** Dispatcher to the actor that requested rows with `turn.walk`. The envelope's `from` is that same actor. */
 export interface RowsRead {
   readonly type: 'rows-read'
   readonly rows: readonly WalkedRow[]
-  /**
-   * The live keys, their number and the replica's sum, as in `page-fetched`. They are present only in pages
-   * for clients.
-   */
+  /** The live keys, their count and the replica's sum, as in `page-fetched`. Only in pages for clients. */
   readonly keys?: Uint8Array
   readonly count?: number
   readonly sum?: ReplicaSum

@@ -12,16 +12,11 @@ export interface CopiesChanged {
   readonly type: 'copies-changed'
   /** The n of every bucket that is not in `nByBucket`. */
   readonly defaultN: number
-  /**
-   * The n of each bucket, by its stored name. Caches are not listed, because they always have one replica.
-   */
+  /** The n of each bucket, by its stored name. Caches are omitted, because they always have one replica. */
   readonly nByBucket: readonly (readonly [string, number])[]
 }
 
-/**
- * Anti-entropy to a local vnode: raise the replica count of this key's object to at least `copies`. There is
- * no response.
- */
+/** Anti-entropy to a local vnode, with no response: raise this key's replica count to at least `copies`. */
 export interface RaiseCopies {
   readonly type: 'raise-copies'
   readonly key: Key

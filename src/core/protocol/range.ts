@@ -67,19 +67,14 @@ export interface EntriesFetched {
    * list cannot count because some of its keys expire.
    */
   readonly tally: readonly number[]
-  /**
-   * The epoch of the node's ring, and the partitions that it replicates in that ring but may be missing
-   * writes for.
-   */
+  /** The node's ring epoch, and the partitions it replicates in that ring but may be missing writes for. */
   readonly epoch: number
   readonly lacking: readonly Partition[]
   /** Set if the list may have keys that a get does not find, although the node is up to date. */
   readonly hasShadowed?: true
 }
 
-/**
- * `index-too-large` means that the list does not fit into memory. After any other code, the gateway retries.
- */
+/** `index-too-large` means that the list does not fit in memory. On any other code, the gateway retries. */
 export interface EntriesFailed {
   readonly type: 'entries-failed'
   readonly code: ErrorCode

@@ -19,10 +19,7 @@ export interface Get {
   readonly r: number
   /** How many primaries must respond. With 0, hints count as well. `0 <= pr <= r <= n`. */
   readonly pr: number
-  /**
-   * For an exact bucket, its w. The get then goes to the partition's decider (actors/deciders.ts), and r is
-   * ignored.
-   */
+  /** An exact bucket's w. The get then goes to the partition's decider (actors/deciders.ts) and ignores r. */
   readonly w?: number
 }
 
@@ -40,9 +37,7 @@ export interface GetFailed {
   readonly details: ErrorDetails
 }
 
-/**
- * Gateway to a replica, or a vnode to its peer during a sync. The response is `fetched` or `fetch-failed`.
- */
+/** Gateway to replica, or vnode to peer during a sync. The response is `fetched` or `fetch-failed`. */
 export interface Fetch {
   readonly type: 'fetch'
   readonly key: Key
@@ -53,10 +48,7 @@ export interface Fetched {
   readonly type: 'fetched'
   /** The encoded object; undefined when the replica has none. */
   readonly object: Uint8Array | undefined
-  /**
-   * False while the replica is catching up. An object that it returns still counts, but a missing object
-   * proves nothing.
-   */
+  /** False while the replica catches up. A returned object still counts, but a missing one proves nothing. */
   readonly complete: boolean
   /**
    * False while the replica may be missing writes that it had logged. Every acknowledged write of an

@@ -12,19 +12,13 @@
 import type { ErrorCode } from '../../base/errors.js'
 import type { Key, NodeId, Partition } from '../../base/units.js'
 
-/**
- * Sent to a vnode by anti-entropy, by a gateway, or by the vnode itself while it catches up. The response is
- * `synced`.
- */
+/** Sent to a vnode by anti-entropy, a gateway, or itself while it catches up. The response is `synced`. */
 export interface Sync {
   readonly type: 'sync'
   readonly peer: NodeId
   /** Whether to repair the differences, or only report them. */
   readonly repairs: boolean
-  /**
-   * Whether to read every object, verify its checksum and compare its signature, regardless of what the trees
-   * say.
-   */
+  /** Whether to read every object, verify its checksum and compare its signature, whatever the trees say. */
   readonly deep: boolean
   /** Whether this comparison will be repeated anyway, so that it can skip very recent writes. */
   readonly isRoutine: boolean
@@ -115,10 +109,7 @@ export interface Listing {
   readonly damaged: readonly number[]
   /** The `after` of the next page, or undefined at the end of the partition. */
   readonly next: string | undefined
-  /**
-   * The hash of each requested leaf excluding the listed keys, two words each. Present only if specific keys
-   * were requested.
-   */
+  /** Each requested leaf's two-word hash without the listed keys. Only if specific keys were requested. */
   readonly remainders?: readonly number[]
 }
 
@@ -126,10 +117,7 @@ export interface ListingFetched extends Listing {
   readonly type: 'listing-fetched'
 }
 
-/**
- * Dispatcher to the vnode that requested a listing with `turn.list`. The envelope's `from` is that vnode
- * itself.
- */
+/** Dispatcher to the vnode that requested a listing with `turn.list`. The envelope's `from` is that vnode. */
 export interface ListingRead extends Listing {
   readonly type: 'listing-read'
   readonly failed: boolean
@@ -159,9 +147,7 @@ export interface PushObject {
   readonly low: number
 }
 
-/**
- * Client to gateway: compare all replicas of a partition. The response is `audit-answered` or `audit-failed`.
- */
+/** Client to gateway: compare a partition's replicas. The response is `audit-answered` or `audit-failed`. */
 export interface Audit {
   readonly type: 'audit'
   readonly partition: Partition

@@ -15,10 +15,7 @@ import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 
 export type SubscriptionKind = 'channel' | 'pattern'
 
-/**
- * The number of subscribers that a client has for a channel or pattern, or 0 if none is left. Names are
- * binary strings.
- */
+/** A client's subscriber count for a channel or pattern, or 0 if none is left. Names are binary strings. */
 export type SubscriberCount = readonly [kind: SubscriptionKind, name: string, count: number]
 
 /**
@@ -87,9 +84,7 @@ export interface Published {
   readonly receivers: number
 }
 
-/**
- * A node's dispatcher to each client with subscribers. The message is lost if the client's mailbox is full.
- */
+/** A node's dispatcher to each client with subscribers. It is lost if the client's mailbox is full. */
 export interface ChannelMessage {
   readonly type: 'channel-message'
   readonly channel: string

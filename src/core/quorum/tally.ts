@@ -36,9 +36,7 @@ export function noteStored(tally: WriteTally, index: number, durable: boolean, i
   if (durable) tally.durable |= 1 << index
 }
 
-/**
- * Records a failed slot. A copy that was stored earlier still counts as stored, but will not become durable.
- */
+/** Records a failed slot. A copy stored earlier still counts as stored, but will not become durable. */
 export function noteFailed(tally: WriteTally, index: number): void {
   tally.failed |= 1 << index
 }
@@ -68,10 +66,7 @@ export interface ReadTally {
   readonly pr: number
   /** Slots with a complete response, which is missing no writes. */
   complete: number
-  /**
-   * Slots with a response that may be missing writes. It is merged, but counts only once all n slots have
-   * responded.
-   */
+  /** Slots whose response may be missing writes. It is merged, but counts only after all n slots respond. */
   incomplete: number
   failed: number
   /**

@@ -95,10 +95,7 @@ export class KeyWords {
     return Buffer.from(this.words.buffer, 0, this.length).toString('latin1')
   }
 
-  /**
-   * Copies another instance's key and hash. Its head is not copied, so no further key can be packed here
-   * afterwards.
-   */
+  /** Copies another instance's key and hash but not its head, so no further key can be packed here. */
   copyFrom(other: KeyWords): void {
     const { length } = other
     if (length >= this.words.length * 4) this.reserve(length)
@@ -180,10 +177,7 @@ export function hashWords(seed: HashSeed, { words, length }: KeyWords): number {
 // MD5 has no seed, so a client can choose keys that all fall into one partition. Use it to match the
 // positions of another Dynamo, never with untrusted clients.
 
-/**
- * Returns the first four bytes, big-endian, of the MD5 of a key that has one byte per character. 0 <=
- * position < 2^32.
- */
+/** Returns the first four bytes, big-endian, of a one-byte-per-character key's MD5. 0 <= position < 2^32. */
 export function md5Position(key: string): number {
   return createHash('md5').update(key, 'latin1').digest().readUInt32BE(0)
 }

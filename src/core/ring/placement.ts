@@ -139,10 +139,7 @@ function domainSequence(totals: Int32Array, partitions: number, span: number): I
   return sequence
 }
 
-/**
- * Assigns each domain's partitions to its members, always choosing the member that is furthest behind its
- * share.
- */
+/** Assigns each domain's partitions to its members, always choosing the member furthest behind its share. */
 function fillDomains(sequence: Int32Array, domains: Int32Array, shares: Int32Array): Uint16Array {
   const totals = totalsOf(domains, shares)
   const placed = new Int32Array(totals.length)

@@ -98,10 +98,7 @@ function makeLists(ring: Pick<Ring, 'partitions' | 'nodes' | 'owners'>): Lists {
   return lists
 }
 
-/**
- * Returns the list of a walk that starts at partition 0: the owners in order, then the nodes without
- * partitions.
- */
+/** Returns the list of a walk from partition 0: the owners in order, then the nodes without partitions. */
 function listAtWrap(ring: Pick<Ring, 'nodes' | 'owners'>): readonly NodeId[] {
   const seen = new Set<NodeId>(ring.owners)
   for (const node of ring.nodes) seen.add(node)

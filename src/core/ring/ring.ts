@@ -79,10 +79,7 @@ export function hashOf(ring: Pick<Ring, 'hash' | 'seed'>, key: string): number {
   return ring.hash === 'md5' ? md5Position(placed) : hashKey(ring.seed, placed)
 }
 
-/**
- * Packs a key and hashes it together with its head, leaving both results in `sought`. Returns the result of
- * `KeyWords.pack`.
- */
+/** Packs a key and hashes it with its head, both into `sought`. Returns the result of `KeyWords.pack`. */
 export function packAndHash(ring: Ring, sought: KeyWords, key: string): number {
   const all = sought.pack(key)
   const placed = sought.placed ?? sought
@@ -217,10 +214,7 @@ function isInteger(value: unknown, min: number, max: number): boolean {
   return Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max
 }
 
-/**
- * Describes the first problem with the options, which may be values of any type. Returns undefined if they
- * are valid.
- */
+/** Describes the first problem with the options, which may be of any type, or returns undefined if valid. */
 function problemOf(options: RingOptions): string | undefined {
   const { epoch, partitions, copies, hash, seed, nodes } = options
   if (!isInteger(epoch, 0, Number.MAX_SAFE_INTEGER)) return 'epoch must be an integer from 0'

@@ -18,9 +18,7 @@ import type { ClockEntry, VersionVector } from './object.js'
 const attemptsPerPut = 8
 const numbersPerSeries = attemptsPerPut * 2 ** 16
 const seriesCount = 2 ** 34
-/**
- * Odd, and close to `seriesCount` divided by the golden ratio, which keeps the series of two gateways apart.
- */
+/** Odd, and close to `seriesCount` divided by the golden ratio, to keep the series of two gateways apart. */
 const seriesStep = 10_617_743_077
 
 export function isFirstAttempt(attempt: Incarnation): boolean {

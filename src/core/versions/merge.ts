@@ -115,10 +115,7 @@ function contenderOf(object: StoredObject, other: StoredObject): Sibling | undef
   return latest
 }
 
-/**
- * Returns the object without the siblings that the other object has superseded. Its latest sibling is always
- * kept.
- */
+/** Returns the object without the siblings superseded by the other one. Its latest sibling is always kept. */
 function withoutSeen(object: StoredObject, latest: Sibling, other: StoredObject): StoredObject {
   const clock = join(object.clock, other.clock)
   const siblings = object.siblings.filter((each) => each === latest || !seen(other.clock, each.dot))

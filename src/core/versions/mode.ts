@@ -42,10 +42,7 @@ export function conflictsOf(object: StoredObject, other?: StoredObject): Conflic
   return (latest.encoding & lastWriteWinsBit) === 0 ? 'siblings' : 'last-write-wins'
 }
 
-/**
- * Whether all values belong to a bucket with durability 'memory', in which case the object is never written
- * to the store.
- */
+/** Whether all values belong to a bucket with durability 'memory', so the object never reaches the store. */
 export function isVolatile(object: StoredObject): boolean {
   for (const { encoding } of object.siblings) if (!isVolatileEncoding(encoding)) return false
   return true

@@ -28,9 +28,7 @@ export const deletedFlag = 1
 export const expiresFlag = 2
 export const lineFlag = 4
 export const attemptFlag = 8
-/**
- * Flags 16 to 64 hold the value's data type (core/crdt/typed-value.ts), or 0 for none. Flag 128 must be 0.
- */
+/** Flags 16 to 64 hold the value's data type (core/crdt/typed-value.ts), or 0 if none. Flag 128 must be 0. */
 export const typeShift = 4
 export const typeFlags = 7 << typeShift
 /** A value with one of these flags is deleted or has an expiry. */
@@ -38,17 +36,11 @@ export const mortalFlags = deletedFlag | expiresFlag
 export const stampAt = 4
 /** The offset of the dot's counter in kind 1, after the timestamp and the actor. */
 export const dotCounterAt = stampAt + 16
-/**
- * The minimum sizes of a clock entry and of a sibling, used to validate a count before allocating anything
- * for it.
- */
+/** The minimum sizes of a clock entry and a sibling, used to validate a count before allocating for it. */
 export const entryBytesMin = 13
 export const siblingBytesMin = 13
 
-/**
- * Reads a count of items of at least `bytesMin` bytes each. Throws `Malformed` when the remaining bytes are
- * too few.
- */
+/** Reads a count of items of at least `bytesMin` bytes each. Throws `Malformed` if too few bytes remain. */
 export function bounded(reader: Reader, bytesMin: number): number {
   const count = reader.varint()
   if (count * bytesMin > reader.rest) throw new Malformed('unexpected end of data')

@@ -9,20 +9,14 @@
 import type { Incarnation, Millis } from '../../base/units.js'
 import type { DataType } from '../crdt/typed-value.js'
 
-/**
- * A globally unique write event, identified by an actor (one incarnation of a vnode) and that actor's
- * counter.
- */
+/** A globally unique write event, identified by an actor (one incarnation of a vnode) and its counter. */
 export interface Dot {
   readonly actor: Incarnation
   /** Starts at 1. */
   readonly counter: number
   /** The counter of the event that started this event's line (read.ts). It is absent for that first event. */
   readonly line?: number
-  /**
-   * The number of the attempt that wrote this version (attempts.ts). It is absent for a put that cannot be
-   * retried.
-   */
+  /** The number of the attempt that wrote this version (attempts.ts). Absent if the put cannot be retried. */
   readonly attempt?: number
 }
 
@@ -59,10 +53,7 @@ export type Timestamp = number
 export interface Sibling {
   readonly dot: Dot
   readonly stamp: Timestamp
-  /**
-   * When the value expires, or 0 for never. The expiry is part of the version, so a repair cannot revive an
-   * expired value.
-   */
+  /** The expiry time, or 0 for never. It is part of the version, so repairs cannot revive expired values. */
   readonly expires: Millis
   /** Whether this is a tombstone, which is a version with an empty value. */
   readonly deleted: boolean
@@ -83,9 +74,7 @@ export interface StoredObject {
   encoded?: Uint8Array
 }
 
-/**
- * How concurrent writes are resolved: keep all values as siblings, or keep the one with the latest timestamp.
- */
+/** How concurrent writes are resolved: keep all values as siblings, or the one with the latest timestamp. */
 export type Conflicts = 'siblings' | 'last-write-wins'
 
 /**

@@ -85,10 +85,7 @@ const endsMax = 1000
 /** The last event of each line, keyed by actor and line, oldest first. */
 export type LineEnds = Map<string, number>
 
-/**
- * Returns `dot` with its line, for a put with this context. `dot` must be later than all other events of its
- * actor.
- */
+/** Returns `dot` with its line, for a put with this context. `dot` must be its actor's latest event. */
 export function inLine(
   ends: LineEnds,
   dot: Dot,

@@ -103,9 +103,7 @@ export function prune(
   return clock.filter((entry) => !removed.has(entry))
 }
 
-/**
- * Prunes the series entries and the other entries to `entriesMax` each, so that neither displaces the other.
- */
+/** Prunes the series and non-series entries to `entriesMax` each, so that neither displaces the other. */
 export function pruneEachKind(
   clock: VersionVector,
   entriesMax: number,

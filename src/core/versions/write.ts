@@ -68,10 +68,7 @@ function prunedClock(
   return prune(shorter, limits.siblingsMax + entriesMax, ({ actor }) => present.has(actor))
 }
 
-/**
- * Returns the cutoff for young entries. A copy of a version covered by an entry later than this may still be
- * in flight.
- */
+/** Returns the cutoff for young entries. Copies of versions covered by later ones may still be in flight. */
 function youngAt(timeSeconds: number): number {
   return timeSeconds - limits.travelMsMax / 1000
 }

@@ -32,19 +32,13 @@ import type { StepCounts, Steps } from './steps.js'
 import { failureOf } from './targets/connection.js'
 import { type AnyWorkload, isWorkloadFailure, type Moment, type Operation } from './workload.js'
 
-/**
- * The loop yields to the event loop after this many operations, because the target may complete all of them
- * synchronously.
- */
+/** The number of operations between event loop yields, as the target may complete them all synchronously. */
 const turnOperationsMax = 512
 
 /** How long after the end of the run an open loop keeps sending overdue operations. */
 const lateMsMax: Millis = 1_000
 
-/**
- * Receives the measurements of the second that starts `second` seconds into the run. Resolves when `measured`
- * may be reused.
- */
+/** Receives the measurements of the run's second at offset `second`. Resolves when `measured` is reusable. */
 export type ReportSecond = (second: number, ms: Millis, measured: Measured) => Promise<void>
 
 /** The number of operations that a client may send in the whole run, and that it has sent so far. */
@@ -136,10 +130,7 @@ export class ClientLoop implements SlotOwner {
     for (let i = 0; i < settings.inFlight; i++) this.free.push(new Slot(settings.session, this))
   }
 
-  /**
-   * Settles only after the last operation has completed, even if the workload throws, so no write happens
-   * later.
-   */
+  /** Settles only after the last operation completes, even if the workload throws, so no write follows. */
   async run(): Promise<PartResult> {
     // A timer can fire early, which would make a very short run appear to end before it started.
     while (now() < this.secondBegan) await sleep(threadClock, this.secondBegan - now())

@@ -43,15 +43,10 @@ export interface Prepared {
   readonly note: string | undefined
 }
 
-/**
- * Which keys a client deletes when it closes: all keys of the run, only the keys that no other client knows,
- * or none.
- */
+/** Which keys a client deletes on closing: all the run's keys, only those no other client knows, or none. */
 type CleanupScope = 'all' | 'own' | 'none'
 
-/**
- * Controls a client through the phases of a run, in the order listed. The calls may come from another thread.
- */
+/** Drives a client through the phases of a run, in the order listed. Calls may come from another thread. */
 export interface ClientControl {
   /** Connects to the target and writes the initial entries. */
   prepare(): Promise<Prepared>
@@ -160,10 +155,7 @@ export class Client implements ClientControl {
     }
   }
 
-  /**
-   * Writes one initial entry. It retries, because a busy target may refuse some writes of a large initial
-   * load.
-   */
+  /** Writes one initial entry, with retries: a busy target may refuse some writes of a large initial load. */
   private async put(operation: Operation): Promise<void> {
     let tries = 0
     // The target may be any store, so its errors do not say whether they are temporary.
@@ -204,10 +196,7 @@ export class Client implements ClientControl {
     return withWorkloadErrors(() => loop.run())
   }
 
-  /**
-   * Sends the operations of an open loop that are due. `sentAt` is the time at which the metronome sent the
-   * wake-up.
-   */
+  /** Sends the open-loop operations that are due. `sentAt` is when the metronome sent the wake-up. */
   tick(sentAt: Millis): void {
     this.wakeUps?.note(sentAt)
     this.loop?.tick()

@@ -201,10 +201,7 @@ export function discrete(random: Random, weights: ArrayLike<number>): Draw {
   }
 }
 
-/**
- * Builds the alias tables. A uniformly drawn index is kept with probability `keep`, and otherwise replaced by
- * `other`.
- */
+/** Builds the alias tables. A uniformly drawn index is kept with probability `keep`, or becomes `other`. */
 function aliasTables(weights: ArrayLike<number>): {
   readonly keep: Float64Array
   readonly other: Uint32Array
@@ -255,10 +252,7 @@ interface ExtremeValue {
   readonly shape: number
 }
 
-/**
- * The quantile function: returns the value below which the fraction `share` of all values lie, for 0 <= share
- * < 1.
- */
+/** Returns the quantile: the value below which the fraction `share` of all values lie, for 0 <= share < 1. */
 export function extremeValueAt({ location, scale, shape }: ExtremeValue, share: number): number {
   // x^-shape is computed as e^(-shape log x), which is twice as fast as the power operator.
   const rest = -Math.log(Math.max(share, Number.MIN_VALUE))

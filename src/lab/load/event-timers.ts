@@ -37,9 +37,7 @@ export class EventTimers {
     }
   }
 
-  /**
-   * Cancels the events that are not yet due, and reconnects all nodes so that every write can be read back.
-   */
+  /** Cancels the events not yet due, and reconnects all nodes so that every write can be read back. */
   async stop(): Promise<void> {
     for (const timer of this.timers) clearTimeout(timer)
     this.timers = []

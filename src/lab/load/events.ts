@@ -76,10 +76,7 @@ function actionOf(type: Action['type'], rest: string): Action | undefined {
   return ms === undefined ? { type, node } : undefined
 }
 
-/**
- * Rejects events that name a node that the cluster does not have. Nodes that join during the run get the next
- * numbers.
- */
+/** Rejects events that name a node not in the cluster. Nodes joining during the run get the next numbers. */
 export function checkEvents(events: readonly LoadEvent[], nodes: readonly NodeId[]): void {
   const known = new Set(nodes)
   for (const { action, text } of [...events].sort((a, b) => a.atMs - b.atMs)) {

@@ -11,10 +11,7 @@ import type { Operation } from './workload.js'
 export type Kind = Operation['type']
 export const kinds: readonly Kind[] = ['get', 'put', 'update', 'delete', 'fill', 'scan']
 
-/**
- * The histogram range in nanoseconds. The resolution is at best 16 ns, and longer latencies are recorded as
- * one hour.
- */
+/** The histogram range in nanoseconds. The resolution is at best 16 ns; latencies are capped at one hour. */
 const nanosMin = 16
 export const nanosMax = 3_600_000_000_000
 
@@ -137,10 +134,7 @@ export function newMeasured(): Measured {
   }
 }
 
-/**
- * Resets the measurements for the next second. The histograms are reused, because creating one takes a
- * millisecond.
- */
+/** Resets the measurements for the next second. Histograms are reused, because creating one takes 1 ms. */
 export function resetMeasured(measured: Measured): void {
   for (const histogram of Object.values(measured.latencies)) histogram.reset()
   measured.failures?.reset()
@@ -208,9 +202,7 @@ function threadBusyMs(): Millis {
   return performance.eventLoopUtilization?.().active || threadMicros() / 1000 || 0
 }
 
-/**
- * Returns a function that gives the fraction of the time since its last call in which the thread was busy.
- */
+/** Returns a function that gives the fraction of time that the thread was busy since the previous call. */
 export function utilizationMeter(): () => number {
   let busyMs = threadBusyMs()
   let time = now()
@@ -227,10 +219,7 @@ export function utilizationMeter(): () => number {
 
 const triesMax = 10
 
-/**
- * Takes several samples and uses the fastest, because the thread may be preempted between reading the two
- * clocks.
- */
+/** Uses the fastest of several samples, as the thread may be preempted between reading the two clocks. */
 export function wallOffset(): Millis {
   let least = Number.POSITIVE_INFINITY
   let offset = 0

@@ -7,9 +7,7 @@ import type { Millis } from '../../base/units.js'
 import type { ClientSettings, Part } from './options.js'
 
 export interface Metronome {
-  /**
-   * One port per client. A message means that requests are due, and contains the time at which it was sent.
-   */
+  /** One port per client. A message means that requests are due, and contains the time it was sent. */
   readonly ports: readonly MessagePort[]
   start(part: Part): void
   end(): Promise<void>
@@ -51,9 +49,7 @@ export class WakeUps {
     this.times.push(time)
   }
 
-  /**
-   * Returns the release time of the request that was due at `due`. Calls must be in ascending order of `due`.
-   */
+  /** Returns the release time of the request due at `due`. Calls must be in ascending order of `due`. */
   releaseOf(due: Millis): Millis {
     while (this.next < this.times.length && (this.times[this.next] as Millis) < due) this.next++
     // If there was no wake-up, the client noticed by itself that the request was due.

@@ -102,9 +102,7 @@ export interface LoadOptions {
   readonly keys?: number
   /** Faults and membership changes during the run, such as `['10s kill node 2']`. Only for clusters. */
   readonly events?: readonly string[]
-  /**
-   * Latency targets, such as `['p99.9=20ms@5000rps']`. A missed target is listed in the report's `problems`.
-   */
+  /** Latency targets, such as `['p99.9=20ms@5000rps']`. Missed targets appear in the report's `problems`. */
   readonly sla?: readonly string[]
   /** Bucket properties for a cluster target. They override those of the workload. */
   readonly bucket?: Partial<BucketProperties>
@@ -301,9 +299,7 @@ export interface ClientSettings {
 
 /** A period of measurement. A run has one part, or several if targets take turns. */
 export interface Part {
-  /**
-   * The start of the run on the clock that all threads share, shifted to exclude the turns of other targets.
-   */
+  /** The run's start on the clock that all threads share, shifted to exclude the turns of other targets. */
   readonly startAt: Millis
   /** The start and end of this part, relative to `startAt`. */
   readonly fromMs: Millis

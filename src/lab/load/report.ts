@@ -8,9 +8,7 @@ import type { ServiceLevelResult } from './service-level.js'
 
 /** The measurements of one second of the run. */
 export interface Row {
-  /**
-   * The number of the second, from 0. Negative seconds are the warm-up, which is excluded from all totals.
-   */
+  /** The number of the second, from 0. Negative seconds are the warm-up, which all totals exclude. */
   readonly second: number
   /** The actual length of this second, in milliseconds. */
   readonly ms: Millis
@@ -51,9 +49,7 @@ export type Verdict = 'passed' | 'failed' | 'not-verified'
 export interface Check {
   /** The number of acknowledged writes, including the initial keys and the warm-up. */
   readonly writes: number
-  /**
-   * The number of keys that were read back, excluding `crowded`. Beyond 1,048,576 keys, a sample is read.
-   */
+  /** The number of keys read back, excluding `crowded`. Beyond 1,048,576 keys, a sample is read. */
   readonly keys: number
   /** The number of keys that went unchecked because the generator had no memory to record their writes. */
   readonly crowded: number
@@ -151,10 +147,7 @@ export interface LoadReport {
   readonly failures: Latencies | undefined
   /** How late the generator sent the operations of an open loop. The latencies include this delay. */
   readonly lateness: Latencies | undefined
-  /**
-   * The number of open-loop operations that were due but never sent, because too many others were still in
-   * flight.
-   */
+  /** The number of open-loop operations due but never sent, because too many others were still in flight. */
   readonly unsent: number
   /** The number of open-loop operations that were sent late because too many others were in flight. */
   readonly queued: number

@@ -22,10 +22,7 @@ export type Operation =
       readonly key: string
       readonly change: (values: readonly Uint8Array[]) => Uint8Array
     }
-  /**
-   * Reads a cached key. On a miss, waits `originMs` to simulate a fetch from the origin, and then puts the
-   * value.
-   */
+  /** Reads a cached key. On a miss, waits `originMs` to simulate an origin fetch, and then puts the value. */
   | {
       readonly type: 'fill'
       readonly key: string
@@ -72,10 +69,7 @@ export interface WorkloadSettings {
   /** The number of this client thread, from 0. `clients` is the number of client threads. */
   readonly client: number
   readonly clients: number
-  /**
-   * The workload parameters that the user set, with `--workload cart:robots=0.1` or the `parameters` option
-   * of `runLoad`.
-   */
+  /** The workload parameters set with `--workload cart:robots=0.1` or `runLoad`'s `parameters` option. */
   readonly parameters: Readonly<Record<string, string | number>>
 }
 
@@ -118,14 +112,9 @@ export interface Workload {
    * method, the full rate is sent.
    */
   load?(moment: Moment): number
-  /**
-   * Called when an operation has completed or failed, so that the simulated user who waited for it can
-   * continue.
-   */
+  /** Called when an operation completes or fails, so that the simulated user waiting for it can continue. */
   ended?(operation: Operation): void
-  /**
-   * Describes what is wrong with the values that an operation read, or returns undefined if they are correct.
-   */
+  /** Describes what is wrong with the values an operation read, or returns undefined if they are correct. */
   check?(operation: Operation, values: readonly Uint8Array[]): string | undefined
   /**
    * Returns whether a key's values after the run contain this acknowledged write. A workload that merges
@@ -142,10 +131,7 @@ export function workloadError(reason: string, cause?: unknown): RingspunError {
   return new RingspunError(code, `the workload failed: ${reason}`, {}, cause)
 }
 
-/**
- * Wraps an error that the workload threw, naming the line that threw it. A RingspunError is returned
- * unchanged.
- */
+/** Wraps an error from the workload, naming the line that threw it. A RingspunError is returned unchanged. */
 export function asWorkloadError(error: unknown): RingspunError {
   if (error instanceof RingspunError) return error
   const { message, stack = '' } = error instanceof Error ? error : new Error(String(error))
@@ -153,10 +139,7 @@ export function asWorkloadError(error: unknown): RingspunError {
   return workloadError(`${message}${place === undefined ? '' : `, at ${place}`}`, error)
 }
 
-/**
- * Whether a failure came from the workload. An error without a code was thrown by code, not returned by a
- * target.
- */
+/** Whether a failure came from the workload. An error without a code was thrown, not returned by a target. */
 export function isWorkloadFailure(failureCode: string): boolean {
   return failureCode === code || failureCode === 'unknown'
 }

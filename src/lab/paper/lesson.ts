@@ -70,9 +70,7 @@ export interface Lesson {
   run(laboratory: Laboratory): Promise<Finding>
 }
 
-/**
- * Formats a number with about three digits and its unit. The value is not finite if too many requests failed.
- */
+/** Formats a number with about three digits and its unit. It is not finite if too many requests failed. */
 export function amount(value: number, unit: Unit): string {
   if (!Number.isFinite(value)) return 'unknown'
   const digits = rounded(value)
@@ -116,10 +114,7 @@ const MiB = 1024 * 1024
 export const value = Buffer.alloc(100, 'x')
 const keyOf = (index: number): string => `key${index}`
 
-/**
- * Opens a cluster, passes it to `use`, and closes it. The log is discarded, because it would disturb the
- * progress line.
- */
+/** Opens a cluster, passes it to `use`, and closes it. Discards the log to keep the progress line intact. */
 export async function withCluster<T>(
   laboratory: Laboratory,
   use: (cluster: LocalCluster) => Promise<T>,
@@ -165,10 +160,7 @@ export async function pause(signal: AbortSignal): Promise<void> {
 //
 // Invariant: a failed request counts as infinitely slow.
 
-/**
- * Lessons use the median over seconds or rounds, because other programs disturb single samples but rarely the
- * median.
- */
+/** Lessons use the median over seconds or rounds: other programs skew samples but rarely the median. */
 export function medianOf(values: readonly number[]): number {
   return [...values].sort((a, b) => a - b)[values.length >> 1] as number
 }
@@ -289,10 +281,7 @@ export function judged(finding: Finding, reports: readonly Outcome[]): Finding {
 
 // Delay faults simulate a disk that is as slow as the disks in the paper.
 
-/**
- * A spinning disk that is occasionally busy with other work. A batch or a read takes 10 ms on average, and up
- * to 31 ms.
- */
+/** A spinning disk, at times busy with other work. A batch or read takes 10 ms on average, 31 ms at most. */
 export const diskOf2007: readonly Fault[] = (['commit', 'read'] as const).flatMap((call) => [
   { type: 'delay', call, when: { chance: 1 }, delay: 5 },
   { type: 'delay', call, when: { chance: 0.5 }, delay: 6 },
@@ -324,10 +313,7 @@ export function cpuTime(): CpuTime {
 /** A smaller share disturbs only single seconds, which the median ignores. */
 const shareMin = 0.1
 
-/**
- * Returns a sentence to append to an unsuccessful lesson, or an empty string if the machine was otherwise
- * idle.
- */
+/** Returns a sentence to append to a failed lesson, or an empty string if the machine was otherwise idle. */
 export function busyMachineNote(from: CpuTime, to: CpuTime): string {
   const others = to.busy - from.busy - (to.own - from.own)
   const share = others / Math.max(1, to.busy - from.busy + to.idle - from.idle)

@@ -210,18 +210,12 @@ export function requestLoads(
   return loads
 }
 
-/**
- * Returns the mean load divided by the maximum. 1 is perfect balance, and 1 / S means that one of S nodes has
- * all the load.
- */
+/** Returns the ratio of mean to maximum load: 1 for perfect balance, 1 / S if one of S nodes has it all. */
 export function efficiency(loads: Loads): number {
   return meanOf(loads) / Math.max(...loads.values())
 }
 
-/**
- * Returns the fraction of nodes whose load differs from the mean by 15 percent or more (figure 6: "out of
- * balance").
- */
+/** Returns the fraction of nodes whose load is 15% or more from the mean (figure 6: "out of balance"). */
 export function outOfBalance(loads: Loads): number {
   const mean = meanOf(loads)
   const off = [...loads.values()].filter((load) => Math.abs(load - mean) >= 0.15 * mean)

@@ -12,10 +12,7 @@ import type { Sessions } from './sessions.js'
 export interface Application<Value = unknown, Change = unknown> {
   /** Merges two concurrent values, like a bucket's `merge` option. */
   merge(a: Value, b: Value): Value
-  /**
-   * Creates a change for a client to make, using `random` (numbers in [0, 1)). `index` is unique for each
-   * call.
-   */
+  /** Creates a change for a client to make, using `random` (in [0, 1)). `index` is unique for each call. */
   draw(random: Random, index: number): Change
   /** Returns the value after the change. `value` is undefined if the key has no value. */
   apply(value: Value | undefined, change: Change): Value

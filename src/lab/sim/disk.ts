@@ -32,10 +32,7 @@ export interface DiskPorts {
   isOver(): boolean
   /** The maximum duration of a commit on a healthy disk. */
   readonly commitMsMax: Millis
-  /**
-   * An extra delay for each page of objects, throughout the run. It models a very large store or a slow
-   * machine.
-   */
+  /** An extra delay per page of objects, throughout the run, to model a very large store or slow machine. */
   readonly pageMs?: Millis | undefined
 }
 

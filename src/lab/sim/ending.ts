@@ -94,10 +94,7 @@ export class Ending {
     }
   }
 
-  /**
-   * Checks the key count. Once the replicas are equal, they must know the number of live keys without reading
-   * them.
-   */
+  /** Checks the key count. Once equal, replicas must know the number of live keys without reading them. */
   private compareCount(): void {
     const { world, checks } = this
     const prefix = internalKey(keyIn(world.generations.of(simBucket), ''))

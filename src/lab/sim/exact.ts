@@ -128,10 +128,7 @@ export function isLinearizable(requests: readonly ExactRequest[]): boolean {
   return canEnd(0, '')
 }
 
-/**
- * Returns the stored value after the request, or undefined if the request would have had a different
- * response.
- */
+/** Returns the stored value after the request, or undefined if its response would have been different. */
 function storedAfter(request: ExactRequest, stored: string): string | undefined {
   const { isRead, isDelete, condition, expected, id, result } = request
   if (isRead) return stored === id ? stored : undefined

@@ -104,10 +104,7 @@ export class Nemesis {
     return counts.size === changes && this.plan.rare === 0 && !this.isInterrupted
   }
 
-  /**
-   * True as long as the faults have only delayed messages and disks, so all nodes are up and all messages
-   * arrive.
-   */
+  /** True while faults have only delayed messages and disks, so all nodes are up and all messages arrive. */
   get isOnlyLate(): boolean {
     return !this.isInterrupted && [...this.counts.keys()].every((kind) => delayingKinds.has(kind))
   }

@@ -15,10 +15,7 @@ export interface NetworkOptions {
   /** The range of a normal delay. */
   readonly delayMsMin: Millis
   readonly delayMsMax: Millis
-  /**
-   * The probability of an extra delay of up to `tailMsMax`. Most such delays are much shorter than the
-   * maximum.
-   */
+  /** The probability of an extra delay of up to `tailMsMax`. Most such delays are much shorter than that. */
   readonly tail: number
   readonly tailMsMax: Millis
   /** The probability that an envelope is lost. It is 0 for real threads. */
@@ -35,9 +32,7 @@ export interface NetworkOptions {
    * the reader must verify.
    */
   readonly damage: number
-  /**
-   * Whether the acknowledgements of a turn are batched into one message, as they are between real threads.
-   */
+  /** Whether a turn's acknowledgements are batched into one message, as they are between real threads. */
   readonly gathers: boolean
 }
 

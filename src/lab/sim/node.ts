@@ -303,9 +303,7 @@ export class SimNode {
     if (isOnDisk) this.highWaterOnDisk = sequence
   }
 
-  /**
-   * Kills the process and corrupts one row of the redo log, at the relative position `at`, with 0 <= at < 1.
-   */
+  /** Kills the process and corrupts one row of the redo log, at the relative position `at` (0 <= at < 1). */
   corruptLog(at: number): void {
     this.loseMemory('process')
     this.disk.walk(redoBounds.after, redoBounds.before, Number.MAX_SAFE_INTEGER, (_error, rows) => {

@@ -18,10 +18,7 @@ export interface SimWritten {
   readonly isFirst: boolean
   /** The ids of all writes that this write certainly replaces, and its own id. */
   readonly history: ReadonlySet<string>
-  /**
-   * The ids of all writes that this write may replace, including those that a tombstone in its context had
-   * replaced.
-   */
+  /** The ids of all writes this one may replace, including those replaced by a tombstone in its context. */
   readonly covered: ReadonlySet<string>
   readonly w: number
   readonly dw: number
@@ -86,10 +83,7 @@ export class Oracle {
     return generationOf(key) < this.generation()
   }
 
-  /**
-   * Whether an acknowledged write must still exist, given the faults that have destroyed data since it was
-   * made.
-   */
+  /** Whether an acknowledged write must still exist, given the faults that have since destroyed data. */
   survives(write: SimWritten): boolean {
     if (write.fate !== 'ok' || this.isCleared(write.key)) return false
     let wipes = 0
@@ -141,10 +135,7 @@ export class Oracle {
 
 /** The field by which range queries sort values. A value's "place" is its number in this field. */
 export const placeField = 'p'
-/**
- * The MessagePack encoding of `{ p: place, t: text }`, up to the place. No plain string value starts with
- * these bytes.
- */
+/** `{ p: place, t: text }` in MessagePack, up to the place. No plain string value starts with these bytes. */
 const placedHead = [0x82, 0xa1, placeField.charCodeAt(0)]
 /** The length of the header, including the place, the field name `t` and the string's length. */
 const placedBytes = placedHead.length + 6

@@ -153,9 +153,7 @@ export interface SimPlan {
   readonly commitMsMax: Millis
   /** An extra disk delay for each page of objects. See `PlanOptions.pageMs`. */
   readonly pageMs?: Millis | undefined
-  /**
-   * Whether the acknowledgements of a turn are batched into one message, as they are between real threads.
-   */
+  /** Whether a turn's acknowledgements are batched into one message, as they are between real threads. */
   readonly gathers: boolean
   readonly hash: RingHash
   /** The probability of taking a rare branch (`Turn.rarely`), or 0 for never. */
@@ -175,10 +173,7 @@ export interface PlanOptions {
   /** The indexes of the faults and operations to keep. By default, all are kept. */
   readonly faults?: ReadonlySet<number> | undefined
   readonly operations?: ReadonlySet<number> | undefined
-  /**
-   * An extra disk delay for each page of objects, which continues after the faults have ended. By default,
-   * there is none.
-   */
+  /** An extra disk delay per page of objects, which continues after the faults end. The default is none. */
   readonly pageMs?: Millis | undefined
   /** The kinds of faults to inject. By default, the seed picks them. */
   readonly kinds?: readonly FaultKind[] | undefined

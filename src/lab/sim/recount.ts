@@ -122,10 +122,7 @@ export class Judge {
     return this.isClockTrue() && earlier.fate === 'ok' && earlier.answeredAt + 1 < later.at
   }
 
-  /**
-   * Checks that each value was written to this key, was not refused, appears only once, and replaces none of
-   * its siblings.
-   */
+  /** Checks that each value was written to this key, was not refused, is unique, and replaces no sibling. */
   checkFound(found: Found, object: StoredObject | undefined): void {
     const { oracle } = this
     const { key, ids } = found

@@ -50,9 +50,7 @@ export interface RunOptions {
   readonly trace?: boolean
   /** The data model for operations of the `application` style. */
   readonly application?: Application | undefined
-  /**
-   * Ends the run early if it returns true for a violation that is found while the faults are still active.
-   */
+  /** Ends the run early if it returns true for a violation found while the faults are still active. */
   readonly endsAt?: (violation: Violation) => boolean
 }
 

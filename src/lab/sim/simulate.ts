@@ -41,9 +41,7 @@ export interface SimulateOptions<Value, Change> {
 export interface SimulateFailure {
   readonly seed: number
   readonly violations: readonly Violation[]
-  /**
-   * The command that replays a built-in workload. To replay your own application, use `seeds: 1, from: seed`.
-   */
+  /** The command that replays a built-in workload. For your own application, use `seeds: 1, from: seed`. */
   readonly command: string
 }
 

@@ -59,16 +59,12 @@ const wakeMs: Millis = 0.002
 export const noticeMs: Millis = 300
 
 export class Threads {
-  /**
-   * The threads that have a turn scheduled. A test can stop a thread permanently by adding it to this set.
-   */
+  /** The threads with a turn scheduled. A test can stop a thread permanently by adding it to this set. */
   readonly awake = new Set<NodeId>()
   private readonly timerAt = new Map<NodeId, Millis>()
   /** The paused threads, with the time at which each resumes. */
   private readonly paused = new Map<NodeId, Millis>()
-  /**
-   * The threads that are stalled in the middle of a turn, with the callbacks that wait for that turn to end.
-   */
+  /** The threads stalled in the middle of a turn, with the callbacks that wait for that turn to end. */
   private readonly midTurn = new Map<NodeId, (() => void)[]>()
   /** The paused threads of which the supervisor has been notified. */
   private readonly noticed = new Set<NodeId>()
@@ -131,10 +127,7 @@ export class Threads {
     })
   }
 
-  /**
-   * Stalls a thread in the middle of its turn while `others` runs. Returns false if the thread is already
-   * stalled.
-   */
+  /** Stalls a thread mid-turn while `others` runs. Returns false if the thread is already stalled. */
   holdTurn(thread: NodeId, others: () => void): boolean {
     if (this.midTurn.has(thread)) return false
     const waiting: (() => void)[] = []

@@ -142,9 +142,7 @@ function conditional(sessions: Sessions, operation: SimOperation, random: Random
 const rounds = 16
 const roundMs = 60
 
-/**
- * Three clients create the same key concurrently through different gateways, which may know different rings.
- */
+/** Three clients create the same key concurrently through different gateways, whose rings may differ. */
 function race(sessions: Sessions, operation: SimOperation, round = 0): void {
   const { world } = sessions
   const key = `s.race${operation.index}-${round}`
@@ -192,9 +190,7 @@ function listing(sessions: Sessions, operation: SimOperation, random: Random): v
   sessions.list(operation, randomBelow(random, ring.partitions), 1 + randomBelow(random, 20))
 }
 
-/**
- * Reads an exact key, or writes it either unconditionally or on the condition of what the client has seen.
- */
+/** Reads an exact key, or writes it either unconditionally or conditionally on what the client has seen. */
 function exact(sessions: Sessions, operation: SimOperation, random: Random): void {
   const { key, client } = operation
   if (sessions.exact.isFull(key)) return

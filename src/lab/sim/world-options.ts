@@ -35,9 +35,7 @@ export interface WorldOptions {
   readonly wrapStore?: (node: NodeId, store: Store) => Store
   /** Whether to keep readable lines or only a digest, which is much cheaper. */
   readonly transcript?: 'lines' | 'digest'
-  /**
-   * Returns the interruption, if any, for a thread's access to the decider table. By default, there are none.
-   */
+  /** Returns the interruption, if any, for a thread's access to the decider table. The default is none. */
   readonly interrupts?: () => Interruption | undefined
   /** Implements `Turn.rarely`. By default, no rare branch is taken. */
   readonly rarely?: (branch: RareBranch) => boolean

@@ -41,9 +41,7 @@ import type { WorldOptions } from './world-options.js'
 export const wallClockStart: Millis = 1_700_000_000_000
 /** The time from `spawn` to the node's first step. */
 const spawnMs: Millis = 5
-/**
- * The time from a full disk until the supervisor is notified. `fullMs` is the time until the node restarts.
- */
+/** The time from a full disk until the supervisor is notified, and (`fullMs`) until the node restarts. */
 const fullNoticeMs: Millis = 50
 const fullMs: Millis = 2_000
 /** The time that it takes to write ring.json. */
@@ -192,10 +190,7 @@ export class World implements SimNodeWorld {
     }
   }
 
-  /**
-   * Returns the decider table as a node's thread sees it. Undefined selects the client's thread, which never
-   * stalls.
-   */
+  /** Returns a node thread's view of the decider table. Undefined means the client, which never stalls. */
   decidersOf(node: SimNode | undefined): Deciders {
     const stall = (ms: Millis) => node && this.stall(node, ms)
     return new InterruptedDeciders(this.deciders, this.interrupts, stall)

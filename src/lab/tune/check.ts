@@ -41,9 +41,7 @@ export function checkOf(setting: Setting, runs: readonly Measured[]): StalenessC
   return { ...setting, writes: latenciesOf(puts.map(({ acknowledged }) => acknowledged)), shares }
 }
 
-/**
- * The prediction uses the times at which the reads actually started, not the times at which they were due.
- */
+/** The prediction uses the actual start times of the reads, not the times at which they were due. */
 function shareOf({ dueMs, beganMs, stale }: ReadResults, missed: Float64Array): StaleShare {
   const reads = beganMs.length
   const predicted = beganMs.reduce((sum, ms) => sum + shareAbove(missed, ms), 0)
@@ -75,10 +73,7 @@ function intervalOf(hits: number, all: number): readonly [number, number] {
 export interface Targets {
   /** The maximum p99.9 latency, for both reads and writes. */
   readonly p999Ms?: Millis | undefined
-  /**
-   * The maximum fraction of reads, from 0 to 1, that may miss a write that was acknowledged `afterMs`
-   * earlier.
-   */
+  /** The maximum fraction of reads, from 0 to 1, that may miss a write acknowledged `afterMs` earlier. */
   readonly stale?: { readonly share: number; readonly afterMs: Millis } | undefined
   /** The number of nodes that may be down while reads and writes stay available. */
   readonly survive: number
@@ -104,10 +99,7 @@ export interface Choice {
   readonly keepsOthers: boolean
 }
 
-/**
- * Repeated latency measurements vary by more than this factor, so within it the preferred setting counts as
- * the closest.
- */
+/** Measured latencies vary by more than this factor, so within it the preferred setting counts as closest. */
 const nearEnough = 1.25
 
 /** Returns how far a setting is from a target, in the target's unit. 0 means that the target is met. */

@@ -28,10 +28,7 @@ import {
 export interface MatrixRow extends Setting {
   readonly reads: Latencies
   readonly writes: Latencies
-  /**
-   * Whether puts with this n, w and dw were measured. If not, `writes` is a prediction. Reads are always
-   * measured.
-   */
+  /** Whether puts with this n, w and dw were measured, as reads always are. If not, `writes` is predicted. */
   readonly isMeasured: boolean
   /**
    * The predicted fraction of reads that miss a write, from 0 to 1, for each delay after the acknowledgement
@@ -42,10 +39,7 @@ export interface MatrixRow extends Setting {
   readonly survived: Survived
 }
 
-/**
- * The one-way delays of direct puts, which the gateway sends to all replicas. A read from shared memory has
- * no such delay.
- */
+/** The one-way delays of direct puts, sent by the gateway to all replicas. Shared-memory reads have none. */
 interface OneWay {
   /** The time from the start of the put until a replica has stored it. */
   readonly write: Latencies
@@ -78,10 +72,7 @@ export interface MatrixOptions {
   readonly conflicts?: Conflicts | undefined
   /** The total measuring time in milliseconds. The default is 12,000. */
   readonly durationMs?: Millis | undefined
-  /**
-   * The delays after an acknowledgement for which staleness is predicted. The default is 0, 0.1, 0.5, 1, 5
-   * and 10 ms.
-   */
+  /** When to predict staleness after an acknowledgement. The default is 0, 0.1, 0.5, 1, 5 and 10 ms. */
   readonly staleAfterMs?: readonly Millis[] | undefined
   /** Called with the completed fraction, from 0 to 1. */
   readonly progress?: ((done: number) => void) | undefined
@@ -89,10 +80,7 @@ export interface MatrixOptions {
 
 export const staleAfterMsDefault: readonly Millis[] = readAfterMs
 const durationMsDefault: Millis = 12_000
-/**
- * Each setting is measured this many times, in rotation, because other programs may load the machine for a
- * while.
- */
+/** The number of measurements per setting, in rotation as other programs may load the machine for a while. */
 export const rounds = 3
 
 /**

@@ -24,10 +24,7 @@ export interface Measured extends RunTimings {
   readonly reads: readonly ReadResults[]
 }
 
-/**
- * The delays after an acknowledgement at which the reader thread reads the key. The key is rewritten only
- * much later.
- */
+/** The delays from an acknowledgement until the reader thread reads the key, long before it is rewritten. */
 export const readAfterMs: readonly Millis[] = [0, 0.1, 0.5, 1, 5, 10]
 
 const MiB = 1024 * 1024

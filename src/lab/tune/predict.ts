@@ -39,9 +39,7 @@ function routeOf({ n, w }: WriteSetting, conflicts: Conflicts): 'direct' | 'coor
   return w === 1 ? 'coordinator' : 'coordinated'
 }
 
-/**
- * Returns the settings to measure: for each n, the smallest w of each route, and every dw with the largest n.
- */
+/** Returns the settings to measure: for each n, the smallest w per route, and every dw with the largest n. */
 export function settingsToMeasure(copies: readonly number[], conflicts: Conflicts): readonly WriteSetting[] {
   const chosen: WriteSetting[] = []
   for (const n of copies) {

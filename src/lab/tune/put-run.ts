@@ -13,10 +13,7 @@ const putsInFlight = 4
 
 export interface RunTimings {
   readonly puts: PutTiming[]
-  /**
-   * Every second put, which the reader thread does not read. These puts are used to predict the reader's
-   * results.
-   */
+  /** Every second put, which the reader thread does not read. Used to predict the reader's results. */
   readonly putsNotRead: PutTiming[]
   /** The latencies of the gets, indexed by r - 1. */
   readonly gets: Millis[][]

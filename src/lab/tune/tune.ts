@@ -21,10 +21,7 @@ interface TuneOptions extends MatrixOptions {
 export interface TuneReport {
   readonly matrix: QuorumMatrix
   readonly choice: Choice
-  /**
-   * The staleness checks for the chosen setting, and for the settings with n = 3 whose quorums do not
-   * overlap.
-   */
+  /** The staleness checks for the chosen setting, and for those with n = 3 whose quorums do not overlap. */
   readonly checks: readonly StalenessCheck[]
 }
 

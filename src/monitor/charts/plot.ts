@@ -20,10 +20,7 @@ export interface Series {
   readonly name: string
   readonly as: 'line' | 'bars' | 'points'
   readonly points: readonly Point[]
-  /**
-   * The colour's number in the palette, from 1 to 6. Defaults to the next one. Related series may share a
-   * colour.
-   */
+  /** The colour's palette number, 1 to 6. Defaults to the next one. Related series may share a colour. */
   readonly colour?: number
   /** True for a baseline to compare with, which is drawn thin and dotted. */
   readonly isReference?: boolean

@@ -35,8 +35,6 @@ const declarations = (scheme: 0 | 1) =>
     .map(([name, values]) => `--chart-${name}:${values[scheme]}`)
     .join(';')
 
-/**
- * The CSS that defines the colours for a page or a standalone picture. It follows the reader's colour scheme.
- */
+/** The CSS for the colours of a page or a standalone picture. It follows the reader's colour scheme. */
 export const chartStyle = `:root{${declarations(0)}}
 @media (prefers-color-scheme:dark){:root{${declarations(1)}}}`

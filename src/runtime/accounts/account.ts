@@ -12,10 +12,7 @@ import type { Signature } from '../../core/merkle/tree.js'
 import type { RowKey } from '../../storage/store.js'
 
 export const never: Millis = Number.POSITIVE_INFINITY
-/**
- * The expiry time of an object that does not exist. Passing it to `endOf` makes tombstones count as already
- * expired.
- */
+/** The expiry time of a nonexistent object. Passing it to `endOf` makes tombstones count as expired. */
 export const gone: Millis = Number.NEGATIVE_INFINITY
 
 export class Account {
@@ -82,9 +79,7 @@ export class Totals extends Account {
   }
 }
 
-/**
- * The accounts that a node can recover after a crash: those of its rows, except in the `unknown` partitions.
- */
+/** The accounts a node can recover after a crash: those of its rows, except in the `unknown` partitions. */
 export interface RowAccounts {
   readonly buckets: readonly BucketAccounts[]
   readonly unknown: readonly Partition[]

@@ -85,9 +85,7 @@ export class Coverage {
     return this.changed.has(key)
   }
 
-  /**
-   * Marks the current partition as counted, and returns the changed objects that the caller must still count.
-   */
+  /** Marks the current partition as counted, and returns the changed objects the caller must still count. */
   complete(): ReadonlyMap<Key, Counted | undefined> {
     const { changed } = this
     this.missing.delete(this.partition)

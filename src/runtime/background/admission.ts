@@ -17,18 +17,13 @@ const waitMsMax = 5
 const lateShare = 100
 /** How often the number of slices is adjusted. */
 const windowMs = 100
-/**
- * How long a declaration of lateness lasts. It exceeds one window, because nodes adjust at different times.
- */
+/** How long a declaration of lateness lasts: over one window, because nodes adjust at different times. */
 const lateForMs = 1.5 * windowMs
 /** Slices per second: the minimum, the initial rate, and the highest rate before the limit is lifted. */
 const slicesMin = 20
 const slicesFirst = 50
 const slicesMax = 500
-/**
- * The slices of this much time may be used in one burst, because threads do not wake with millisecond
- * precision.
- */
+/** The slices of this much time may be used in one burst, as threads do not wake to the millisecond. */
 const burstMs = 10
 /** A waiting task gives up after ten seconds, so all waiting tasks get a slice within half that time. */
 const waitSecondsMax = 5

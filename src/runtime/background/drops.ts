@@ -34,14 +34,9 @@ const rounds = 16
 /** The approximate number of bytes of rows that are read at once. */
 const pageBytes = 256 * 1024
 const pageRowsMax = 128
-/**
- * The delay while one page's deletions are committed, so that the next page does not return the same rows.
- */
+/** The delay while a page's deletions are committed, so that the next page does not return the same rows. */
 const pauseMs: Millis = 5
-/**
- * The delay after each step while requests are arriving. All nodes together then spend a fifth of one CPU on
- * deleting.
- */
+/** The delay after each step while requests arrive. Deleting then takes a fifth of a CPU across all nodes. */
 const pauseMsBusy: Millis = 20
 /** The delay before repeating a sweep that could not read some rows. */
 const retryMs: Millis = 60_000

@@ -29,10 +29,7 @@ const pageRowsMax = 256
 /** The most rows per page while there are no requests, which is about three milliseconds of work. */
 const pageRowsMaxIdle = 1024
 const pageBytes = 256 * 1024
-/**
- * The delay between two pages while requests are arriving, and the delay while clients are listing keys from
- * the store.
- */
+/** The delays between pages while requests are arriving, and while clients list keys from the store. */
 const pauseMs: Millis = 5
 const pauseMsListing: Millis = 25
 /** No page is read while more than this many messages are queued. */

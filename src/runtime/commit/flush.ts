@@ -41,10 +41,7 @@ const spreadMs = 5_000
  * another flush may have to finish first.
  */
 const waitedForMs = 2_000
-/**
- * The minimum time per object. A flush writes at most 10,000 objects per second, plus one for each incoming
- * write.
- */
+/** The minimum time per object. A flush writes at most 10,000 per second, plus one per incoming write. */
 const objectMs = 0.1
 /** The most objects that one batch takes. More would delay the following turns. */
 const batchObjects = 512
@@ -64,9 +61,7 @@ interface Mark {
 }
 
 export class Flush {
-  /**
-   * All objects received before this time have their rows, so a listing of rows is complete up to this time.
-   */
+  /** All objects received before this time have their rows, so a listing of rows is complete up to then. */
   flushedTo: Millis
   private readonly memory: ObjectBuffer
   /**
@@ -114,10 +109,7 @@ export class Flush {
     return this.isRunning ? this.memory.flushLeft : 0
   }
 
-  /**
-   * Calls back when all objects received before `begunAt` have their rows. An urgent barrier speeds up the
-   * flush.
-   */
+  /** Calls back when all objects received before `begunAt` have rows. Urgent barriers speed up the flush. */
   barrier(begunAt: Millis, done: () => void, isUrgent: boolean): void {
     if (this.flushedTo >= begunAt) return done()
     this.barriers.push({ begunAt, done, isUrgent })

@@ -11,10 +11,7 @@ import { redoKind, seal, writeObject, writeSettled } from '../../storage/redo-lo
 const bytesFirst = 64 * 1024
 /** A buffer larger than this is released after its batch. */
 const bytesKept = 4 * 1024 * 1024
-/**
- * Larger objects are written directly to their rows, because logging them as well would cost more than it
- * saves.
- */
+/** Larger objects go directly to their rows, because logging them as well would cost more than it saves. */
 const loggedBytesMax = 16 * 1024
 
 export class RecordEncoder {
@@ -27,9 +24,7 @@ export class RecordEncoder {
     return this.writer.length
   }
 
-  /**
-   * Adds an object. Returns false if it is too large to log, in which case the next batch must write its row.
-   */
+  /** Adds an object. Returns false if it is too large to log; the next batch must then write its row. */
   object(key: Key, hash: number, value: Uint8Array): boolean {
     const isLogged = value.length <= loggedBytesMax
     if (isLogged) writeObject(this.writer, key, hash, value)

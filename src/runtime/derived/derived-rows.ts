@@ -38,10 +38,7 @@ function lifetimeAt(bytes: Uint8Array, start: number, end: number): Lifetime {
   return { ends: endOf(bytes, start, end, gone), diesAt: timeOfDeath(bytes, start, end) }
 }
 
-/**
- * Returns when the last version of an object was deleted or expires, or infinity if one of its versions never
- * expires.
- */
+/** Returns when an object's last version was deleted or expires, or infinity if any version never expires. */
 export function timeOfDeath(bytes: Uint8Array, start = 0, end = bytes.length): Millis {
   return endOf(bytes, start, end, 0)
 }

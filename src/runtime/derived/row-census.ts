@@ -24,10 +24,7 @@ export interface RowCensusParts {
   readonly derived: DerivedRows
   readonly admission: Admission
   readonly hashOf: (key: Key) => number
-  /**
-   * Returns false while the census must wait, because memory is being warmed or the store accepts no more
-   * writes.
-   */
+  /** Returns false while the census must wait because memory is being warmed or the store refuses writes. */
   readonly mayRun: () => boolean
 }
 

@@ -22,9 +22,7 @@ import type { Lists } from './lists.js'
 /** The number of slots in the object buffer's index that one step visits. */
 const placesMax = 4096
 const pageRowsMax = 1024
-/**
- * The pause after an object that cannot be read. Meanwhile other nodes serve ranges, and repair the object.
- */
+/** The pause after an unreadable object. Meanwhile other nodes serve ranges, and repair the object. */
 const retryMs: Millis = 10_000
 /** A build does not yield to requests for this long after a range has asked for its list. */
 const awaitedMs: Millis = 1_000
@@ -66,10 +64,7 @@ export class ListMaker implements JournalFollower {
     this.parts = parts
   }
 
-  /**
-   * True if the node is shutting down. A failed journal also reports `isEnding`, but its node may continue to
-   * serve reads.
-   */
+  /** True if the node is shutting down. A failed journal also reports `isEnding`, but reads may continue. */
   private get isClosing(): boolean {
     const { journal } = this.parts
     return journal.isEnding && journal.failed === undefined
@@ -183,10 +178,7 @@ export class ListMaker implements JournalFollower {
     this.pass = undefined
   }
 
-  /**
-   * Called when an object that may belong to the lists cannot be read. Moves the lists behind those of other
-   * buckets.
-   */
+  /** Moves the lists behind other buckets' lists when an object that may belong to them cannot be read. */
   private postpone({ lists }: Pass): void {
     const { building } = this.parts.lists
     for (const list of lists) if (building.delete(list)) building.add(list)

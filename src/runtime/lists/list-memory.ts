@@ -19,9 +19,7 @@ const measuredEvery = 64
 const sweptMax = 4096
 /** The pause between two sweeps. */
 const pauseMs: Millis = 20
-/**
- * After this many sweeps in a row that freed too little, a sweep also merges pieces that have cached counts.
- */
+/** After this many sweeps in a row that freed too little, a sweep also merges pieces with cached counts. */
 const gentleSweeps = 3
 
 export interface ListMemoryParts {

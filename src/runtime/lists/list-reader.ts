@@ -18,10 +18,7 @@ import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
 import type { List } from './list.js'
 import { type Lists, percentBuilt } from './lists.js'
 
-/**
- * The most pieces that one call counts, which takes a few milliseconds. The limit is lower if keys must be
- * hashed.
- */
+/** The most pieces that one call counts, which takes a few milliseconds. Fewer if keys must be hashed. */
 const piecesMax = 256
 const piecesMaxHashed = 32
 const loadRowsMin = 64

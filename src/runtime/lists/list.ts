@@ -89,9 +89,7 @@ export class List implements ListHeader {
     return this.pending.has(key)
   }
 
-  /**
-   * Returns undefined for an object that is not in the list. An expired object is in it until it is reaped.
-   */
+  /** Returns undefined for an object that is not in the list. Expired objects stay in it until reaped. */
   entryOf(key: Key, object: Located | undefined): string | undefined {
     if (object === undefined || endsOf(object) === gone) return undefined
     const { paths, prefix } = this
@@ -133,9 +131,7 @@ export class List implements ListHeader {
     if (entry !== undefined) this.sorted.add(entry, ends)
   }
 
-  /**
-   * Handles the eviction of a volatile object. Returns false if an older row of the key is left in the store.
-   */
+  /** Handles a volatile object's eviction. Returns false if an older row of the key is left in the store. */
   evict(key: Key, object: Located): boolean {
     this.change(key, object, undefined)
     const pending = this.pending.get(key)
@@ -213,9 +209,7 @@ export class List implements ListHeader {
     this.isLoading = true
   }
 
-  /**
-   * `rows` holds all rows within the bounds, in ascending order. Undefined bounds mean that the load failed.
-   */
+  /** `rows` holds all rows within the bounds, in ascending order. Undefined bounds mean the load failed. */
   endLoad(bounds: Bounds | undefined, rows: readonly Row[]): void {
     assert(this.isLoading, 'only a load in flight ends')
     const current = rows.map(entryOfRow).filter(({ entry }) => !this.isPending(this.keyOf(entry)))

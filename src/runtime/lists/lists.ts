@@ -224,10 +224,7 @@ export class Lists {
     return this.lastLists
   }
 
-  /**
-   * Records a change to a key's object, where undefined means that it does not exist. Called before the write
-   * is acknowledged.
-   */
+  /** Records a change to a key's object before the write is acknowledged. Undefined means no object. */
   update(key: Key, hash: number, before: Located | undefined, after: Uint8Array | undefined): void {
     if (this.listsOf(key).length === 0) return
     const isIntact =

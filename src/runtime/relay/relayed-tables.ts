@@ -25,10 +25,7 @@ export class RelayedInvalidations extends Invalidations {
     return this.process
   }
 
-  /**
-   * Only the holder process advances the counter. Cache entries with too high a number would outlive their
-   * invalidation.
-   */
+  /** Only the holder process advances the counter. Cache entries numbered too high survive invalidation. */
   override startAbove(): void {}
 
   /** Adopts the holder process's latest invalidation number. */

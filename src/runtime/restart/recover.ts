@@ -344,9 +344,7 @@ class RestoredRecords implements RedoVisitor {
     })
   }
 
-  /**
-   * If some of the objects must go to their rows anyway, all of them do, which leaves room for new writes.
-   */
+  /** If some objects must go to their rows anyway, all of them do, which leaves room for new writes. */
   private place(objects: readonly LoggedObject[]): void {
     const { capacityBytes, unflushedBytes } = this.memory
     const room = capacityBytes * roomShareMax
@@ -384,10 +382,7 @@ function writeRows(store: Store, writes: readonly Write[], done: (error: Error |
 /** The number of index slots visited between two checks of the batch size. */
 const slotsPerStep = 64
 const batchBytes = 2 * 1024 * 1024
-/**
- * Rewriting more than this would exceed the startup time limit, so the objects are dropped instead. The peers
- * send them again.
- */
+/** Rewriting more objects would exceed the startup time limit, so they are dropped. The peers resend them. */
 const objectsMax = 4_000_000
 const bytesMax = 1024 * 1024 * 1024
 

@@ -52,9 +52,7 @@ export class DerivedRestore {
     this.remaining.change(-1, partition, key, counted, false)
   }
 
-  /**
-   * Call it when the trees are restored. `areSound` is false if they could not be checked against the rows.
-   */
+  /** Call it once the trees are restored. `areSound` is false if they could not be checked against rows. */
   verify(trees: Trees, areSound: boolean): RowAccounts {
     const { derived } = this
     const buckets = new Map<string, BucketAccounts>()

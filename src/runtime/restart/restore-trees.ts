@@ -121,10 +121,7 @@ function rescan(trees: Trees, sources: TreeSources, ranges: readonly Bounds[], d
   next()
 }
 
-/**
- * Adds the unflushed and volatile objects in memory, a few index slots at a time, because there may be many
- * millions.
- */
+/** Adds the unflushed and volatile objects in memory, possibly many millions, a few index slots at a time. */
 function restoreMemory(trees: Trees, sources: TreeSources, done: Done): void {
   const { memory, store, isMemoryAlone } = sources
   let cursor = 0

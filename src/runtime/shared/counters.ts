@@ -31,9 +31,7 @@ export function latencyBucket(ms: Millis): number {
   return (exponent - 1) * 4 + ((units >>> (exponent - 2)) & 3)
 }
 
-/**
- * Returns a bucket's upper bound in milliseconds. Every fourth bucket ends at a power of two in microseconds.
- */
+/** Returns a bucket's upper bound in milliseconds. Every fourth bound is a power of two in microseconds. */
 export function latencyLimit(bucket: number): Millis {
   if (bucket >= latencyBuckets - 1) return Number.POSITIVE_INFINITY
   if (bucket < 4) return (bucket + 1) / unitsPerMs
@@ -130,10 +128,7 @@ export type LatencyKind = (typeof latencyKinds)[number]
 export const fieldsOf = {
   /** Gets by the number of values that they returned, and successful writes. */
   bucket: ['missing', 'one', 'two', 'three', 'more', 'writes'],
-  /**
-   * Cache calls by outcome, then the number of loads, failed loads, total load time, and loads that timed
-   * out.
-   */
+  /** Cache calls by outcome, then the number of loads, failed loads, total load time, and load timeouts. */
   cache: ['hits', 'staleHits', 'misses', 'joined', 'loads', 'loadFailures', 'loadMs', 'loadTimeouts'],
   /**
    * Transactions by outcome, their total time, the attempts that met a conflict, and the transactions of
@@ -185,9 +180,7 @@ export function createCounters(): SharedArrayBuffer {
 
 /** A view of all threads' counters, usable from any thread. */
 export class Counters {
-  /**
-   * The counters of all threads. Hot paths add to this array directly, at the index that `group` returned.
-   */
+  /** The counters of all threads. Hot paths add to them directly, at the index that `group` returned. */
   readonly values: Float64Array
   private readonly words: Int32Array
   private readonly bytes: Uint8Array

@@ -59,10 +59,7 @@ export class DeciderTable implements Deciders {
     if (this.quorums.numberOf(bucket) !== packed) this.quorums.set(bucket, packed)
   }
 
-  /**
-   * Initializes the table before the first node starts. The argument is the highest timestamp that any node
-   * has stored.
-   */
+  /** Initializes the table before the first node starts, with the highest timestamp stored by any node. */
   startAbove(stamp: Timestamp): void {
     const first = deciderWord(Math.floor(stamp) + 1, noneYet)
     for (let at = 0; at < this.words.length; at++)

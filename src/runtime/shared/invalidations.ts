@@ -13,10 +13,7 @@ import { hashKey } from '../../core/ring/hash.js'
 
 export type How = 'stale' | 'gone'
 
-/**
- * The slots for whole caches and namespaces. They are separate from the slots for tags, which are invalidated
- * far more often.
- */
+/** The slots for whole caches and namespaces, separate from the far more often invalidated tag slots. */
 const wholeSlots = 4_096
 const tagSlots = 65_536
 /** The slots for keys whose deletion the store could not confirm. There are few such keys, if any. */
@@ -64,10 +61,7 @@ export function keySlot(name: string): number {
   return wholeSlots + tagSlots + (hashKey(seed, name) % keySlots)
 }
 
-/**
- * Reinterprets a double as an integer with the same bits. Positive doubles sort in the same order as these
- * integers.
- */
+/** Reinterprets a double's bits as an integer. Positive doubles sort in the same order as these integers. */
 const double = new Float64Array(1)
 const bits = new BigInt64Array(double.buffer)
 
@@ -97,10 +91,7 @@ export class Invalidations {
     return Number(Atomics.load(this.integers, 0))
   }
 
-  /**
-   * Ensures that later numbers are higher than this one. A new process starts above the numbers in the cache
-   * entries on disk.
-   */
+  /** Ensures that later numbers exceed this one. A new process starts above the cache entries on disk. */
   startAbove(number: number): void {
     for (;;) {
       const known = Atomics.load(this.integers, 0)
@@ -114,10 +105,7 @@ export class Invalidations {
     return loadWord(this.changes, 0)
   }
 
-  /**
-   * Invalidates all cache entries in these slots, including loads in flight, and returns the number of this
-   * invalidation.
-   */
+  /** Invalidates all cache entries and in-flight loads in these slots. Returns this invalidation's number. */
   raise(slots: readonly number[], how: How, wall: Millis): number {
     const number = Number(Atomics.add(this.integers, 0, 1n)) + 1
     for (const slot of slots) this.set(slot, number, how, wall)
@@ -158,9 +146,7 @@ export class Invalidations {
     return this.doubles[keysRaisedAt] !== 0
   }
 
-  /**
-   * True if a cache entry with this slot and number has been invalidated. An aligned double is never torn.
-   */
+  /** True if a cache entry with this slot and number was invalidated. An aligned double is never torn. */
   isVoid(slot: number, number: number): boolean {
     return (this.doubles[changedAt + slot] as number) > number
   }

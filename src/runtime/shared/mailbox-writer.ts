@@ -16,22 +16,13 @@ import {
 
 /** Up to this many bytes, copying word by word beats the native copy, whose call costs 60 ns. */
 const wordCopyMax = 384
-/**
- * Charged for each message in the outbox in addition to its bytes, so that many tiny messages also reach the
- * limit.
- */
+/** Charged for each outbox message on top of its bytes, so that many tiny messages also reach the limit. */
 const queuedOverhead = 256
 
-/**
- * 'sent' means in the ring and visible after the next `publish`. 'queued' means copied to the outbox. 'full'
- * means refused.
- */
+/** 'sent': in the ring, visible after the next `publish`. 'queued': copied to the outbox. 'full': refused. */
 export type Pushed = 'sent' | 'queued' | 'full'
 
-/**
- * A message in the outbox. Its byte i is `bytes[i - base]`, because only the unsent remainder of a message in
- * pieces is kept.
- */
+/** An outbox message. Byte i is `bytes[i - base]`, as only the unsent part of a split message is kept. */
 interface Queued {
   readonly from: number
   readonly to: number
@@ -101,10 +92,7 @@ export class MailboxWriter {
     return this.enqueue(from, to, bytes, start, end)
   }
 
-  /**
-   * Flushes the outbox, and returns true if it is now empty. Only then may a new message go directly into the
-   * ring.
-   */
+  /** Flushes the outbox. Returns true if it is now empty; only then may a new message bypass it. */
   private isClear(): boolean {
     return this.outbox.length === 0 || this.flush()
   }
@@ -177,9 +165,7 @@ export class MailboxWriter {
     for (; i < length; i++) view.setUint8(at + i, sourceView.getUint8(start + i))
   }
 
-  /**
-   * Moves messages from the outbox into the ring while there is room. Returns true if the outbox is empty.
-   */
+  /** Moves messages from the outbox to the ring while there is room. Returns true if the outbox is empty. */
   flush(): boolean {
     const { outbox } = this
     while (this.outboxHead < outbox.length) {

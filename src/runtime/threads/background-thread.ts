@@ -78,9 +78,7 @@ function errorOf({ code, reason, details }: Extract<Reply<never>, { readonly rea
   return code === undefined ? new Error(reason) : new RingspunError(code, reason, details)
 }
 
-/**
- * The worker's side: sends one chunk per request, until there are none left or the caller closes the port.
- */
+/** The worker's side: sends one chunk per request, until none are left or the caller closes the port. */
 export async function sendChunks<R>(port: MessagePort, pieces: AsyncGenerator<Uint8Array, R>): Promise<void> {
   const closed = new Promise<false>((resolve) => port.once('close', () => resolve(false)))
   for (;;) {

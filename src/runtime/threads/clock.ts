@@ -117,10 +117,7 @@ function shiftToPresent(early: Millis): Millis {
  */
 const memoryName = 'ringspun clock'
 
-/**
- * Returns the shared memory of the clock that this thread follows. The owning thread passes it to all other
- * threads.
- */
+/** Returns the shared memory of this thread's clock. The owning thread passes it to all other threads. */
 export function clockMemory(): SharedArrayBuffer {
   const known = getEnvironmentData(memoryName) as unknown as SharedArrayBuffer | undefined
   if (known !== undefined) return known

@@ -29,10 +29,7 @@ export interface OpenReport {
   readonly isCorrupt: boolean
   /** The highest timestamp in the memory that the node inherited from the previous holder process. */
   readonly latestStamp: Timestamp
-  /**
-   * True if the memory left by the previous holder process is unusable, so the node needs a new object
-   * buffer.
-   */
+  /** True if the previous holder process left unusable memory, so the node needs a new object buffer. */
   readonly needsMemory: boolean
   /** True if the disk is full and the store was opened read-only. */
   readonly onlyReads: boolean
@@ -77,18 +74,13 @@ export interface NodeControl {
   hints(): Promise<readonly KeptHints[]>
   /** Pauses or resumes the delivery of hints to `owner`, or drops them. */
   operateHints(owner: NodeId, what: 'pause' | 'resume' | 'drop'): Promise<void>
-  /**
-   * Announces each bucket's n, so that anti-entropy adds replicas for objects that were written with a
-   * smaller n.
-   */
+  /** Announces each bucket's n, so that anti-entropy adds replicas for objects written with a smaller n. */
   wantCopies(wanted: CopiesChanged): Promise<void>
   /** Replaces the declared indexes of all buckets, which the node builds and maintains. */
   declareIndexes(declared: DeclaredIndexes, wall: Millis): Promise<void>
   /** Sets this node's memory limit, in bytes, for the given buckets, and removes the limits of all others. */
   limitMemory(limits: readonly (readonly [bucket: string, bytes: number])[]): Promise<void>
-  /**
-   * Starts recording when the node stores each put (put-times.ts). `times` is the memory of a `PutTimes`.
-   */
+  /** Starts recording when the node stores each put (put-times.ts). `times` backs a `PutTimes`. */
   timePuts(times: SharedArrayBuffer): Promise<void>
   /** Blocks the event loop. For tests and `cluster.faults`. */
   stall(ms: Millis): Promise<void>
@@ -102,10 +94,7 @@ export function exposeControl(control: NodeControl, port: MessagePort): void {
   expose(control, port as unknown as Endpoint)
 }
 
-/**
- * The machine's end of a control channel. A call settles when the node responds, the deadline passes, or the
- * node exits.
- */
+/** The machine's end of a control channel. A call settles when the node responds, times out, or exits. */
 export interface RemoteControl {
   call<T>(what: (control: Remote<NodeControl>) => Promise<T>, deadlineMs: Millis): Promise<T>
   /** Rejects all pending and future calls. */

@@ -18,9 +18,7 @@ const checkEveryMs: Millis = 1_000
  * other.
  */
 const announceMs: Millis = 20
-/**
- * The space that a new incarnation needs in addition to the unflushed objects: one log file and a few rows.
- */
+/** The space that a new incarnation needs besides the unflushed objects: one log file and a few rows. */
 const roomBytesMin = 16 * 1024 * 1024
 /** The states of nodes that will be serving again soon. */
 const restarting: readonly ThreadState[] = ['dead', 'starting']
@@ -40,10 +38,7 @@ interface FullNode {
   readonly unflushedBytes: () => number
 }
 
-/**
- * Calls `onRoom` once the disk has space and it is this node's turn to exit. Returns a function that cancels
- * the wait.
- */
+/** Calls `onRoom` once the disk has space and it is this node's turn to exit. Returns a cancel function. */
 export function awaitRoom(status: StatusTable, full: FullNode, onRoom: () => void): () => void {
   const { node, nodes, dir } = full
   const announce = (value: number) => status.setCounter(node, 'full', value)

@@ -33,10 +33,7 @@ export class HeartbeatTimer {
     this.timer = setInterval(this.tick, heartbeatMs)
   }
 
-  /**
-   * True if the cluster is no longer idle but this timer still runs at the idle rate, so `adjust` needs to be
-   * called.
-   */
+  /** True if the cluster is active again but this timer is still at the idle rate, so it needs `adjust`. */
   get isLate(): boolean {
     return this.everyMs !== heartbeatMs && !this.status.isIdle
   }

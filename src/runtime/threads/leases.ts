@@ -200,10 +200,7 @@ export class Leases {
     return earlierBy > 0 || (earlierBy === 0 && a < b)
   }
 
-  /**
-   * A thread holds a lock for about a microsecond. If it dies while holding one, the next thread takes the
-   * lock over.
-   */
+  /** A thread holds a lock for about a microsecond. If it dies meanwhile, the next thread takes the lock. */
   private lock(set: number): void {
     const { words, thread, startCount } = this
     const own = (startCount << startCountShift) | (thread + 1)
@@ -233,10 +230,7 @@ export class Leases {
     return Atomics.load(this.words, at) >>> 2 === turn && this.words[at + awaitedWord] === 1
   }
 
-  /**
-   * Call this before storing the value, which must finish within `msMax`. Returns false if the value must not
-   * be stored.
-   */
+  /** Call this before storing the value, and finish within `msMax`. False means it must not be stored. */
   beginStoring({ at, turn }: Lease, msMax: Millis): boolean {
     const known = (turn << 2) | loading
     if (Atomics.load(this.words, at) !== known) return false

@@ -27,10 +27,7 @@ const walk = 4
  */
 const shutMsMax = 2_000
 
-/**
- * The gates of the running threads that this thread started. Node terminates all of those threads when the
- * process exits.
- */
+/** The gates of this thread's running child threads, all of which Node terminates when the process exits. */
 const gatesToShut = new Set<NativeGate>()
 
 export function createNativeGate(): SharedArrayBuffer {

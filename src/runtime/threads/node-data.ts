@@ -63,10 +63,7 @@ export class NodeData {
   private store: Store | undefined
   private highWater: HighWater = noHighWater
   private highWaterFound: number | undefined
-  /**
-   * True if no incarnation of this node has written to its store, because the cluster's first open was
-   * interrupted.
-   */
+  /** True if this node has never written to its store, because the cluster's first open was interrupted. */
   private isUnused = false
   private meta: Meta | undefined
   /** The disk-full error, if any. While it is set, this incarnation only reads the store. */
@@ -347,9 +344,7 @@ function openStoreToRead(dir: string, options: StoreOptions, full: Error): Promi
   return open(`${dir}/${objectsFolder}`, options, full).catch(() => Promise.reject(full))
 }
 
-/**
- * If `error` indicates corruption, moves the store aside and opens an empty one. Otherwise, throws `error`.
- */
+/** If `error` indicates corruption, moves the store aside and opens an empty one. Otherwise, rethrows. */
 async function replaceCorruptStore(dir: string, options: StoreOptions, error: Error): Promise<OpenedStore> {
   const aside = isCorruption(error) ? setAside(dir, options.kind) : undefined
   if (aside === undefined) throw error

@@ -29,10 +29,7 @@ function listen(channel: MessagePort, listener: (message: PassPort) => void): vo
   })
 }
 
-/**
- * Creates the router for a thread other than the owning thread. Call it before any message arrives on the
- * channel.
- */
+/** Creates the router for any thread but the owning one. Call it before the channel receives any message. */
 export function portRouterOver(channel: MessagePort): PortRouter {
   // Until this thread listens, it closes incoming ports. Their senders try again later.
   let onPort = (port: MessagePort) => port.close()

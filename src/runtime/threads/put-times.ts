@@ -3,9 +3,7 @@ import type { Key } from '../../base/units.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { now } from './clock.js'
 
-/**
- * For each key, when the node stored its latest version, on the clock that all threads share. 0 means never.
- */
+/** When the node stored each key's latest version, on the clock that all threads share. 0 means never. */
 export type PutTimes = Float64Array
 
 export function createPutTimes(keys: number): PutTimes {

@@ -63,10 +63,7 @@ function onWorkerMessage(value: unknown): void {
   }
 }
 
-/**
- * Calls a name on another thread, and returns the channel to it. Fails with `closed` if that thread does not
- * offer the name.
- */
+/** Calls a name on another thread and returns its channel. Fails with `closed` if it is not offered there. */
 export async function call(thread: number, name: string, greeting: unknown): Promise<MessagePort> {
   if (runtime === 'deno') {
     const reason =

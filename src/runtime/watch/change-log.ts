@@ -17,17 +17,11 @@ import { endOf } from '../../core/versions/lifetime.js'
 import { timestampMillis } from '../../core/versions/timestamp.js'
 import type { EntryPlace } from '../../storage/buffer/live-entries.js'
 
-/**
- * The expiry time of an object without a value. Passing it to `endOf` makes tombstones count as already
- * expired.
- */
+/** The expiry time of an object without a value. Passing it to `endOf` makes tombstones count as expired. */
 const gone: Millis = Number.NEGATIVE_INFINITY
 /** The buffer size that an idle client retains. */
 const idleBytes = 1024
-/**
- * A client that watches only `copies` is notified at this interval, or once its changes reach this many
- * bytes.
- */
+/** A client watching only `copies` is notified at this interval, or at this many bytes of changes. */
 const copiesEveryMs: Millis = 5
 const copiesBytesMax = 16_384
 
@@ -38,10 +32,7 @@ interface Watcher {
   /** Changes that are collected before this time are held back. */
   dueAt: Millis
   readonly writer: Writer
-  /**
-   * True if the client's mailbox was full. Nothing more is collected until it has been notified that changes
-   * were lost.
-   */
+  /** True if the client's mailbox was full. Collection stops until it is notified that changes were lost. */
   areSomeLost: boolean
 }
 
@@ -67,10 +58,7 @@ export class ChangeLog {
   private lastMatches = noMatches
   private readonly signature: Signature = { high: 0, low: 0 }
 
-  /**
-   * A version that is stored more than `oldAfterMs` after it was written is assumed to come from a repair or
-   * a transfer.
-   */
+  /** A version stored over `oldAfterMs` after it was written is assumed to come from a repair or transfer. */
   constructor(node: NodeId, oldAfterMs: Millis) {
     this.node = node
     this.oldAfterMs = oldAfterMs
@@ -167,9 +155,7 @@ export class ChangeLog {
       if (this.isWanted(match, change.key)) writeChange(match.watcher.writer, change)
   }
 
-  /**
-   * Sends the collected changes that are due. Returns when the rest are due, or undefined if there are none.
-   */
+  /** Sends the collected changes that are due. Returns when the rest are due, or undefined if none remain. */
   flush(now: Millis, send: (client: NodeId, message: Changes) => void): Millis | undefined {
     let next: Millis | undefined
     for (const watcher of this.watchers.values()) {
@@ -194,10 +180,7 @@ export class ChangeLog {
     watcher.writer.shrink(idleBytes)
   }
 
-  /**
-   * Notifies the clients that have lost changes. If their mailboxes are still full, `refused` is called
-   * again.
-   */
+  /** Notifies clients that have lost changes. If their mailboxes are still full, `refused` runs again. */
   reportLosses(send: (client: NodeId, message: Changes) => void): void {
     for (const watcher of this.watchers.values()) {
       if (!watcher.areSomeLost) continue

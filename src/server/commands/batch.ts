@@ -20,9 +20,7 @@ const replyBytesMax = 256 * MiB
 
 export const abortedBy = (text: string): Reply => error(`EXECABORT Transaction discarded because of: ${text}`)
 
-/**
- * Resolves with the replies in command order, or with the error that aborted the batch without any effect.
- */
+/** Resolves with the replies in command order, or with the error that aborted the batch with no effect. */
 export function runBatch(session: Session, queued: readonly QueuedCommand[]): Promise<Reply> {
   return new Promise((resolve) => new Batch(session, queued, resolve).advance())
 }

@@ -9,10 +9,7 @@ import type { Arguments, Command, Session, TrackingOptions } from './command.js'
 import { CommandError, printable, syntaxError } from './errors.js'
 import { family, refusedSubcommands, type Subcommands } from './family.js'
 
-/**
- * Validates a client name, which must consist of printable characters without spaces. An empty name removes
- * the name.
- */
+/** Validates a client name: only printable characters, and no spaces. An empty name removes the name. */
 export function validName(bytes: Buffer): string {
   for (const byte of bytes) {
     if (byte < 33 || byte > 126) {

@@ -15,10 +15,7 @@ import type { Passwords } from '../passwords.js'
 import type { Reply } from '../resp/reply.js'
 import type { ProtocolVersion } from '../resp/writer.js'
 
-/**
- * The command's name, followed by its arguments. The buffers are views of the received bytes, and must not be
- * modified.
- */
+/** The command's name, then its arguments. They are views of the received bytes, and must not be modified. */
 export type Arguments = readonly Buffer[]
 
 export type ByteBucket = Bucket<Uint8Array>
@@ -69,10 +66,7 @@ export interface ServerState {
   readonly startedAt: Millis
   readonly log: (level: 'info' | 'warn' | 'error', text: string) => void
   readonly warnings: ClientWarnings
-  /**
-   * Builds the reply to GET: the value, null, or an error if there are several siblings. It can be called
-   * without `this`.
-   */
+  /** Builds the reply to GET: the value, null, or an error for multiple siblings. It does not need `this`. */
   readonly valueReply: (result: GetResult<Uint8Array>) => Reply
 }
 
@@ -92,10 +86,7 @@ export interface Transaction {
 }
 
 export interface TrackingOptions {
-  /**
-   * BCAST mode: invalidate every key that starts with one of these binary strings, whether or not the client
-   * has read it.
-   */
+  /** BCAST mode: invalidate all keys with one of these binary string prefixes, read by the client or not. */
   readonly broadcast: readonly string[] | undefined
   /** NOLOOP: send no invalidations for the connection's own writes. */
   readonly skipsOwn: boolean
@@ -130,10 +121,7 @@ export const trackedKeysMax = 1_000_000
 
 /** The tracking state of all connections. */
 export interface ServerTracking {
-  /**
-   * Tracking statistics. `readers` is the number of connections that have read each key, summed over all
-   * keys.
-   */
+  /** Tracking statistics. `readers` counts the connections that have read each key, summed over all keys. */
   readonly counts: {
     readonly clients: number
     readonly keys: number
@@ -188,10 +176,7 @@ export interface Session {
   isAuthenticated: boolean
   /** The database chosen with SELECT. */
   readonly database: number
-  /**
-   * The selected database's bucket. It is created on first use, and until then the database can still be made
-   * exact.
-   */
+  /** The selected database's bucket, created on first use. Until then, the database can be made exact. */
   readonly bucket: ByteBucket
   /** Selects a database. It must also be called whenever `tracking` changes. */
   readonly select: (database: number) => void
@@ -228,10 +213,7 @@ export interface Command {
   readonly keys?: readonly [first: number, last: number, step: number]
   /** The index of the argument that counts the keys after it, for a command without fixed `keys`. */
   readonly keyCountAt?: number
-  /**
-   * The index of the argument that names the keys' bucket. If undefined, the keys are in the connection's
-   * database.
-   */
+  /** The index of the argument that names the keys' bucket. Undefined means the connection's database. */
   readonly bucketAt?: number
   /**
    * How the command is ordered within a pipeline.

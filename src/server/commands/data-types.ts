@@ -49,10 +49,7 @@ export function readTyped(
   return held instanceof Promise ? held.then(answer) : answer(held)
 }
 
-/**
- * Selects the Redis error messages for a number that cannot be changed. 'hash value' is for a number in a
- * hash field.
- */
+/** Selects the Redis error messages for a number that cannot be changed. 'hash value' is for hash fields. */
 export type NumberText = 'value' | 'hash value'
 
 export function change(
@@ -80,10 +77,7 @@ const asRedisError =
 /** Converts a result's count into an integer reply. */
 export const countOf = ({ count }: Result): Reply => Number(count)
 
-/**
- * Returns the key's value and type. Concurrent values are always strings, so the first one represents them
- * all.
- */
+/** Returns the key's value and type. Concurrent values are always strings, so the first stands for all. */
 export async function heldAt(bucket: ByteBucket, key: Uint8Array): Promise<Held | undefined> {
   try {
     return await typesOf(bucket).read(key)
@@ -138,9 +132,7 @@ export function randomCount(argument: Buffer | undefined): number {
   return count
 }
 
-/**
- * Picks `count` names at random. `valueBytes` is the total size of all values, if the reply includes them.
- */
+/** Picks `count` random names. `valueBytes` is the total size of all values, if the reply includes them. */
 export function pickRandom(names: readonly string[], count: number, valueBytes = 0): string[] {
   if (count >= 0) return sampleMembers(names, count, Math.random)
   if (names.length === 0) return []

@@ -80,9 +80,7 @@ export function unknownSubcommand(family: string, name: Buffer): string {
   return `ERR unknown subcommand '${printable(name)}'. Try ${family} HELP.`
 }
 
-/**
- * Returns the error for an unknown command or a wrong number of arguments, or undefined if the call is valid.
- */
+/** Returns the error for an unknown command or a wrong argument count, or undefined if the call is valid. */
 export function refusalOf(command: Command | undefined, args: Arguments): string | undefined {
   if (command === undefined) return unknownCommand(args)
   const { arity } = command

@@ -7,10 +7,7 @@ import type { Arguments, Command } from './command.js'
 import { CommandError, notSupported, unknownSubcommand, wrongArity } from './errors.js'
 
 export interface Subcommand {
-  /**
-   * The number of arguments, including the command and subcommand names. A negative number -n means at least
-   * n.
-   */
+  /** The number of arguments, including the command and subcommand names. A value of -n means at least n. */
   readonly arity: number
   readonly run: Command['run']
   /** The error reply, if this is a Redis subcommand that this server does not support. */
@@ -35,9 +32,7 @@ function helpOf(name: string, subcommands: Subcommands): Reply {
   return [title, ...names, 'HELP'].map(simple)
 }
 
-/**
- * Defines a command with subcommands. `name` must be in lower case, and the subcommand names in upper case.
- */
+/** Defines a command with subcommands. `name` must be lowercase, and the subcommand names uppercase. */
 export function family(
   name: string,
   own: Subcommands,

@@ -51,10 +51,7 @@ function deleteFields({ bucket }: Session, args: Arguments): Promise<Reply> {
   return change(bucket, args[1] as Buffer, operation('delete-fields', args.slice(2))).then(countOf)
 }
 
-/**
- * Returns a field's value as bytes. A set, which only the library can write, becomes a comma-separated list
- * of its members.
- */
+/** Returns a field's value as bytes. A set, which only the library can write, is joined with commas. */
 function fieldReply(field: Field): Buffer {
   if (field.type === 'number') return Buffer.from(field.number.toString())
   if (field.type === 'set') return bytesOf(field.members.join(','))
@@ -64,9 +61,7 @@ function fieldReply(field: Field): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
-/**
- * Builds a command that computes its reply from one field's value, which is undefined if the field is absent.
- */
+/** Builds a command that computes its reply from one field's value (undefined if the field is absent). */
 function fieldCommand(reply: (value: Buffer | undefined) => Reply): Command['run'] {
   return (session, args) =>
     readTyped(session, args[1] as Buffer, dataTypes.map, (value) => {

@@ -89,10 +89,7 @@ function stats(session: Session): Lines {
   ]
 }
 
-/**
- * A database on disk never loses a key to eviction. Otherwise, the nodes count evicted replicas, and each key
- * has n of them.
- */
+/** A database on disk never loses a key to eviction. Otherwise, nodes count evicted replicas, n per key. */
 function evictedKeys(session: Session): number {
   if (guaranteesOf(session).eviction === 'noeviction') return 0
   const { cluster } = session.server

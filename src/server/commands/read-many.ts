@@ -7,10 +7,7 @@ import type { Batches, ClusterBucket } from '../../client/bucket/bucket.js'
 import type { Arguments, Session } from './command.js'
 import { CommandError } from './errors.js'
 
-/**
- * The keys of a page are read from the nodes together. A page has as many keys as are expected to fill
- * `pageBytes`.
- */
+/** A page has as many keys as are expected to fill `pageBytes`. They are read from the nodes together. */
 const pageKeysMax = 256
 const pageBytes = 4 * 1024 * 1024
 

@@ -121,10 +121,7 @@ interface Guarantees {
   readonly eviction: 'noeviction' | 'allkeys-lru'
   /** `appendonly`: whether values are written to disk. */
   readonly isLogged: boolean
-  /**
-   * `appendfsync`: whether the fsync happens before the reply, in the background, or is left to the operating
-   * system.
-   */
+  /** `appendfsync`: whether to fsync before the reply, in the background, or when the kernel decides. */
   readonly fsync: 'always' | 'everysec' | 'no'
 }
 

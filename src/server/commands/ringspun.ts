@@ -47,10 +47,7 @@ function jsonOf(value: Buffer): unknown {
   }
 }
 
-/**
- * RS.RANGE replies like SCAN: with the next page's cursor (empty at the end), followed by the keys and their
- * values.
- */
+/** RS.RANGE replies like SCAN: with the next page's cursor (empty at the end), then the keys and values. */
 async function range({ server }: Session, args: Arguments): Promise<Reply> {
   const bucket = server.bucketNamed((args[1] as Buffer).toString('latin1'))
   const given = namedOptions(args, 2)

@@ -134,10 +134,7 @@ export function commandTable(): CommandTable {
   return tableOf(families)
 }
 
-/**
- * Returns the commands for operator connections, which inspect and administer a cluster but are not data
- * clients.
- */
+/** Returns the commands for operators, who inspect and administer a cluster but are not data clients. */
 export function operatorTable(): CommandTable {
   const bucketCommand = ringspunCommands.filter(({ name }) => name === 'rs.bucket')
   return tableOf([connectionCommands, adminCommands, inspectCommands, bucketCommand])

@@ -18,10 +18,7 @@ const immediate: ReadonlySet<string> = new Set(['multi', 'exec', 'discard', 'wat
 const queuedReply = simple('QUEUED')
 const aborted = error('EXECABORT Transaction discarded because of previous errors.')
 
-/**
- * Queues a command between MULTI and EXEC, and returns its reply. Returns undefined if the command must run
- * now.
- */
+/** Queues a command between MULTI and EXEC. Returns its reply, or undefined if the command must run now. */
 export function enqueue(
   session: Session,
   command: Command,
@@ -45,10 +42,7 @@ export function enqueue(
   return queuedReply
 }
 
-/**
- * Returns the reply to an unknown command or a wrong number of arguments. Between MULTI and EXEC, this also
- * makes EXEC fail.
- */
+/** Returns the reply to an unknown command or a wrong argument count. Inside MULTI, also makes EXEC fail. */
 export function refuseRequest(session: Session, command: Command | undefined, text: string): Reply {
   if (command?.name !== 'exec') return refuse(session, error(text))
   endTransaction(session)

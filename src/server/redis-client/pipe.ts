@@ -198,9 +198,7 @@ export class Pipe {
     }, reconnectMs)
   }
 
-  /**
-   * Drops the connection if the server has stopped replying, since the caller would otherwise wait forever.
-   */
+  /** Drops the connection if the server has stopped replying, so that the caller does not wait forever. */
   private endIfSilent(): void {
     if (this.waiting.length > this.answered && now() - this.receivedAt > this.silentMsMax)
       this.socket?.destroy(new Error('the server did not respond'))

@@ -164,10 +164,7 @@ export class RequestParser {
     return chunk !== undefined
   }
 
-  /**
-   * Parses the requests that lie entirely within the chunk. Returns the first, and queues the others in
-   * `parsed`.
-   */
+  /** Parses the requests entirely within the chunk. Returns the first, and queues the others in `parsed`. */
   private pipeline(): Buffer[] | undefined {
     const first = this.wholeRequest()
     if (first === undefined || this.at === this.chunk.length) return first
@@ -343,9 +340,7 @@ export class RequestParser {
     return value.subarray(0, length)
   }
 
-  /**
-   * Appends to `gathered`. Its capacity grows with the bytes that have arrived, not with the declared length.
-   */
+  /** Appends to `gathered`. Its capacity grows with the bytes received, not with the declared length. */
   private gather(source: Buffer, start: number, count: number, capacityMax: number): void {
     const length = this.gatheredLength + count
     if (length > this.gathered.length) {
@@ -366,10 +361,7 @@ export class RequestParser {
   }
 }
 
-/**
- * This is stricter than Redis, which skips any two bytes. A missing CRLF means that the declared lengths are
- * wrong.
- */
+/** Stricter than Redis, which skips any two bytes. A missing CRLF means the declared lengths are wrong. */
 function expectLineEnd(bytes: Buffer, at: number): void {
   if (bytes[at] !== carriageReturn || bytes[at + 1] !== lineFeed) {
     throw new ProtocolError('expected CRLF after the bytes of a bulk string')

@@ -50,9 +50,7 @@ export function simple(text: string): Reply {
   return { type: 'simple', text }
 }
 
-/**
- * Creates an error reply. `text` must start with an upper-case code such as `ERR`, which clients match on.
- */
+/** Creates an error reply. `text` must start with an upper-case code like `ERR`, which clients match on. */
 export function error(text: string): Reply {
   return { type: 'error', text }
 }

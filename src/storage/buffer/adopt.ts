@@ -91,10 +91,7 @@ export function dropFlushed(entries: LiveEntries): void {
   }
 }
 
-/**
- * Classifies a slot as intact, left over from an interrupted removal, or pointing to a live entry whose bytes
- * are corrupt.
- */
+/** Classifies a slot as intact, left by an interrupted removal, or pointing to a corrupt live entry. */
 function checkSlot(
   entries: LiveEntries,
   slot: number,

@@ -235,9 +235,7 @@ export class Arena {
     return full
   }
 
-  /**
-   * Reopens a sealed segment after its last live entry, for the main queue of its pool. Returns that queue.
-   */
+  /** Reopens a sealed segment after its last live entry, for its pool's main queue. Returns that queue. */
   reopen(segment: number): Queue {
     const queue = mainOf(this.queueOfSegment(segment))
     assert(
@@ -362,10 +360,7 @@ export class Arena {
     }
   }
 
-  /**
-   * Takes a segment out of use, to empty it or to make it part of a run. Returns false if it already belongs
-   * to a run.
-   */
+  /** Takes a segment out of use, to empty it or add it to a run. Returns false if it is already in a run. */
   reserve(segment: number): boolean {
     const queue = this.queues[segment] as Queue
     if (this.openSegment[queue] === segment) this.seal(queue)

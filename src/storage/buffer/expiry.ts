@@ -33,10 +33,7 @@ function binOf(ms: Millis): number {
   return doublings * 4 + ((rest >>> (doublings - 2)) & 3)
 }
 
-/**
- * Scans a full segment or a run, and records when to scan it again. If `drops` is true, removes the expired
- * entries.
- */
+/** Scans a full segment or a run, and records when to rescan. Removes expired entries if `drops` is true. */
 export function scanSegment(entries: LiveEntries, segment: number, drops: boolean): void {
   const { arena, index, words, now } = entries
   const end = arena.endUnit(segment)

@@ -44,10 +44,7 @@ export const headerWord = {
    * cache line from `moveCount`.
    */
   level: 8,
-  /**
-   * Set to 1 once a third of the segments have been used. Eviction needs use counts from then on, so readers
-   * start to count.
-   */
+  /** 1 once a third of the segments have been used. Readers then start counting uses for eviction. */
   countsReads: 9,
   /**
    * A sequence lock, which is odd while the writer moves index slots. A reader that found nothing during that
@@ -58,19 +55,13 @@ export const headerWord = {
   hasAllRows: 17,
   /** Set to 1 by the first write. Such memory must be adopted before it is written again. */
   wasWritten: 18,
-  /**
-   * 1 while a deleted object may still have its row. If the node dies at that point, its next incarnation
-   * finds that row.
-   */
+  /** 1 while a deleted object may still have a row, which the next incarnation finds if the node dies. */
   hasPendingDeletes: 19,
   /** 1 once every object in the redo log is in memory or has its row. */
   isLogRestored: 20,
   /** 1 while the node has every write that it has acknowledged, in memory or in its store. */
   isNodeComplete: 21,
-  /**
-   * The new level + 1 while the index is growing, and otherwise 0. While it is nonzero, the unused index area
-   * may hold slots.
-   */
+  /** The new level + 1 while the index grows, otherwise 0. If nonzero, its unused area may hold slots. */
   growing: 22,
   /** 1 once objects that have a row may be missing from memory, in buckets with their own limit. */
   lacksLimited: 23,
@@ -93,9 +84,7 @@ export const entryWord = {
   valueLength: 2,
   /** The sequence number of the put that wrote the entry, modulo 2^32. */
   sequence: 3,
-  /**
-   * The signature of the key's row while the row is older than the entry, or (0, 0) if the key has no row.
-   */
+  /** The signature of the key's row while the row is older than the entry, or (0, 0) if there is no row. */
   storedHigh: 4,
   storedLow: 5,
   /** The checksum of the key and value (`entrySum`), or 0 for large entries. */
@@ -105,9 +94,7 @@ export const entryWord = {
 /** Longer entries have no checksum, because the object's CRC-32 is just as fast for them. */
 const summedWordsMax = 512
 
-/**
- * Computes the checksum over the length, key and value. `words` is the object buffer, or a copy of the entry.
- */
+/** Computes the checksum of the length, key and value. `words` is the object buffer or the entry's copy. */
 export function entrySum(words: Int32Array, from: number, entryBytes: number): number {
   const count = (entryBytes + 3) >>> 2
   return count > summedWordsMax
@@ -126,10 +113,7 @@ export function objectBytesMaxOf(memoryBytes: number): number {
   return Math.floor(memoryBytes / 8)
 }
 
-/**
- * The space reserved for an entry's key and header, because the object buffer limits the size of the whole
- * entry.
- */
+/** The space reserved for an entry's key and header, as the object buffer limits the whole entry's size. */
 export const mergedMarginBytes = 70_000
 
 function align(value: number, to: number): number {

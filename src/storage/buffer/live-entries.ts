@@ -28,9 +28,7 @@ import { Prefetcher } from './prefetch.js'
 /** Provides the clock, and reads the expiry time of an encoded object. */
 export interface Lifetimes {
   wall(): Millis
-  /**
-   * Returns Infinity if the object never expires. A tombstone expires `tombstoneGraceMs` after the deletion.
-   */
+  /** Returns Infinity if the object never expires. A tombstone expires `tombstoneGraceMs` after deletion. */
   endOf(bytes: Uint8Array, start: number, end: number, tombstoneGraceMs: Millis): Millis
 }
 
@@ -46,10 +44,7 @@ export interface EntryPlace {
 /** `isUnflushed` is true if the object's row is missing or outdated. */
 export type VisitEntry = (entry: EntryPlace, isUnflushed: boolean) => void
 
-/**
- * Called for each evicted object, unless a put replaces it immediately. `hasRow` is true if it remains in the
- * store.
- */
+/** Called for each evicted object unless a put replaces it at once. `hasRow` means it stays in the store. */
 export type EvictionListener = (entry: EntryPlace, hasRow: boolean) => void
 
 const forEver: Lifetimes = { wall: () => 0, endOf: () => Number.POSITIVE_INFINITY }
@@ -262,10 +257,7 @@ export class LiveEntries {
       if (index.hash(slot) === (hash | 0)) visit(this.placeOf(index.unit(slot)))
   }
 
-  /**
-   * Visits all objects in memory, or a limited number of slots at a time, like `walk`. `visit` must not put
-   * or remove.
-   */
+  /** Visits all objects in memory, or some slots at a time, like `walk`. `visit` must not put or remove. */
   eachEntry(visit: VisitEntry, cursor = 0, placesMax = Number.POSITIVE_INFINITY): number {
     return this.index.walk(cursor, placesMax, (slot, unit) =>
       visit(this.placeOf(unit), this.index.unflushed.has(slot)),
@@ -307,10 +299,7 @@ export class LiveEntries {
     return true
   }
 
-  /**
-   * Returns when the object expires. Hints never expire, because they hold writes that their owner is
-   * missing.
-   */
+  /** Returns when the object expires. Hints never do, as they hold writes that their owner is missing. */
   endOf(unit: number, graceMs = tombstoneGraceMs): Millis {
     const key = unit * 8 + entryHeaderBytes
     const start = key + this.keyLength(unit)

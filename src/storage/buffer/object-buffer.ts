@@ -81,17 +81,12 @@ export class ObjectBuffer extends UnflushedEntries {
     return this.arena.liveUnits * 8
   }
 
-  /**
-   * The size of the unflushed objects, including their entry headers. Objects whose rows are being written
-   * are included.
-   */
+  /** The size of the unflushed objects, including entry headers and objects whose rows are being written. */
   get unflushedBytes(): number {
     return this.arena.unflushedUnits * 8
   }
 
-  /**
-   * The total space for entries. A client's object may take an eighth of it, and merged siblings a quarter.
-   */
+  /** The total space for entries. A client's object may take an eighth, and merged siblings a quarter. */
   get capacityBytes(): number {
     return this.arena.segments * this.arena.segmentUnits * 8
   }
@@ -129,10 +124,7 @@ export class ObjectBuffer extends UnflushedEntries {
     return true
   }
 
-  /**
-   * Like `get`, but by default does not count as a use, so that walks over many objects do not protect them
-   * from eviction.
-   */
+  /** Like `get`, but by default not counted as a use, so large walks do not protect objects from eviction. */
   peek(key: Key, hash: number, isUse = false): Uint8Array | undefined {
     const { found } = this
     return this.locate(key, hash, found, isUse) ? found.bytes.subarray(found.start, found.end) : undefined
@@ -315,10 +307,7 @@ export class ObjectBuffer extends UnflushedEntries {
     this.newHashes = undefined
   }
 
-  /**
-   * Takes over the memory of an incarnation that may have died at any instruction. Call it before anything
-   * else.
-   */
+  /** Takes over the memory of an incarnation that may have died at any instruction. Must be called first. */
   adopt(isIntact: IsIntact): Adoption {
     assert(this.objects === 0, 'memory is adopted before it is used')
     const { sequence, ...adoption } = adoptMemory(this, isIntact)
@@ -332,9 +321,7 @@ export class ObjectBuffer extends UnflushedEntries {
     dropFlushed(this)
   }
 
-  /**
-   * Returns the cursor at which `walk` continues after skipping the given number of slots, or 0 at the end.
-   */
+  /** Returns the cursor at which `walk` continues after skipping this many slots, or 0 at the end. */
   skip(cursor: number, places: number): number {
     return this.index.skip(cursor, places)
   }
@@ -365,10 +352,7 @@ export class BucketLimits {
     this.entries = entries
   }
 
-  /**
-   * Sets the limits of these buckets, in bytes, and removes all other limits. Afterwards, call `settle` until
-   * it returns 0.
-   */
+  /** Sets these buckets' limits in bytes, and removes all others. Then call `settle` until it returns 0. */
   set(limits: readonly (readonly [bucket: string, bytes: number])[]): void {
     limitPools(this.entries, limits)
   }

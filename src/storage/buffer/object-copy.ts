@@ -80,10 +80,7 @@ export class ObjectCopy {
     if (this.bytes === this.slab) this.used = this.start + this.length
   }
 
-  /**
-   * Whether the entry matches the checksum that its node wrote. Always false for a large entry, which has no
-   * checksum.
-   */
+  /** Whether the entry matches the checksum that its node wrote. False for large entries, which have none. */
   get isWhole(): boolean {
     const { words, start, valueEnd } = this
     const from = start >>> 2

@@ -27,10 +27,7 @@ const wordsPerPlace = 2.25
 /** The words in a 4 KiB page. */
 const pageWords = 1024
 
-/**
- * Whether the entry at `unit` has this key. It is safe on garbage, because it reads nothing outside the
- * memory.
- */
+/** Whether the entry at `unit` has this key. It is safe on garbage, as it never reads outside the memory. */
 export function hasKey(words: Int32Array, bytes: Buffer, unit: number, key: string): boolean {
   const { length } = key
   if ((words[unit * 2 + entryWord.state] as number) >>> keyLengthShift !== length) return false
@@ -152,10 +149,7 @@ export class ObjectIndex {
     return false
   }
 
-  /**
-   * Moves all slots to the next level at once: at most 446 thousand objects, which takes 5 ms, or 36 ms with
-   * 4 GiB of memory.
-   */
+  /** Moves all slots up a level at once: at most 446,000 objects, in 5 ms, or 36 ms with 4 GiB of memory. */
   private grow(to: IndexShape): void {
     const { words, bytes, shape: from } = this
     // On every CPU, the load orders the following writes after this store.
@@ -189,10 +183,7 @@ export class ObjectIndex {
     Atomics.store(words, headerWord.growing, 0)
   }
 
-  /**
-   * Clears the unused index area during adoption, in case the previous incarnation died while the index was
-   * growing.
-   */
+  /** Clears the unused index area on adoption, in case the previous incarnation died during index growth. */
   clearUnusedArea(): void {
     const { words, geometry, shape } = this
     const growing = words[headerWord.growing] as number
@@ -203,9 +194,7 @@ export class ObjectIndex {
     Atomics.store(words, headerWord.growing, 0)
   }
 
-  /**
-   * Fills an empty slot. The hash is written first, so that a reader that sees the unit also sees the hash.
-   */
+  /** Fills an empty slot. The hash is written first, so a reader that sees the unit also sees the hash. */
   fill(slot: number, hash: number, unit: number): void {
     const at = this.shape.word + slot * 2
     this.words[at] = hash
@@ -282,10 +271,7 @@ export class ObjectIndex {
     return slot === 0 ? 0 : this.level * cursorsPerLevel + this.slots - slot
   }
 
-  /**
-   * Visits the occupied slots, a limited number of slots at a time. Returns the cursor to continue with, or 0
-   * at the end.
-   */
+  /** Visits the occupied slots, a limited range at a time. Returns the next cursor, or 0 at the end. */
   walk(cursor: number, placesMax: number, visit: (slot: number, unit: number) => void): number {
     let slot = this.slotAt(cursor)
     for (const end = Math.max(0, slot - placesMax); slot > end; ) {

@@ -61,10 +61,7 @@ export class Pools {
     this.size = this.byName.size
   }
 
-  /**
-   * Returns the pool of a key's bucket. A hint belongs to no bucket, because it must stay until its owner has
-   * it.
-   */
+  /** Returns the pool of a key's bucket. A hint has no bucket, as it must stay until its owner has it. */
   of(key: Key): number {
     if (key.startsWith(this.lastPrefix)) return this.lastPool
     const prefix = key.slice(0, key.indexOf('\0') + 1)
@@ -200,10 +197,7 @@ function nameAt(words: Int32Array, bytes: Buffer, record: number): string {
   return latin1Slice(bytes, start, start + Atomics.load(words, record + poolWord.nameLength))
 }
 
-/**
- * Whether a prefix's bucket has a limit. Any thread may call this. Returns true if the prefix names no
- * bucket.
- */
+/** Whether a prefix's bucket has a limit. True if the prefix names no bucket. Any thread may call this. */
 export function mayBeLimited(words: Int32Array, bytes: Buffer, pools: number, prefix: string): boolean {
   const name = bucketOf(prefix as Key)
   if (name === '') return true
@@ -214,10 +208,7 @@ export function mayBeLimited(words: Int32Array, bytes: Buffer, pools: number, pr
   return false
 }
 
-/**
- * Returns a bucket's usage of a node's memory, or undefined if it has no limit there. Any thread may call
- * this.
- */
+/** Returns a bucket's memory usage on a node, or undefined if it has no limit there. Safe on any thread. */
 export function poolUse(memory: SharedArrayBuffer, bucket: string): PoolUse | undefined {
   const words = new Int32Array(memory, 0, memory.byteLength >>> 2)
   const bytes = Buffer.from(memory, 0, memory.byteLength)

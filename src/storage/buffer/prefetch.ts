@@ -9,10 +9,7 @@ import { entryHeaderBytes, entryWord, keyLengthShift } from './layout.js'
 
 /** The words in a cache line. */
 const lineWords = 16
-/**
- * The offset of the last word loaded. Entries of up to 180 bytes are loaded whole, wherever in a cache line
- * they start.
- */
+/** The offset of the last word loaded. Entries of up to 180 bytes load whole at any cache line alignment. */
 const lastWord = 44
 /** The most slots searched for a hash, which span at most two cache lines. */
 const placesMax = 8

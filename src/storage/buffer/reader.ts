@@ -101,9 +101,7 @@ export class ObjectReader {
     loads.add(this.words, hash, shape.word + homeOf(hash, shape.scale) * 2)
   }
 
-  /**
-   * Starts loading an entry's cache lines in parallel. The fences still order all later reads of the entry.
-   */
+  /** Starts loading an entry's cache lines in parallel. The fences still order all later reads of it. */
   private preloadEntry(unit: number): void {
     const { words } = this
     const at = unit * 2
@@ -112,9 +110,7 @@ export class ObjectReader {
       (words[at] as number) + (words[at + lineWords] as number) + (words[at + 2 * lineWords] as number)
   }
 
-  /**
-   * Copies a key's current entry. Returns undefined if the result cannot be determined from shared memory.
-   */
+  /** Copies a key's current entry. Returns undefined if shared memory is inconclusive. */
   copyInto(sought: KeyWords, copy: ObjectCopy): ReadResult {
     for (let tries = 0; tries < triesMax; tries++) {
       const result = this.tryCopy(sought, copy)
@@ -160,10 +156,7 @@ export class ObjectReader {
     this.countUseAt(places[at + placeWord.uses] as number)
   }
 
-  /**
-   * Whether the current value equals the copy. Returns undefined if that cannot be determined from shared
-   * memory.
-   */
+  /** Whether the current value equals the copy. Returns undefined if shared memory is inconclusive. */
   matches(sought: KeyWords, copy: ObjectCopy): boolean | undefined {
     for (let tries = 0; tries < triesMax; tries++) {
       const result = this.tryMatch(sought, copy)
@@ -172,9 +165,7 @@ export class ObjectReader {
     return undefined
   }
 
-  /**
-   * Whether the node has no such object. Returns undefined if that cannot be determined from shared memory.
-   */
+  /** Whether the node has no such object. Returns undefined if shared memory is inconclusive. */
   isAbsent(sought: KeyWords): boolean | undefined {
     for (let tries = 0; tries < triesMax; tries++) {
       const slot = this.find(sought)
@@ -234,10 +225,7 @@ export class ObjectReader {
     return same
   }
 
-  /**
-   * Whether the entry has this key. It is safe on garbage, because words outside the memory are undefined and
-   * match nothing.
-   */
+  /** Whether the entry has this key. Safe on garbage: out-of-bounds words are undefined and match nothing. */
   private hasKey({ words: wanted, length }: KeyWords, unit: number): boolean {
     const { words } = this
     const from = unit * 2
@@ -252,9 +240,7 @@ export class ObjectReader {
     )
   }
 
-  /**
-   * Compares the lengths, key and value. The entry may be garbage, which the later generation check detects.
-   */
+  /** Compares the lengths, key and value. If the entry is garbage, the later generation check detects it. */
   private isSameEntry(unit: number, copy: ObjectCopy): boolean {
     const { words, bytes } = this
     const from = unit * 2

@@ -31,10 +31,7 @@ import {
   shouldCompact,
 } from './segment-choice.js'
 
-/**
- * The most segments compacted for one put. More would not help entries that are too large to be packed
- * together.
- */
+/** The most segments compacted for one put. More would not help entries too large to be packed together. */
 const losslessTriesMax = 8
 /** After this many segments have been reclaimed for one put, used entries are evicted like any others. */
 const sparingTriesMax = 16
@@ -100,9 +97,7 @@ export function makeRun(entries: LiveEntries, units: number, queue: Queue): numb
   return arena.openRun(first, count, queue)
 }
 
-/**
- * Empties the segments that are reserved for a run in this pool. The entries of other limited pools survive.
- */
+/** Empties the segments reserved for a run in this pool. The entries of other limited pools survive. */
 function emptyReserved(entries: LiveEntries, first: number, count: number, pool: number): boolean {
   const { arena } = entries
   for (let segment = first; segment < first + count; segment++) {
@@ -188,9 +183,7 @@ function evictRun(entries: LiveEntries, first: number): void {
   entries.evict(entries.index.findUnit(entries.words[unit * 2 + entryWord.hash] as number, unit), unit)
 }
 
-/**
- * Whether an entry was used since its last pass through the main queue, or twice while in the small queue.
- */
+/** Whether an entry was used since its last pass through the main queue, or twice in the small queue. */
 export function wasUsed(entries: LiveEntries, slot: number, unit: number): boolean {
   return entries.index.uses(slot) > (isSmall(entries.arena.queueOf(unit)) ? 1 : 0)
 }

@@ -29,10 +29,7 @@ const spareSegments = 4
 /** Taking space from another pool costs this many times as much as taking it from pool 0. */
 const otherPoolCost = 8
 
-/**
- * Whether to compact a segment rather than touch new memory, which is the case once two thirds of the used
- * memory is dead.
- */
+/** Whether to compact a segment rather than touch new memory: true once two thirds of used memory is dead. */
 export function shouldCompact(arena: Arena): boolean {
   const { touched, state } = arena
   if (touched < 8 || touched === arena.segments) return false
@@ -130,10 +127,7 @@ function oldestIn(arena: Arena, queue: Queue, unflushedMax: number): number {
   return best
 }
 
-/**
- * Returns the full segment that is due for a scan first, or -1. If `pool` is given, only that pool is
- * considered.
- */
+/** Returns the full segment that is due for a scan first, or -1. Considers only `pool`, if it is given. */
 export function firstToExpire(arena: Arena, pool?: number): number {
   const { touched, scanAt } = arena
   let best = -1
@@ -176,10 +170,7 @@ export function mostRoom(arena: Arena): number {
   return best
 }
 
-/**
- * Returns the first of `count` adjacent free segments, provided that one more segment is free. Otherwise,
- * returns -1.
- */
+/** Returns the first of `count` adjacent free segments if one more segment is free, and otherwise -1. */
 export function freeNeighbours(arena: Arena, count: number): number {
   const { segments, state } = arena
   if (arena.freeSegments <= count) return -1

@@ -31,9 +31,7 @@ const sparingStepsMax = 64
 /** The most entries that are overdue at the same time. */
 const overdueMax = 1024
 
-/**
- * Evicts entries from a pool until `wanted` more units fit within its limit. The entry at `newest` is kept.
- */
+/** Evicts entries from a pool until `wanted` more units fit within its limit. Keeps the entry at `newest`. */
 export function trim(entries: LiveEntries, pool: number, wanted = 0, newest = 0): void {
   const { pools, words } = entries
   if (pools.needsUses(pool)) words[headerWord.countsReads] = 1

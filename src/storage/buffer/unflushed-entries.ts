@@ -111,9 +111,7 @@ export class UnflushedEntries extends LiveEntries {
     return this.index.unflushed.left
   }
 
-  /**
-   * Hands out an unflushed object, for the journal to write its row. The value is valid until the next put.
-   */
+  /** Hands out an unflushed object for the journal to write its row. The value lasts until the next put. */
   handOut(key: Key, hash: number): HandedOut | undefined {
     const slot = this.findUnflushed(key, hash)
     if (slot < 0) return undefined
@@ -148,10 +146,7 @@ export class UnflushedEntries extends LiveEntries {
     }
   }
 
-  /**
-   * Collects the entries with this hash, usually just one, in `due`. Returns the size of their keys and
-   * values.
-   */
+  /** Collects the entries with this hash (usually one) in `due`. Returns their total key and value size. */
   private collectDue(hash: number, since: number | undefined): number {
     const { index, due } = this
     let bytes = 0

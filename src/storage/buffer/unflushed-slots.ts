@@ -182,10 +182,7 @@ export class UnflushedSlots {
   }
 }
 
-/**
- * A stable counting sort. Writes `values` to `into`, ordered by their `ranks`, each of which is below
- * `ranksMax`.
- */
+/** A stable counting sort of `values` by their `ranks`, which are all below `ranksMax`. Writes to `into`. */
 function countingSort(
   values: Int32Array,
   ranks: Int32Array,

@@ -136,10 +136,7 @@ export class EarlierRecords {
     return records.slice(first, Math.min(end, first + limit))
   }
 
-  /**
-   * Replaces each LoggedRecord with a row that holds its bytes, which are valid until the next call. Throws
-   * on a disk error.
-   */
+  /** Replaces each LoggedRecord with a row of its bytes, valid until the next call. Throws on disk errors. */
   read(rows: readonly (Row | LoggedRecord)[]): readonly Row[] {
     const records: LoggedRecord[] = []
     for (const row of rows) if ('file' in row) records.push(row)

@@ -29,9 +29,7 @@ export interface ReadBatch {
 }
 
 export interface WalFile {
-  /**
-   * The number in the file's name. `path` is not used, because the binding reads it after it has been freed.
-   */
+  /** The number in the file's name. `path` is not used, because the binding reads it after it is freed. */
   readonly number: number
 }
 

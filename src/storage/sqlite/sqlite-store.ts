@@ -33,9 +33,7 @@ export interface SqliteOptions {
 }
 
 const databaseFile = 'rows.sqlite'
-/**
- * A larger WAL writes frequently changed pages to the database less often, but its checkpoint takes longer.
- */
+/** A larger WAL writes frequently changed pages to the database less often, but checkpoints take longer. */
 const checkpointBytesDefault = 16 * 1024 * 1024
 /** On a nearly full disk, the WAL may take only this share of the free space, which all nodes need. */
 const freeSpaceShare = 1 / 16

@@ -219,10 +219,7 @@ export function transfersMoved(state: VnodeState): void {
   }
 }
 
-/**
- * Deletes the partition if this node is no longer one of its replicas. By this time, all nodes know the new
- * ring.
- */
+/** Deletes the partition if this node no longer replicates it. By now, all nodes know the new ring. */
 export function dropPartition(state: VnodeState, message: DropPartition, turn: Turn): void {
   for (let at = state.transfers.length - 1; at >= 0; at--) {
     if (state.transfers[at]?.isOver) removeTransfer(state, at)

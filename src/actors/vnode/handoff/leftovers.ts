@@ -19,10 +19,7 @@ import { isAmong, type VnodeState } from '../state.js'
 import { releaseWord } from '../term.js'
 import type { LeftoverRun } from './state.js'
 
-/**
- * A run that has not finished within this time has lost a message, and the next run starts from the
- * beginning.
- */
+/** A run that has not finished within this time has lost a message, and the next run starts over. */
 const answerMs: Millis = 20_000
 
 export function returnLeftovers(state: VnodeState, turn: Turn): void {

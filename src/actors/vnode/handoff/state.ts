@@ -12,9 +12,7 @@ export interface Receiving {
   /** The source node, or 0 if it is permanently gone and all other replicas are used instead. */
   readonly giver: NodeId
   readonly generation: number
-  /**
-   * Whether this node already holds the partition for another position, and so needs only the differences.
-   */
+  /** Whether this node already holds the partition for another position and needs only the differences. */
   readonly isHolder: boolean
   stage: 'starting' | 'copying' | 'taking-over'
   /** Set during the 'copying' stage. */
@@ -41,10 +39,7 @@ export interface Transfer {
   stage: 'forwarding' | 'taken-over'
   /** Whether the ring change has ended. After that, only nodes with the old ring send requests here. */
   isOver: boolean
-  /**
-   * The number of unacknowledged forwarded writes, when the first of them was sent, and the number that have
-   * failed.
-   */
+  /** The number of unacknowledged forwarded writes, when the first was sent, and how many have failed. */
   outstanding: number
   oldest: Millis
   failed: number

@@ -14,9 +14,7 @@ import type { VnodeState } from '../state.js'
 import { askSyncPeer, listOwn, pause } from './run.js'
 import type { SyncRun } from './state.js'
 
-/**
- * A write in flight to another key of a leaf also makes the remainders differ. The next try lists that key.
- */
+/** An in-flight write to another key of a leaf also makes remainders differ. The next try lists that key. */
 const triesMax = 3
 
 /** Sends this replica's recent keys to the peer, which adds its own. */
@@ -48,10 +46,7 @@ export function takeExplained(ring: Ring, run: SyncRun, own: Listing, theirs: Li
   return own.keys.flatMap((key, at) => (explained.has(leafOfKey(key)) ? [at] : []))
 }
 
-/**
- * Schedules another attempt if writes may have disturbed this one. Returns false if the leaves must be listed
- * in full.
- */
+/** Schedules a retry if writes may have interfered. Returns false if the leaves must be listed in full. */
 export function retryRecent(state: VnodeState, run: SyncRun, turn: Turn): boolean {
   const isWritten = turn.tree(state.self.partition, run.copiesMin).changedAt >= run.begunAt
   if (!isWritten || run.recentTries >= triesMax) return false

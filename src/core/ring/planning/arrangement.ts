@@ -25,17 +25,12 @@ const movePrice = 2 ** 14
  */
 const adjacencyPrice = 16
 
-/**
- * The number of swaps to try for removing clashes, per partition and in total. Each takes a quarter of a
- * microsecond.
- */
+/** How many swaps to try for removing clashes, per partition and in total. Each takes 250 ns. */
 const clashTries = 1000
 const clashTriesMax = 3_000_000
 /** The number of swap partners to evaluate for a clashing partition before choosing the best. */
 const partnersMax = 128
-/**
- * The tabu tenure: the number of steps for which a partition swapped because of a clash cannot be a partner.
- */
+/** The tabu tenure: for this many steps, a partition swapped because of a clash cannot be a partner. */
 const tabuSteps = 4
 /** The number of swaps to try for reducing moves and uneven adjacencies, per free partition and in total. */
 const evenTries = 100
@@ -47,10 +42,7 @@ export class Arrangement {
   readonly owners: Uint16Array
   /** The owners that currently hold the data. */
   readonly before: Uint16Array
-  /**
-   * The cost of sharing a replica group, and of an adjacency, for each pair of members at index `one * count
-   * + other`.
-   */
+  /** The costs of sharing a replica group and of adjacency, per member pair at `one * count + other`. */
   readonly #clash: Float64Array
   readonly #price: Float64Array
   /**
@@ -140,10 +132,7 @@ export class Arrangement {
     return this.give(one, this.owners[other] as number) + this.give(other, owner)
   }
 
-  /**
-   * Returns the cost of the clashes that `member` would have as the owner of `at`, with all neighbors other
-   * than `except`.
-   */
+  /** Returns the cost of the clashes with all neighbors other than `except` if `member` were to own `at`. */
   clashAt(at: Partition, member: number, except: Partition = -1): number {
     const { span } = this.memberSet
     const { length } = this.owners
@@ -173,9 +162,7 @@ export class Arrangement {
     return [...this.owners.keys()].filter((at) => this.hasMoved(at))
   }
 
-  /**
-   * Lowers the plan's cost with swaps, each of which involves one of the `free` partitions or a clashing one.
-   */
+  /** Lowers the plan's cost with swaps, each involving one of the `free` partitions or a clashing one. */
   improve(free: readonly Partition[], random: Random): void {
     const isClean = this.#removeClashes(random)
     const { owners, before, memberSet } = this
@@ -197,10 +184,7 @@ export class Arrangement {
     }
   }
 
-  /**
-   * Whether a swap adds no move, because both partitions have already moved or the first returns to its
-   * former owner.
-   */
+  /** Whether a swap adds no move: both partitions already moved, or the first returns to its former owner. */
   #addsNoMove(at: Partition, other: Partition): boolean {
     return this.hasMoved(at) && (this.hasMoved(other) || this.owners[other] === this.before[at])
   }

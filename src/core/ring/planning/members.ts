@@ -127,9 +127,7 @@ export function chooseShares(memberSet: MemberSet, partitions: number, counts: I
   const totals = memberSet.labels.map((label) => totalsOf(label, shares))
   const fitsMax = Math.floor(partitions / memberSet.span)
 
-  /**
-   * The cost, in violating groups, of giving this member one more partition. Violations by nodes weigh most.
-   */
+  /** The cost, in violating groups, of giving this member one more partition. Node violations weigh most. */
   const violationCost = (member: number): number => {
     let count = 0
     for (const [level, label] of memberSet.labels.entries()) {

@@ -26,10 +26,7 @@ import {
   violatingGroups,
 } from './members.js'
 
-/**
- * Returns the new owner of each partition. `before` may name nodes that are not members, and uses 0 for no
- * owner.
- */
+/** Returns each partition's new owner. `before` may name non-member nodes, and uses 0 for no owner. */
 export function rebalance(before: Uint16Array, members: readonly Member[], copies: number): Uint16Array {
   const memberSet = memberSetOf(members, copies, before.length)
   const was = membersOf(before, memberSet)
@@ -126,10 +123,7 @@ export interface PlanReport {
    */
   readonly balance: BeforeAfter<number>
   readonly violations: BeforeAfter<ViolatingGroups>
-  /**
-   * The number of (partition, node) pairs in which the node newly becomes one of the first `copies` on the
-   * preference list.
-   */
+  /** The number of (partition, node) pairs where the node enters the preference list's first `copies`. */
   readonly replicaMoves: number
 }
 
@@ -209,10 +203,7 @@ function replicaMoves(
   return moves
 }
 
-/**
- * Returns the first `copies` nodes of every preference list (preference.ts), computed from the last partition
- * to the first.
- */
+/** Returns each preference list's first `copies` nodes (preference.ts), visiting partitions in reverse. */
 function replicasOf(owners: Uint16Array, members: readonly Member[], copies: number): (readonly NodeId[])[] {
   const met = new Set<NodeId>(owners)
   if (met.size > 1 || !met.has(0)) {

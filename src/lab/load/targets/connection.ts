@@ -103,10 +103,7 @@ export function failureOf(error: unknown): Failure {
 // The calling thread opens a target once, passes its address to the client threads as plain data, and closes
 // it at the end of the run.
 
-/**
- * The address to which a client thread connects. All keys of a run start with `prefix`, so cleanup deletes no
- * others.
- */
+/** A client thread's target address. All keys of a run start with `prefix`, so cleanup deletes no others. */
 export type Address =
   | { readonly type: 'cluster'; readonly handle: ClusterHandle; readonly prefix: string }
   | { readonly type: 'redis'; readonly server: RedisAddress; readonly prefix: string }

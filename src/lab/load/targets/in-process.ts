@@ -154,10 +154,7 @@ class ClusterConnection implements Connection {
 
 // An in-process cluster as a target. Either the caller has opened it, or it is opened for the run.
 
-/**
- * Parses a URL such as `cluster:?nodes=4&dir=./data`. Its parameters are options of `Cluster.open`, which
- * validates them.
- */
+/** Parses a URL such as `cluster:?nodes=4&dir=./data` into options that `Cluster.open` takes and checks. */
 export function parseClusterUrl(text: string): ClusterOptions {
   const [, query = ''] = /^cluster:(?:\?(.*))?$/.exec(text) ?? []
   if (query === '' && !/^cluster:\??$/.test(text)) {

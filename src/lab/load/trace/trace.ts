@@ -13,10 +13,7 @@ import { detectTrace, type TraceTable } from './columns.js'
 import { readCount, readRequest, type TraceOperation, type TraceRequest } from './requests.js'
 
 export interface TraceOptions extends LayoutOptions {
-  /**
-   * The column names, such as `time.key.size`. If undefined, they come from the header or are inferred from
-   * the contents.
-   */
+  /** The column names, such as `time.key.size`. If unset, read from the header or inferred from the data. */
   readonly columns?: string | undefined
   /** The text encoding. If undefined, it is UTF-8 or UTF-16. */
   readonly encoding?: string | undefined

@@ -200,9 +200,7 @@ const diurnalParameters = {
 /** The number of half hours in a day. */
 const windows = 48
 
-/**
- * The load follows a sine wave, with its trough at the start and end of the run and its peak in the middle.
- */
+/** The load is a sine wave, with its trough at the start and end of the run and its peak in the middle. */
 function loadAt({ elapsedMs, durationMs }: Moment, trough: number): number {
   const height = (1 - Math.cos((2 * Math.PI * elapsedMs) / durationMs)) / 2
   return trough + (1 - trough) * height
@@ -222,10 +220,7 @@ export const diurnal = workloadKind(
     let drawPopular = popularityDraw(popularity, random, 1, exponent)
     let first = 0
 
-    /**
-     * Starts a window with a different set of popular keys, whose size is proportional to the load of the
-     * previous window.
-     */
+    /** Starts a window with a new set of popular keys, sized in proportion to the previous window's load. */
     function beginWindow(next: number): void {
       window = next
       const popular = Math.min(keys, Math.max(1, Math.round((drawn * clients) / requests)))

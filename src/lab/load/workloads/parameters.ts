@@ -105,15 +105,9 @@ export function parameterLines(table: ParameterTable): Readonly<Record<string, s
 // generator marks only copies, so the block never changes.
 
 const blockBytes = 1024 * 1024
-/**
- * The number of offsets in the block at which values of one size start, so that the values in one store page
- * differ.
- */
+/** The number of start offsets in the block for each value size, so that values in one store page differ. */
 const places = 16
-/**
- * Views of larger values are not cached, because creating a view is negligible compared with copying the
- * value.
- */
+/** Views of larger values are not cached: creating a view is negligible compared with copying the value. */
 const cachedBytesMax = 4096
 
 export class Values {

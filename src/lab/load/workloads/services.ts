@@ -66,10 +66,7 @@ function makeCart(
   { robots, writers, reads, keys, exponent, size }: ValuesOf<typeof parameters>,
 ): Workload {
   const { random, client, clients } = run
-  /**
-   * The number of carts per client thread. Each cart belongs to one thread, which therefore knows whether its
-   * user is busy.
-   */
+  /** The number of carts per client thread. One thread owns each cart, so it knows if the user is busy. */
   const own = Math.max(1, Math.floor(run.keys / clients))
   const drawUser = popularityDraw(keys, random, own, exponent)
   const drawSize = size === '' ? () => 0 : sizeDraw(random, size)
@@ -83,9 +80,7 @@ function makeCart(
 
   const add = (number: number) => new AddItem(nameOf(number), number, client, items++, drawSize())
 
-  /**
-   * Picks a cart whose user is idle. If there are more requests in flight than users, a busy user is picked.
-   */
+  /** Picks a cart whose user is idle. If requests in flight outnumber users, a busy user is picked. */
   function idleCart(): number {
     for (let user = drawUser(); ; user = (user + 1) % own) {
       const number = user * clients + client
@@ -270,10 +265,7 @@ export const catalogue = workloadKind(
 // Robots arrive in groups of two or more, whereas users arrive alone. Smaller groups are more frequent, so
 // reads see two versions more often than three, as in section 6.3 of the Dynamo paper.
 
-/**
- * Draws the size of the next group of robots, or 0 for a user. `share` is the fraction of all arrivals that
- * are robots.
- */
+/** Draws the size of the next robot group, or 0 for a user. `share` is the robots' share of all arrivals. */
 function robotGroups(random: Random, share: number, largest: number): Draw {
   const weights = Array.from({ length: largest + 1 }, (_, size) => (size < 2 ? 0 : size ** -2))
   const sum = weights.reduce((total, weight) => total + weight, 0)

@@ -45,9 +45,7 @@ export const section63: Lesson = {
     }),
 }
 
-/**
- * `eachSecond` is called during the run but not near its end, because the cleanup afterwards needs all nodes.
- */
+/** `eachSecond` is called during the run but not near its end, as the cleanup afterwards needs all nodes. */
 async function measure(
   laboratory: Laboratory,
   target: LocalCluster,

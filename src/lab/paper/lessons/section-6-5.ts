@@ -65,10 +65,7 @@ function objectsOf({ isQuick }: Laboratory): number {
   return isQuick ? 80_000 : 200_000
 }
 
-/**
- * Fills a cluster, and passes `use` a function that wipes a node and measures requests until the node is
- * rebuilt.
- */
+/** Fills a cluster, and passes `use` a function to wipe a node and measure requests until it is rebuilt. */
 function withRebuilds<T>(
   laboratory: Laboratory,
   yields: boolean,

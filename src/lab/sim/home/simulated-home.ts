@@ -51,9 +51,7 @@ export function drawHomeFaults(random: Random): HomeFaults {
   }
 }
 
-/**
- * For this long after an entry is replaced, `get` may still return it and a second put may replace it again.
- */
+/** For this long after an entry is replaced, `get` may still return it and a put may replace it again. */
 const recentMs: Millis = 2_000
 const retryMs: Millis = 50
 

@@ -56,9 +56,7 @@ export class HostFaults {
     this.timeline.schedule(noteMs, () => this.isOver || this.noteRevision())
   }
 
-  /**
-   * True until a single node has died or paused. After that, reads on its host may miss writes for a while.
-   */
+  /** True until a single node dies or pauses. After that, reads on its host may miss writes for a while. */
   get nodesAreUp(): boolean {
     return !this.counts.has('node-dies') && !this.counts.has('node-pauses')
   }

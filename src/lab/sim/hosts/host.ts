@@ -153,10 +153,7 @@ export function homedKey(key: string): HomedKey {
   return `${simBucket}\0${key}`
 }
 
-/**
- * Notifies the timeline only when the replicator receives something. Clients poll every 50 ms, and usually
- * find nothing.
- */
+/** Notifies the timeline only if the replicator receives data. Clients poll every 50 ms, usually in vain. */
 class WakingCopies extends ClusterCopies {
   private readonly timeline: WaitingTimeline
 
@@ -196,10 +193,7 @@ class SimIncarnation implements HostIncarnation {
   }
 }
 
-/**
- * Wraps the home so that, once the incarnation has ended, its replicator can neither send calls nor receive
- * responses.
- */
+/** Wraps the home so that the replicator of an ended incarnation cannot send calls or receive responses. */
 function whileAlive(incarnation: HostIncarnation, home: Home): Home {
   const passed = <A extends unknown[], R>(call: (...all: A) => Promise<R>) => {
     return (...all: A) =>
@@ -247,10 +241,7 @@ export interface HostIncarnation {
 const lateMs: Millis = 3_000
 const lateEveryMs: Millis = 10_000
 
-/**
- * A put with a context must find the versions that it replaces, however many incarnations have written the
- * key.
- */
+/** A put with a context must find the versions that it replaces, however many incarnations wrote the key. */
 export const clockEntries = 32
 
 function clusterOf(world: World, incarnation: HostIncarnation, timing: Timing): HostCluster {

@@ -58,9 +58,7 @@ async function forget(run: HostsRun): Promise<void> {
   if (dead !== undefined) run.judge.fail('what is dead is never forgotten', dead)
 }
 
-/**
- * Waits until `wrong` reports no problem, and then returns undefined. Returns the last problem on a timeout.
- */
+/** Waits until `wrong` reports no problem, then returns undefined. Returns the last problem on a timeout. */
 async function waitWhile(
   { timeline, oracle }: HostsRun,
   wrong: () => string | undefined,
