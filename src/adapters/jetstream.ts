@@ -14,13 +14,14 @@ import { callable, checkOptions, integer, onUse, shortName } from '../client/opt
 import type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from '../replication/home.js'
 import type { HomeSettings } from '../replication/replicator.js'
 import { now, threadClock } from '../runtime/threads/clock.js'
-import { type Headers, headersFrom, Link, type Session } from './jetstream-home/link.js'
+import { Link, type Session } from './jetstream-home/link.js'
+import { type Headers, headersFrom } from './jetstream-home/publisher.js'
+import { warnOfOldServer } from './jetstream-home/server-warning.js'
 import {
   isRevisionConflict,
   type NatsConnection,
   notEnabled,
   prepareStream,
-  warnOfOldServer,
 } from './jetstream-home/stream.js'
 import { type StreamMessage, StreamWatch } from './jetstream-home/stream-watch.js'
 import { checkPeerVersion } from './peer-versions.js'

@@ -9,15 +9,8 @@ import type { LoadReport } from '../lab/load/report.js'
 import { escaped, htmlPage, htmlTable, picture } from '../monitor/charts/html.js'
 import { UsageError } from './arguments.js'
 import { eventsOf, letterOf, plotsOf } from './load-plots.js'
-import {
-  milliseconds,
-  notesOf,
-  operationTable,
-  percent,
-  perSecond,
-  stepTable,
-  verdictLines,
-} from './load-report.js'
+import { milliseconds, percent, perSecond } from './load-progress.js'
+import { notesOf, operationTable, stepTable, verdictLines } from './load-report.js'
 
 const text = (data: string) => escaped(printable(data))
 

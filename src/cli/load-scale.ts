@@ -10,7 +10,8 @@ import { type Costs, type Division, divide, type Prediction, predict } from '../
 import { parseClusterUrl } from '../lab/load/targets/in-process.js'
 import { Cluster } from '../processes/open.js'
 import { UsageError } from './arguments.js'
-import { exitCodeOf, LoadProgress, perSecond, problemLines } from './load-report.js'
+import { LoadProgress, perSecond } from './load-progress.js'
+import { exitCodeOf, problemLines } from './load-report.js'
 import { print, printJson } from './output.js'
 import { table } from './table.js'
 

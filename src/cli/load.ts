@@ -17,7 +17,8 @@ import {
 } from './arguments.js'
 import { type Http, httpOptions, readHttp } from './http.js'
 import { LoadPage } from './load-page.js'
-import { csvOf, exitCodeOf, LoadProgress, render, verdictOf } from './load-report.js'
+import { LoadProgress } from './load-progress.js'
+import { csvOf, exitCodeOf, render, verdictOf } from './load-report.js'
 import { print, printJson } from './output.js'
 import { checkWritable, describeMachine } from './report-file.js'
 

@@ -4,9 +4,6 @@
 // SIGTERM, SIGINT and SIGHUP shut the cluster down gracefully. A second signal exits immediately, which loses
 // no more data than a crash would.
 
-import { lstatSync, readFileSync, unlinkSync } from 'node:fs'
-import { connect } from 'node:net'
-import { RingspunError } from '../base/errors.js'
 import { sleep } from '../base/retry.js'
 import type { ClusterOptions } from '../client/api.js'
 import { writeError } from '../client/standard-error.js'
@@ -26,8 +23,10 @@ import {
   readArguments,
   UsageError,
 } from './arguments.js'
+import { fewerConnections } from './file-limit.js'
 import { httpOptions, isLoopback, openMonitor, readHttp } from './http.js'
 import { print } from './output.js'
+import { freeSocket } from './stale-socket.js'
 
 const options: readonly Option[] = [
   { name: 'dir', value: 'DIR', help: 'data directory, created if it does not exist', default: './data' },
@@ -294,54 +293,3 @@ function whenSignalled(): Promise<string> {
 }
 
 export const serve = { run: serveUntilSignal, help }
-
-// A killed server leaves its Unix socket behind, and no server can listen on that path until it is removed.
-//
-// Invariant: neither the socket of a running server nor a file that is not a socket is ever removed.
-
-/**
- * Removes a stale socket, and resolves when `path` is free. If another process takes the path before this one
- * listens, listening fails.
- */
-export async function freeSocket(path: string): Promise<void> {
-  const found = lstatSync(path, { throwIfNoEntry: false })
-  if (found === undefined) return
-  if (!found.isSocket()) {
-    throw new RingspunError('option-invalid', `${path} exists and is not a socket`, { socket: path })
-  }
-  if (await isInUse(path)) {
-    throw new RingspunError('address-in-use', `another server listens on ${path}`, { socket: path })
-  }
-  unlinkSync(path)
-}
-
-function isInUse(path: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect(path)
-    socket.once('connect', () => {
-      socket.destroy()
-      resolve(true)
-    })
-    // ECONNREFUSED means that no process is listening. Any other error, such as a missing permission, is
-    // treated as a socket in use.
-    socket.once('error', (error: NodeJS.ErrnoException) => resolve(error.code !== 'ECONNREFUSED'))
-  })
-}
-
-// The open file limit caps the number of connections. Each connection uses a file descriptor, and the nodes
-// in this process crash if no descriptors are left for them.
-
-/** Returns the open file limit, or undefined if it is unknown. */
-function openFilesMax(): number | undefined {
-  try {
-    const line = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))
-    return line === null ? undefined : Number(line[1])
-  } catch {
-    return undefined
-  }
-}
-
-/** Returns half of the open file limit, or undefined if that allows at least `usual` connections. */
-function fewerConnections(usual: number, files = openFilesMax()): number | undefined {
-  return files === undefined || files / 2 >= usual ? undefined : Math.max(1, Math.floor(files / 2))
-}

@@ -16,7 +16,7 @@ import { mergingPut } from './bucket/make-put.js'
 import { partitionsFrom } from './bucket/partition-counts.js'
 import { pagesWithRetries, readPageWithRetries } from './bucket/scan.js'
 import type { ClusterCore } from './core.js'
-import { threadTiming } from './watch/event-queue.js'
+import { threadTiming } from './watch/event-clock.js'
 
 const keyMsMax: Millis = 60_000
 const partitionsAtOnce = 8

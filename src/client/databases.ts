@@ -4,7 +4,7 @@
 
 import type { Bucket, BucketOptions, BucketProperties, Cluster } from './api.js'
 import type { KeyCount } from './bucket/count.js'
-import type { ValueReads } from './bucket/read-object.js'
+import type { ValueReads } from './bucket/value-reads.js'
 import { checkBucketName, databaseBucket, isDatabaseBucket } from './keys.js'
 
 /** The private methods that a cluster provides for the Redis server. */

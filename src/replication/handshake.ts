@@ -10,9 +10,9 @@ import type { Millis } from '../base/units.js'
 import type { Home, HomeNews, HomeWatch, LocalCopies, Revision } from './home.js'
 import { parseHeartbeat } from './hosts.js'
 import type { ReplicatorParts } from './parts.js'
-import { backOff, type ReplicatorClock, withTimeout } from './pending-keys.js'
 import type { Progress } from './progress.js'
 import { homeText, type Identity, newIdentity, parseHomeText } from './record.js'
+import { backOff, type ReplicatorClock, withTimeout } from './timing.js'
 
 type HeartbeatNews = Extract<HomeNews, { type: 'beat' }>
 

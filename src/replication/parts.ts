@@ -16,8 +16,9 @@ import type { Dot } from '../core/versions/object.js'
 import type { Home, LocalCopies } from './home.js'
 import type { Hosts } from './hosts.js'
 import type { KnownEntries } from './known-entries.js'
-import type { Pauses, PendingKeys, ReplicatorClock } from './pending-keys.js'
+import type { PendingKeys } from './pending-keys.js'
 import type { HostRecord } from './record.js'
+import type { Pauses, ReplicatorClock } from './timing.js'
 
 export interface ReplicatorOptions {
   readonly home: Home

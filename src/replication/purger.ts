@@ -10,7 +10,7 @@ import type { StoredObject } from '../core/versions/object.js'
 import { timestampMillis } from '../core/versions/timestamp.js'
 import type { HomeKey, Revision } from './home.js'
 import type { ReplicatorParts } from './parts.js'
-import { withTimeout } from './pending-keys.js'
+import { withTimeout } from './timing.js'
 
 const entriesMax = 131_072
 /** Each second, this many entries are checked, plus one percent of all dead entries. */

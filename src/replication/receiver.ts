@@ -6,12 +6,13 @@
 
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
-import { Position, readEntry } from './entry.js'
+import { readEntry } from './entry.js'
 import { type HomedKey, type HomeEntry, type HomeKey, neverMerged, type Revision } from './home.js'
 import type { KeySync } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
-import { backOff } from './pending-keys.js'
 import { deathOf, type Purger } from './purger.js'
+import { Position } from './stored-revision.js'
+import { backOff } from './timing.js'
 import type { Reconciliation } from './walks.js'
 
 const mergingMax = 256

@@ -7,14 +7,13 @@
 
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
-import { Position } from './entry.js'
 import { joinAtStartup } from './handshake.js'
 import type { Home, HomedKey } from './home.js'
 import { Hosts } from './hosts.js'
 import { KeySync, Uploader } from './key-sync.js'
 import { KnownEntries } from './known-entries.js'
 import type { ReplicatorOptions, ReplicatorParts } from './parts.js'
-import { Pauses, PendingKeys, withTimeout } from './pending-keys.js'
+import { PendingKeys } from './pending-keys.js'
 import { Progress, WallWindow } from './progress.js'
 import { Purger } from './purger.js'
 import { Receiver } from './receiver.js'
@@ -22,7 +21,10 @@ import type { HostRecord } from './record.js'
 import { randomName } from './record.js'
 import type { SessionParts } from './session.js'
 import { heartbeatEveryMs, Session } from './session.js'
-import { dotsOf, Reconciliation, Throttle, Walks } from './walks.js'
+import { Position } from './stored-revision.js'
+import { Throttle } from './throttle.js'
+import { Pauses, withTimeout } from './timing.js'
+import { dotsOf, Reconciliation, Walks } from './walks.js'
 
 export interface ReplicatorStatus {
   readonly connected: boolean

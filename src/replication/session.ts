@@ -12,16 +12,17 @@
 
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
-import { homeKeyOf, Position } from './entry.js'
+import { homeKeyOf } from './entry.js'
 import { type HandshakeResult, handshake, joinAgain, openWatch } from './handshake.js'
 import type { HomeNews, Revision } from './home.js'
 import { type Heartbeat, parseHeartbeat } from './hosts.js'
 import type { KeySync, Uploader } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
-import { backOff, responseMsMax, withTimeout } from './pending-keys.js'
 import type { Progress } from './progress.js'
 import type { Purger } from './purger.js'
 import type { Receiver } from './receiver.js'
+import { Position } from './stored-revision.js'
+import { backOff, responseMsMax, withTimeout } from './timing.js'
 import { Reconciliation, type Walks } from './walks.js'
 
 export const heartbeatEveryMs: Millis = 1_000

@@ -7,7 +7,7 @@ import { assert } from '../base/assert.js'
 import type { Millis } from '../base/units.js'
 import type { Envelope } from '../core/protocol/envelope.js'
 import type { Journal } from './commit/journal.js'
-import { Inbox } from './timers.js'
+import { Inbox } from './inbox.js'
 import type { DispatcherTurn } from './turn.js'
 
 /** A disk hangs if one batch takes this long. A put with the default timeout is then still refused in time. */

@@ -31,32 +31,3 @@ export class Timers {
     return this.heap.peek()?.due
   }
 }
-
-// The queue of messages that a dispatcher has received but not yet handled.
-//
-// Invariant: `take(k)` is O(k) regardless of the queue's length, and releases the messages that it returns.
-
-export class Inbox {
-  private envelopes: Envelope[] = []
-  /** How many of the envelopes have already been taken. */
-  private taken = 0
-
-  get length(): number {
-    return this.envelopes.length - this.taken
-  }
-
-  push(envelope: Envelope): void {
-    this.envelopes.push(envelope)
-  }
-
-  /** Removes and returns the oldest messages, up to the given number. */
-  take(most: number): readonly Envelope[] {
-    const { envelopes, taken } = this
-    const end = taken + most
-    const some = taken === 0 && end >= envelopes.length ? envelopes : envelopes.slice(taken, end)
-    const isLittleLeft = end * 2 >= envelopes.length
-    if (isLittleLeft) this.envelopes = envelopes.slice(end)
-    this.taken = isLittleLeft ? 0 : end
-    return some
-  }
-}

@@ -9,8 +9,9 @@
 import type { Socket } from 'node:net'
 import type { Millis } from '../base/units.js'
 import type { ReplyDraft } from './commands/command.js'
-import { type ConnectionLimits, smallBytes } from './connection-limits.js'
+import type { ConnectionLimits } from './connection-limits.js'
 import type { ReplyAccount, ReplyBudget } from './reply-budget.js'
+import { smallBytes } from './request-room.js'
 
 const chunkBytes = 256 * 1024
 

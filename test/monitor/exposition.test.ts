@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { expect, test } from 'vitest'
 import { bytes, count, duration, exposition, type Family, percent } from '../../src/monitor/exposition.js'
-import { isOwnHost } from '../../src/monitor/http-server.js'
+import { isOwnHost } from '../../src/monitor/host-check.js'
 
 const families: readonly Family[] = [
   {

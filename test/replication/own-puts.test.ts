@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest'
 import type { Home, Revision } from '../../src/replication/home.js'
-import { OwnPuts } from '../../src/replication/key-sync.js'
+import { OwnPuts } from '../../src/replication/own-puts.js'
 import { VirtualTime } from './virtual-time.js'
 
 const put = { key: 'carts\0ann', bytes: Buffer.from('milk'), diesAt: 7 }

@@ -8,7 +8,7 @@ import { conflictsOf, withPlace } from '../../src/core/versions/mode.js'
 import type { StoredObject } from '../../src/core/versions/object.js'
 import { encodeObject } from '../../src/core/versions/object-codec.js'
 import { clockTimestamp } from '../../src/core/versions/timestamp.js'
-import { encodeEntry, homeKeyOf, Position, readEntry, versionsOf } from '../../src/replication/entry.js'
+import { encodeEntry, homeKeyOf, readEntry, versionsOf } from '../../src/replication/entry.js'
 import { Hosts, Proofs, parseHeartbeat } from '../../src/replication/hosts.js'
 import { NamedKeys } from '../../src/replication/known-entries.js'
 import { type PendingKey, PendingKeys, pendingKeysMax } from '../../src/replication/pending-keys.js'
@@ -20,6 +20,7 @@ import {
   parseHomeText,
   parseHostText,
 } from '../../src/replication/record.js'
+import { Position } from '../../src/replication/stored-revision.js'
 import { withoutPurged } from '../../src/replication/walks.js'
 import { anyObject, clockOf, made } from '../core/versions/arbitrary.js'
 import type { Copies } from './copies.js'

@@ -2,12 +2,12 @@
 // detect the bug, in scenarios with the faults in `only`. The search starts at the seed `near`.
 
 import { clockTimestamp } from '../../src/core/versions/timestamp.js'
-import { Position } from '../../src/replication/entry.js'
 import { Hosts } from '../../src/replication/hosts.js'
 import { KeySync } from '../../src/replication/key-sync.js'
 import { PendingKeys } from '../../src/replication/pending-keys.js'
 import { WallWindow } from '../../src/replication/progress.js'
 import { Session } from '../../src/replication/session.js'
+import { Position } from '../../src/replication/stored-revision.js'
 import { Walks } from '../../src/replication/walks.js'
 import type { Trouble, Violation } from './random-scenario.js'
 

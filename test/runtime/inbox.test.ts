@@ -3,7 +3,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Envelope } from '../../src/core/protocol/envelope.js'
-import { Inbox } from '../../src/runtime/timers.js'
+import { Inbox } from '../../src/runtime/inbox.js'
 
 const envelope = (request: number) => ({ request }) as Envelope
 

@@ -2,7 +2,7 @@
 // last-write-wins and siblings with contexts, and has a hook that delays or fails operations. Its results and
 // errors match those in client/api.ts.
 
-import { refusalCodes } from '../../src/actors/vnode/put.js'
+import { refusalCodes } from '../../src/actors/vnode/operations.js'
 import { RingspunError } from '../../src/base/errors.js'
 import type {
   Bucket,

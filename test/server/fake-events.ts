@@ -3,8 +3,8 @@
 
 import { globMatches } from '../../src/base/glob.js'
 import type { BucketWatch, KeyEvent } from '../../src/client/watch/bucket-watches.js'
-import { Channels } from '../../src/client/watch/client-events.js'
 import type { ServerEvents } from '../../src/client/watch/messaging.js'
+import { Channels } from '../../src/client/watch/subscriptions.js'
 
 export interface FakeEvents extends ServerEvents {
   wrote(event: KeyEvent): void

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { hasDiskSpace } from '../../src/storage/directories.js'
+import { hasDiskSpace } from '../../src/storage/free-space.js'
 import { isDiskFull } from '../../src/storage/store.js'
 
 test.each([

@@ -9,13 +9,8 @@
 
 import type { NodeId, Partition, RequestId } from '../../base/units.js'
 import { type Address, singleAddress } from '../../core/protocol/address.js'
+import { type AccountsFetched, accountNumbers, type Tally, unknownKeys } from '../../core/protocol/count.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
-import {
-  type AccountsFetched,
-  accountNumbers,
-  type Tally,
-  unknownKeys,
-} from '../../core/protocol/key-list.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { isReadable } from '../active-preference.js'

@@ -2,8 +2,8 @@
 // client may have created it before they changed.
 
 import type { Key } from '../../base/units.js'
+import type { Tally } from '../../core/protocol/count.js'
 import { type Envelope, type Message, PlainEnvelope } from '../../core/protocol/envelope.js'
-import type { Tally } from '../../core/protocol/key-list.js'
 import type { Scan } from '../../core/protocol/pages.js'
 import type { Range } from '../../core/protocol/range.js'
 import type { Get } from '../../core/protocol/read.js'

@@ -5,7 +5,7 @@
 
 import type { NumberMap } from '../../base/number-map.js'
 import type { Key, Millis, NodeId, RequestId } from '../../base/units.js'
-import type { Signature } from '../../core/merkle/tree.js'
+import type { Signature } from '../../core/merkle/signature.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { FetchPage } from '../../core/protocol/pages.js'
 import type { FetchListing } from '../../core/protocol/sync.js'

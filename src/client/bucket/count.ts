@@ -4,7 +4,7 @@
 
 import { isTemporary } from '../../base/errors.js'
 import type { Millis, Partition } from '../../base/units.js'
-import type { TallyAnswered } from '../../core/protocol/key-list.js'
+import type { TallyAnswered } from '../../core/protocol/count.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { wall } from '../../runtime/threads/clock.js'

@@ -4,7 +4,7 @@
 // Invariant: the stored value and every response are the same as if the puts had run one after the other with
 // no other writer in between.
 
-import { refusalCodes } from '../../actors/vnode/put.js'
+import { refusalCodes } from '../../actors/vnode/operations.js'
 import { crc32 } from '../../base/crc.js'
 import { decodeOutcomes, encodeSequence, mayBeStep, sequenceLengthMax } from '../../core/crdt/sequence.js'
 import { ClientPut, type Put, type PutAnswered, type PutFailed } from '../../core/protocol/write.js'

@@ -4,7 +4,7 @@
 import { isTemporary } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, Partition } from '../../base/units.js'
-import type { TallyAnswered } from '../../core/protocol/key-list.js'
+import type { TallyAnswered } from '../../core/protocol/count.js'
 import type { BucketProperties, RequestOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import { timeoutOf } from '../option-checks.js'

@@ -3,23 +3,19 @@
 //
 // Invariant: the read is not counted as a get of the bucket. A caller that implements a get counts it itself.
 
-import { float64At } from '../../base/bytes.js'
 import type { Key } from '../../base/units.js'
 import type { Get, GetAnswered } from '../../core/protocol/read.js'
-import { KeyWords } from '../../core/ring/hash.js'
-import { findLatest, ValuePlace } from '../../core/versions/encoded-object.js'
+import type { KeyWords } from '../../core/ring/hash.js'
+import { findLatest, type ValuePlace } from '../../core/versions/encoded-object.js'
 import type { StoredObject } from '../../core/versions/object.js'
-import { expiresFlag } from '../../core/versions/object-layout.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import type { FoundObject } from '../../runtime/shared/shared-reads.js'
 import { wall } from '../../runtime/threads/clock.js'
-import type { ObjectCopy } from '../../storage/buffer/object-copy.js'
 import { absent } from '../../storage/buffer/reader.js'
 import type { BucketProperties, KeyInput, RequestOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import { timeoutOf } from '../option-checks.js'
-import { isRaw } from '../values/codec.js'
-import { BucketKeys } from './bucket-keys.js'
+import type { BucketKeys } from './bucket-keys.js'
 
 export type { FoundObject }
 
@@ -90,102 +86,4 @@ export function locate(
   if (found === absent) return false
   const { bytes, valueStart, valueEnd } = shared.copy
   return findLatest(bytes, valueStart, valueEnd, place)
-}
-
-// The fast path for the Redis server's GET. It reads values from shared memory like a bucket's `getSync`, but
-// allocates no result object. It only handles last-write-wins values, which nearly all keys of a database
-// have.
-
-/** Longer keys are not prefetched, because their packed words would be retained. */
-const expectedBytesMax = 256
-
-/** A key that is about to be read. */
-class ExpectedKey {
-  /** Undefined if the key has been read, or is too long. */
-  key: Uint8Array | undefined
-  readonly words = new KeyWords()
-}
-
-export class ValueReads {
-  private readonly core: ClusterCore
-  private readonly name: string
-  private readonly keys: BucketKeys
-  /** The location of the value that was last read. */
-  private readonly place = new ValuePlace()
-  private readonly expected: ExpectedKey[] = []
-  private next = 0
-  /** The value of `Generations.changes` for which the words of the expected keys are valid. */
-  private changes = 0
-
-  constructor(core: ClusterCore, name: string) {
-    this.core = core
-    this.name = name
-    this.keys = new BucketKeys(core, name)
-  }
-
-  /**
-   * Prefetches the memory that `read` will use for these keys, in the order in which they will be read. An
-   * individual read spends most of its time waiting for main memory.
-   */
-  expect(keys: readonly Uint8Array[]): void {
-    const { core } = this
-    const { shared, generations } = core
-    const { r } = core.propertiesOf(this.name)
-    if (shared === undefined) return
-    this.changes = generations.changes
-    this.next = 0
-    for (const [at, key] of keys.entries()) {
-      this.expected[at] ??= new ExpectedKey()
-      const place = this.expected[at]
-      place.key = undefined
-      if (key.length === 0 || key.length > expectedBytesMax) continue
-      this.keys.prepare(key)
-      place.key = key
-      place.words.copyFrom(this.keys.words)
-      shared.expect(place.words.hash, r)
-    }
-    shared.load()
-  }
-
-  private takeExpected(key: Uint8Array): KeyWords | undefined {
-    const place = this.expected[this.next]
-    if (place?.key !== key || this.changes !== this.core.generations.changes) return undefined
-    this.next++
-    place.key = undefined
-    return place.words
-  }
-
-  /**
-   * Returns the value, null if the key has none, or undefined if the caller must use the bucket. Throws if
-   * the key is invalid.
-   */
-  read(key: Uint8Array): Uint8Array | null | undefined {
-    const { core, keys } = this
-    const { meter, shared, requests } = core
-    const { n, r, w, exact } = core.propertiesOf(this.name)
-    if (shared === undefined || requests.refuses(undefined) || exact === true) return undefined
-    const begunAt = meter.beginGets()
-    const expected = this.takeExpected(key)
-    if (expected === undefined) keys.prepare(key)
-    // The GET may have waited for an earlier write since its memory was prefetched.
-    else shared.checkView()
-    const words = expected ?? keys.words
-    const found = shared.readValue(words, n, r, w, expected !== undefined)
-    if (found === undefined) return undefined
-    const value = found === absent ? null : valueIn(shared.copy, this.place)
-    if (value === undefined) return undefined
-    meter.countSharedGet(keys.counts, value === null ? 0 : 1)
-    meter.endGets(begunAt)
-    return value
-  }
-}
-
-function valueIn(copy: ObjectCopy, place: ValuePlace): Uint8Array | null | undefined {
-  const { bytes, valueStart, valueEnd } = copy
-  const isFound = findLatest(bytes, valueStart, valueEnd, place)
-  if (isFound !== true) return isFound === false ? null : undefined
-  const hasExpiry = ((bytes[valueStart + 2] as number) & expiresFlag) !== 0
-  // The expiry is stored just before the value.
-  if (hasExpiry && float64At(bytes, place.start - 8) <= wall()) return null
-  return isRaw(place.encoding, 'bytes') ? copy.view(place.start, place.end) : undefined
 }

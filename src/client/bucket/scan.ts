@@ -36,7 +36,7 @@ import {
 } from '../option-checks.js'
 import { pageOf, visibleRows } from '../transactions/locked-keys.js'
 import { withIsolation } from '../transactions/reads.js'
-import type { Timing } from '../watch/event-queue.js'
+import type { Timing } from '../watch/event-clock.js'
 import { countPartitions, partitionsFrom } from './partition-counts.js'
 import { listedEntry } from './results.js'
 

@@ -7,7 +7,7 @@
 import { hashKey } from '../../core/ring/hash.js'
 import type { LeaseKey } from '../../runtime/threads/leases.js'
 import type { KeyInput } from '../api.js'
-import type { Secret } from '../bucket/results.js'
+import type { Secret } from '../bucket/context-token.js'
 import { keyText } from '../keys.js'
 
 export interface StoredKey {

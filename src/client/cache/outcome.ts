@@ -3,17 +3,18 @@
 //
 // Invariant: a load stores nothing if its key was deleted or set in the meantime.
 
-import { isErrorCode, RingspunError } from '../../base/errors.js'
+import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import { type Counters, fieldsOf } from '../../runtime/shared/counters.js'
 import { cacheWall } from '../../runtime/threads/clock.js'
 import type { Lease } from '../../runtime/threads/leases.js'
-import { type EncodedValue, encodeValue, encodings } from '../values/codec.js'
-import type { CacheGetOptions, CacheStats, Loader } from './api.js'
+import { encodeValue } from '../values/codec.js'
+import type { CacheGetOptions, Loader } from './api.js'
+import type { CacheCounts } from './cache-counts.js'
 import type { DecodedValues } from './decoded-values.js'
 import { type Entries, writeMsMax } from './entries.js'
 import { Entry, headBytes, kinds } from './entry.js'
 import type { KeySpace, StoredKey } from './key-space.js'
+import { decodeFailure, encodeFailure } from './loader-error.js'
 import type { CacheSettings } from './settings.js'
 import type { CacheTables } from './tables.js'
 import type { TierLink, TierWrite } from './tier-link.js'
@@ -149,98 +150,4 @@ function failureOf<T>({ settings, tables }: LoadContext<T>, error: unknown): Ent
     slots: [],
   }
   return Entry.of(head, encodeFailure(error))
-}
-
-// Passes a loader's error to calls in other threads, as a copy of its name, message and code.
-
-const charactersMax = 10_000
-
-interface PlainError {
-  readonly name: string
-  readonly message: string
-  readonly code?: string | number | undefined
-}
-
-function encodeFailure(error: unknown): EncodedValue {
-  return { encoding: encodings.text, bytes: Buffer.from(JSON.stringify(plainOf(error))) }
-}
-
-/** A loader can throw any value, including an object whose getters throw. */
-function plainOf(error: unknown): PlainError {
-  try {
-    if (typeof error !== 'object' || error === null) return { name: 'Error', message: String(error) }
-    const { name, message, code } = error as Partial<PlainError>
-    const isCode = typeof code === 'string' || typeof code === 'number'
-    return {
-      name: String(name ?? 'Error').slice(0, charactersMax),
-      message: String(message ?? '').slice(0, charactersMax),
-      code: isCode ? code : undefined,
-    }
-  } catch {
-    return { name: 'Error', message: 'the loader failed with an error that cannot be read' }
-  }
-}
-
-function decodeFailure(text: string): Error {
-  const { name, message, code } = JSON.parse(text) as PlainError
-  if (name === 'RingspunError' && typeof code === 'string' && isErrorCode(code))
-    return new RingspunError(code, message)
-  const error = new Error(message)
-  // As in Node's own errors, `name` is not enumerable.
-  Object.defineProperty(error, 'name', { value: name, configurable: true, writable: true })
-  return code === undefined ? error : Object.assign(error, { code })
-}
-
-// Counts the calls and loads of one cache in this thread's entry of the shared counters.
-
-type Field = (typeof fieldsOf.cache)[number]
-
-const places = Object.fromEntries(fieldsOf.cache.map((name, index) => [name, index])) as Record<Field, number>
-const hitsPlace = places.hits
-
-export class CacheCounts {
-  private readonly name: string
-  private readonly counters: Counters
-  private readonly values: Float64Array
-  private readonly at: number
-
-  constructor({ counters, thread }: CacheTables, name: string) {
-    this.name = name
-    this.counters = counters
-    this.values = counters.values
-    this.at = counters.group(thread, 'cache', name)
-  }
-
-  countHit(): void {
-    this.values[this.at + hitsPlace]!++
-  }
-
-  count(field: Field): void {
-    this.values[this.at + places[field]]!++
-  }
-
-  /** Counts a loader call. `failure` holds the error if the load failed. */
-  countLoad(ms: Millis, failure?: { readonly error: unknown }): void {
-    this.count('loads')
-    if (failure !== undefined) this.count('loadFailures')
-    if ((failure?.error as Partial<RingspunError> | undefined)?.code === 'loader-timeout')
-      this.count('loadTimeouts')
-    this.values[this.at + places.loadMs]! += ms
-  }
-
-  /** The totals of all threads. */
-  get stats(): Pick<CacheStats, Field> {
-    const group = this.counters.groups('cache').find(({ name }) => name === this.name)
-    const of = (field: Field) => group?.values[places[field]] ?? 0
-    return {
-      hits: of('hits'),
-      staleHits: of('staleHits'),
-      misses: of('misses'),
-      joined: of('joined'),
-      loads: of('loads'),
-      loadFailures: of('loadFailures'),
-      loadMs: of('loadMs'),
-      loadTimeouts: of('loadTimeouts'),
-    }
-  }
 }

@@ -3,7 +3,7 @@
 
 import type { HomedKey } from '../../replication/home.js'
 import type { HomeStatus } from '../api-reports.js'
-import type { Secret } from '../bucket/results.js'
+import type { Secret } from '../bucket/context-token.js'
 
 /** The home's state that changes while the cluster is open. */
 export interface HomeState {

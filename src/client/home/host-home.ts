@@ -22,7 +22,7 @@ import {
 } from '../../runtime/threads/clock.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
 import type { HomeStatus } from '../api-reports.js'
-import type { Secret } from '../bucket/results.js'
+import type { Secret } from '../bucket/context-token.js'
 import type { ClusterSettings } from '../options.js'
 import type { HomeLink, HomeState } from './home-link.js'
 import { ClusterCopies, type HostCluster } from './local-copies.js'

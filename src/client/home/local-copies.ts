@@ -26,7 +26,7 @@ import { isCacheBucket } from '../keys.js'
 import { noOptions } from '../option-checks.js'
 import type { BucketWatch, KeyEvent } from '../watch/bucket-watches.js'
 import type { ClientEvents } from '../watch/client-events.js'
-import { type Timing, threadTiming } from '../watch/event-queue.js'
+import { type Timing, threadTiming } from '../watch/event-clock.js'
 
 /** The cluster of this host. */
 export interface HostCluster {

@@ -8,7 +8,6 @@ import { importModule } from '../../base/system/import-module.cjs'
 import type { Millis } from '../../base/units.js'
 import type { Home } from '../../replication/home.js'
 import type { HomeSettings } from '../../replication/replicator.js'
-import { within } from '../../runtime/threads/within.js'
 import { describe } from '../keys.js'
 import type { Shape } from '../option-checks.js'
 import {
@@ -91,26 +90,4 @@ async function load(path: string): Promise<unknown> {
   if (settings !== undefined) return settings
   const reason = `${path} must export the settings of the home: export const home = jetstream({ ... })`
   throw new RingspunError('option-invalid', reason, { option: 'home' })
-}
-
-// Waits for the home to respond, with a timeout.
-
-interface HomeFailures {
-  /** Creates the error for a failed wait. `why` is a clause to include in the message. */
-  readonly failed: (why: string, cause?: unknown) => Error
-  readonly aborted: () => Error
-}
-
-/** Resolves when all promises returned by `work` have resolved. */
-export async function waitForHome(
-  work: () => readonly Promise<unknown>[],
-  msMax: Millis,
-  signal: AbortSignal | undefined,
-  { failed, aborted }: HomeFailures,
-): Promise<void> {
-  if (signal?.aborted) throw aborted()
-  const done = Promise.all(work()).catch((error: unknown) => {
-    throw failed(error instanceof Error ? error.message : String(error), error)
-  })
-  await within(done, { ms: msMax, late: () => failed(`no response within ${msMax} ms`), signal, aborted })
 }

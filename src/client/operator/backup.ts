@@ -30,7 +30,7 @@ import { noOptions } from '../option-checks.js'
 import { defaultNames } from '../options.js'
 import { visibleRows } from '../transactions/locked-keys.js'
 import { openSnapshot } from '../transactions/reads.js'
-import { threadTiming } from '../watch/event-queue.js'
+import { threadTiming } from '../watch/event-clock.js'
 
 /** The parts of a cluster that a backup uses, in the owning thread or another one. */
 export interface BackedUp {

@@ -3,8 +3,8 @@
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
+import type { Links } from '../../runtime/threads/links.js'
 import type { Machine } from '../../runtime/threads/machine.js'
-import type { Links } from '../../runtime/threads/shared-state.js'
 import type { Faults } from '../api-operator.js'
 import { checkInteger, checkNode } from '../option-checks.js'
 

@@ -12,7 +12,7 @@ import type { RequestOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import { timeoutOf } from '../option-checks.js'
 import { keyFailure, rejectedWithStack } from './failure.js'
-import { countedBytes, type Flow } from './pace.js'
+import { countedBytes, type Flow } from './flow.js'
 import { graceMs, type Requests, type WriteReader } from './requests.js'
 import { KeyQueue, type Waiter } from './write-queue.js'
 

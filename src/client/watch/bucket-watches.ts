@@ -7,8 +7,8 @@ import { readChanges } from '../../core/protocol/changes-codec.js'
 import type { Changes, Follow } from '../../core/protocol/watch.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import type { Generations } from '../../runtime/shared/generations.js'
-import type { Timing } from './event-queue.js'
-import { type Change, ChangeCoalescer } from './follower.js'
+import { type Change, ChangeCoalescer } from './coalescer.js'
+import type { Timing } from './event-clock.js'
 
 /** An event for a watch. Keys are binary strings, without the bucket's prefix. */
 export type KeyEvent =

@@ -2,27 +2,21 @@
 // and messages on the channels that it subscribes to. `bucket.watch`, `cluster.subscribe` and the Redis
 // server use it.
 
-import { crc32 } from '../../base/crc.js'
 import { RingspunError } from '../../base/errors.js'
-import { globMatches } from '../../base/glob.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { singleAddress } from '../../core/protocol/address.js'
 import { type Envelope, PlainEnvelope } from '../../core/protocol/envelope.js'
 import type { NodesChanged } from '../../core/protocol/nodes.js'
-import type {
-  Published,
-  SubscriberCount,
-  SubscribersCounted,
-  SubscriptionKind,
-} from '../../core/protocol/watch.js'
+import type { Published, SubscribersCounted, SubscriptionKind } from '../../core/protocol/watch.js'
 import type { Generations } from '../../runtime/shared/generations.js'
 import { clearTimeout, queueMicrotask, setTimeout } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api.js'
 import { timeoutOf } from '../option-checks.js'
 import type { Requests } from '../requests/requests.js'
 import { type BucketWatch, BucketWatches, sweepEveryMs } from './bucket-watches.js'
-import { type Timing, threadTiming } from './event-queue.js'
+import { type Timing, threadTiming } from './event-clock.js'
 import { Follower } from './follower.js'
+import { type ChannelListener, Channels, nodeOfChannel } from './subscriptions.js'
 
 /** The longest time that a subscription waits for an unresponsive node. */
 const subscribeMsMax: Millis = 1_000
@@ -206,64 +200,4 @@ export class ClientEvents {
     this.onClose.clear()
     this.follower.stop()
   }
-}
-
-// Routes the messages that one thread receives to its subscribers. Names are binary strings.
-
-/** `pattern` is the pattern that matched, or undefined for a subscription to the channel itself. */
-export type ChannelListener = (channel: string, message: Uint8Array, pattern: string | undefined) => void
-
-export class Channels {
-  private readonly listeners: Readonly<Record<SubscriptionKind, Map<string, Set<ChannelListener>>>> = {
-    channel: new Map(),
-    pattern: new Map(),
-  }
-
-  /** Returns false if the listener already has this subscription. */
-  add(kind: SubscriptionKind, name: string, listener: ChannelListener): boolean {
-    const known = this.listeners[kind].get(name)
-    if (known?.has(listener) === true) return false
-    if (known === undefined) this.listeners[kind].set(name, new Set([listener]))
-    else known.add(listener)
-    return true
-  }
-
-  /** Returns false if there was no such subscription. */
-  remove(kind: SubscriptionKind, name: string, listener: ChannelListener): boolean {
-    const known = this.listeners[kind].get(name)
-    if (known?.delete(listener) !== true) return false
-    if (known.size === 0) this.listeners[kind].delete(name)
-    return true
-  }
-
-  count(kind: SubscriptionKind, name: string): SubscriberCount {
-    return [kind, name, this.listeners[kind].get(name)?.size ?? 0]
-  }
-
-  counts(): SubscriberCount[] {
-    const { channel, pattern } = this.listeners
-    return [
-      ...Array.from(channel, ([name, { size }]): SubscriberCount => ['channel', name, size]),
-      ...Array.from(pattern, ([name, { size }]): SubscriberCount => ['pattern', name, size]),
-    ]
-  }
-
-  deliver(channel: string, message: Uint8Array): void {
-    for (const listener of [...(this.listeners.channel.get(channel) ?? [])])
-      listener(channel, message, undefined)
-    if (this.listeners.pattern.size === 0) return
-    const bytes = Buffer.from(channel, 'latin1')
-    for (const [pattern, listeners] of [...this.listeners.pattern]) {
-      if (!globMatches(Buffer.from(pattern, 'latin1'), bytes)) continue
-      for (const listener of [...listeners]) listener(channel, message, pattern)
-    }
-  }
-}
-
-/**
- * Returns the node that handles a channel. All publishers that see the same nodes pick the same one, so
- * messages stay in order.
- */
-function nodeOfChannel(channel: string, nodes: readonly NodeId[]): NodeId | undefined {
-  return nodes[(crc32(Buffer.from(channel, 'latin1'), 0) >>> 0) % nodes.length]
 }

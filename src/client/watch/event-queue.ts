@@ -4,8 +4,6 @@
 // released.
 
 import { limits } from '../../base/limits.js'
-import type { Millis } from '../../base/units.js'
-import { clearInterval, now, setInterval, setTimeout } from '../../runtime/threads/clock.js'
 
 interface Reader<E> {
   readonly resolve: (result: IteratorResult<E, undefined>) => void
@@ -91,23 +89,4 @@ export class EventQueue<E> implements AsyncIterableIterator<E> {
   [Symbol.asyncIterator](): this {
     return this
   }
-}
-
-// The clock and timers that a client uses for change events. The simulator provides its own.
-
-export interface Timing {
-  now(): Millis
-  /** Runs a function after a delay. None of these timers keeps the process alive. */
-  after(ms: Millis, run: () => void): void
-  /** Runs a function periodically, and returns a function that stops it. */
-  every(ms: Millis, run: () => void): () => void
-}
-
-export const threadTiming: Timing = {
-  now,
-  after: (ms, run) => void setTimeout(run, ms).unref(),
-  every: (ms, run) => {
-    const timer = setInterval(run, ms).unref()
-    return () => clearInterval(timer)
-  },
 }

@@ -12,8 +12,9 @@ import type { ClusterCore } from '../core.js'
 import { describe, prefixText } from '../keys.js'
 import { abortSignal, checkOptions, oneOf, onUse, requestShape } from '../option-checks.js'
 import type { BucketWatch } from './bucket-watches.js'
-import type { ChannelListener, ClientEvents } from './client-events.js'
+import type { ClientEvents } from './client-events.js'
 import { EventQueue } from './event-queue.js'
+import type { ChannelListener } from './subscriptions.js'
 
 function channelName(channel: unknown): string {
   if (typeof channel === 'string' && channel.length <= limits.keyBytesMax)

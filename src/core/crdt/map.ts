@@ -3,8 +3,9 @@
 // to it on another node survives.
 
 import { add, latestValue, numberIn } from './counter.js'
+import { addDecimals } from './decimals.js'
 import { type Change, counted, type Draft, memberItem, textOfPart, valueItem } from './draft.js'
-import { addDecimals, codecs } from './numbers.js'
+import { codecs } from './numbers.js'
 import type { Operation } from './operation.js'
 import { type Item, kinds, type Seen } from './typed-value.js'
 

@@ -7,6 +7,7 @@
 
 import { assert } from '../../base/assert.js'
 import type { Millis } from '../../base/units.js'
+import type { Signature } from './signature.js'
 
 /**
  * The number of children per tree node. Two levels give 1,024 leaves, so a tree takes 8 KiB and a comparison
@@ -118,110 +119,4 @@ export function differing(mine: Uint32Array, theirs: Uint32Array, parent: number
     if (!isSame) found.push(parent * fanOut + child)
   }
   return found
-}
-
-// A collection of trees indexed by slot and created on first use. A slot is `group * 2^16 + partition`, where
-// each group holds the trees for one kind of object.
-
-export class Forest {
-  private readonly leaves: number
-  private readonly groups: (VersionTree | undefined)[][] = []
-
-  constructor(leaves: number) {
-    this.leaves = leaves
-  }
-
-  at(slot: number): VersionTree {
-    const known = this.group(slot >>> 16)?.[slot & 0xffff]
-    if (known !== undefined) return known
-    const tree = new VersionTree(this.leaves)
-    this.groups[slot >>> 16] ??= []
-    const group = this.groups[slot >>> 16] as (VersionTree | undefined)[]
-    group[slot & 0xffff] = tree
-    return tree
-  }
-
-  /** Returns the trees of a group, indexed by partition. */
-  group(group: number): readonly (VersionTree | undefined)[] | undefined {
-    return this.groups[group]
-  }
-
-  each(visit: (tree: VersionTree, slot: number) => void): void {
-    this.groups.forEach((trees, group) => {
-      trees.forEach((tree, partition) => {
-        if (tree !== undefined) visit(tree, group * 0x1_0000 + partition)
-      })
-    })
-  }
-}
-
-// The signature of a stored object is the 64-bit hash that goes into its partition's tree. Dynamo 4.7 hashes
-// values, but we hash versions, because equal versions imply equal objects and a version is only a few bytes.
-// The signature mixes the object's checksum (which covers its clock, dots and value), the bytes that hold the
-// newest timestamp or the first actor, the length, and the key's hash. That reads a dozen bytes, whatever the
-// size of the value.
-//
-// Invariant: equal bytes under equal keys have equal signatures. Two different objects collide with a
-// probability of about 2^-64, and at worst 2^-32. A read still detects such a difference.
-
-/** An object's signature. (0, 0) means that there is no object. */
-export interface Signature {
-  high: number
-  low: number
-}
-
-/** A signature together with the object's replica count. */
-export interface Stored extends Signature {
-  copies: number
-}
-
-const fewestBytes = 16
-
-/** Writes the signature of an encoded object to `into`, or (0, 0) if there is no object. */
-export function sign(encoded: Uint8Array | undefined, keyHash: number, into: Signature): void {
-  if (encoded !== undefined) return signAt(encoded, 0, encoded.length, keyHash, into)
-  into.high = 0
-  into.low = 0
-}
-
-/** Like `sign`, for an object within a larger array. */
-export function signAt(
-  bytes: Uint8Array,
-  start: number,
-  end: number,
-  keyHash: number,
-  into: Signature,
-): void {
-  const length = end - start
-  const sum = length >= 4 ? word(bytes, end - 4) : 0
-  const early = length >= fewestBytes ? word(bytes, start + 4) : 0
-  const later = length >= fewestBytes ? word(bytes, start + 8) : 0
-  let high = mix(sum ^ 0x9e3779b9)
-  high = mix(high ^ early)
-  high = mix(high ^ keyHash)
-  let low = mix(sum ^ 0x85ebca6b ^ length)
-  low = mix(low ^ later)
-  low = mix(low ^ Math.imul(keyHash, 0xcc9e2d51))
-  into.high = high
-  // (0, 0) is reserved.
-  into.low = (low | Number((high | low) === 0)) >>> 0
-}
-
-/** Reads a little-endian 32-bit word. */
-function word(bytes: Uint8Array, at: number): number {
-  return (
-    ((bytes[at] as number) |
-      ((bytes[at + 1] as number) << 8) |
-      ((bytes[at + 2] as number) << 16) |
-      ((bytes[at + 3] as number) << 24)) >>>
-    0
-  )
-}
-
-/** The finalizer of MurmurHash3: each input bit flips half of the output bits on average. */
-function mix(value: number): number {
-  let x = value >>> 0
-  x = Math.imul(x ^ (x >>> 16), 0x85ebca6b)
-  x = Math.imul(x ^ (x >>> 13), 0xc2b2ae35)
-  return (x ^ (x >>> 16)) >>> 0
 }

@@ -14,6 +14,7 @@ import { sleep } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import { clearTimeout, now, setImmediate, setTimeout, threadClock } from '../../runtime/threads/clock.js'
 import type { Schedule } from './arrivals.js'
+import { threadMicros, utilizationMeter } from './cpu-time.js'
 import type { IntervalRecorder } from './histogram-log.js'
 import {
   type Measured,
@@ -22,8 +23,6 @@ import {
   noteWrong,
   recordMillis,
   resetMeasured,
-  threadMicros,
-  utilizationMeter,
 } from './measured.js'
 import type { WakeUps } from './metronome.js'
 import type { Part } from './options.js'

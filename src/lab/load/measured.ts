@@ -1,9 +1,4 @@
-// The measurements that a client thread takes in one second, and the functions that add them up in the
-// calling thread. Latencies are kept in the HDR histograms of node:perf_hooks, with three significant digits.
-// These merge without loss, and recording a value takes 35 nanoseconds.
-
-import { readFileSync } from 'node:fs'
-import { createHistogram, performance, type RecordableHistogram } from 'node:perf_hooks'
+import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 import type { Millis } from '../../base/units.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import type { Operation } from './workload.js'
@@ -180,38 +175,6 @@ export function histogramOfAll(measured: Measured): RecordableHistogram {
   const all = newHistogram()
   for (const histogram of Object.values(measured.latencies)) if (histogram.count > 0) all.add(histogram)
   return all
-}
-
-// Linux reports the CPU time of a thread with nanosecond resolution.
-
-/** Returns the CPU time of the calling thread in microseconds, or NaN if the system does not report it. */
-export function threadMicros(): number {
-  try {
-    return Number(readFileSync('/proc/thread-self/schedstat', 'latin1').split(' ')[0]) / 1000
-  } catch {
-    return Number.NaN
-  }
-}
-
-/**
- * Returns how long the calling thread's event loop has not been idle. Unlike CPU time, this includes waiting
- * for a core, which delays requests just as much. CPU time is the fallback for runtimes that do not measure
- * it.
- */
-function threadBusyMs(): Millis {
-  return performance.eventLoopUtilization?.().active || threadMicros() / 1000 || 0
-}
-
-/** Returns a function that gives the fraction of time that the thread was busy since the previous call. */
-export function utilizationMeter(): () => number {
-  let busyMs = threadBusyMs()
-  let time = now()
-  return () => {
-    const [busyMsBefore, timeBefore] = [busyMs, time]
-    time = now()
-    busyMs = threadBusyMs()
-    return Math.min(1, (busyMs - busyMsBefore) / (time - timeBefore)) || 0
-  }
 }
 
 // The offset of the wall clock from the monotonic clock. Last-write-wins uses the wall clock, so an earlier

@@ -21,11 +21,12 @@ import { decodeObject } from '../../core/versions/object-codec.js'
 import type { CheckName } from './check-name.js'
 import type { SimRequest } from './client.js'
 import { InvariantChecker } from './invariant-checker.js'
+import { describe, Judge } from './judge.js'
 import { wrongList } from './list-check.js'
 import type { Nemesis } from './nemesis.js'
 import { type Found, idOf, Oracle, type SimWritten } from './oracle.js'
 import type { SimOperation } from './plan.js'
-import { describe, heldBy, Judge, wrongAccount } from './recount.js'
+import { heldBy, wrongAccount } from './recount.js'
 import type { World } from './world.js'
 
 export interface Violation {

@@ -3,7 +3,7 @@
 // totals and the expiry index must be exact.
 
 import type { Partition } from '../../base/units.js'
-import { sign } from '../../core/merkle/tree.js'
+import { sign } from '../../core/merkle/signature.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { gone, never, Totals } from '../../runtime/accounts/account.js'

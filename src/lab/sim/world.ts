@@ -17,12 +17,14 @@ import { Dispatcher } from '../../runtime/dispatcher.js'
 import type { DispatcherPorts, Posted } from '../../runtime/ports.js'
 import { splitRun } from '../../runtime/runs/split-run.js'
 import { createDeciderTable, DeciderTable } from '../../runtime/shared/decider-table.js'
-import { createGenerations, createHomes, Generations, Homes } from '../../runtime/shared/generations.js'
+import { createGenerations, Generations } from '../../runtime/shared/generations.js'
+import { createHomes, Homes } from '../../runtime/shared/homes.js'
 import { createServingTable, ServingTable } from '../../runtime/shared/serving-table.js'
 import { SharedReads } from '../../runtime/shared/shared-reads.js'
 import type { Store } from '../../storage/store.js'
 import { SimClient, simBucket } from './client.js'
 import { InterruptedDeciders, type Interruption } from './deciders.js'
+import { statusTableOf } from './incarnations.js'
 import { SimMembership } from './membership.js'
 import { type Delivery, Network, threadNetwork } from './network.js'
 import {
@@ -33,7 +35,8 @@ import {
   type SimNodeWorld,
   seededDraws,
 } from './node.js'
-import { noticeMs, statusTableOf, ThreadEnded, Threads, Timeline } from './timeline.js'
+import { noticeMs, ThreadEnded, Threads } from './threads.js'
+import { Timeline } from './timeline.js'
 import { Transcript } from './transcript.js'
 import type { WorldOptions } from './world-options.js'
 

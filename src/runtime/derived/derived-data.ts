@@ -4,7 +4,7 @@
 // Invariant: each method is called before the object buffer changes, because `before` points into it.
 
 import type { Key, Millis, Partition } from '../../base/units.js'
-import type { Stored } from '../../core/merkle/tree.js'
+import type { Stored } from '../../core/merkle/signature.js'
 import type { Located } from '../../core/versions/encoded-object.js'
 import type { Accounts } from '../accounts/accounts.js'
 import type { Lists } from '../lists/lists.js'

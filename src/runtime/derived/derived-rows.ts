@@ -6,7 +6,7 @@
 // the rows that the store holds after the last batch. The other partitions are recounted (row-census.ts).
 
 import type { Key, Millis, Partition } from '../../base/units.js'
-import { type Signature, sign } from '../../core/merkle/tree.js'
+import { type Signature, sign } from '../../core/merkle/signature.js'
 import { isMortal, isMortalAt, type Located, modeOf } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import type { Timestamp } from '../../core/versions/object.js'

@@ -6,11 +6,12 @@
 // release maintains those trees, so a start detects totals that an earlier release has left behind.
 
 import type { Key, Millis, Partition } from '../../base/units.js'
-import type { Signature } from '../../core/merkle/tree.js'
+import type { Signature } from '../../core/merkle/signature.js'
 import { prefixOfTotalsRow, totalsRow } from '../../storage/derived-rows.js'
 import { partitionOfRow } from '../../storage/row-keys.js'
 import type { RowKey, Write } from '../../storage/store.js'
-import { decodeTotals, encodeTotals, Totals } from '../accounts/account.js'
+import { Totals } from '../accounts/account.js'
+import { decodeTotals, encodeTotals } from '../accounts/account-codec.js'
 
 export class RowTotals {
   /** Keyed by partition, then by bucket prefix. */

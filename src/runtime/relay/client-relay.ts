@@ -23,13 +23,8 @@ import { MailboxRelay } from './mailbox-relay.js'
 import type { Ask, RelayedNode, RelayStart, RelayToClient, RelayToHolder, TableChanges } from './messages.js'
 import { PortableTransport } from './portable-transport.js'
 import { type RelayedActivity, relayedActivity } from './relayed-activity.js'
-import {
-  changedParts,
-  RelayedCacheOptions,
-  RelayedInvalidations,
-  RelayedLeases,
-  takeParts,
-} from './relayed-tables.js'
+import { RelayedLeases } from './relayed-leases.js'
+import { changedParts, RelayedCacheOptions, RelayedInvalidations, takeParts } from './relayed-tables.js'
 
 const countersEveryMs = 1_000
 /** How long to wait for a holder process that hangs or is being replaced. */

@@ -5,7 +5,7 @@
 // wrote to the store last, or whether the store has lost rows.
 
 import type { Key, Millis, Partition } from '../../base/units.js'
-import { sign } from '../../core/merkle/tree.js'
+import { sign } from '../../core/merkle/signature.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import { recentBounds, totalsBounds } from '../../storage/derived-rows.js'

@@ -3,16 +3,15 @@
 
 import { markAsUntransferable } from 'node:worker_threads'
 import { limits } from '../../base/limits.js'
-import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { NodeId } from '../../base/units.js'
-import { threadsMax } from '../../core/protocol/address.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { createObjectBuffer, takeOverObjectBuffer } from '../../storage/buffer/layout.js'
 import { createCacheOptions } from '../shared/cache-options.js'
 import { createCounters } from '../shared/counters.js'
 import { createDeciderTable } from '../shared/decider-table.js'
 import { createDecisions } from '../shared/decisions.js'
-import { createGenerations, createHomes } from '../shared/generations.js'
+import { createGenerations } from '../shared/generations.js'
+import { createHomes } from '../shared/homes.js'
 import { createInvalidations, Invalidations } from '../shared/invalidations.js'
 import { createLockTable } from '../shared/lock-table.js'
 import { createMailbox } from '../shared/mailbox.js'
@@ -23,6 +22,7 @@ import { createStatusTable } from '../shared/status-table.js'
 import { clockMemory } from './clock.js'
 import { createDoorbells } from './doorbell.js'
 import { createLeases } from './leases.js'
+import { createLinks } from './links.js'
 
 export interface SharedState extends ActivityMemory {
   readonly status: SharedArrayBuffer
@@ -144,34 +144,4 @@ export function wireBetween(shared: SharedState, thread: NodeId, other: NodeId):
   const out = shared.mailboxes[thread]?.[other]
   const into = shared.mailboxes[other]?.[thread]
   return out === undefined || into === undefined ? undefined : { other, out, into }
-}
-
-// Deliberately cuts links between threads, to test network partitions. There is one byte of shared memory per
-// ordered pair. Messages over a cut link are lost, as they would be between hosts. The supervisor's updates
-// still arrive, because threads can also see each other's state in shared memory.
-
-function createLinks(): SharedArrayBuffer {
-  return createSharedMemory('links', threadsMax * threadsMax)
-}
-
-export class Links {
-  private readonly cuts: Uint8Array
-
-  constructor(memory: SharedArrayBuffer) {
-    this.cuts = new Uint8Array(memory, 0, threadsMax * threadsMax)
-  }
-
-  isCut(from: NodeId, to: NodeId): boolean {
-    return this.cuts[from * threadsMax + to] === 1
-  }
-
-  /** Cuts both directions. */
-  cut(a: NodeId, b: NodeId): void {
-    this.cuts[a * threadsMax + b] = 1
-    this.cuts[b * threadsMax + a] = 1
-  }
-
-  heal(): void {
-    this.cuts.fill(0)
-  }
 }

@@ -8,7 +8,7 @@
 import { latin1Slice, Writer } from '../../base/bytes.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Key, Millis, NodeId } from '../../base/units.js'
-import { type Signature, signAt } from '../../core/merkle/tree.js'
+import { type Signature, signAt } from '../../core/merkle/signature.js'
 import { type ReportedChange, writeChange, writeCopy } from '../../core/protocol/changes-codec.js'
 import { isHintKey, keyOfHint, ownerOfHint } from '../../core/protocol/hint.js'
 import type { Changes, Follow } from '../../core/protocol/watch.js'

@@ -6,7 +6,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Held, TypedKeys } from '../../client/types/typed-keys.js'
-import { isDecimal } from '../../core/crdt/numbers.js'
+import { isDecimal } from '../../core/crdt/decimals.js'
 import type { Operation, Result } from '../../core/crdt/operation.js'
 import { sampleMembers } from '../../core/crdt/set.js'
 import { type DataType, dataTypes } from '../../core/crdt/typed-value.js'

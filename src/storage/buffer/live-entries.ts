@@ -12,6 +12,7 @@ import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
 import { hintByte } from '../../core/protocol/hint.js'
 import { Arena, isSmall, poolOf, type Queue } from './arena.js'
+import { Ghosts } from './ghosts.js'
 import {
   entryHeaderBytes,
   entryState,
@@ -22,7 +23,7 @@ import {
   keyLengthShift,
 } from './layout.js'
 import { ObjectIndex } from './object-index.js'
-import { Ghosts, Pools } from './pools.js'
+import { Pools } from './pools.js'
 import { Prefetcher } from './prefetch.js'
 
 /** Provides the clock, and reads the expiry time of an encoded object. */

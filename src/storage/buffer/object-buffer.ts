@@ -18,7 +18,7 @@
 import { assert } from '../../base/assert.js'
 import { latin1Write, setBytes } from '../../base/bytes.js'
 import type { Key } from '../../base/units.js'
-import type { Stored } from '../../core/merkle/tree.js'
+import type { Stored } from '../../core/merkle/signature.js'
 import type { Located } from '../../core/versions/encoded-object.js'
 import { type Adoption, adoptMemory, dropFlushed, type IsIntact } from './adopt.js'
 import { mainQueue, poolOf, type Queue, smallQueue } from './arena.js'

@@ -13,7 +13,7 @@
 import { assert } from '../../base/assert.js'
 import type { HashList } from '../../base/hash-list.js'
 import type { Key } from '../../base/units.js'
-import type { Stored } from '../../core/merkle/tree.js'
+import type { Stored } from '../../core/merkle/signature.js'
 import { copiesMask, copiesShift, entryState, entryWord } from './layout.js'
 import { LiveEntries } from './live-entries.js'
 

@@ -2,14 +2,12 @@
 // rocksdb-native, installed under the name `rocksdb` (docs/internals/dependencies.md). A thread loads it when
 // it opens its first store.
 
-import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { RingspunError } from '../../base/errors.js'
 import { runtime } from '../../base/system/node-process.js'
-import { storeBinary } from '../../program.js'
 import { guard, type NativeGuard } from '../native-guard.js'
+import { whyNotLoaded } from './load-failure.js'
 import { countingFailedSeeks, miscountingVersion, type NativeCall } from './request-count.js'
 
 export interface WriteBatch {
@@ -146,58 +144,4 @@ function guardCalls(given: NativeGuard, native: NativeCalls): void {
 export function iterate(database: Database, options: IteratorOptions): RowStream | undefined {
   if (guard?.beginWalk() === false) return undefined
   return database.iterator(options).on('close', () => guard?.endWalk())
-}
-
-// Explains why the native binding does not load on this system, and what to install. The binding's own errors
-// name only the package's files, or nothing at all.
-
-/** Maps the loader's error message to a remedy. `name` is the pattern's first capture group. */
-const remedies: readonly (readonly [pattern: RegExp, remedy: (name: string) => string])[] = [
-  [
-    /(lib[\w+-]+\.so[.\d]*): cannot open shared object file/,
-    (name) =>
-      `${name} is missing. Install it: \`apt-get install libatomic1\` (Debian, Ubuntu) or \`dnf install libatomic\` (Fedora, Red Hat)`,
-  ],
-  [
-    /version `((?:GLIBC|GLIBCXX|CXXABI)_[\d.]+)' not found/,
-    (name) =>
-      `the system is too old: ${name} is missing. Use Debian 12, Ubuntu 22.04 or later, such as the image node:26-slim`,
-  ],
-  [
-    /Cannot find (?:module|package) '(rocksdb|require-addon)'/,
-    (name) => `the package ${name} is not installed next to ringspun. Install ringspun with npm`,
-  ],
-  [
-    /Cannot find addon/,
-    () =>
-      `${fileURLToPath(storeBinary())} is missing. Run \`npm ci\` on this system, if the package has a build for it`,
-  ],
-]
-
-const muslRemedy =
-  'it has no build for musl, the C library of Alpine. It needs an image with glibc, such as node:26-slim'
-
-/** `error` is the error thrown by `require('rocksdb')`. */
-export function whyNotLoaded(error: Error, isMusl: boolean = usesMusl()): string {
-  const { message } = (error.cause as Error | undefined) ?? error
-  const reason = isMusl ? muslRemedy : (remedyFor(message) ?? message)
-  return `RocksDB, which keeps data on disk, does not load: ${reason}`
-}
-
-function remedyFor(message: string): string | undefined {
-  for (const [pattern, remedy] of remedies) {
-    const found = pattern.exec(message)
-    if (found !== null) return remedy(found[1] ?? '')
-  }
-  return undefined
-}
-
-/** Detects musl among the libraries that are mapped into this process. */
-function usesMusl(): boolean {
-  try {
-    return /\/ld-musl-/.test(readFileSync('/proc/self/maps', 'latin1'))
-  } catch {
-    // This is not Linux.
-    return false
-  }
 }

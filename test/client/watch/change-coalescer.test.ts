@@ -4,7 +4,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Key } from '../../../src/base/units.js'
-import { type Change, ChangeCoalescer } from '../../../src/client/watch/follower.js'
+import { type Change, ChangeCoalescer } from '../../../src/client/watch/coalescer.js'
 import type { ReportedChange } from '../../../src/core/protocol/changes-codec.js'
 import { runs } from '../../support/runs.js'
 

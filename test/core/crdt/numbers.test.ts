@@ -4,7 +4,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { pack } from '../../../src/client/values/pack.js'
-import { addDecimals, codecs, integerOf } from '../../../src/core/crdt/numbers.js'
+import { addDecimals } from '../../../src/core/crdt/decimals.js'
+import { codecs, integerOf } from '../../../src/core/crdt/numbers.js'
 import {
   decodeOperation,
   decodeResult,

@@ -5,9 +5,10 @@
 
 import { limits } from '../../../src/base/limits.js'
 import { nextSeries } from '../../../src/core/versions/attempts.js'
+import { inLine, type LineEnds } from '../../../src/core/versions/lines.js'
 import { merge } from '../../../src/core/versions/merge.js'
 import type { Context, Dot, StoredObject } from '../../../src/core/versions/object.js'
-import { contextOf, inLine, type LineEnds } from '../../../src/core/versions/read.js'
+import { contextOf } from '../../../src/core/versions/read.js'
 import { join, seen } from '../../../src/core/versions/vector.js'
 import { contextAfter, write } from '../../../src/core/versions/write.js'
 

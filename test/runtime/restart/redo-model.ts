@@ -10,7 +10,7 @@ import { decodeVerified, encodeObject } from '../../../src/core/versions/object-
 import { Journal } from '../../../src/runtime/commit/journal.js'
 import { Trees } from '../../../src/runtime/commit/trees.js'
 import type { DispatcherPorts } from '../../../src/runtime/ports.js'
-import { restoreRedo } from '../../../src/runtime/restart/recover.js'
+import { restoreRedo } from '../../../src/runtime/restart/replay-log.js'
 import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
 import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
 import { createMemoryStore, type MemoryStore } from '../../../src/storage/memory-store.js'

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { bucketPrefix } from '../../../src/base/internal-key.js'
 import { limits } from '../../../src/base/limits.js'
 import type { Key } from '../../../src/base/units.js'
-import { createHomes, Homes } from '../../../src/runtime/shared/generations.js'
+import { createHomes, Homes } from '../../../src/runtime/shared/homes.js'
 
 const keyOf = (bucket: string, generation = 0) => `${bucketPrefix(bucket, generation)}k` as Key
 

@@ -4,7 +4,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { loggedEvents } from '../../../src/client/operator/logged-events.js'
 import type { StatusTable } from '../../../src/runtime/shared/status-table.js'
-import type { CorruptionReports } from '../../../src/runtime/threads/full-disk.js'
+import type { CorruptionReports } from '../../../src/runtime/threads/corrupt-store.js'
 import type { MachineEvents, NodeIncarnation } from '../../../src/runtime/threads/machine-options.js'
 
 // NodeWatch uses Node's own timers, which a test cannot advance. A path from the root refers to the source

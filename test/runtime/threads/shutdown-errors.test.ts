@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { createCounters } from '../../../src/runtime/shared/counters.js'
 import { createStatusTable, StatusTable } from '../../../src/runtime/shared/status-table.js'
-import { CorruptionReports } from '../../../src/runtime/threads/full-disk.js'
+import { CorruptionReports } from '../../../src/runtime/threads/corrupt-store.js'
 import { StoreCorruption } from '../../../src/storage/store.js'
 
 const corrupt = new StoreCorruption('a page is unreadable')

@@ -14,12 +14,8 @@ import { type Ring, type RingJson, ringFromJson, ringToJson } from '../../../dis
 import { type NodeDraws, SimNode, type SimNodeWorld } from '../../../dist/lab/sim/node.js'
 import type { Posted } from '../../../dist/runtime/ports.js'
 import { createDeciderTable, DeciderTable } from '../../../dist/runtime/shared/decider-table.js'
-import {
-  createGenerations,
-  createHomes,
-  Generations,
-  Homes,
-} from '../../../dist/runtime/shared/generations.js'
+import { createGenerations, Generations } from '../../../dist/runtime/shared/generations.js'
+import { createHomes, Homes } from '../../../dist/runtime/shared/homes.js'
 import { createServingTable, ServingTable } from '../../../dist/runtime/shared/serving-table.js'
 import { headerWord } from '../../../dist/storage/buffer/layout.js'
 import type { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'

@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
 import { singleAddress } from '../../../src/core/protocol/address.js'
-import { type AccountsFetched, unknownKeys } from '../../../src/core/protocol/key-list.js'
+import { type AccountsFetched, unknownKeys } from '../../../src/core/protocol/count.js'
 import { internalKey } from '../../../src/lab/sim/client.js'
 import type { World } from '../../../src/lab/sim/world.js'
 import type { WorldOptions } from '../../../src/lab/sim/world-options.js'

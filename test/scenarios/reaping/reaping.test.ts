@@ -4,7 +4,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/base/units.js'
-import { sign } from '../../../src/core/merkle/tree.js'
+import { sign } from '../../../src/core/merkle/signature.js'
 import { singleAddress, vnodeAddress } from '../../../src/core/protocol/address.js'
 import { hashOf } from '../../../src/core/ring/ring.js'
 import { encodeObject } from '../../../src/core/versions/object-codec.js'

@@ -4,7 +4,7 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { closeStore, openStore, readMeta } from '../../../dist/runtime/threads/node-data.js'
+import { closeStore, openStore, readMeta } from '../../../dist/runtime/threads/open-store.js'
 import { encodeMeta, type Meta, metaRow } from '../../../dist/storage/meta.js'
 import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
 

@@ -7,7 +7,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { Stored } from '../../../src/core/merkle/tree.js'
+import type { Stored } from '../../../src/core/merkle/signature.js'
 import { createObjectBuffer, entryHeaderBytes } from '../../../src/storage/buffer/layout.js'
 import { ObjectBuffer, type ObjectState } from '../../../src/storage/buffer/object-buffer.js'
 import { runs } from '../../support/runs.js'

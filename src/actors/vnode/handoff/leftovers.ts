@@ -4,7 +4,7 @@
 
 import { limits } from '../../../base/limits.js'
 import type { Key, Millis, NodeId } from '../../../base/units.js'
-import { type Signature, sign } from '../../../core/merkle/tree.js'
+import { type Signature, sign } from '../../../core/merkle/signature.js'
 import { vnodeAddress } from '../../../core/protocol/address.js'
 import type { Envelope } from '../../../core/protocol/envelope.js'
 import type { RowsRead } from '../../../core/protocol/pages.js'

@@ -5,7 +5,7 @@
 import type { Random } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
 import type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from '../../../replication/home.js'
-import type { ReplicatorClock } from '../../../replication/pending-keys.js'
+import type { ReplicatorClock } from '../../../replication/timing.js'
 
 // The faults of a simulated home, each given as a probability per call. All of them have been observed in
 // real engines.

@@ -3,8 +3,8 @@
 import type { Millis } from '../../../base/units.js'
 import type { StoredObject } from '../../../core/versions/object.js'
 import type { CheckName } from '../check-name.js'
+import { describe, Judge } from '../judge.js'
 import { type Found, Oracle, type SimWritten } from '../oracle.js'
-import { describe, Judge } from '../recount.js'
 import type { SimHost } from './host.js'
 import type { HostFaults } from './host-faults.js'
 

@@ -10,7 +10,7 @@ import { ClusterCopies, type HostCluster } from '../../../client/home/local-copi
 import { failureOf } from '../../../client/requests/failure.js'
 import type { Answer, ReadAnswer } from '../../../client/requests/requests.js'
 import { ClientEvents } from '../../../client/watch/client-events.js'
-import type { Timing } from '../../../client/watch/event-queue.js'
+import type { Timing } from '../../../client/watch/event-clock.js'
 import { supervisorThread } from '../../../core/protocol/address.js'
 import type { GatewayMessage } from '../../../core/protocol/envelope.js'
 import { travelMsOf } from '../../../core/protocol/reap.js'

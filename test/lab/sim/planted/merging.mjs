@@ -6,7 +6,7 @@ import { differ, lost } from './checks.mjs'
 export const mergingBugs = [
   {
     name: 'an object of another host replaces the stored one',
-    file: 'actors/vnode/put.js',
+    file: 'actors/vnode/merged-version.js',
     of: 'mergeWith',
     plant: (mergeWith) => (state, _local, incoming) => mergeWith(state, undefined, incoming),
     found: differ,
@@ -14,7 +14,7 @@ export const mergingBugs = [
   },
   {
     name: 'of the values of two hosts only the latest stays',
-    file: 'actors/vnode/put.js',
+    file: 'actors/vnode/merged-version.js',
     of: 'mergeWith',
     plant:
       (mergeWith) =>

@@ -90,7 +90,7 @@ export const recoveryBugs = [
   {
     name: 'the log is not read',
     near: 18,
-    file: 'runtime/restart/recover.js',
+    file: 'runtime/restart/replay-log.js',
     of: 'restoreRedo',
     plant: () => (_sources, done) => done(undefined, undefined),
     found: lost,
@@ -118,7 +118,7 @@ export const recoveryBugs = [
   },
   {
     name: 'only the last page of the log is read',
-    file: 'runtime/restart/recover.js',
+    file: 'runtime/restart/replay-log.js',
     of: 'restoreRedo',
     plant: (restoreRedo) => (sources, done) => {
       const { store } = sources
@@ -160,7 +160,7 @@ export const recoveryBugs = [
   {
     name: 'objects restored from the log count as flushed',
     near: 45,
-    file: 'runtime/restart/recover.js',
+    file: 'runtime/restart/replay-log.js',
     of: 'RestoredRecords.object',
     plant: (object) =>
       function (key, hash, value) {

@@ -120,7 +120,7 @@ export const versionBugs = [
   },
   {
     name: 'a line goes on although its writer has not seen its end',
-    file: 'core/versions/read.js',
+    file: 'core/versions/lines.js',
     of: 'inLine',
     plant: (inLine) => {
       const lines = new WeakMap()

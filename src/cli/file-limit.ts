@@ -1,0 +1,16 @@
+import { readFileSync } from 'node:fs'
+
+/** Returns the open file limit, or undefined if it is unknown. */
+function openFilesMax(): number | undefined {
+  try {
+    const line = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))
+    return line === null ? undefined : Number(line[1])
+  } catch {
+    return undefined
+  }
+}
+
+/** Returns half of the open file limit, or undefined if that allows at least `usual` connections. */
+export function fewerConnections(usual: number, files = openFilesMax()): number | undefined {
+  return files === undefined || files / 2 >= usual ? undefined : Math.max(1, Math.floor(files / 2))
+}

@@ -1,0 +1,38 @@
+// Clears a whole bucket by incrementing one number. The owning thread starts the bucket's next generation
+// (client/buckets.ts), after which no request in any thread reads an earlier one. The nodes drop the old keys
+// later (runtime/background/drops.ts).
+
+import { RingspunError } from '../../base/errors.js'
+import type { Millis } from '../../base/units.js'
+import { within } from '../../runtime/threads/within.js'
+import type { PrefixOptions } from '../api.js'
+import type { ClusterCore } from '../core.js'
+import { prefixText } from '../keys.js'
+import { checkOptions, timeoutOf } from '../option-checks.js'
+import { countReachable } from './count.js'
+import { prefixShape } from './scan.js'
+import { type Cleared, clearBucket } from './walk.js'
+
+/** The longest wait for the nodes to count their keys. */
+const countMsMax: Millis = 5_000
+
+/**
+ * Clears a bucket and returns how many keys it had. A clear works even while nodes are down, so the count
+ * omits keys that no node could report. With a prefix, the keys are deleted one by one.
+ */
+export async function clear(bucket: Cleared, core: ClusterCore, options: PrefixOptions): Promise<number> {
+  checkOptions(options, prefixShape, 'clear')
+  const { prefix, signal } = options
+  if (prefixText(prefix) !== '') return clearBucket(bucket, core, options)
+  const timeout = Math.min(timeoutOf(options), countMsMax)
+  const keys = await countReachable(bucket, core, { ...options, timeout })
+  core.requests.check(signal)
+  const aborted = () => {
+    const reason = `clear of ${bucket.name}: the signal was aborted after the request was sent`
+    return new RingspunError('aborted-in-flight', reason, { bucket: bucket.name })
+  }
+  if (!(await within(core.beginGeneration(bucket.name), { signal, aborted })))
+    return clearBucket(bucket, core, options)
+  core.events.bucketCleared()
+  return keys
+}

@@ -1,0 +1,57 @@
+import type { RingspunError } from '../../base/errors.js'
+import type { Millis } from '../../base/units.js'
+import { type Counters, fieldsOf } from '../../runtime/shared/counters.js'
+import type { CacheStats } from './api.js'
+import type { CacheTables } from './tables.js'
+
+type Field = (typeof fieldsOf.cache)[number]
+
+const places = Object.fromEntries(fieldsOf.cache.map((name, index) => [name, index])) as Record<Field, number>
+const hitsPlace = places.hits
+
+export class CacheCounts {
+  private readonly name: string
+  private readonly counters: Counters
+  private readonly values: Float64Array
+  private readonly at: number
+
+  constructor({ counters, thread }: CacheTables, name: string) {
+    this.name = name
+    this.counters = counters
+    this.values = counters.values
+    this.at = counters.group(thread, 'cache', name)
+  }
+
+  countHit(): void {
+    this.values[this.at + hitsPlace]!++
+  }
+
+  count(field: Field): void {
+    this.values[this.at + places[field]]!++
+  }
+
+  /** Counts a loader call. `failure` holds the error if the load failed. */
+  countLoad(ms: Millis, failure?: { readonly error: unknown }): void {
+    this.count('loads')
+    if (failure !== undefined) this.count('loadFailures')
+    if ((failure?.error as Partial<RingspunError> | undefined)?.code === 'loader-timeout')
+      this.count('loadTimeouts')
+    this.values[this.at + places.loadMs]! += ms
+  }
+
+  /** The totals of all threads. */
+  get stats(): Pick<CacheStats, Field> {
+    const group = this.counters.groups('cache').find(({ name }) => name === this.name)
+    const of = (field: Field) => group?.values[places[field]] ?? 0
+    return {
+      hits: of('hits'),
+      staleHits: of('staleHits'),
+      misses: of('misses'),
+      joined: of('joined'),
+      loads: of('loads'),
+      loadFailures: of('loadFailures'),
+      loadMs: of('loadMs'),
+      loadTimeouts: of('loadTimeouts'),
+    }
+  }
+}

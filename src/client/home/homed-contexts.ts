@@ -1,0 +1,137 @@
+// The contexts of a bucket with a home are signed with the home's secret, and use a hash of the key that is
+// the same on all hosts.
+
+import { crc32 } from '../../base/crc.js'
+import { RingspunError } from '../../base/errors.js'
+import { withoutGeneration } from '../../base/internal-key.js'
+import { timeLeft } from '../../base/retry.js'
+import type { Key, Millis, NodeId } from '../../base/units.js'
+import { encodeContext, isContextOfHome } from '../../core/versions/context-codec.js'
+import type { Context, StoredObject } from '../../core/versions/object.js'
+import { now, threadClock } from '../../runtime/threads/clock.js'
+import type { ContextToken, KeyInput, RequestOptions } from '../api.js'
+import { readToken, writeToken } from '../bucket/context-token.js'
+import type { ResultSource } from '../bucket/results.js'
+import { copyKeys } from '../call-arguments.js'
+import type { ClusterCore } from '../core.js'
+import { traced } from '../diagnostics.js'
+import { keyText } from '../keys.js'
+import { timeoutOf } from '../option-checks.js'
+import { waitForHome } from './await-home.js'
+import type { HomeLink } from './home-link.js'
+
+const sharedHash = (key: Key) => crc32(Buffer.from(withoutGeneration(key), 'latin1'))
+
+/** The source of results whose contexts are valid on all hosts. */
+export class HomedSource<T> implements ResultSource<T> {
+  private readonly bucket: ResultSource<T>
+  private readonly core: ClusterCore
+  private readonly key: Key
+
+  constructor(bucket: ResultSource<T>, core: ClusterCore, key: Key) {
+    this.bucket = bucket
+    this.core = core
+    this.key = key
+  }
+
+  valuesOf(object: StoredObject | undefined, owned?: boolean): T[] {
+    return this.bucket.valuesOf(object, owned)
+  }
+
+  token(context: Context, _hash: number, coordinator: NodeId): ContextToken {
+    const { secret } = this.core.home as HomeLink
+    return writeToken(encodeContext(context, sharedHash(this.key), secret, true), coordinator)
+  }
+}
+
+/**
+ * Decodes the context of a write. A context that is local to this host is accepted too, because it may date
+ * from before the bucket had a home.
+ */
+export function readContext(
+  { home, secret }: ClusterCore,
+  key: Key,
+  hash: number,
+  token: ContextToken | undefined,
+): ReturnType<typeof readToken> {
+  return home !== undefined && typeof token === 'string' && isContextOfHome(token)
+    ? readToken(token, sharedHash(key), home.secret)
+    : readToken(token, hash, secret)
+}
+
+/** Returns undefined unless the call has `home: true`. */
+export function homeWaitsFor(
+  core: ClusterCore,
+  bucket: string,
+  keys: readonly KeyInput[],
+  options: RequestOptions & { readonly home?: boolean | undefined },
+): HomeWaits | undefined {
+  return options.home === true ? new HomeWaits(core, bucket, keys, options) : undefined
+}
+
+/** Waits for the home on behalf of one call. Tracers see each wait as a separate call. */
+export class HomeWaits {
+  readonly name: string
+  private readonly core: ClusterCore
+  private readonly keys: readonly KeyInput[]
+  private readonly signal: AbortSignal | undefined
+  private readonly until: Millis
+
+  /** Throws if the bucket has no home, so a write must create its waits before it is sent. */
+  constructor(core: ClusterCore, bucket: string, keys: readonly KeyInput[], options: RequestOptions) {
+    if (core.home === undefined) {
+      const reason = 'the option "home" requires a cluster that was opened with a home'
+      throw new RingspunError('option-unknown', reason, { option: 'home' })
+    }
+    if (core.propertiesOf(bucket).home !== 'all') {
+      const reason = `bucket ${bucket} has no home: give it one with cluster.bucket('${bucket}', { home: 'all' })`
+      throw new RingspunError('option-invalid', reason, { option: 'home' })
+    }
+    this.name = bucket
+    this.core = core
+    this.keys = copyKeys(keys)
+    this.until = now() + timeoutOf(options)
+    this.signal = options.signal
+  }
+
+  /** Calls `read` with the remaining timeout once this host has caught up with the home on these keys. */
+  refresh<R>(read: (timeout: Millis) => Promise<R>): Promise<R> {
+    const run = async () => {
+      this.core.requests.check(this.signal)
+      await waitForHome(() => this.ask('refresh'), timeLeft(threadClock, this.until), this.signal, {
+        failed: (why, cause) => {
+          const reason = `the home did not report its state: ${why}. Without home: true, a read returns the state of this host`
+          return new RingspunError('unavailable', reason, {}, cause)
+        },
+        aborted: () => new RingspunError('aborted', 'the signal was aborted before the home responded'),
+      })
+      return read(timeLeft(threadClock, this.until))
+    }
+    return traced('bucket', this, 'refreshFromHome', run, this.keys)
+  }
+
+  /** Resolves when the write has succeeded on this host and has reached the home. */
+  carry<R>(written: Promise<R>): Promise<R> {
+    const run = async () => {
+      const result = await written
+      await waitForHome(() => this.ask('carried'), timeLeft(threadClock, this.until), this.signal, {
+        failed: (why, cause) => {
+          const reason = `this host has the write, and the home does not have it yet: ${why}`
+          return new RingspunError('home-pending', reason, {}, cause)
+        },
+        aborted: () => {
+          const reason =
+            'the signal was aborted after this host had stored the write, but before the home had'
+          return new RingspunError('aborted-in-flight', reason)
+        },
+      })
+      return result
+    }
+    return traced('bucket', this, 'carryToHome', run, this.keys)
+  }
+
+  private ask(what: 'refresh' | 'carried'): Promise<unknown>[] {
+    const home = this.core.home as HomeLink
+    return this.keys.map((key) => home[what](`${this.name}\0${keyText(key)}`))
+  }
+}

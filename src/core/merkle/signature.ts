@@ -1,0 +1,61 @@
+/** An object's signature. (0, 0) means that there is no object. */
+export interface Signature {
+  high: number
+  low: number
+}
+
+/** A signature together with the object's replica count. */
+export interface Stored extends Signature {
+  copies: number
+}
+
+const fewestBytes = 16
+
+/** Writes the signature of an encoded object to `into`, or (0, 0) if there is no object. */
+export function sign(encoded: Uint8Array | undefined, keyHash: number, into: Signature): void {
+  if (encoded !== undefined) return signAt(encoded, 0, encoded.length, keyHash, into)
+  into.high = 0
+  into.low = 0
+}
+
+/** Like `sign`, for an object within a larger array. */
+export function signAt(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  keyHash: number,
+  into: Signature,
+): void {
+  const length = end - start
+  const sum = length >= 4 ? word(bytes, end - 4) : 0
+  const early = length >= fewestBytes ? word(bytes, start + 4) : 0
+  const later = length >= fewestBytes ? word(bytes, start + 8) : 0
+  let high = mix(sum ^ 0x9e3779b9)
+  high = mix(high ^ early)
+  high = mix(high ^ keyHash)
+  let low = mix(sum ^ 0x85ebca6b ^ length)
+  low = mix(low ^ later)
+  low = mix(low ^ Math.imul(keyHash, 0xcc9e2d51))
+  into.high = high
+  // (0, 0) is reserved.
+  into.low = (low | Number((high | low) === 0)) >>> 0
+}
+
+/** Reads a little-endian 32-bit word. */
+export function word(bytes: Uint8Array, at: number): number {
+  return (
+    ((bytes[at] as number) |
+      ((bytes[at + 1] as number) << 8) |
+      ((bytes[at + 2] as number) << 16) |
+      ((bytes[at + 3] as number) << 24)) >>>
+    0
+  )
+}
+
+/** The finalizer of MurmurHash3: each input bit flips half of the output bits on average. */
+function mix(value: number): number {
+  let x = value >>> 0
+  x = Math.imul(x ^ (x >>> 16), 0x85ebca6b)
+  x = Math.imul(x ^ (x >>> 13), 0xc2b2ae35)
+  return (x ^ (x >>> 16)) >>> 0
+}

@@ -1,0 +1,20 @@
+import type { NodeId } from '../../base/units.js'
+import type { StatusTable } from '../../runtime/shared/status-table.js'
+import type { SimNode } from './node.js'
+
+export function statusTableOf(
+  nodes: ReadonlyMap<NodeId, Pick<SimNode, 'generation' | 'alive'>>,
+): Pick<StatusTable, 'isFenced' | 'fences'> {
+  return {
+    isFenced: (node, generation) => {
+      const simNode = nodes.get(node)
+      return simNode === undefined || !simNode.alive || simNode.generation !== generation
+    },
+    // The value changes whenever a node dies or restarts.
+    fences: () => {
+      let moves = 0
+      for (const { generation, alive } of nodes.values()) moves += 2 * generation + (alive ? 0 : 1)
+      return moves
+    },
+  }
+}

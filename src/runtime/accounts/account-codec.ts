@@ -1,0 +1,135 @@
+// Encodes a node's accounts as a row in its store, so that the next incarnation does not have to recount. The
+// last batch of a graceful shutdown writes this row.
+//
+// Invariant: the row is valid only for the batch that wrote it. Any later write invalidates it, even a write
+// by an older version of ringspun that does not know the row.
+
+import { crc32 } from 'node:zlib'
+import { Reader, Writer } from '../../base/bytes.js'
+import type { Incarnation, Millis } from '../../base/units.js'
+import type { RowKey } from '../../storage/store.js'
+import { type Account, BucketAccounts, never, Totals } from './account.js'
+
+export const accountsRow: RowKey = 'm:accounts'
+
+const format = 1
+
+/** Identifies the batch that wrote the row, in the same way as the meta row does. */
+export interface Batch {
+  readonly incarnation: Incarnation
+  readonly sequence: number
+}
+
+export interface StoredAccounts {
+  readonly asOf: Millis
+  readonly buckets: readonly BucketAccounts[]
+}
+
+/** `expiresFrom` is a lower bound on the expiry times of all keys. */
+export function encodeAccounts(
+  { incarnation, sequence }: Batch,
+  partitions: number,
+  { asOf, buckets }: StoredAccounts,
+  expiresFrom: Millis,
+): Uint8Array {
+  const writer = new Writer()
+  writer.u8(format)
+  writer.f64(incarnation)
+  writer.f64(sequence)
+  writer.u32(partitions)
+  writer.f64(asOf)
+  writer.varint(buckets.length)
+  for (const { prefix, byPartition } of buckets) {
+    writer.varint(prefix.length)
+    writer.latin1(prefix)
+    let count = 0
+    for (const account of byPartition) if (account !== undefined) count++
+    writer.varint(count)
+    byPartition.forEach((account, partition) => {
+      if (account === undefined) return
+      writer.varint(partition)
+      writeAccount(writer, account, expiresFrom)
+    })
+  }
+  writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
+  return writer.copy()
+}
+
+function writeAccount(writer: Writer, account: Account, expiresFrom: Millis): void {
+  const { objects, keys, expires, expirySum, high, low, knownUntil } = account
+  writer.varint(objects)
+  writer.varint(keys)
+  writer.varint(expires)
+  writer.f64(expirySum)
+  // Earlier releases read a byte count here, which they never use.
+  writer.f64(0)
+  writer.f64(high)
+  writer.f64(low)
+  writer.f64(expires === 0 ? never : Math.min(knownUntil, expiresFrom))
+}
+
+/** Returns undefined if the row was written by a different batch, or is corrupt. */
+export function decodeAccounts(
+  row: Uint8Array,
+  batch: Batch,
+  partitions: number,
+): StoredAccounts | undefined {
+  const reader = readerOf(row)
+  if (reader === undefined) return undefined
+  if (reader.f64() !== batch.incarnation || reader.f64() !== batch.sequence) return undefined
+  if (reader.u32() !== partitions) return undefined
+  const asOf = reader.f64()
+  const buckets: BucketAccounts[] = []
+  for (let left = reader.varint(); left > 0; left--) {
+    const bucket = new BucketAccounts(reader.latin1(reader.varint()), partitions)
+    const count = reader.varint()
+    for (let read = 0; read < count; read++)
+      bucket.objects += readAccount(reader, bucket.at(reader.varint())).objects
+    buckets.push(bucket)
+  }
+  return { asOf, buckets }
+}
+
+function readAccount(reader: Reader, account: Account): Account {
+  account.objects = reader.varint()
+  account.keys = reader.varint()
+  account.expires = reader.varint()
+  account.expirySum = reader.f64()
+  reader.f64()
+  account.high = reader.f64()
+  account.low = reader.f64()
+  account.knownUntil = reader.f64()
+  return account
+}
+
+const totalsWriter = new Writer(128)
+
+export function encodeTotals(totals: Totals): Uint8Array {
+  const writer = totalsWriter
+  writer.reset()
+  writer.u8(format)
+  writeAccount(writer, totals, never)
+  writer.u32(totals.allHigh >>> 0)
+  writer.u32(totals.allLow >>> 0)
+  writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
+  return writer.copy()
+}
+
+/** Returns undefined if the row is corrupt or has an unknown format. */
+export function decodeTotals(row: Uint8Array): Totals | undefined {
+  const reader = readerOf(row)
+  if (reader === undefined) return undefined
+  const totals = new Totals()
+  readAccount(reader, totals)
+  totals.allHigh = reader.u32()
+  totals.allLow = reader.u32()
+  return totals
+}
+
+/** Returns a reader positioned after the format byte, or undefined if the checksum or format is wrong. */
+function readerOf(row: Uint8Array): Reader | undefined {
+  const end = row.length - 4
+  if (end < 1 || new Reader(row, end).u32() !== crc32(row.subarray(0, end))) return undefined
+  const reader = new Reader(row, 0, end)
+  return reader.u8() === format ? reader : undefined
+}

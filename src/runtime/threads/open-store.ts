@@ -1,0 +1,134 @@
+import { RingspunError } from '../../base/errors.js'
+import { decodeHistory, emptyHistory, type History } from '../../core/membership/history.js'
+import { hostsOwner } from '../../core/protocol/hint.js'
+import { decodeMeta, type Meta, membershipRow, metaRow } from '../../storage/meta.js'
+import { objectsFolder, setAside } from '../../storage/missing-store.js'
+import {
+  openRocksStore,
+  openRocksStoreToRead,
+  type RocksOptions,
+} from '../../storage/rocksdb/rocksdb-store.js'
+import { hintBounds } from '../../storage/row-keys.js'
+import { openSqliteStore, openSqliteStoreToRead } from '../../storage/sqlite/sqlite-store.js'
+import { isCorruption, type Store, type StoreKind } from '../../storage/store.js'
+import { type BucketMode, findModes, type ModeSources } from '../background/bucket-modes.js'
+
+export interface OpenedStore {
+  readonly store: Store
+  /** Set if the store was corrupt. */
+  readonly damage: Error | undefined
+}
+
+export interface StoreOptions extends RocksOptions {
+  readonly kind: StoreKind
+}
+
+/** All nodes share RocksDB's background threads. There are two, or more if many nodes have a core each. */
+export function storeOptions(nodes: number, cores: number): RocksOptions {
+  return { backgroundJobs: Math.max(2, Math.ceil(Math.min(nodes, cores) / 2)) }
+}
+
+/**
+ * Opens the store in `dir`. A store that is too corrupt to open is moved aside, provided that another node
+ * has an intact one.
+ */
+export async function openStore(dir: string, options: StoreOptions): Promise<OpenedStore> {
+  try {
+    return await openExisting(dir, options)
+  } catch (error) {
+    return replaceCorruptStore(dir, options, error as Error)
+  }
+}
+
+/** Opens a store on a full disk read-only. Throws `full` if that fails. */
+export function openStoreToRead(dir: string, options: StoreOptions, full: Error): Promise<Store> {
+  const open = options.kind === 'sqlite' ? openSqliteStoreToRead : openRocksStoreToRead
+  return open(`${dir}/${objectsFolder}`, options, full).catch(() => Promise.reject(full))
+}
+
+/** If `error` indicates corruption, moves the store aside and opens an empty one. Otherwise, rethrows. */
+export async function replaceCorruptStore(
+  dir: string,
+  options: StoreOptions,
+  error: Error,
+): Promise<OpenedStore> {
+  const aside = isCorruption(error) ? setAside(dir, options.kind) : undefined
+  if (aside === undefined) throw error
+  const { store } = await openExisting(dir, options)
+  const reason = `${error.message}; it was set aside as ${aside}`
+  return { store, damage: new RingspunError('storage-failed', reason, { reason }, error) }
+}
+
+function openExisting(dir: string, options: StoreOptions): Promise<OpenedStore> {
+  if (options.kind === 'sqlite') return openSqliteStore(`${dir}/${objectsFolder}`, options)
+  return new Promise((resolve, reject) => {
+    openRocksStore(`${dir}/${objectsFolder}`, options, (error, store, damage) => {
+      if (error !== undefined || store === undefined) reject(error)
+      else resolve({ store, damage })
+    })
+  })
+}
+
+/**
+ * Rejects a store that contains hints for other hosts. Only later versions write those, and this version
+ * would never deliver them.
+ */
+export function refuseHintsForHosts(store: Store, dir: string): Promise<void> {
+  const { after, before } = hintBounds(hostsOwner)
+  return new Promise((resolve, reject) => {
+    // Ignore corruption here. It surfaces when the rows themselves are needed.
+    store.walk(after, before, 1, (_error, rows) => {
+      if (rows.length === 0) return resolve()
+      const reason = `${dir} contains hints for other hosts, which this version of ringspun does not support`
+      reject(new RingspunError('data-dir-format', reason, { dir }))
+    })
+  })
+}
+
+export function closeStore(store: Store): Promise<void> {
+  return new Promise((resolve, reject) => {
+    store.close((error) => (error === undefined ? resolve() : reject(error)))
+  })
+}
+
+export function readMeta(store: Store): Promise<Meta | undefined> {
+  return new Promise((resolve, reject) => {
+    store.read([metaRow], (error, [row]) => {
+      if (error !== undefined) return reject(error)
+      if (row === undefined) return resolve(undefined)
+      if (row instanceof Error) return reject(row)
+      try {
+        resolve(decodeMeta(row))
+      } catch {
+        // A node with a corrupt meta row is treated as having lost its data.
+        resolve(undefined)
+      }
+    })
+  })
+}
+
+/** Returns an empty history if the row is missing or corrupt. The other nodes will send the history again. */
+export function readHistory(store: Store): Promise<History> {
+  return new Promise((resolve) => {
+    store.read([membershipRow], (error, [row]) => {
+      if (error !== undefined || !(row instanceof Uint8Array)) return resolve(emptyHistory)
+      try {
+        resolve(decodeHistory(row))
+      } catch {
+        resolve(emptyHistory)
+      }
+    })
+  })
+}
+
+/**
+ * Returns the modes of all buckets that have objects in the store or unflushed in memory. Call it before the
+ * first flush. An unreadable row does not fail a search for names, which the other replicas report too.
+ */
+export function readModes(sources: ModeSources, wanted: 'modes' | 'names'): Promise<readonly BucketMode[]> {
+  return new Promise((resolve, reject) => {
+    findModes(sources, (error, modes) =>
+      error === undefined || wanted === 'names' ? resolve(modes) : reject(error),
+    )
+  })
+}

@@ -1,0 +1,102 @@
+import { isCatchingUp, isServing, type VnodeState } from '../actors/vnode/state.js'
+import { vnodeActor } from '../actors/vnode/vnode.js'
+import type { Partition } from '../base/units.js'
+import { vnodeAddress } from '../core/protocol/address.js'
+import type { Broadcast, Envelope, VnodeMessage } from '../core/protocol/envelope.js'
+import type { DispatcherPorts } from './ports.js'
+import type { DispatcherTurn } from './turn.js'
+
+export class Vnodes {
+  private readonly states: (VnodeState | undefined)[] = []
+  /** Includes every vnode that is incomplete or catching up. */
+  private readonly unsettled = new Set<VnodeState>()
+  private readonly ports: DispatcherPorts
+  private readonly turn: DispatcherTurn
+  private readonly latestNews: () => readonly (Broadcast | undefined)[]
+
+  constructor(
+    ports: DispatcherPorts,
+    turn: DispatcherTurn,
+    latestNews: () => readonly (Broadcast | undefined)[],
+  ) {
+    this.ports = ports
+    this.turn = turn
+    this.latestNews = latestNews
+  }
+
+  receive(partition: Partition, envelope: Envelope<VnodeMessage>): void {
+    this.turn.self = envelope.to
+    const state = this.get(partition)
+    vnodeActor.receive(state, envelope, this.turn)
+    this.noteUnsettled(state)
+    this.ports.serving?.serve(partition, isServing(state))
+  }
+
+  /** Returns a partition's vnode, creating it if necessary. */
+  get(partition: Partition): VnodeState {
+    const known = this.states[partition]
+    if (known !== undefined) return known
+    const self = vnodeAddress(this.ports.thread, partition)
+    this.turn.self = self
+    const state = vnodeActor.start(self, this.turn)
+    this.states[partition] = state
+    for (const message of this.latestNews()) {
+      if (message === undefined) continue
+      vnodeActor.receive(state, { to: self, from: self, request: 0, deadline: 0, message }, this.turn)
+    }
+    this.noteUnsettled(state)
+    return state
+  }
+
+  private noteUnsettled(state: VnodeState): void {
+    if (!state.complete || state.catchingUp !== undefined) this.unsettled.add(state)
+  }
+
+  /** True if this node is not missing any write in the partition. */
+  isServing(partition: Partition): boolean {
+    const state = this.states[partition]
+    // A vnode that was never needed is not missing anything.
+    return state === undefined || isServing(state)
+  }
+
+  /** The partitions in which this node may be missing writes. */
+  get lacking(): readonly Partition[] {
+    const lacking: Partition[] = []
+    for (const state of this.states)
+      if (state !== undefined && !isServing(state)) lacking.push(state.self.partition)
+    return lacking
+  }
+
+  /** Broadcasts a change of the nodes or the ring to all vnodes. */
+  broadcast(news: Envelope<Broadcast>): void {
+    const { turn, ports } = this
+    for (const state of this.states) {
+      if (state === undefined) continue
+      turn.self = state.self
+      vnodeActor.receive(state, { ...news, to: state.self }, turn)
+      this.noteUnsettled(state)
+      ports.serving?.serve(state.self.partition, isServing(state))
+    }
+    const { message } = news
+    if (message.type !== 'ring-changed' || ports.storage === undefined) return
+    // All vnodes must exist in order to catch up, or to determine whether a transfer in this ring has reached
+    // this node.
+    const needsAll = ports.incarnationInfo.catchUp !== undefined || message.ring.epoch === turn.bornInChange
+    for (let partition = 0; partition < message.ring.partitions; partition++) {
+      if (needsAll) this.get(partition)
+      ports.serving?.serve(partition, this.isServing(partition))
+    }
+  }
+
+  /** True while any vnode of this node is catching up. */
+  get areCatchingUp(): boolean {
+    const { catchUp } = this.ports.incarnationInfo
+    // Every commit asks, and would otherwise visit every vnode.
+    for (const state of this.unsettled)
+      if (state.complete && state.catchingUp === undefined) this.unsettled.delete(state)
+    if (this.unsettled.size === 0) return false
+    // A complete node may still find a corrupt replica, and repair that partition.
+    if (catchUp === undefined) return this.states.some((state) => state?.catchingUp !== undefined)
+    return this.states.some((state) => state !== undefined && isCatchingUp(state, catchUp.copies))
+  }
+}

@@ -1,0 +1,33 @@
+// Checks whether a disk that was full has space again. A quota may refuse space that the file system reports
+// as free, so a test file is written. It is unlinked first, so that nothing remains if the process dies.
+
+import { open, statfs, unlink } from 'node:fs/promises'
+import { join } from 'node:path'
+
+const partBytes = 1024 * 1024
+
+/** Whether `bytes` can be written to this directory. */
+export async function hasDiskSpace(dir: string, bytes: number): Promise<boolean> {
+  try {
+    const { bavail, bsize } = await statfs(dir)
+    if (bavail * bsize < bytes) return false
+    await writeProbe(dir, bytes)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** Writes `bytes` to a temporary file in this directory. Rejects with the system's error. */
+export async function writeProbe(dir: string, bytes: number): Promise<void> {
+  const path = join(dir, 'room')
+  const file = await open(path, 'w', 0o600)
+  try {
+    await unlink(path)
+    const part = Buffer.alloc(Math.min(partBytes, bytes))
+    for (let written = 0; written < bytes; ) written += (await file.write(part)).bytesWritten
+    await file.datasync()
+  } finally {
+    await file.close()
+  }
+}

@@ -1,0 +1,90 @@
+// The records that earlier incarnations left in the redo log's files. Only their names and positions are held
+// in memory, because the log may be hundreds of megabytes. A walk over them reads their bytes.
+
+import { viewOf } from '../../base/bytes.js'
+import { RingspunError } from '../../base/errors.js'
+import { firstNotBefore } from '../ordered-rows.js'
+import type { Row, RowKey } from '../store.js'
+import type { LogFiles } from './log-files.js'
+
+export interface LoggedRecord {
+  readonly row: RowKey
+  /** The record's position: the file's number and the byte range. */
+  readonly file: number
+  readonly from: number
+  readonly to: number
+}
+
+/** Records that are at most this many bytes apart are read with one call. */
+const gapMax = 4096
+
+export class EarlierRecords {
+  private readonly files: LogFiles
+  /** Sorted by name. */
+  private readonly records: readonly LoggedRecord[]
+  private readonly names: readonly RowKey[]
+  /** A reused buffer that holds the last page. Allocating a new one would take longer than the read. */
+  private room = Buffer.alloc(0)
+
+  constructor(files: LogFiles, records: readonly LoggedRecord[]) {
+    this.files = files
+    this.records = records
+    this.names = records.map(({ row }) => row)
+  }
+
+  /** Returns the first `limit` records with `after < name < before`, or the last ones in reverse order. */
+  between(after: RowKey, before: RowKey, limit: number, backwards: boolean): LoggedRecord[] {
+    const { records, names } = this
+    // The first name after `after`.
+    const first = firstNotBefore(names, `${after}\0`)
+    const end = firstNotBefore(names, before)
+    if (backwards) return records.slice(Math.max(first, end - limit), end).reverse()
+    return records.slice(first, Math.min(end, first + limit))
+  }
+
+  /** Replaces each LoggedRecord with a row of its bytes, valid until the next call. Throws on disk errors. */
+  read(rows: readonly (Row | LoggedRecord)[]): readonly Row[] {
+    const records: LoggedRecord[] = []
+    for (const row of rows) if ('file' in row) records.push(row)
+    records.sort((a, b) => a.file - b.file || a.from - b.from)
+    const places = new Map<LoggedRecord, number>()
+    const runs = runsOf(records, places)
+    const length = runs.reduce((sum, { from, to }) => sum + to - from, 0)
+    if (this.room.length < length) this.room = Buffer.allocUnsafeSlow(length)
+    const { room } = this
+    let at = 0
+    for (const { file, from, to } of runs) {
+      const end = at + to - from
+      if (this.files.read(file, from, viewOf(room, at, end)) < to - from) {
+        const reason = 'a file of the redo log has become shorter'
+        throw new RingspunError('storage-failed', reason, { reason })
+      }
+      at = end
+    }
+    return rows.map((row) => {
+      if (!('file' in row)) return row
+      const start = places.get(row) as number
+      return { row: row.row, value: viewOf(room, start, start + row.to - row.from) }
+    })
+  }
+}
+
+/**
+ * Coalesces neighboring records into runs. Records in `places` the offset at which each record lands when the
+ * runs are read back to back.
+ */
+function runsOf(records: readonly LoggedRecord[], places: Map<LoggedRecord, number>) {
+  const runs: { readonly file: number; readonly from: number; to: number }[] = []
+  let before = 0
+  for (const record of records) {
+    let run = runs.at(-1)
+    if (run === undefined || run.file !== record.file || record.from > run.to + gapMax) {
+      if (run !== undefined) before += run.to - run.from
+      run = { file: record.file, from: record.from, to: record.to }
+      runs.push(run)
+    }
+    run.to = record.to
+    places.set(record, before + record.from - run.from)
+  }
+  return runs
+}
