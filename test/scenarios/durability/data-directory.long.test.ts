@@ -312,6 +312,8 @@ describe('a new data directory', () => {
     expect(statSync(dir).mode & 0o777).toBe(0o700)
     expect(readdirSync(dir).sort()).toEqual([
       'LOCK',
+      'buckets.json',
+      'buckets.json.new',
       'node-1',
       'node-2',
       'node-3',

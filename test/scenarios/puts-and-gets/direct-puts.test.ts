@@ -47,11 +47,11 @@ function outcomeOf(answer: PutAnswered | PutFailed): string {
 }
 
 /** Fills the object buffers of these nodes with unflushed objects, until the returned function is called. */
-function refuseAt(world: World, nodes: readonly NodeId[], dirty = 1e12): () => void {
+function refuseAt(world: World, nodes: readonly NodeId[]): () => void {
   const undo = nodes.map((node) => {
-    const memory = nodeOf(world, node).storage?.memory as object
-    Object.defineProperty(memory, 'unflushedBytes', { value: dirty, configurable: true })
-    return () => Reflect.deleteProperty(memory, 'unflushedBytes')
+    const { turn } = nodeOf(world, node).dispatcher
+    Object.defineProperty(turn, 'overloaded', { value: true, configurable: true })
+    return () => Reflect.deleteProperty(turn, 'overloaded')
   })
   return () => {
     for (const each of undo) each()
@@ -388,9 +388,9 @@ describe('when the ring changes under load', () => {
       const via = () => ({ via: [0, 1, 2, 3, 4][Math.floor(random() * 5)] as NodeId })
       const next = (key: string, step: number): void => {
         if (stopped) return
-        world.client.put(key, `${step}`, { ...latest, w: 2, ...via() }).onAnswer = (answer) => {
+        world.client.put(key, `${step}`, { ...latest, w: 2, ...via() }).onResponse = (answer) => {
           if (answer.type !== 'put-answered') return world.schedule(10, () => next(key, step + 1))
-          world.client.get(key, { ...latest, r: 2, ...via() }).onAnswer = (found) => {
+          world.client.get(key, { ...latest, r: 2, ...via() }).onResponse = (found) => {
             const [text] = found.type === 'get-answered' ? textsOf(found.object) : [`${step}`]
             reads++
             if (Number(text ?? 0) < step) missed.push(`${key}: ${text}, was written ${step}`)

@@ -66,7 +66,10 @@ test('a bucket keeps its mode, recorded or not, when the default of the cluster 
     expect(await valuesAfterTwoPuts(cluster, 'fresh')).toBe(1)
     cluster.bucket('fresh and shaped'.replaceAll(' ', '-'), { r: 1 })
   })
-  expect(said).toEqual([expect.stringMatching(/these buckets keep their mode: .*plain/)])
+  expect(said).toEqual([
+    expect.stringMatching(/these buckets keep their mode: .*plain/),
+    expect.stringMatching(/shaped.* r\b/),
+  ])
   expect(said[0]).toContain('shaped')
   expect(said[0]).not.toContain('latest')
 
@@ -152,6 +155,9 @@ test('another thread has the same modes, and the mode of a bucket that it uses f
 test('an attached thread gets an error if its bucket properties cannot be stored, and the cluster keeps working', async () => {
   const dir = temporary()
   await life({ dir }, async (cluster) => {
+    // The first write to a bucket needs the file too.
+    for (const name of ['of-a-thread', 'k']) await cluster.bucket(name).put('first', 'v')
+    rmSync(join(dir, 'buckets.json'))
     mkdirSync(join(dir, 'buckets.json'))
     expect(await attachedUse(cluster)).toMatchObject({ values: 2, set: 'storage-unavailable' })
     expect(await valuesAfterTwoPuts(cluster, 'k')).toBe(2)

@@ -277,7 +277,7 @@ export const ours: Readonly<Record<string, readonly Line[]>> = {
     ['RS.PUT carts k', arity('rs.put')],
     [
       'RS.GET b@d k',
-      "-ERR bucket-invalid: bucket 'b@d' (use only the characters A-Z a-z 0-9 _ . : - in the name: 1 to 64 of them for a bucket, 1 to 48 for a cache)\r\n",
+      '-ERR bucket-invalid: a bucket name must be 1 to 64 characters of A-Z a-z 0-9 _ . : -, got "b@d" (use only the characters A-Z a-z 0-9 _ . : - in the name: 1 to 64 of them for a bucket, 1 to 48 for a cache)\r\n',
     ],
     [
       'RS.BUCKET carts',
