@@ -19,7 +19,7 @@ import { pollUntil } from '../../runtime/threads/poll-until.js'
 import { type MessagePort, offer, ownThreadId } from '../../runtime/threads/rendezvous.js'
 import { addClient, type SharedState, wireBetween } from '../../runtime/threads/shared-state.js'
 import { version } from '../../version.js'
-import type { ClusterHandle } from '../api.js'
+import type { BucketProperties, ClusterHandle } from '../api.js'
 import type { Admin } from '../api-operator.js'
 import { memoryUse } from '../bucket-memory.js'
 import type { Buckets } from '../buckets.js'
@@ -194,7 +194,7 @@ export class AttachedThreads {
       messageBytesMax,
       ring: ringToJson(ring()),
       nodes: view(),
-      buckets: buckets.allGiven(),
+      buckets: buckets.allGiven().map(([name, given]) => [name, withMode(buckets, name, given)]),
       frozen: [...buckets.frozen],
       dropped: [...buckets.dropped],
       wires: relay === undefined ? wires.filter(({ other }) => other !== 0) : [],
@@ -348,4 +348,16 @@ function unknownFeature(what: string): RingspunError {
     `the holder process runs ringspun ${version}, which lacks ${what}`,
     { version },
   )
+}
+
+/** A bucket that was stored without a mode has siblings, whatever the default for new buckets is now. */
+function withMode(
+  buckets: Buckets,
+  name: string,
+  given: Partial<BucketProperties>,
+): Partial<BucketProperties> {
+  const { conflicts } = buckets.inspect(name)
+  return conflicts === 'siblings' && buckets.defaultsFor({}).conflicts !== conflicts
+    ? { conflicts, ...given }
+    : given
 }
