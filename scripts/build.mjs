@@ -48,7 +48,7 @@ const dist = pathToFileURL(`${root}/dist/`).href
 /** The modules that few programs load. */
 const lazy = ['client/home/create-replicator.js', 'monitor/http-server.js']
 /** They stay outside the bundles, as does the one whose errors the command line recognizes by class. */
-const apart = [...lazy, 'cli/arguments.js', 'base/system/import-module.cjs']
+const apart = [...lazy, 'cli/arguments.js']
 /** The entry point shares these modules with the library (src/entry.ts). */
 const common = ['base/errors.js', 'base/system/real-time.js']
 const modulesApart = (file, more) => ({
@@ -58,6 +58,8 @@ const modulesApart = (file, more) => ({
     const path = new URL(id, pathToFileURL(importer)).href.slice(dist.length)
     if (file === 'ringspun.js' && path === 'index.js') return { id: './library.js', external: true }
     const up = '../'.repeat(file.split('/').length - 1) || './'
+    if (path === 'base/system/import-module.js' && file.endsWith('.cjs'))
+      return { id: `${up}import-module.cjs`, external: true }
     return [...apart, ...more].includes(path) ? { id: `${up}${path}`, external: true } : undefined
   },
 })
@@ -78,6 +80,7 @@ async function bundle(input, file, format, more = []) {
 }
 
 await bundle('entry.js', 'ringspun.js', 'esm', common)
+await bundle('base/system/import-module.js', 'import-module.cjs', 'cjs')
 await bundle('index.js', 'library.cjs', 'cjs', common)
 await bundle('index.js', 'library.js', 'esm', common)
 // The entry point for programs that cannot `require` ES modules, such as Jest. Node can (`module-sync`).
@@ -152,8 +155,9 @@ const modules = (await graph.watchFiles).map((path) => pathToFileURL(path).href.
 await graph.close()
 const files = [
   '../package.json',
-  'base/system/import-module.cjs',
-  ...['library', 'node', 'node-rest', 'holder', 'holder-rest', 'operator'].map((name) => `${name}.cjs`),
+  ...['import-module', 'library', 'node', 'node-rest', 'holder', 'holder-rest', 'operator'].map(
+    (name) => `${name}.cjs`,
+  ),
   ...['page/index.html', 'page/page.css', 'page/page.js', 'charts/charts.js'].map(
     (name) => `monitor/${name}`,
   ),

@@ -1,12 +1,12 @@
-// The package's entry point in Node.js, with the same exports as index.ts. It loads the library when the first
-// cluster is opened or attached, with V8's code cache, so V8 parses only the functions that a program calls.
+// The package's entry point in Node.js, with the same exports as index.ts. It loads the library on first use,
+// with V8's code cache, so V8 parses only the functions that a program calls.
 //
 // Invariant: the library belongs to the release that was imported (installation.ts).
 
 import { fileURLToPath } from 'node:url'
 import { runInThisContext } from 'node:vm'
 import * as errors from './base/errors.js'
-import { loadProgram } from './base/system/code-cache.js'
+import { loadProgram, saveCodeCaches } from './base/system/code-cache.js'
 import { runtime } from './base/system/node-process.js'
 import * as realTime from './base/system/real-time.js'
 import { findProgram, isBundled, openCodeFolder } from './installation.js'
@@ -25,9 +25,11 @@ let library: Library | undefined
 
 /** Returns undefined where only the application's own module loader can load the library. */
 function loadLibrary(): Library | undefined {
+  if (library !== undefined) return library
   // Some test runners evaluate modules in a context of their own, with other classes such as `Map`.
   if (isBundled || runtime !== 'node' || runInThisContext('Object') !== Object) return undefined
-  library ??= loadProgram(fileURLToPath(findProgram(libraryProgram)), openCodeFolder(), provided) as Library
+  library = loadProgram(fileURLToPath(findProgram(libraryProgram)), openCodeFolder(), provided) as Library
+  process.once('exit', saveCodeCaches)
   return library
 }
 

@@ -8,7 +8,6 @@ import { dirname, join, relative } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { crc32 } from 'node:zlib'
 import { RingspunError } from './base/errors.js'
-import { codeFolder, setCodeFolder } from './base/system/code-cache.js'
 import { openCopiesFolder, PrivateCopy, renewEveryMs, stampOf } from './base/system/private-copy.js'
 import { setInterval } from './base/system/real-time.js'
 import { nodeRest, programList } from './program.js'
@@ -90,19 +89,19 @@ export function packageChanged(): RingspunError {
   )
 }
 
-/** Returns the folder for V8's code cache, which is next to the private copy unless another one was set. */
+/** Returns the folder for V8's code cache, which is next to the private copy. */
 export function openCodeFolder(): string | undefined {
-  if (installation === undefined || codeFolder() !== undefined) return codeFolder()
+  if (installation === undefined) return undefined
   try {
     const parent = openCopiesFolder()
     if (parent === undefined) return undefined
     const folder = join(parent, `${installation.id}-code${Number.parseInt(process.versions.node, 10)}`)
     mkdirSync(folder, { recursive: true })
-    setCodeFolder(folder)
+    return folder
   } catch {
     // Programs also run without a cache.
+    return undefined
   }
-  return codeFolder()
 }
 
 /** Call this when a cluster opens. Only the first process of an installation has to copy anything. */

@@ -7,6 +7,7 @@
 //     --only TEXT      in the round `stages`, only the stages whose name contains TEXT
 //     --seed N         in the round `random-corruption`, the first seed
 //     --store sqlite   use the SQLite store, which needs Node.js 22.13 or later
+//     --threads N      the `threads` option of the clusters that the rounds open in their own programs
 
 import { parseArgs } from 'node:util'
 import { rounds } from './rounds.mjs'
@@ -14,7 +15,7 @@ import { commonOptions, say } from './tools.mjs'
 
 function wrong() {
   const rule =
-    'npm run chaos -- [ROUND[=N]...] [--cycles N] [--short] [--only TEXT] [--seed N] [--store sqlite]'
+    'npm run chaos -- [ROUND[=N]...] [--cycles N] [--short] [--only TEXT] [--seed N] [--store sqlite] [--threads N]'
   say(`usage: ${rule}; rounds: ${Object.keys(rounds).join(', ')}`)
   process.exit(64)
 }
@@ -24,6 +25,7 @@ function given() {
     short: { type: 'boolean' },
     only: { type: 'string' },
     seed: { type: 'string', default: '1' },
+    threads: { type: 'string' },
     store: { type: 'string' },
   }
   try {
@@ -36,6 +38,7 @@ const { values, positionals } = given()
 if (values.store !== undefined && !['rocksdb', 'sqlite'].includes(values.store)) wrong()
 if (!/^\d+$/.test(values.seed)) wrong()
 commonOptions.store = values.store ?? 'rocksdb'
+if (values.threads !== undefined) commonOptions.threads = Number(values.threads)
 const wanted = (positionals.length > 0 ? positionals : Object.keys(rounds)).map((text) => {
   const [name, cycles = values.cycles] = text.split('=')
   if (!(name in rounds) || (cycles !== undefined && !(Number(cycles) > 0))) wrong()

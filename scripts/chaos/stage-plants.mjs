@@ -55,7 +55,7 @@ const store = 'storage/redo-log/logged-store.js'
 const log = 'storage/redo-log/entry-log.js'
 const highWater = 'storage/high-water.js'
 const thread = 'runtime/threads/node-thread.js'
-const nodeStore = 'runtime/threads/node-data.js'
+const nodeStore = 'runtime/threads/open-store.js'
 
 export const stages = [
   at('messages are taken from the mailbox, none is decoded', mailboxReader, 'MailboxReader.release', done),
@@ -64,11 +64,12 @@ export const stages = [
   at('after a message is handled', 'runtime/shared/serving-table.js', 'ServingEntries.serve', next),
   at('an object is half written to memory', buffer, 'ObjectBuffer.writeKeyAndValue', next),
   at('an object is in memory, not yet acknowledged', buffer, 'ObjectBuffer.writeKeyAndValue', done),
+  at('a run is stored, not yet acknowledged', 'runtime/runs/run-store.js', 'RunStore.acknowledge', next),
   at('all messages are handled, none is sent', host, 'Dispatcher.releaseAll', next),
   at('some messages are sent', host, 'Dispatcher.release', next),
   at('all messages are sent, none is visible', host, 'Dispatcher.releaseAll', done),
   at('a frame is half written to the mailbox', mailboxWriter, 'MailboxWriter.copyIn', next),
-  at('a batch is gathered', 'runtime/commit/journal.js', 'RecordEncoder.take', next, 20),
+  at('a batch is gathered', 'runtime/commit/record-encoder.js', 'RecordEncoder.take', next, 20),
   at('before a batch goes to the store', store, 'LoggedStore.commit', next, 20),
   at('a batch is with the store', store, 'LoggedStore.commit', done, 20),
   at('before an entry of the log is written', log, 'EntryLog.append', next, 20),

@@ -9,7 +9,7 @@ export const recordFile = new URL('formats.json', import.meta.url)
 
 const definitions = {
   memoryFormat: (path, code) =>
-    /^(runtime\/shared\/|storage\/buffer\/|runtime\/relay\/mailbox|core\/protocol\/.*codec|base\/limits|base\/system\/fence)/.test(
+    /^(runtime\/shared\/|storage\/buffer\/|runtime\/relay\/mailbox|core\/protocol\/(.*codec|run)|base\/limits|base\/system\/fence)/.test(
       path,
     ) ||
     (!path.startsWith('lab/') && /createSharedMemory\(|Atomics\./.test(code)),
@@ -21,7 +21,7 @@ const definitions = {
     [
       /^(transactions|adapters\/bullmq-queue)\//,
       /^client\/(lock\/(lease|acquisition)|cache\/(entry|entries|key-space|key-load|outcome)\.|values\/|internal-buckets)/,
-      /^(core\/versions\/(pending|object-layout|object-codec)|base\/internal-key|processes\/client-marks)/,
+      /^(core\/versions\/(lock-version|object-layout|object-codec)|base\/internal-key|processes\/client-marks)/,
       /^runtime\/(snapshot-keeper|shared\/(invalidations|cache-options))/,
     ].some((pattern) => pattern.test(path)),
 }

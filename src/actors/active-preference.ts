@@ -8,7 +8,7 @@
 import type { NodeId } from '../base/units.js'
 import type { Address } from '../core/protocol/address.js'
 import type { NodeView } from '../core/protocol/nodes.js'
-import { generationOf } from './actor.js'
+import { startCountOf } from './actor.js'
 
 /** An actor's view of the nodes, indexed by node ID. */
 export interface KnownNodes {
@@ -49,7 +49,7 @@ export function isAlive(known: KnownNodes, node: NodeId): boolean {
 
 /** Whether the node has died or restarted since this start count, and so has lost the requests sent to it. */
 export function hasDiedOrRestarted(known: KnownNodes, node: NodeId, generation: number): boolean {
-  return !isAlive(known, node) || generationOf(known, node) !== generation
+  return !isAlive(known, node) || startCountOf(known, node) !== generation
 }
 
 /** Returns the first healthy node after the primaries that is not excluded. */

@@ -44,7 +44,7 @@ export const limits = {
   /** Maximum number of partitions in the ring. */
   partitionsMax: 65_536,
   /** Maximum number of replicas of a key (`n`). */
-  copiesMax: 16,
+  replicasMax: 16,
   /** Maximum number of in-flight requests per client thread. */
   requestsInFlightMax: 65_536,
   /** Maximum bytes queued per full mailbox, besides the message being sent. Further requests are refused. */

@@ -1,3 +1,6 @@
+// The open file limit caps the number of connections. Each connection uses a file descriptor, and the nodes
+// in this process crash if no descriptors are left for them.
+
 import { readFileSync } from 'node:fs'
 
 /** Returns the open file limit, or undefined if it is unknown. */

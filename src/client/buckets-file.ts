@@ -26,7 +26,7 @@ interface StoredBucket extends Partial<BucketProperties> {
 
 /** Returns true if the quorums are well-formed numbers, which then merely do not fit this cluster. */
 export function hasQuorums({ n, r, w, dw }: Partial<BucketProperties>): boolean {
-  const isQuorum = (value: unknown) => Number.isInteger(value) && Number(value) <= limits.copiesMax
+  const isQuorum = (value: unknown) => Number.isInteger(value) && Number(value) <= limits.replicasMax
   return [n, r, w, dw].every((value) => value === undefined || isQuorum(value))
 }
 

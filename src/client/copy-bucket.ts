@@ -8,7 +8,7 @@ import { retry } from '../base/retry.js'
 import type { Key, Millis, Partition } from '../base/units.js'
 import { keysIn } from '../core/protocol/key-list.js'
 import type { GetAnswered } from '../core/protocol/read.js'
-import { isVolatile, withCopies } from '../core/versions/mode.js'
+import { isVolatile, withReplicas } from '../core/versions/mode.js'
 import { encodeObject } from '../core/versions/object-codec.js'
 import { now, threadClock } from '../runtime/threads/clock.js'
 import type { BucketProperties } from './api.js'
@@ -77,7 +77,7 @@ function copyKey(
     const { object } = (await core.requests.sendRaw(get, deadline)) as GetAnswered
     if (object === undefined) return true
     const needs = isVolatile(object) ? ({ ...all, dw: 0, level: 'memory' } as const) : all
-    await core.requests.sendRaw(mergingPut(get, encodeObject(withCopies(object, n), hash), needs), deadline)
+    await core.requests.sendRaw(mergingPut(get, encodeObject(withReplicas(object, n), hash), needs), deadline)
     return !isVolatile(object)
   })
 }

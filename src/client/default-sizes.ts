@@ -18,17 +18,17 @@ const memoryMax = 256 * MiB
 const memoryMin = 32 * MiB
 
 /**
- * One node per core, from 3 to `copiesMax`, and never fewer than `n`. The overhead of the nodes may take half
- * of the memory. More than `copiesMax` nodes cost more in threads than they gain.
+ * One node per core, from 3 to `replicasMax`, and never fewer than `n`. The overhead of the nodes may take
+ * half of the memory. More than `replicasMax` nodes cost more in threads than they gain.
  */
 export function nodesDefault(
   n: unknown,
   cores: number = availableParallelism(),
   bytes: number = availableBytes(),
 ): number {
-  const copies = typeof n === 'number' && n <= limits.copiesMax ? Math.floor(n) : 0
+  const copies = typeof n === 'number' && n <= limits.replicasMax ? Math.floor(n) : 0
   const affordable = Math.floor(bytes / 2 / nodeOverheadBytes)
-  return Math.max(nodesMin, copies, Math.min(cores, limits.copiesMax, affordable))
+  return Math.max(nodesMin, copies, Math.min(cores, limits.replicasMax, affordable))
 }
 
 /**
@@ -58,6 +58,6 @@ export function memoryForLimits(
   bytes: number = availableBytes(),
 ): number {
   if (memory === memoryMax || memory !== memoryDefault(nodes, undefined, bytes)) return nodes * memory
-  const nodesMost = Math.max(nodes, Math.min(cores, limits.copiesMax))
+  const nodesMost = Math.max(nodes, Math.min(cores, limits.replicasMax))
   return Math.max(nodes * memory, Math.min(bytes / 2, nodesMost * memoryMax))
 }

@@ -29,7 +29,7 @@ export class NodeSettings {
   /** Sends each bucket's n to the nodes, which copy existing values if it was raised. */
   sendReplicaCounts(nodes: readonly NodeId[] = this.nodes()): void {
     const wanted = this.buckets.copiesChanged()
-    this.callNodes(nodes, (control) => control.wantCopies(wanted))
+    this.callNodes(nodes, (control) => control.wantReplicas(wanted))
   }
 
   sendIndexes(nodes: readonly NodeId[] = this.nodes()): void {

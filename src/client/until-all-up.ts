@@ -1,5 +1,5 @@
-// The last step of opening a cluster. Until every node knows that all others are up, requests could be refused
-// unnecessarily.
+// The last step of opening a cluster. Until every node knows that all others are up, requests could be
+// refused unnecessarily.
 
 import { RingspunError } from '../base/errors.js'
 import { type Clock, sleep } from '../base/retry.js'

@@ -202,7 +202,7 @@ function copiesOf(ring: Ring, { n, nodes }: Reading['status']): Copies {
   const held = nodes.reduce((sum, { partitions }) => sum + partitions, 0)
   return {
     wanted,
-    fewest: away.size === 0 ? wanted : fewestCopies(ring, wanted, away),
+    fewest: away.size === 0 ? wanted : fewestReplicas(ring, wanted, away),
     nodes: nodes.map(({ node, partitions }) => ({
       node,
       share: held === 0 ? 0 : partitions / held,
@@ -211,7 +211,7 @@ function copiesOf(ring: Ring, { n, nodes }: Reading['status']): Copies {
   }
 }
 
-function fewestCopies(ring: Ring, wanted: number, away: ReadonlySet<number>): number {
+function fewestReplicas(ring: Ring, wanted: number, away: ReadonlySet<number>): number {
   let fewest = wanted
   for (let partition = 0; partition < ring.partitions && fewest > 0; partition++) {
     const primaries = preferenceList(ring, partition).slice(0, wanted)

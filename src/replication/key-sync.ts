@@ -13,10 +13,10 @@ import type { HomedKey, HomeKey, Revision } from './home.js'
 import type { KnownEntry } from './known-entries.js'
 import { OwnPuts } from './own-puts.js'
 import type { ReplicatorParts } from './parts.js'
-import type { PendingKey } from './pending-keys.js'
 import { deathOf } from './purger.js'
 import type { Throttle } from './throttle.js'
 import { backOff, withTimeout } from './timing.js'
+import type { UnsentKey } from './unsent-keys.js'
 import { withoutPurged } from './walks.js'
 
 /**
@@ -110,7 +110,7 @@ export class KeySync {
     const stamp = await this.fetch(key)
     const now = clock.now()
     if (stamp < Number.POSITIVE_INFINITY)
-      pending.markPending(key, now, { stamp, due: now + this.othersFirst() })
+      pending.markUnsent(key, now, { stamp, due: now + this.othersFirst() })
   }
 
   /** Merges an entry that the watch has delivered. */
@@ -129,7 +129,7 @@ export class KeySync {
     const due = clock.now() + this.othersFirst()
     known.postpone(key, due)
     if (this.needsUpload(versions, merged))
-      pending.markPending(key, clock.now(), { stamp: leastTimestamp(merged), due })
+      pending.markUnsent(key, clock.now(), { stamp: leastTimestamp(merged), due })
     else pending.expedite(key, due)
   }
 
@@ -169,7 +169,7 @@ function hasSeen(object: StoredObject, { clock }: KnownEntry): boolean {
   return conflictsOf(object) === 'last-write-wins' || covers(object.clock, clock)
 }
 
-// The uploader sends the pending keys that are due, many at a time. After several consecutive failures it
+// The uploader sends the unsent keys that are due, many at a time. After several consecutive failures it
 // backs off and then probes with a single key, so an unreachable home costs almost nothing, however large the
 // backlog.
 //
@@ -274,7 +274,7 @@ export class Uploader {
     })
   }
 
-  private async upload(item: PendingKey): Promise<void> {
+  private async upload(item: UnsentKey): Promise<void> {
     const { sync, clock, random, failed } = this.parts
     try {
       this.ended(item, await sync.upload(item.key, item.mustFetch))
@@ -290,7 +290,7 @@ export class Uploader {
     this.pump()
   }
 
-  private ended(item: PendingKey, outcome: Outcome): void {
+  private ended(item: UnsentKey, outcome: Outcome): void {
     const { pending, known, clock, random } = this.parts
     const { key } = item
     if (outcome === 'full') {
@@ -310,7 +310,7 @@ export class Uploader {
     this.tryAgain(item, backOff(item.failures, changedMsMin, pauseMsMax, random))
   }
 
-  private tryAgain(item: PendingKey, ms: Millis): void {
+  private tryAgain(item: UnsentKey, ms: Millis): void {
     const { pending, clock } = this.parts
     pending.failed(item, clock.now() + ms)
     // If a caller is waiting for the key, its retry goes ahead of all other keys.

@@ -16,9 +16,9 @@ import type { Dot } from '../core/versions/object.js'
 import type { Home, LocalCopies } from './home.js'
 import type { Hosts } from './hosts.js'
 import type { KnownEntries } from './known-entries.js'
-import type { PendingKeys } from './pending-keys.js'
 import type { HostRecord } from './record.js'
 import type { Pauses, ReplicatorClock } from './timing.js'
+import type { UnsentKeys } from './unsent-keys.js'
 
 export interface ReplicatorOptions {
   readonly home: Home
@@ -52,6 +52,6 @@ export interface ReplicatorParts extends ReplicatorOptions {
   readonly failed: (error: unknown) => void
   readonly pauses: Pauses
   readonly known: KnownEntries
-  readonly pending: PendingKeys
+  readonly pending: UnsentKeys
   readonly hosts: Hosts
 }

@@ -12,7 +12,7 @@ import type { KeySync } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
 import type { Receiver } from './receiver.js'
 import type { HostRecord, Identity } from './record.js'
-import type { Walks } from './walks.js'
+import type { Resync } from './walks.js'
 
 /** The checkpoint interval while nothing is being written or received. */
 const saveEveryMs: Millis = 30_000
@@ -20,7 +20,7 @@ const saveEveryMs: Millis = 30_000
 interface ProgressParts extends ReplicatorParts {
   readonly sync: KeySync
   readonly receiver: Receiver
-  readonly walks: Walks
+  readonly walks: Resync
   readonly walls: WallWindow
 }
 

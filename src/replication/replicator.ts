@@ -13,7 +13,6 @@ import { Hosts } from './hosts.js'
 import { KeySync, Uploader } from './key-sync.js'
 import { KnownEntries } from './known-entries.js'
 import type { ReplicatorOptions, ReplicatorParts } from './parts.js'
-import { PendingKeys } from './pending-keys.js'
 import { Progress, WallWindow } from './progress.js'
 import { Purger } from './purger.js'
 import { Receiver } from './receiver.js'
@@ -24,7 +23,8 @@ import { heartbeatEveryMs, Session } from './session.js'
 import { Position } from './stored-revision.js'
 import { Throttle } from './throttle.js'
 import { Pauses, withTimeout } from './timing.js'
-import { dotsOf, Reconciliation, Walks } from './walks.js'
+import { UnsentKeys } from './unsent-keys.js'
+import { dotsOf, Reconciliation, Resync } from './walks.js'
 
 export interface ReplicatorStatus {
   readonly connected: boolean
@@ -66,7 +66,7 @@ export class Replicator {
       this.subscription = local.follow(
         (key, stamp) => {
           const now = clock.now()
-          pending.markPending(key, now, {
+          pending.markUnsent(key, now, {
             stamp,
             due: Math.max(uploader.nextRound(now), known.postponedUntil(key)),
           })
@@ -156,7 +156,7 @@ export class Replicator {
     return new Promise((resolve, reject) => {
       // The nodes report the write's timestamp separately.
       const stamp = Number.POSITIVE_INFINITY
-      pending.markPending(key, clock.now(), { stamp, due: 0, waiter: { resolve, reject } })
+      pending.markUnsent(key, clock.now(), { stamp, due: 0, waiter: { resolve, reject } })
     })
   }
 
@@ -210,7 +210,7 @@ export class Replicator {
     }
   }
 
-  /** Uploads the pending keys for up to `msMax`, as long as the home responds, and then closes the home. */
+  /** Uploads the unsent keys for up to `msMax`, as long as the home responds, and then closes the home. */
   async close(msMax: Millis): Promise<void> {
     const { pauses, pending, uploader, session, progress, clock, home } = this.parts
     if (pauses.isOver) return
@@ -234,7 +234,7 @@ export class Replicator {
 function newParts(options: ReplicatorOptions, failed: ReplicatorParts['failed']): AllParts {
   const { clock, local, random, travelMsMax } = options
   const record = options.record ?? emptyRecord(random)
-  const onPending = () => {
+  const onUnsent = () => {
     parts.progress.isDirty = true
     parts.uploader.wake()
   }
@@ -246,13 +246,13 @@ function newParts(options: ReplicatorOptions, failed: ReplicatorParts['failed'])
     failed,
     pauses: new Pauses(clock),
     known: new KnownEntries(),
-    pending: new PendingKeys(onPending, (stamp) => parts.walks.request(stamp)),
+    pending: new UnsentKeys(onUnsent, (stamp) => parts.walks.request(stamp)),
     hosts: new Hosts(record.hosts),
   }
   shared.known.latest = Math.max(record.position, record.beat)
   const sync = new KeySync(shared)
   const purger = new Purger(shared)
-  const walks = new Walks(shared)
+  const walks = new Resync(shared)
   const walls = new WallWindow(travelMsMax, heartbeatEveryMs, clock.wall())
   const uploader = new Uploader({ ...shared, sync, throttle: new Throttle(() => local.areRequestsLate()) })
   const receiver = new Receiver({ ...shared, sync, purger }, record.position)

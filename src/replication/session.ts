@@ -7,7 +7,7 @@
 //               ^                                                                        |
 //               '------------ pause <-- `check` throws, or `ending` is set <-------------'
 //
-// Pending keys are uploaded only while the session is open, and not while this host is resynchronizing after
+// Unsent keys are uploaded only while the session is open, and not while this host is resynchronizing after
 // a long absence (walks.ts).
 
 import { RingspunError } from '../base/errors.js'
@@ -23,7 +23,7 @@ import type { Purger } from './purger.js'
 import type { Receiver } from './receiver.js'
 import { Position } from './stored-revision.js'
 import { backOff, responseMsMax, withTimeout } from './timing.js'
-import { Reconciliation, type Walks } from './walks.js'
+import { Reconciliation, type Resync } from './walks.js'
 
 export const heartbeatEveryMs: Millis = 1_000
 const silentMsMax: Millis = 5_000
@@ -53,7 +53,7 @@ const notJoined = new Error('the handshake with the home has not completed yet')
 export interface SessionParts extends ReplicatorParts {
   readonly sync: KeySync
   readonly uploader: Uploader
-  readonly walks: Walks
+  readonly walks: Resync
   readonly receiver: Receiver
   readonly purger: Purger
   readonly progress: Progress
@@ -353,7 +353,7 @@ export class Session {
     // The home has lost every known entry that the new watch did not deliver again.
     for (const key of receiver.undelivered.keys()) {
       known.delete(key)
-      pending.markPending(key, clock.now(), { stamp: 0, due: clock.now(), mustFetch: true })
+      pending.markUnsent(key, clock.now(), { stamp: 0, due: clock.now(), mustFetch: true })
     }
     receiver.undelivered.clear()
     const { reconciliation } = receiver
@@ -372,7 +372,7 @@ export class Session {
       if (renewSince !== undefined) return sync.drop(key, renewSince)
       // The home had this key before the heartbeat, and has lost it.
       if ((known.get(key)?.revision ?? 0) < beat) known.delete(key)
-      return pending.markPending(key, clock.now(), { stamp: 0, due: clock.now() })
+      return pending.markUnsent(key, clock.now(), { stamp: 0, due: clock.now() })
     })
     if (receiver.reconciliation !== reconciliation || pauses.isOver) return
     receiver.reconciliation = reconciliation.isOutdated ? new Reconciliation(0) : undefined

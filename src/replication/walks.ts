@@ -1,4 +1,4 @@
-// Scans the local keys by timestamp, to find pending keys that were never reported to the replicator. This is
+// Scans the local keys by timestamp, to find unsent keys that were never reported to the replicator. This is
 // needed after a start, and after events were missed.
 
 import type { Incarnation, Millis } from '../base/units.js'
@@ -9,15 +9,15 @@ import { advance } from '../core/versions/vector.js'
 import type { HomedKey, HomeKey, Revision } from './home.js'
 import { NamedKeys } from './known-entries.js'
 import type { ReplicatorParts } from './parts.js'
-import { pendingKeysMax } from './pending-keys.js'
 import { backOff } from './timing.js'
+import { unsentKeysMax } from './unsent-keys.js'
 
 const never: Timestamp = Number.POSITIVE_INFINITY
 const pauseMsMin: Millis = 100
 const pauseMsMax: Millis = 10_000
 const roomEveryMs: Millis = 50
 
-export class Walks {
+export class Resync {
   private readonly parts: ReplicatorParts
   private requested = never
   private running = never
@@ -29,7 +29,7 @@ export class Walks {
   }
 
   /**
-   * Keys with this timestamp or a later one may be pending even though `PendingKeys` does not list them.
+   * Keys with this timestamp or a later one may be pending even though `UnsentKeys` does not list them.
    * Infinity if there are no such keys.
    */
   get since(): Timestamp {
@@ -38,7 +38,7 @@ export class Walks {
     return least
   }
 
-  /** Schedules a walk for when `begin` resolves. Until then, newly pending keys may go unreported. */
+  /** Schedules a walk for when `begin` resolves. Until then, newly unsent keys may go unreported. */
   async requestAfter(begin: Promise<void>, since: Timestamp): Promise<void> {
     const walk = { since }
     this.later.add(walk)
@@ -57,14 +57,14 @@ export class Walks {
       this.running = this.requested
       this.requested = never
       const since = this.running
-      await this.visit(since, (key) => this.markPending(key, since))
+      await this.visit(since, (key) => this.markUnsent(key, since))
       this.running = never
     }
   }
 
-  private markPending(key: HomedKey, stamp: Timestamp): void {
+  private markUnsent(key: HomedKey, stamp: Timestamp): void {
     const { pending, known, clock } = this.parts
-    pending.markPending(key, clock.now(), {
+    pending.markUnsent(key, clock.now(), {
       stamp,
       due: clock.now(),
       mustFetch: known.get(key) === undefined,
@@ -80,7 +80,7 @@ export class Walks {
     for (let failures = 0; !pauses.isOver; failures++) {
       try {
         for await (const key of local.walk(since)) {
-          while (pending.size > pendingKeysMax / 2 && !pauses.isOver) await pauses.for(roomEveryMs)
+          while (pending.size > unsentKeysMax / 2 && !pauses.isOver) await pauses.for(roomEveryMs)
           if (pauses.isOver) return
           await each(key)
         }
@@ -101,7 +101,7 @@ export class Walks {
 
 export class Reconciliation {
   readonly named = new NamedKeys()
-  /** The home may be missing versions from this timestamp on. Infinity if only pending keys are missing. */
+  /** The home may be missing versions from this timestamp on. Infinity if only unsent keys are missing. */
   since: Timestamp
   /** The revision from which a later watch resumes. */
   position: Revision = 0

@@ -10,7 +10,7 @@ import type { Journal } from './commit/journal.js'
 import { Inbox } from './inbox.js'
 import type { DispatcherTurn } from './turn.js'
 
-/** A disk hangs if one batch takes this long. A put with the default timeout is then still refused in time. */
+/** A disk hangs if one batch takes this long. A put with the default timeout is still refused in time. */
 const commitMsMax: Millis = 3_000
 const bytesMax = 32 * 1024 * 1024
 const envelopeBytes = 256
@@ -42,7 +42,8 @@ export class Backpressure {
   }
 
   private get mustWait(): boolean {
-    return this.turn.overloaded && !this.journal.isEnding && this.turn.now < this.givesUpAt
+    const { turn, journal } = this
+    return turn.isFlushBehind && !journal.isEnding && turn.now < this.givesUpAt
   }
 
   private get givesUpAt(): Millis {

@@ -1,3 +1,7 @@
+// The queue of messages that a dispatcher has received but not yet handled.
+//
+// Invariant: `take(k)` is O(k) regardless of the queue's length, and releases the messages that it returns.
+
 import type { Envelope } from '../core/protocol/envelope.js'
 
 export class Inbox {

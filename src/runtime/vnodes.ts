@@ -1,3 +1,7 @@
+// A node's vnodes. A vnode is created when its first message arrives, and receives the latest state of the
+// nodes and the ring before that message. After each message, the serving table is updated to show whether
+// other threads may read the vnode's partition from shared memory.
+
 import { isCatchingUp, isServing, type VnodeState } from '../actors/vnode/state.js'
 import { vnodeActor } from '../actors/vnode/vnode.js'
 import type { Partition } from '../base/units.js'

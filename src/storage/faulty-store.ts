@@ -122,7 +122,7 @@ class PlannedStore implements FaultyStore {
     this.inner.read(rows, (error, values) => {
       if (error !== undefined) return answer(error, values)
       const seen = values.map((value, at) =>
-        value instanceof Uint8Array ? this.damage(rows[at] as RowKey, value) : value,
+        value instanceof Uint8Array ? this.corruption(rows[at] as RowKey, value) : value,
       )
       answer(undefined, seen)
     })
@@ -139,16 +139,16 @@ class PlannedStore implements FaultyStore {
     const answer = this.late('walk', done)
     const failure = this.failure('walk')
     if (failure !== undefined) return this.ports.after(0, () => answer(failure, []))
-    const damageAll = (error: Error | undefined, rows: readonly Row[]) => {
+    const corruptAll = (error: Error | undefined, rows: readonly Row[]) => {
       const seen: Row[] = []
       for (const { row, value } of rows) {
-        const damaged = this.damage(row, value)
+        const damaged = this.corruption(row, value)
         if (damaged instanceof Error) return answer(damaged, [])
         seen.push({ row, value: damaged })
       }
       answer(error, seen)
     }
-    this.inner.walk(after, before, limit, damageAll, backwards)
+    this.inner.walk(after, before, limit, corruptAll, backwards)
   }
 
   close(done: Done): void {
@@ -164,7 +164,7 @@ class PlannedStore implements FaultyStore {
     return undefined
   }
 
-  private damage(row: RowKey, value: Uint8Array): Uint8Array | Error {
+  private corruption(row: RowKey, value: Uint8Array): Uint8Array | Error {
     let seen = value
     for (const fault of this.active) {
       if (fault.type !== 'rot' && fault.type !== 'unreadable') continue

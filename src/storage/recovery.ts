@@ -20,7 +20,7 @@ export interface Findings {
   /** The last batch of this node that another node remembers. */
   readonly peersSaw: number
   /** The corruption that the store reported when it was opened. */
-  readonly damage?: string | undefined
+  readonly corruption?: string | undefined
   /** The objects in memory from an earlier incarnation in this process, or undefined if there was none. */
   readonly adopted: Adopted | undefined
 }
@@ -92,9 +92,9 @@ export function currentPeersOf(own: OpenedNode, all: readonly OpenedNode[]): Nod
 }
 
 export function assess(findings: Findings): Verdict {
-  const { newborn, meta, highWater, peersSaw, adopted, damage } = findings
-  if (damage !== undefined)
-    return { lacksSince: 0, amnesia: true, reason: `the store's log is corrupt: ${damage}` }
+  const { newborn, meta, highWater, peersSaw, adopted, corruption } = findings
+  if (corruption !== undefined)
+    return { lacksSince: 0, amnesia: true, reason: `the store's log is corrupt: ${corruption}` }
   if (newborn) return { lacksSince: undefined, amnesia: false, reason: 'new cluster' }
   const known = Math.max(highWater ?? 0, peersSaw)
   if (meta === undefined) {

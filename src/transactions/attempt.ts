@@ -1,5 +1,5 @@
-// One attempt to commit a transaction. It locks every key with a pending version, writes the commit record,
-// and then replaces the pending versions with their final values.
+// One attempt to commit a transaction. It locks every key with a lock version, writes the commit record,
+// and then replaces the lock versions with their final values.
 //
 // Invariants: the record is written only after every lock was acknowledged. Once that write may have been
 // sent, only the record can say whether the keys get their old or their new values.
@@ -8,9 +8,9 @@ import { assert } from '../base/assert.js'
 import { RingspunError } from '../base/errors.js'
 import { bucketOf } from '../base/internal-key.js'
 import type { Key, Millis } from '../base/units.js'
+import { encodeLock, lockCodec, lockIn } from '../core/versions/lock-version.js'
 import type { Context, StoredObject } from '../core/versions/object.js'
 import { encodeObject } from '../core/versions/object-codec.js'
-import { encodePending, pendingCodec, pendingIn } from '../core/versions/pending.js'
 import type { ExactKeys } from './exact-keys.js'
 import {
   aborted,
@@ -31,7 +31,7 @@ const recheckAfterMs: Millis = 2_000
 
 interface Lock {
   readonly before: StoredObject | undefined
-  /** The context of the pending version. Undefined if its write has not been acknowledged. */
+  /** The context of the lock version. Undefined if its write has not been acknowledged. */
   context: Context | undefined
 }
 
@@ -69,9 +69,9 @@ export class Attempt {
   /** Locks a key if it still has this version, which must not be a pending one. */
   async lock(key: Key, before: StoredObject | undefined): Promise<boolean> {
     const { keys } = this
-    assert(pendingIn(before) === undefined, 'a lock never replaces another lock')
+    assert(lockIn(before) === undefined, 'a lock never replaces another lock')
     assert(!this.mayHaveCommitted, 'no key is locked after the commit')
-    const bytes = encodePending(this.id, this.yieldsAt, before && encodeObject(before, keys.ports.hash(key)))
+    const bytes = encodeLock(this.id, this.yieldsAt, before && encodeObject(before, keys.ports.hash(key)))
     const lock: Lock = { before, context: undefined }
     const bucket = bucketOf(key)
     if (!this.buckets.has(bucket)) keys.ports.activity.enter(bucket)
@@ -81,7 +81,7 @@ export class Attempt {
       lock.context = await keys.replace(
         key,
         before,
-        { encoding: pendingCodec, bytes, expires: 0 },
+        { encoding: lockCodec, bytes, expires: 0 },
         this.deadline,
       )
     } catch (error) {
@@ -102,7 +102,7 @@ export class Attempt {
   /** Whether all locks were still in place at one moment during this call. */
   async holdsAll(): Promise<boolean> {
     const objects = await Promise.all([...this.locks.keys()].map((key) => this.keys.read(key, this.deadline)))
-    return objects.every((object) => pendingIn(object)?.transaction === this.id)
+    return objects.every((object) => lockIn(object)?.transaction === this.id)
   }
 
   get mayHaveCommitted(): boolean {

@@ -1,5 +1,5 @@
 // Linearizable reads and conditional writes of single keys in exact buckets. Nothing here interprets a
-// pending version.
+// lock version.
 
 import { crc32 } from '../base/crc.js'
 import { RingspunError } from '../base/errors.js'
@@ -103,8 +103,8 @@ export class ExactKeys {
       { context, coordinator: 0 },
       { exact: true, conflicts: 'last-write-wins', n, r, w, dw: w, pw: w, level, clockEntriesMax: 1 },
     )
-    const answer = await ports.put(put, deadline)
-    return answer.type === 'put-answered' ? answer.context : undefined
+    const response = await ports.put(put, deadline)
+    return response.type === 'put-answered' ? response.context : undefined
   }
 
   /**

@@ -1,7 +1,7 @@
 // Lets the callers in one thread lock sets of keys, first come, first served. A caller joins the
 // queues of all its keys in one step, so callers cannot deadlock.
 
-export interface MutexTurn {
+export interface MutexTicket {
   /** Resolves when all earlier callers with one of the keys have left. Undefined if there are none. */
   readonly ready: Promise<unknown> | undefined
   /** Unlocks the keys. It may be called before `ready` resolves, to give up waiting. */
@@ -12,7 +12,7 @@ export class KeyedMutex {
   /** For each key, resolves when its last caller and all earlier ones have left. */
   private readonly tails = new Map<string, Promise<unknown>>()
 
-  join(keys: readonly string[]): MutexTurn {
+  join(keys: readonly string[]): MutexTicket {
     const { tails } = this
     const ahead = keys.flatMap((key) => tails.get(key) ?? [])
     let isWaiting = ahead.length > 0

@@ -6,7 +6,7 @@
 
 import { limits } from '../base/limits.js'
 import type { Millis, Partition } from '../base/units.js'
-import { isPending } from '../core/versions/pending.js'
+import { isLocked } from '../core/versions/lock-version.js'
 import { commitWindowMs } from './records.js'
 import type { Transactions } from './transactions.js'
 
@@ -90,7 +90,7 @@ export class LockSearch {
     const place = { prefix: ports.prefixOf(bucket), partition, begunAt, limit: limits.walkRowsMax }
     for (let after: string | undefined = ''; after !== undefined; ) {
       const { rows, next } = await ports.scan({ ...scan, ...place, after }, ports.now() + timeoutMs)
-      const locked = rows.filter(({ object }) => isPending(object))
+      const locked = rows.filter(({ object }) => isLocked(object))
       await Promise.all(locked.map(({ key }) => resolver.readAfterWaiting(key, ports.now() + timeoutMs)))
       after = next
     }

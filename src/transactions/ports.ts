@@ -5,7 +5,7 @@
 //     transaction.ts   one call of `update`: its attempts, and its turn among other writers (start here)
 //     attempt.ts       locking the keys, committing and unlocking
 //     records.ts       the commit records
-//     resolver.ts      what a reader or writer does when it meets a pending version
+//     resolver.ts      what a reader or writer does when it meets a lock version
 //     activity.ts      what threads tell each other through memory: their locks and their snapshots
 //     isolated-read.ts how every read of several keys sees whole transactions (start here for reads)
 //     batch-read.ts    the passes of such a read over given keys
@@ -38,9 +38,9 @@ export interface Quorums {
 }
 
 /** A first-come, first-served queue of the threads that write one key. It affects only fairness. */
-export interface Line {
+export interface Waitlist {
   readonly isContested: boolean
-  waitForTurn(isWanted: () => boolean): Promise<void>
+  waitUntilFirst(isWanted: () => boolean): Promise<void>
   leave(): void
 }
 
@@ -56,7 +56,7 @@ export interface TransactionPorts {
   after(ms: Millis, run: () => void): () => void
   /** Returns a binary string of `transactionIdBytes` bytes that was never returned before. */
   newId(): string
-  /** Requests reject with a `RingspunError`, and their responses may contain pending versions. */
+  /** Requests reject with a `RingspunError`, and their responses may contain lock versions. */
   get(message: Get, deadline: Millis): Promise<GetAnswered>
   /** A failed condition is a response, not an error. No node starts the write after the deadline. */
   put(message: Put, deadline: Millis): Promise<PutAnswered | PutFailed>
@@ -73,9 +73,9 @@ export interface TransactionPorts {
   quorumsOf(bucket: string): Quorums
   /** The prefix of the bucket's internal keys in its current generation. */
   prefixOf(bucket: string): string
-  /** Marks a bucket as one that may contain pending versions. Returns undefined if it is marked already. */
+  /** Marks a bucket as one that may contain lock versions. Returns undefined if it is marked already. */
   declare(bucket: string): Promise<void> | undefined
   hasIndexes(bucket: string): boolean
-  lineOf(key: Key): Line | undefined
+  lineOf(key: Key): Waitlist | undefined
   count(event: TransactionEvent): void
 }

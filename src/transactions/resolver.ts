@@ -1,16 +1,16 @@
-// What a client does when it meets a pending version. A reader finds the committed value without waiting. A
+// What a client does when it meets a lock version. A reader finds the committed value without waiting. A
 // writer waits for the transaction, and aborts it if it takes too long. Either one completes the key for a
 // transaction that has a record, but a reader also succeeds if it cannot write.
 //
-// Invariant: a key is unlocked only by a write that is conditional on its pending version. A client that acts
+// Invariant: a key is unlocked only by a write that is conditional on its lock version. A client that acts
 // on an outdated record therefore changes nothing.
 
 import { RingspunError } from '../base/errors.js'
 import { bucketOf } from '../base/internal-key.js'
 import type { Key, Millis } from '../base/units.js'
+import { isLocked, type LockVersion, lockIn } from '../core/versions/lock-version.js'
 import { codecOf } from '../core/versions/mode.js'
 import type { Sibling, StoredObject } from '../core/versions/object.js'
-import { isPending, type Pending, pendingIn } from '../core/versions/pending.js'
 import { type ExactKeys, type Value, valueIn } from './exact-keys.js'
 import { recordsBucket } from './ports.js'
 import { aborted, type CommitRecord, commitWindowMs, createRecord, readRecord } from './records.js'
@@ -27,33 +27,33 @@ export class Resolver {
     this.keys = keys
   }
 
-  /** A linearizable read that never returns a pending version, and never waits for a transaction. */
+  /** A linearizable read that never returns a lock version, and never waits for a transaction. */
   read(key: Key, deadline: Millis): Promise<StoredObject | undefined> {
     return this.keys.retry(deadline, async () => {
       const object = await this.readStored(key, deadline)
-      const pending = pendingIn(object)
-      return pending === undefined ? object : this.readPast(key, object, pending, deadline)
+      const lock = lockIn(object)
+      return lock === undefined ? object : this.readPast(key, object, lock, deadline)
     })
   }
 
   /**
    * A missing record may have been deleted after a commit, so the key is read again. If it still has the same
-   * pending version, the transaction had not committed when the record was read. If it has another one, that
+   * lock version, the transaction had not committed when the record was read. If it has another one, that
    * was written during this call, over a committed value.
    */
   private async readPast(
     key: Key,
     object: StoredObject | undefined,
-    pending: Pending,
+    lock: LockVersion,
     deadline: Millis,
   ): Promise<StoredObject | undefined> {
-    const record = await this.advance(key, object, pending, this.timeToYield(pending) <= 0, deadline, true)
+    const record = await this.advance(key, object, lock, this.timeToYield(lock) <= 0, deadline, true)
     const next = await this.readStored(key, deadline)
-    return isLockedBy(next, pending.transaction) ? withOutcome(key, next, record) : committedIn(next)
+    return isLockedBy(next, lock.transaction) ? withOutcome(key, next, record) : committedIn(next)
   }
 
   /** No lock lasts beyond the commit window. A later time means that the wall clock has moved backwards. */
-  private timeToYield({ yieldsAt }: Pending): Millis {
+  private timeToYield({ yieldsAt }: LockVersion): Millis {
     const leftMs = yieldsAt - this.keys.ports.wall()
     return leftMs > commitWindowMs + 1 ? 0 : leftMs
   }
@@ -65,36 +65,36 @@ export class Resolver {
   readAfterWaiting(
     key: Key,
     deadline: Millis,
-    undecided?: (pending: Pending) => void,
+    undecided?: (lock: LockVersion) => void,
   ): Promise<StoredObject | undefined> {
     return this.keys.retry(deadline, async () => {
       const object = await this.readStored(key, deadline)
-      return isPending(object) ? this.outwait(key, object, deadline, undecided) : object
+      return isLocked(object) ? this.outwait(key, object, deadline, undecided) : object
     })
   }
 
   /**
-   * Returns what the key holds once this pending version is gone. A reader passes `undecided`, and then needs
+   * Returns what the key holds once this lock version is gone. A reader passes `undecided`, and then needs
    * no write. It is called for an overdue transaction that cannot be aborted, and which may still commit.
    */
   async outwait(
     key: Key,
     object: StoredObject | undefined,
     deadline: Millis,
-    undecided?: (pending: Pending) => void,
+    undecided?: (lock: LockVersion) => void,
   ): Promise<StoredObject | undefined> {
     const { keys } = this
-    const pending = pendingIn(object) as Pending
-    const abortsAt = keys.ports.now() + this.timeToYield(pending)
+    const lock = lockIn(object) as LockVersion
+    const abortsAt = keys.ports.now() + this.timeToYield(lock)
     const isReader = undecided !== undefined
     for (let pauseMs = 1, aborts = 0; ; pauseMs = Math.min(2 * pauseMs, pollMsMax)) {
       const isOverdue = keys.ports.now() >= abortsAt
-      const record = await this.advance(key, object, pending, isOverdue, deadline, isReader)
+      const record = await this.advance(key, object, lock, isOverdue, deadline, isReader)
       if (record === undefined) await keys.sleep(pauseMs)
       const next = await this.readStored(key, deadline)
-      if (!isLockedBy(next, pending.transaction)) return next
+      if (!isLockedBy(next, lock.transaction)) return next
       if (isReader && (record !== undefined || (isOverdue && ++aborts === abortTriesMax))) {
-        if (record === undefined) undecided(pending)
+        if (record === undefined) undecided(lock)
         return withOutcome(key, next, record)
       }
       keys.checkTime(deadline, 'the timeout passed while a transaction had locked the key')
@@ -113,16 +113,16 @@ export class Resolver {
   private async advance(
     key: Key,
     object: StoredObject | undefined,
-    pending: Pending,
+    lock: LockVersion,
     mayAbort: boolean,
     deadline: Millis,
     isReader: boolean,
   ): Promise<CommitRecord | undefined> {
-    const { transaction } = pending
+    const { transaction } = lock
     let record = await readRecord(this.keys, transaction, deadline)
     const write = async (until: Millis) => {
       if (record === undefined && mayAbort) record = await this.abort(transaction, until)
-      if (record !== undefined) await this.unlock(key, object, pending, record, until)
+      if (record !== undefined) await this.unlock(key, object, lock, record, until)
     }
     if (!isReader) await write(deadline)
     else {
@@ -147,7 +147,7 @@ export class Resolver {
   private async unlock(
     key: Key,
     object: StoredObject | undefined,
-    { before }: Pending,
+    { before }: LockVersion,
     record: CommitRecord,
     deadline: Millis,
   ): Promise<void> {
@@ -165,14 +165,14 @@ export class Resolver {
   complete(key: Key, transaction: string, record: CommitRecord, deadline: Millis): Promise<void> {
     return this.keys.retry(deadline, async () => {
       const object = await this.readStored(key, deadline)
-      const pending = pendingIn(object)
-      if (pending?.transaction === transaction) await this.unlock(key, object, pending, record, deadline)
+      const lock = lockIn(object)
+      if (lock?.transaction === transaction) await this.unlock(key, object, lock, record, deadline)
     })
   }
 
   /**
    * Gives the keys with this prefix the values of all transactions that committed before the call, and
-   * returns those keys. An index needs that, because it lists a pending version under its old value. A key
+   * returns those keys. An index needs that, because it lists a lock version under its old value. A key
    * that cannot be written stays locked, but still counts as an unlock.
    */
   async completeCommitted(prefix: string, deadline: Millis): Promise<Key[]> {
@@ -188,20 +188,20 @@ export class Resolver {
     return [...written]
   }
 
-  /** A pending version in a cleared bucket cannot be replaced, and no longer matters. */
+  /** A lock version in a cleared bucket cannot be replaced, and no longer matters. */
   private async readStored(key: Key, deadline: Millis): Promise<StoredObject | undefined> {
     const object = await this.keys.read(key, deadline)
-    return isPending(object) && this.keys.isCleared(key) ? undefined : object
+    return isLocked(object) && this.keys.isCleared(key) ? undefined : object
   }
 }
 
-/** Returns the object itself or, for a pending version, the object that it replaced. */
+/** Returns the object itself or, for a lock version, the object that it replaced. */
 export function committedIn(object: StoredObject | undefined): StoredObject | undefined {
-  return isPending(object) ? pendingIn(object)?.before : object
+  return isLocked(object) ? lockIn(object)?.before : object
 }
 
 function isLockedBy(object: StoredObject | undefined, transaction: string): object is StoredObject {
-  return pendingIn(object)?.transaction === transaction
+  return lockIn(object)?.transaction === transaction
 }
 
 /** Returns the object that a key would hold if it could be unlocked according to this record. */

@@ -50,11 +50,11 @@ export class Registration {
     return !isClosed && (sealedAt === undefined || (bucket !== undefined && isQuiet(this.viewOf(bucket))))
   }
 
-  private async register(turn: Promise<void> | undefined): Promise<void> {
+  private async register(ticket: Promise<void> | undefined): Promise<void> {
     const { ports } = this.keys
     const { activity } = ports
     const { bucket } = this
-    await turn
+    await ticket
     this.sealedAt = ports.now()
     // A later view could be quiet again after a transaction that has already found the snapshot.
     for (const name of bucket === undefined ? activity.tables.names() : [bucket])

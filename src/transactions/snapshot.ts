@@ -7,9 +7,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { bucketOf } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
 import type { Key, Millis, Partition } from '../base/units.js'
+import { isLocked, type LockVersion } from '../core/versions/lock-version.js'
 import type { StoredObject } from '../core/versions/object.js'
 import { decodeVerified } from '../core/versions/object-codec.js'
-import { isPending, type Pending } from '../core/versions/pending.js'
 import { type ExactKeys, isLive, valueIn } from './exact-keys.js'
 import { snapshotsBucket } from './ports.js'
 import { committedIn, type Resolver } from './resolver.js'
@@ -44,7 +44,7 @@ export class Snapshot {
     isOutdated: () => false,
   }
   /** The locked keys whose old values were returned, although their transactions may still commit. */
-  private readonly undecided = new Map<Key, Pending>()
+  private readonly undecided = new Map<Key, LockVersion>()
   private isClosed = false
 
   constructor(keys: ExactKeys, resolver: Resolver, registration: Registration, timeoutMs: Millis) {
@@ -81,7 +81,7 @@ export class Snapshot {
   async readKeys(keys: readonly Key[], mayPeek = false): Promise<(StoredObject | undefined)[]> {
     const objects = await this.keys.inGroups(keys, async (key) => {
       const found = mayPeek ? this.keys.ports.peek(key) : undefined
-      const stored = found === undefined || isPending(found.object) ? await this.decided(key) : found.object
+      const stored = found === undefined || isLocked(found.object) ? await this.decided(key) : found.object
       return this.imageOr(key, stored)
     })
     await this.confirm()
@@ -104,7 +104,7 @@ export class Snapshot {
     const found = new Map<Key, StoredObject | undefined>()
     // After a clear, the page has the keys of a later generation, which the snapshot does not include.
     for (const { key, object } of rows) if (key.startsWith(prefix)) found.set(key, object)
-    const locked = [...found.keys()].filter((key) => isPending(found.get(key)))
+    const locked = [...found.keys()].filter((key) => isLocked(found.get(key)))
     await this.keys.inGroups(locked, async (key) => found.set(key, await this.decided(key)))
     const imaged = await this.imagedKeys(prefix, partition)
     const deleted = this.deletedKeys(imaged, found).filter((key) => key > after && key <= (last ?? key))
@@ -125,7 +125,7 @@ export class Snapshot {
   /** Waits for the transaction that has locked a key, because the snapshot may have to include it. */
   private async decided(key: Key): Promise<StoredObject | undefined> {
     // A later transaction on the same key has certainly found the snapshot.
-    const remember = (pending: Pending) => this.undecided.set(key, this.undecided.get(key) ?? pending)
+    const remember = (lock: LockVersion) => this.undecided.set(key, this.undecided.get(key) ?? lock)
     return committedIn(await this.resolver.readAfterWaiting(key, this.deadline(), remember))
   }
 
@@ -187,11 +187,11 @@ export class Snapshot {
 
   /** Once its transaction has ended, the key must still have the value that was returned for it. */
   private async confirmUndecided(key: Key): Promise<void> {
-    const pending = this.undecided.get(key)
-    if (!pending || (await this.resolver.isUndecided(key, pending.transaction, this.deadline()))) return
+    const lock = this.undecided.get(key)
+    if (!lock || (await this.resolver.isUndecided(key, lock.transaction, this.deadline()))) return
     const value = valueIn(await this.imageOr(key, await this.decided(key)))
     // A marker does not show whether its transaction has changed an index.
-    if (bucketOf(key) === snapshotsBucket || !isDeepStrictEqual(value, valueIn(pending.before)))
+    if (bucketOf(key) === snapshotsBucket || !isDeepStrictEqual(value, valueIn(lock.before)))
       throw lostSnapshot('a transaction that was stuck while the nodes refused writes has continued')
     this.undecided.delete(key)
   }

@@ -9,9 +9,9 @@
 
 import { bucketOf } from '../base/internal-key.js'
 import type { Key, Millis } from '../base/units.js'
+import { transactionIdBytes } from '../core/versions/lock-version.js'
 import type { StoredObject } from '../core/versions/object.js'
 import { encodeObject } from '../core/versions/object-codec.js'
-import { transactionIdBytes } from '../core/versions/pending.js'
 import { covers, scopeOf, scopes } from './activity.js'
 import type { Attempt } from './attempt.js'
 import type { ExactKeys } from './exact-keys.js'

@@ -9,11 +9,11 @@ import { isTemporary, RingspunError, withRemedy } from '../base/errors.js'
 import { bucketOf, bucketPrefix } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
 import type { Key, Millis } from '../base/units.js'
+import { isLocked } from '../core/versions/lock-version.js'
 import type { StoredObject } from '../core/versions/object.js'
-import { isPending } from '../core/versions/pending.js'
 import { Attempt } from './attempt.js'
 import { holdsDataType, isLive, isSameVersion, valueIn } from './exact-keys.js'
-import { type Line, receiptsBucket } from './ports.js'
+import { receiptsBucket, type Waitlist } from './ports.js'
 import type { Writes } from './records.js'
 import type { Transactions } from './transactions.js'
 
@@ -55,7 +55,7 @@ export class Transaction {
   private readonly call: TransactionCall
   private readonly receipt: Key | undefined
   private attempt: Attempt | undefined
-  private line: Line | undefined
+  private waitlist: Waitlist | undefined
   private tries = 0
   private conflicts = 0
   /** The time that the failed attempts have taken. */
@@ -82,30 +82,30 @@ export class Transaction {
   async run(): Promise<TransactionOutcome> {
     const { shared, call } = this
     const keys = call.keys()
-    const turn = shared.turns.join(keys)
+    const ticket = shared.turns.join(keys)
     const first = keys.reduce((least, key) => (key < least ? key : least))
-    this.line = shared.ports.lineOf(first)
+    this.waitlist = shared.ports.lineOf(first)
     shared.running++
     try {
-      if (turn.ready !== undefined) await this.wait(turn.ready, 'earlier transactions on its keys')
+      if (ticket.ready !== undefined) await this.wait(ticket.ready, 'earlier transactions on its keys')
       return await this.tryUntilDone()
     } finally {
       shared.running--
       const unlocked: Promise<void> = Promise.resolve(this.attempt?.finish()).then(() => {
         shared.unlocking.delete(unlocked)
-        this.line?.leave()
-        turn.leave()
+        this.waitlist?.leave()
+        ticket.leave()
       })
       shared.unlocking.add(unlocked)
     }
   }
 
   private async tryUntilDone(): Promise<TransactionOutcome> {
-    const { shared, call, line } = this
+    const { shared, call, waitlist } = this
     let failure: RingspunError | undefined
     for (let pauseMs = 2; ; ) {
-      if (line !== undefined && (this.tries > 0 || line.isContested))
-        await line.waitForTurn(() => !this.isOver())
+      if (waitlist !== undefined && (this.tries > 0 || waitlist.isContested))
+        await waitlist.waitUntilFirst(() => !this.isOver())
       if (this.isOver()) throw this.failure(`after ${this.tries} tries`, failure)
       this.tries++
       const triedAt = shared.ports.now()
@@ -188,7 +188,7 @@ export class Transaction {
     return Promise.all(
       keys.map((key) => {
         const found = this.shared.ports.peek(key)
-        return found === undefined || isPending(found.object) ? read(key) : found.object
+        return found === undefined || isLocked(found.object) ? read(key) : found.object
       }),
     )
   }
@@ -197,7 +197,7 @@ export class Transaction {
   private async readUnlocked(key: Key): Promise<StoredObject | undefined> {
     const { keys, resolver } = this.shared
     let object = await keys.read(key, this.call.deadline)
-    while (isPending(object)) {
+    while (isLocked(object)) {
       this.call.note?.('a key is locked by another transaction')
       object = await this.wait(resolver.outwait(key, object, this.call.deadline), 'another transaction')
     }

@@ -4,7 +4,7 @@
 import { describe, expect, it } from 'vitest'
 import {
   chooseLogWriters,
-  logWriterAnswered,
+  logWriterResponded,
   startLogRotation,
 } from '../../src/actors/gateway/log-writers.js'
 import { preferenceList } from '../../src/core/ring/preference.js'
@@ -29,7 +29,7 @@ describe('when choosing the log writers of direct puts', () => {
     const nodes = Array.from({ length: 300 }, (_, at) => {
       const list = preferenceList(ring, at % ring.partitions)
       const node = list[Math.log2(chooseLogWriters(writers, ring, list, 3, 1, at * 50))]
-      logWriterAnswered(writers, node)
+      logWriterResponded(writers, node)
       return node
     })
     for (const part of [0, 1, 2]) {
@@ -46,10 +46,10 @@ describe('when choosing the log writers of direct puts', () => {
 
     const heard = startLogRotation()
     const [[before]] = chosen(heard, [100]) as [number[]]
-    logWriterAnswered(heard, before as number)
+    logWriterResponded(heard, before as number)
     expect(chosen(heard, [115])).toEqual([[before]])
     // Responses from other nodes prove nothing about this one.
-    for (const node of [1, 2, 3]) if (node !== before) logWriterAnswered(heard, node)
+    for (const node of [1, 2, 3]) if (node !== before) logWriterResponded(heard, node)
     expect(chosen(heard, [126])).not.toEqual([[before]])
   })
 

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import { expect, test } from 'vitest'
 import { Cluster } from '../../dist/index.js'
+import { sharedDirectory } from '../processes/members.js'
 import { temporary } from '../runtime/threads/cluster-helpers.js'
 import { errorOf, expectRefused, openShared, openSmall, small } from './helpers.js'
 
@@ -144,7 +145,7 @@ test('the work does not start if the signal is aborted while the lock is being w
 
 test('a process without shared memory takes locks in turn, and its waiters notice close()', async () => {
   const shared = { memory: 'socket', lingerMs: 0 } as const
-  const relayed = await Cluster.open({ ...small, dir: temporary(), shared })
+  const relayed = await Cluster.open({ ...small, dir: sharedDirectory(), shared })
   const tokens = await Promise.all([1, 2, 3].map(() => relayed.lock('turns', ({ token }) => token, patient)))
   expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b))
 

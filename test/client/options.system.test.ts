@@ -45,7 +45,7 @@ describe('Cluster.open refuses invalid options', () => {
     ['n "3"', { n: '3' }, 'quorum-invalid'],
     ['n 65', { n: 65 }, 'quorum-invalid'],
     ['n > nodes', { nodes: 3, n: 4 }, 'quorum-invalid'],
-    ['n > copiesMax', { nodes: 20, n: 17 }, 'quorum-invalid'],
+    ['n > replicasMax', { nodes: 20, n: 17 }, 'quorum-invalid'],
     ['r 0', { r: 0 }, 'quorum-invalid'],
     ['r > n', { n: 2, r: 3 }, 'quorum-invalid'],
     ['w 0', { w: 0 }, 'quorum-invalid'],

@@ -147,7 +147,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['a value in bytes: at most #', limits.valueBytesMaxCeiling],
     ['cache values, in bytes, up to #', limits.decodedBytesCeiling],
     ['up to one day (default #)', linger],
-    ['of each value, from 1 to #', limits.copiesMax],
+    ['of each value, from 1 to #', limits.replicasMax],
     ['is pruned, from 1 to #', limits.clockEntriesCeiling],
     ['or # in a bucket with a home', limits.clockEntriesMaxHomed],
     ['`ttl: Infinity`. Default: #', ttl],

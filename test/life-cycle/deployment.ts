@@ -1,4 +1,4 @@
-// Runs a cluster with two clients (client.mjs) in one of the four modes. The calls of the *caller* meet
+// Runs a cluster with two clients (client.mjs) in one of five modes. The calls of the *caller* meet
 // the event. The *witness* prepares their data, works beside them, and checks what they have left behind.
 
 import { type ChildProcess, fork } from 'node:child_process'
@@ -9,7 +9,7 @@ import { holderOf, isRunning, killHolder } from '../processes/members.js'
 import { until } from '../runtime/threads/cluster-helpers.js'
 import type { Call, Outcome } from './verdict.js'
 
-export const modes = ['in-process', 'attached thread', 'shared memory', 'socket'] as const
+export const modes = ['in-process', 'attached thread', 'shared memory', 'socket', 'shared threads'] as const
 export type Mode = (typeof modes)[number]
 
 export interface Settings {
@@ -98,7 +98,8 @@ export class Deployment {
   private handle: ClusterHandle | undefined
 
   constructor(mode: Mode, settings: Settings) {
-    this.mode = mode
+    // That mode differs only in its `threads` option.
+    this.mode = mode === 'shared threads' ? 'in-process' : mode
     this.settings = settings
     this.dir = settings.options.dir
     this.isShared = mode === 'shared memory' || mode === 'socket'

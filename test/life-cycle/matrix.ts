@@ -22,8 +22,9 @@ const shape = { nodes: 3, partitions: 8, memory: 32 * 1024 * 1024 }
  * The queue rows cost as much as all others together. Unless all runs are wanted, they meet each event in
  * only some of its modes. The modes take turns, so the rows still meet every event and every mode.
  */
-function rowsFor(eventIndex: number, mode: Mode, possible: readonly Mode[] = modes): string[] {
-  const hasQueues = (seed + eventIndex + possible.indexOf(mode)) % possible.length < runs(possible.length)
+function rowsFor(eventIndex: number, mode: Mode, possible: readonly Mode[] = modes.slice(0, 4)): string[] {
+  const hasQueues =
+    (seed + eventIndex + Math.max(0, possible.indexOf(mode))) % possible.length < runs(possible.length)
   return Object.keys(rows).filter((name) => rowPattern.test(name) && (hasQueues || !(name in queueRows)))
 }
 
@@ -34,7 +35,8 @@ export function defineMatrix(eventsPerMode?: number): void {
 
   for (const [modeIndex, mode] of modes.entries()) {
     const possible = Object.entries(columns).filter(([, column]) => column.modes?.includes(mode) ?? true)
-    for (const [event, column] of shuffled(possible, seededRandom(seed, modeIndex)).slice(0, eventsPerMode)) {
+    const count = eventsPerMode ?? (mode === 'shared threads' ? runs(possible.length) : undefined)
+    for (const [event, column] of shuffled(possible, seededRandom(seed, modeIndex)).slice(0, count)) {
       test.concurrent(`every call survives ${event} (${mode})`, async ({ onTestFinished, skip }) => {
         const {
           waves,
@@ -48,7 +50,15 @@ export function defineMatrix(eventsPerMode?: number): void {
         const folder = mkdtempSync(join(tmpdir(), 'ringspun-test-'))
         onTestFinished(() => rmSync(folder, { recursive: true, force: true, maxRetries: 20 }))
         if (needsSmallDisk) onTestFinished(mountDisk(folder) ?? skip('this process cannot mount a disk'))
-        const options = { ...shape, ...defaults, dir: join(folder, 'data') }
+        const eventIndex = Object.keys(columns).indexOf(event)
+        // Stalls need a worker thread for each node, because those of one thread would add up.
+        const threads = event.includes('stall') ? 3 : (seed + eventIndex) % 2
+        const options = {
+          ...shape,
+          ...(mode === 'shared threads' && { threads }),
+          ...defaults,
+          dir: join(folder, 'data'),
+        }
         const deployment = new Deployment(mode, {
           options,
           isEmpty,
@@ -57,8 +67,7 @@ export function defineMatrix(eventsPerMode?: number): void {
         })
         onTestFinished(() => deployment.destroy())
 
-        const eventIndex = Object.keys(columns).indexOf(event)
-        const random = seededRandom(seed, eventIndex * modes.length + modeIndex)
+        const random = seededRandom(seed, eventIndex * 4 + modeIndex)
         const trial = new Trial(deployment, rowsFor(eventIndex, mode, column.modes), waves, tolerates, random)
         await column.run(trial, deployment).catch((error: Error) => {
           throw trial.faults.length === 0 ? error : new Error([error.message, ...trial.faults].join('\n'))

@@ -1,4 +1,4 @@
-// Unit tests for the replicator's components: formats, pending keys, the position, host tracking and flow
+// Unit tests for the replicator's components: formats, unsent keys, the position, host tracking and flow
 // control.
 
 import fc from 'fast-check'
@@ -11,7 +11,6 @@ import { clockTimestamp } from '../../src/core/versions/timestamp.js'
 import { encodeEntry, homeKeyOf, readEntry, versionsOf } from '../../src/replication/entry.js'
 import { Hosts, Proofs, parseHeartbeat } from '../../src/replication/hosts.js'
 import { NamedKeys } from '../../src/replication/known-entries.js'
-import { type PendingKey, PendingKeys, pendingKeysMax } from '../../src/replication/pending-keys.js'
 import { WallWindow } from '../../src/replication/progress.js'
 import {
   type HostRecord,
@@ -21,6 +20,7 @@ import {
   parseHostText,
 } from '../../src/replication/record.js'
 import { Position } from '../../src/replication/stored-revision.js'
+import { type UnsentKey, UnsentKeys, unsentKeysMax } from '../../src/replication/unsent-keys.js'
 import { withoutPurged } from '../../src/replication/walks.js'
 import { anyObject, clockOf, made } from '../core/versions/arbitrary.js'
 import type { Copies } from './copies.js'
@@ -140,10 +140,10 @@ describe('records', () => {
   })
 })
 
-describe('pending keys', () => {
+describe('unsent keys', () => {
   const begin = () => {
     const full: number[] = []
-    const owed = new PendingKeys(
+    const owed = new UnsentKeys(
       () => {},
       (stamp) => full.push(stamp),
     )
@@ -152,13 +152,13 @@ describe('pending keys', () => {
 
   it('are taken when due, earliest first, with one upload per key at a time', () => {
     const { owed } = begin()
-    owed.markPending('b', 0, { stamp: 5, due: 20 })
-    owed.markPending('a', 0, { stamp: 6, due: 10 })
+    owed.markUnsent('b', 0, { stamp: 5, due: 20 })
+    owed.markUnsent('a', 0, { stamp: 6, due: 10 })
     expect(owed.take(5)).toBeUndefined()
-    const first = owed.take(30) as PendingKey
+    const first = owed.take(30) as UnsentKey
     expect(first.key).toBe('a')
-    owed.markPending('a', 1, { stamp: 9, due: 0 })
-    const second = owed.take(30) as PendingKey
+    owed.markUnsent('a', 1, { stamp: 9, due: 0 })
+    const second = owed.take(30) as UnsentKey
     expect(second.key).toBe('b')
     expect(owed.take(30)).toBeUndefined()
     owed.uploaded(first, 0)
@@ -169,19 +169,19 @@ describe('pending keys', () => {
 
   it('keep the lowest timestamp until its write is uploaded', () => {
     const { owed } = begin()
-    owed.markPending('a', 0, { stamp: 5, due: 0 })
-    const debt = owed.take(0) as PendingKey
-    owed.markPending('a', 50_000, { stamp: 3, due: 0 })
+    owed.markUnsent('a', 0, { stamp: 5, due: 0 })
+    const debt = owed.take(0) as UnsentKey
+    owed.markUnsent('a', 50_000, { stamp: 3, due: 0 })
     expect(owed.leastTimestamp).toBe(3)
     owed.failed(debt, 10)
     expect(owed.leastTimestamp).toBe(3)
     expect(owed.take(5)).toBeUndefined()
-    const again = owed.take(10) as PendingKey
-    owed.markPending('a', 90_000, { stamp: 8, due: 0 })
+    const again = owed.take(10) as UnsentKey
+    owed.markUnsent('a', 90_000, { stamp: 8, due: 0 })
     owed.uploaded(again, 0)
     expect(owed.leastTimestamp).toBe(8)
     expect(owed.since).toBe(90_000)
-    owed.uploaded(owed.take(10) as PendingKey, 0)
+    owed.uploaded(owed.take(10) as UnsentKey, 0)
     expect([owed.leastTimestamp, owed.size, owed.since]).toEqual([Number.POSITIVE_INFINITY, 0, undefined])
   })
 
@@ -192,24 +192,24 @@ describe('pending keys', () => {
       resolve: () => told.push(name),
       reject: () => told.push(`no ${name}`),
     })
-    owed.markPending('a', 0, { stamp: 1, due: 100 })
-    owed.markPending('a', 0, { stamp: 1, due: 0, waiter: waiter('first') })
-    const debt = owed.take(0) as PendingKey
-    owed.markPending('a', 0, { stamp: 1, due: 0, waiter: waiter('second') })
+    owed.markUnsent('a', 0, { stamp: 1, due: 100 })
+    owed.markUnsent('a', 0, { stamp: 1, due: 0, waiter: waiter('first') })
+    const debt = owed.take(0) as UnsentKey
+    owed.markUnsent('a', 0, { stamp: 1, due: 0, waiter: waiter('second') })
     owed.uploaded(debt, 1_000)
     expect(told).toEqual(['first'])
     // A key with a waiter is due at once, and does not wait for further writes.
-    owed.failed(owed.take(0) as PendingKey, 7)
+    owed.failed(owed.take(0) as UnsentKey, 7)
     owed.abandon(new Error('closed'))
     expect(told).toEqual(['first', 'no second'])
   })
 
   it('have a limit, beyond which only the timestamp is recorded', () => {
     const { owed, full } = begin()
-    for (let at = 0; at < pendingKeysMax; at++) owed.markPending(`key ${at}`, 0, { stamp: at, due: 0 })
-    owed.markPending('one more', 0, { stamp: 77, due: 0 })
-    owed.markPending('key 1', 0, { stamp: 1, due: 0 })
-    expect([owed.size, full]).toEqual([pendingKeysMax, [77]])
+    for (let at = 0; at < unsentKeysMax; at++) owed.markUnsent(`key ${at}`, 0, { stamp: at, due: 0 })
+    owed.markUnsent('one more', 0, { stamp: 77, due: 0 })
+    owed.markUnsent('key 1', 0, { stamp: 1, due: 0 })
+    expect([owed.size, full]).toEqual([unsentKeysMax, [77]])
   })
 })
 

@@ -4,10 +4,10 @@
 import { clockTimestamp } from '../../src/core/versions/timestamp.js'
 import { Hosts } from '../../src/replication/hosts.js'
 import { KeySync } from '../../src/replication/key-sync.js'
-import { PendingKeys } from '../../src/replication/pending-keys.js'
 import { WallWindow } from '../../src/replication/progress.js'
 import { Session } from '../../src/replication/session.js'
 import { Position } from '../../src/replication/stored-revision.js'
+import { UnsentKeys } from '../../src/replication/unsent-keys.js'
 import { Walks } from '../../src/replication/walks.js'
 import type { Trouble, Violation } from './random-scenario.js'
 
@@ -105,7 +105,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'the record forgets what is owed',
-    of: PendingKeys,
+    of: UnsentKeys,
     method: 'leastTimestamp',
     plant: () => () => Number.POSITIVE_INFINITY,
     found: wrongEnd,
@@ -126,11 +126,11 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'what is written while a key is carried is not owed',
-    of: PendingKeys,
-    method: 'markPending',
-    plant: (markPending) =>
+    of: UnsentKeys,
+    method: 'markUnsent',
+    plant: (markUnsent) =>
       function (key, ...rest) {
-        if (this.items.get(key)?.taken === undefined) markPending.call(this, key, ...rest)
+        if (this.items.get(key)?.taken === undefined) markUnsent.call(this, key, ...rest)
       },
     found: wrongEnd,
     only: ['faults'],

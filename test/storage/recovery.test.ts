@@ -143,7 +143,7 @@ const table: readonly Case[] = [
   },
   {
     name: 'with a corrupt log, everything may be missing, whatever the batch numbers say',
-    findings: { ...dirty, damage: 'corruption: bad record' },
+    findings: { ...dirty, corruption: 'corruption: bad record' },
     lacksSince: 0,
     amnesia: true,
   },

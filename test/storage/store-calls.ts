@@ -92,14 +92,14 @@ export function temporaryPlace(): Place {
 
 export interface OpenedRocks {
   readonly store: Store
-  readonly damage: Error | undefined
+  readonly corruption: Error | undefined
 }
 
 export function openRocks(dir: string, options: RocksOptions = {}): Promise<OpenedRocks> {
   return new Promise((resolve, reject) => {
-    openRocksStore(dir, options, (error, store, damage) => {
+    openRocksStore(dir, options, (error, store, corruption) => {
       if (store === undefined) reject(error)
-      else resolve({ store, damage })
+      else resolve({ store, corruption })
     })
   })
 }

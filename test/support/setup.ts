@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { afterAll, beforeEach, expect, inject } from 'vitest'
-import { setCodeFolder } from '../../src/base/system/code-cache.js'
+import { setCodeFolder } from '../../src/runtime/threads/code-folder.js'
 import { endFile } from './end-of-file.js'
 import { isTimeout } from './retried.js'
 
@@ -13,6 +13,9 @@ fc.configureGlobal({ seed: 1 })
 // Nodes start from V8's code cache for earlier nodes, as they do in a holder process. This saves a fifth of
 // the cost of a cluster.
 setCodeFolder(inject('codeFolder'))
+
+// This is Node's default. Setting it turns off the warning for clusters with more than three nodes.
+process.env['UV_THREADPOOL_SIZE'] ??= '4'
 
 afterAll(endFile)
 

@@ -46,6 +46,7 @@ export const layers = [
   'src/lab/paper',
   'src/cli',
   'src/index.ts',
+  'src/entry.ts',
 ] as const
 
 export type Layer = (typeof layers)[number]
@@ -183,7 +184,7 @@ export const guardedModules: Readonly<Record<string, readonly Layer[]>> = {
 }
 
 /** The entry points `ringspun` and `ringspun/load`, which may re-export from other files. */
-export const publicFaces: readonly string[] = ['src/index.ts', 'src/lab/load/index.ts']
+export const publicFaces: readonly string[] = ['src/index.ts', 'src/entry.ts', 'src/lab/load/index.ts']
 
 /** A hard limit. A file should be split along its concepts long before it gets this long. */
 export const fileLinesMax = 500

@@ -120,7 +120,7 @@ function antiEntropyDue(state: AntiEntropyState, turn: Turn): void {
   if (pair === undefined) return arm(state, turn)
   state.syncRequest = nextRequest(state)
   const { partition, peer } = pair
-  const message = { type: 'sync', peer, repairs: true, deep: false, isRoutine: true, copiesMin: 0 } as const
+  const message = { type: 'sync', peer, repairs: true, deep: false, isRoutine: true, replicasMin: 0 } as const
   turn.send(vnodeAddress(state.self.node, partition), message, state.syncRequest)
 }
 
@@ -147,12 +147,12 @@ function pairsOf(state: AntiEntropyState, turn: Turn, peer: NodeId = 0): Pair[] 
   const pairs: Pair[] = []
   if (ring === undefined) return pairs
   for (let partition = 0; partition < ring.partitions; partition++) {
-    const replicas = preferenceList(ring, partition).slice(0, limits.copiesMax)
+    const replicas = preferenceList(ring, partition).slice(0, limits.replicasMax)
     const isFirst = replicas[0] === self.node
     for (let place = 0; place < replicas.length; place++) {
       const node = replicas[place] as NodeId
       if (node === self.node) continue
-      if (place >= ring.copies && !turn.holds(partition, place + 1, limits.copiesMax)) break
+      if (place >= ring.copies && !turn.holds(partition, place + 1, limits.replicasMax)) break
       if (peer === 0 ? isFirst : node === peer && replicas.includes(self.node))
         pairs.push({ partition, peer: node })
     }
@@ -167,9 +167,9 @@ function returnLeftovers(state: AntiEntropyState, turn: Turn): void {
   if (ring === undefined || ring.change !== undefined) return
   for (let partition = 0; partition < ring.partitions; partition++) {
     const place = preferenceList(ring, partition).indexOf(self.node)
-    const copiesMax = place < 0 ? limits.copiesMax : place
+    const replicasMax = place < 0 ? limits.replicasMax : place
     if (place >= 0 && place < ring.copies) continue
-    if (turn.holds(partition, 1, copiesMax))
+    if (turn.holds(partition, 1, replicasMax))
       turn.send(vnodeAddress(self.node, partition), { type: 'return-leftovers' })
   }
 }

@@ -19,7 +19,7 @@ import type { NodesChanged, NodeView, RingChanged } from '../../core/protocol/no
 import { type Ring, startChange, withMoved } from '../../core/ring/ring.js'
 import { type Transfer, transfersOf } from '../../core/ring/transfers.js'
 import { isAlive } from '../active-preference.js'
-import { type Actor, generationOf, type Turn } from '../actor.js'
+import { type Actor, startCountOf, type Turn } from '../actor.js'
 
 // The progress of one transfer in the current ring change.
 
@@ -27,8 +27,8 @@ export interface TransferState {
   readonly transfer: Transfer
   stage: 'waiting' | 'running' | 'done'
   /** The start counts of both nodes when the transfer started. A restarted node knows nothing about it. */
-  receiverGeneration: number
-  giverGeneration: number
+  receiverStartCount: number
+  giverStartCount: number
   begunAt: Millis
   endedAt: Millis
   /** When the receiver last reported progress. */
@@ -209,8 +209,8 @@ function resumeChange(state: ClaimantState, turn: Turn): void {
       state.transfers.set(transferKey(partition, transfer.place), {
         transfer,
         stage: 'waiting',
-        receiverGeneration: 0,
-        giverGeneration: 0,
+        receiverStartCount: 0,
+        giverStartCount: 0,
         begunAt: 0,
         endedAt: 0,
         progressAt: 0,
@@ -236,7 +236,7 @@ function persistArrived(state: ClaimantState, turn: Turn): void {
 function endChange(state: ClaimantState, copies: number, turn: Turn): void {
   if (state.transfers.size > 0)
     turn.note(`the ring has changed: ${state.transfers.size} partition replicas have moved`)
-  for (const { transfer, giverGeneration: generation } of state.transfers.values()) {
+  for (const { transfer, giverStartCount: generation } of state.transfers.values()) {
     const { giver: node, partition } = transfer
     state.drops.push({ node, partition, copies, generation, due: turn.now + oldRingMsMax })
   }
@@ -259,7 +259,7 @@ function recheckTransfers(state: ClaimantState, turn: Turn): void {
     if (each.stage === 'done') recheckDone(state, each)
     if (each.stage !== 'running') continue
     const isStalled = turn.now > each.progressAt + stalledMsMax
-    const hasRestarted = state.nodes[each.transfer.receiver]?.generation !== each.receiverGeneration
+    const hasRestarted = state.nodes[each.transfer.receiver]?.generation !== each.receiverStartCount
     if (isStalled || hasRestarted) each.stage = 'waiting'
   }
 }
@@ -274,8 +274,8 @@ function recheckDone(state: ClaimantState, each: TransferState): void {
   const ring = state.persisting ?? state.ring
   if (ring?.change === undefined || ring.change.moved[partition] === 1) return
   const isSameIncarnation = (node: NodeId, generation: number) => state.nodes[node]?.generation === generation
-  const isGiverSame = isLost(state, giver) || isSameIncarnation(giver, each.giverGeneration)
-  if (isGiverSame && isSameIncarnation(receiver, each.receiverGeneration)) return
+  const isGiverSame = isLost(state, giver) || isSameIncarnation(giver, each.giverStartCount)
+  if (isGiverSame && isSameIncarnation(receiver, each.receiverStartCount)) return
   each.stage = 'waiting'
   state.arrived = state.arrived.filter((arrived) => arrived !== partition)
 }
@@ -329,8 +329,8 @@ function isLost(state: ClaimantState, node: NodeId): boolean {
 function startTransfer(state: ClaimantState, each: TransferState, turn: Turn): void {
   const { partition, place, giver, receiver } = each.transfer
   each.stage = 'running'
-  each.receiverGeneration = generationOf(state, receiver)
-  each.giverGeneration = generationOf(state, giver)
+  each.receiverStartCount = startCountOf(state, receiver)
+  each.giverStartCount = startCountOf(state, giver)
   each.begunAt = turn.now
   each.progressAt = turn.now
   each.tries++

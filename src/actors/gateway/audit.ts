@@ -7,7 +7,7 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import { type Audit, addReports, emptyReport, type Synced } from '../../core/protocol/sync.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { acceptsWrites, hasDiedOrRestarted } from '../active-preference.js'
-import { generationOf, nextRequest, type Turn } from '../actor.js'
+import { nextRequest, startCountOf, type Turn } from '../actor.js'
 import { addPending, fail, type RequestKind } from './pending-requests.js'
 import type { GatewayState, PendingAudit } from './state.js'
 
@@ -24,7 +24,7 @@ export function audit(state: GatewayState, envelope: Envelope<Audit>, turn: Turn
     type: 'audit',
     envelope,
     replicas: up.slice(0, 1),
-    generations: up.slice(0, 1).map((node) => generationOf(state, node)),
+    generations: up.slice(0, 1).map((node) => startCountOf(state, node)),
     peers: up.slice(1),
     missing: replicas.filter((node) => !up.includes(node)),
     report: emptyReport,
@@ -41,7 +41,7 @@ function askNext(state: GatewayState, pending: PendingAudit, turn: Turn): void {
   addPending(state, request, pending, turn)
   turn.send(
     vnodeAddress(leader, partition),
-    { type: 'sync', peer, repairs, deep, isRoutine: false, copiesMin: 0 },
+    { type: 'sync', peer, repairs, deep, isRoutine: false, replicasMin: 0 },
     request,
   )
 }

@@ -30,7 +30,7 @@ import type { Context, Timestamp } from '../../core/versions/object.js'
 import { join } from '../../core/versions/vector.js'
 import { nextWriteTimestamp } from '../../core/versions/write.js'
 import { coordinatorOf, hasDiedOrRestarted, isHealthy } from '../active-preference.js'
-import { fullAmong, generationOf, nextRequest, type Turn } from '../actor.js'
+import { fullAmong, nextRequest, startCountOf, type Turn } from '../actor.js'
 import { addPending, fail, isPastDeadline, type RequestKind } from './pending-requests.js'
 import type { CoordinatedPut, GatewayState, Pending, PendingAttempt } from './state.js'
 
@@ -131,7 +131,7 @@ function attempt(state: GatewayState, put: CoordinatedPut, coordinator: NodeId, 
     envelope,
     put,
     coordinator,
-    generation: generationOf(state, coordinator),
+    generation: startCountOf(state, coordinator),
     wasPrimary: fallbackFor === 0,
     silentAt: turn.now + coordinatorSilentMs,
     hasSecondCoordinator: false,

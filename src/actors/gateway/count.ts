@@ -14,7 +14,7 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { isReadable } from '../active-preference.js'
-import { generationOf, nextRequest, type Turn } from '../actor.js'
+import { nextRequest, startCountOf, type Turn } from '../actor.js'
 import { addPending, fail, type RequestKind } from './pending-requests.js'
 import type { GatewayState, NodeAccounts, PendingTally } from './state.js'
 
@@ -29,11 +29,11 @@ export function tally(state: GatewayState, envelope: Envelope<Tally>, turn: Turn
   if (ring === undefined || (partitions.at(-1) ?? 0) >= ring.partitions)
     return fail({ envelope }, 'unavailable', {}, turn)
   const hinted = hintedReplicas(ring, envelope.message, turn)
-  const pending: PendingTally = { type: 'tally', envelope, ring, hinted, waiting: new Map(), answers: [] }
+  const pending: PendingTally = { type: 'tally', envelope, ring, hinted, waiting: new Map(), responses: [] }
   const request = nextRequest(state)
   runsByNode(ring, partitions, n).forEach((runs, node) => {
     if (!isReadable(state, node)) return
-    pending.waiting.set(node, generationOf(state, node))
+    pending.waiting.set(node, startCountOf(state, node))
     const query = { type: 'fetch-accounts', prefix, runs, conflicts, n, asOf: turn.wall } as const
     turn.send(singleAddress('host', node), query, request, envelope.deadline)
   })
@@ -94,12 +94,12 @@ export function accountsFailed(state: GatewayState, envelope: Envelope, turn: Tu
 function noteResponse(
   state: GatewayState,
   { request, from }: Envelope,
-  answer: NodeAccounts | undefined,
+  response: NodeAccounts | undefined,
   turn: Turn,
 ): void {
   const pending = state.pending.get(request)
   if (pending?.type !== 'tally' || !pending.waiting.delete(from.node)) return
-  pending.answers[from.node] = answer
+  pending.responses[from.node] = response
   settleTally(state, request, pending, turn)
 }
 
@@ -107,7 +107,7 @@ export const tallyKind: RequestKind<PendingTally> = {
   /** Stops waiting for nodes that are unresponsive or have restarted. */
   nodesChanged(state, request, pending, turn) {
     for (const [node, generation] of pending.waiting)
-      if (!isReadable(state, node) || generationOf(state, node) !== generation) pending.waiting.delete(node)
+      if (!isReadable(state, node) || startCountOf(state, node) !== generation) pending.waiting.delete(node)
     settleTally(state, request, pending, turn)
   },
 }
@@ -136,8 +136,8 @@ function settleTally(state: GatewayState, request: RequestId, pending: PendingTa
     }
   }
   state.pending.delete(request)
-  const answer = { type: 'tally-answered', keys, expires, expirySum, live, unknown } as const
-  turn.send(envelope.from as Address<'client'>, answer, envelope.request)
+  const response = { type: 'tally-answered', keys, expires, expirySum, live, unknown } as const
+  turn.send(envelope.from as Address<'client'>, response, envelope.request)
 }
 
 /**
@@ -145,7 +145,7 @@ function settleTally(state: GatewayState, request: RequestId, pending: PendingTa
  * at the partition's account.
  */
 function collectAccounts(
-  { envelope, hinted, answers }: PendingTally,
+  { envelope, hinted, responses }: PendingTally,
   list: readonly NodeId[],
   partition: Partition,
   reported: NodeAccounts[],
@@ -155,12 +155,12 @@ function collectAccounts(
   reported.length = 0
   for (let slot = 0; slot < n && slot < list.length; slot++) {
     const node = list[slot] as NodeId
-    const answer = answers[node]
-    if (answer === undefined || lacking?.includes(node) === true) continue
-    const { numbers } = answer
-    while ((numbers[answer.next] as number) < partition) answer.next += accountNumbers
-    answer.at = numbers[answer.next] === partition ? answer.next : noAccount
-    if (numbers[answer.at + 1] !== unknownKeys) reported.push(answer)
+    const response = responses[node]
+    if (response === undefined || lacking?.includes(node) === true) continue
+    const { numbers } = response
+    while ((numbers[response.next] as number) < partition) response.next += accountNumbers
+    response.at = numbers[response.next] === partition ? response.next : noAccount
+    if (numbers[response.at + 1] !== unknownKeys) reported.push(response)
   }
 }
 

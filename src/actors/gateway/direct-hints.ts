@@ -6,7 +6,7 @@
 import type { NodeId, RequestId } from '../../base/units.js'
 import { singleAddress } from '../../core/protocol/address.js'
 import { acceptsWrites, nextFallback } from '../active-preference.js'
-import { generationOf, nextRequest, type Turn } from '../actor.js'
+import { nextRequest, startCountOf, type Turn } from '../actor.js'
 import { addPending, type RequestKind } from './pending-requests.js'
 import type { GatewayState, PendingDirectPut, PendingHint } from './state.js'
 
@@ -24,7 +24,7 @@ export function sendHint(
   const keeper = turn.now > travelEnd ? undefined : keeperFor(state, pending, slot, tried)
   if (keeper === undefined) return requestSync(state, pending, owner, turn)
   const request = nextRequest(state)
-  const generation = generationOf(state, keeper)
+  const generation = startCountOf(state, keeper)
   addPending(state, request, { type: 'hint', envelope, put: pending, slot, keeper, generation, tried }, turn)
   const hint = {
     type: 'store-hint',
@@ -71,7 +71,7 @@ export function hintFailed(state: GatewayState, request: RequestId, hint: Pendin
 
 export const hintKind: RequestKind<PendingHint> = {
   nodesChanged(state, request, hint, turn) {
-    const isSame = acceptsWrites(state, hint.keeper) && generationOf(state, hint.keeper) === hint.generation
+    const isSame = acceptsWrites(state, hint.keeper) && startCountOf(state, hint.keeper) === hint.generation
     if (!isSame) hintFailed(state, request, hint, turn)
   },
 

@@ -59,7 +59,7 @@ export function readHints(
     .filter((node) => !hintReads.some((other) => other.node === node && other.slot === slot))
     .slice(0, fallbacksMax)
   for (const node of fallbacks) {
-    hintReads.push({ node, slot, answered: false, hasHint: false, failed: false })
+    hintReads.push({ node, slot, hasResponded: false, hasHint: false, failed: false })
     const query = { type: 'fetch-hint', owner, key, hash } as const
     turn.send(singleAddress('hinted-handoff', node), query, request, envelope.deadline)
   }
@@ -72,7 +72,7 @@ export function hintFetched(state: GatewayState, envelope: Envelope, message: Hi
   const slot = pending.replicas.indexOf(message.owner)
   const read = pending.hintReads.find((each) => each.node === envelope.from.node && each.slot === slot)
   if (read === undefined) return
-  read.answered = true
+  read.hasResponded = true
   const { hash, conflicts } = pending.envelope.message
   if (message.object !== undefined) {
     try {
@@ -92,8 +92,8 @@ export function hintFetched(state: GatewayState, envelope: Envelope, message: Hi
 /** Fails all pending hint reads from the node, because its error does not say which hint it concerns. */
 export function hintReadsFailed(pending: PendingRead, node: NodeId): void {
   for (const read of pending.hintReads) {
-    if (read.node !== node || read.answered) continue
-    read.answered = true
+    if (read.node !== node || read.hasResponded) continue
+    read.hasResponded = true
     read.failed = true
   }
   countHints(pending)
@@ -111,7 +111,7 @@ function countHints(pending: PendingRead): void {
     const bit = 1 << slot
     const reads = hintReads.filter((each) => each.slot === slot)
     const isUnreachable = (tally.primariesLost & bit) !== 0
-    if (!isUnreachable || reads.length === 0 || reads.some(({ answered }) => !answered)) continue
+    if (!isUnreachable || reads.length === 0 || reads.some(({ hasResponded }) => !hasResponded)) continue
     tally.incomplete &= ~bit
     tally.fallbacksCounted &= ~bit
     tally.failed &= ~bit

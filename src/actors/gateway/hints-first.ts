@@ -10,7 +10,7 @@ import { singleAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { isAlive, isReadable } from '../active-preference.js'
-import { generationOf, nextRequest, type Turn } from '../actor.js'
+import { nextRequest, startCountOf, type Turn } from '../actor.js'
 import { addPending, isPastDeadline, type RequestKind } from './pending-requests.js'
 import type { GatewayState, HintQuery, HintResponse, HintSource, PendingHints } from './state.js'
 
@@ -70,13 +70,13 @@ function askNext(state: GatewayState, pending: PendingHints, turn: Turn): void {
     const message = query.messageFor(owner)
     const kind = message.type === 'fetch-hint' ? 'hinted-handoff' : 'host'
     turn.send(singleAddress(kind, keeper), message, request, envelope.deadline)
-    return addPending(state, request, { ...pending, generation: generationOf(state, keeper) }, turn)
+    return addPending(state, request, { ...pending, generation: startCountOf(state, keeper) }, turn)
   }
   query.proceed(responses, turn)
 }
 
 /** Returns false if the response belongs to another kind of request. */
-export function hintsAnswered(state: GatewayState, { request, message }: Envelope, turn: Turn): boolean {
+export function hintsReceived(state: GatewayState, { request, message }: Envelope, turn: Turn): boolean {
   const pending = state.pending.get(request)
   if (pending?.type !== 'hints') return false
   noteResponse(state, request, pending, 'code' in message ? undefined : (message as HintResponse), turn)
@@ -101,7 +101,7 @@ export const hintsKind: RequestKind<PendingHints> = {
   /** Stops waiting for a node that is unresponsive or has restarted. */
   nodesChanged(state, request, pending, turn) {
     const { keeper } = pending.sources[pending.responses.length] as HintSource
-    if (!isReadable(state, keeper) || generationOf(state, keeper) !== pending.generation)
+    if (!isReadable(state, keeper) || startCountOf(state, keeper) !== pending.generation)
       noteResponse(state, request, pending, undefined, turn)
   },
 

@@ -20,7 +20,7 @@ import type { StoredObject } from '../../core/versions/object.js'
 import { decodeObject } from '../../core/versions/object-codec.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { hasDiedOrRestarted, isAlive } from '../active-preference.js'
-import { generationOf, nextRequest, type Turn } from '../actor.js'
+import { nextRequest, startCountOf, type Turn } from '../actor.js'
 import { slotsWithHints } from './hint-reads.js'
 import { collectHints, hasFullDisk, hintSources } from './hints-first.js'
 import { addPending, awaitCatchUp, fail, type RequestKind } from './pending-requests.js'
@@ -64,7 +64,7 @@ function readPages(
     envelope,
     tally: readTally(replicas.length, message.r, 0, slotsWithHints(replicas, turn)),
     replicas,
-    generations: replicas.map((node) => generationOf(state, node)),
+    generations: replicas.map((node) => startCountOf(state, node)),
     pages,
     hintsDue: turn.now + hintedWaitMs,
     hintsCome: !hasAllHints && slotsWithHints(replicas, turn, [...replicas, ...down]) !== 0,

@@ -19,7 +19,7 @@ import type { EntriesFailed, EntriesFetched, Range } from '../../core/protocol/r
 import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { isAlive, isReadable } from '../active-preference.js'
-import { generationOf, nextRequest, type Turn } from '../actor.js'
+import { nextRequest, startCountOf, type Turn } from '../actor.js'
 import { hintedReplicas } from './count.js'
 import { collectHints, hasFullDisk, sourcesAmong } from './hints-first.js'
 import { addPending, fail, isPastDeadline, type RequestKind } from './pending-requests.js'
@@ -56,7 +56,7 @@ export function range(
         resumesAt: Number.POSITIVE_INFINITY,
         building,
         waiting: new Map(),
-        answers: new Map(),
+        responses: new Map(),
       }
       const request = nextRequest(state)
       addPending(state, request, pending, later)
@@ -103,13 +103,13 @@ export function entriesFailed(
 function noteResponse(
   state: GatewayState,
   { request, from }: Envelope,
-  answer: EntriesFetched | ErrorCode,
+  response: EntriesFetched | ErrorCode,
   turn: Turn,
   percent?: number,
 ): void {
   const pending = state.pending.get(request)
   if (pending?.type !== 'range' || !pending.waiting.delete(from.node)) return
-  pending.answers.set(from.node, answer)
+  pending.responses.set(from.node, response)
   if (percent === undefined) pending.building.delete(from.node)
   else pending.building.set(from.node, percent)
   settleRange(state, request, pending, turn)
@@ -118,12 +118,12 @@ function noteResponse(
 export const rangeKind: RequestKind<PendingRange> = {
   /** Stops waiting for nodes that are unresponsive or have restarted. */
   nodesChanged(state, request, pending, turn) {
-    const { waiting, answers } = pending
+    const { waiting, responses } = pending
     if (waiting.size === 0) return
     for (const [node, generation] of waiting) {
-      if (isReadable(state, node) && generationOf(state, node) === generation) continue
+      if (isReadable(state, node) && startCountOf(state, node) === generation) continue
       waiting.delete(node)
-      answers.set(node, 'unavailable')
+      responses.set(node, 'unavailable')
     }
     settleRange(state, request, pending, turn)
   },
@@ -148,9 +148,9 @@ export const rangeKind: RequestKind<PendingRange> = {
 /** Responds to the client if enough nodes have responded, and otherwise queries more nodes. */
 function settleRange(state: GatewayState, request: RequestId, pending: PendingRange, turn: Turn): void {
   if (pending.waiting.size > 0) return
-  const { envelope, answers } = pending
+  const { envelope, responses } = pending
   const next = nodesToAsk(state, pending, request)
-  if (next === 'too-few' || (next === 'none' && [...answers.values()].includes('index-too-large'))) {
+  if (next === 'too-few' || (next === 'none' && [...responses.values()].includes('index-too-large'))) {
     state.pending.delete(request)
     return fail(pending, next === 'none' ? 'index-too-large' : 'unavailable', {}, turn)
   }
@@ -160,11 +160,11 @@ function settleRange(state: GatewayState, request: RequestId, pending: PendingRa
   }
   if (next.size === 0) {
     state.pending.delete(request)
-    return envelope.message.limit === 0 ? answerCount(pending, turn) : answerRange(pending, turn)
+    return envelope.message.limit === 0 ? sumCounts(pending, turn) : respondWithRange(pending, turn)
   }
   const { r: _r, ...wanted } = envelope.message
   for (const node of next) {
-    pending.waiting.set(node, generationOf(state, node))
+    pending.waiting.set(node, startCountOf(state, node))
     const query = { ...wanted, type: 'fetch-entries' } as const
     turn.send(singleAddress('host', node), query, request, envelope.deadline)
   }
@@ -177,13 +177,13 @@ function settleRange(state: GatewayState, request: RequestId, pending: PendingRa
  */
 function nodesToAsk(
   state: GatewayState,
-  { envelope, ring, hinted, answers }: PendingRange,
+  { envelope, ring, hinted, responses }: PendingRange,
   request: RequestId,
 ): ReadonlySet<NodeId> | 'none' | 'too-few' {
   const { n, r, limit } = envelope.message
   const chosen = new Set<NodeId>()
   // A count needs every node to have finished counting.
-  let isStuck = limit === 0 && [...answers.values()].includes('recovering')
+  let isStuck = limit === 0 && [...responses.values()].includes('recovering')
   for (let partition = 0; partition < ring.partitions; partition++) {
     const list = preferenceList(ring, partition)
     const slots = Math.min(n, list.length)
@@ -193,8 +193,8 @@ function nodesToAsk(
     for (let slot = 0; slot < slots; slot++) {
       const node = list[slot] as NodeId
       if (isAlive(state, node)) alive++
-      const answer = answers.get(node)
-      const counts = answer === undefined ? chosen.has(node) : isComplete(answer, ring, partition)
+      const response = responses.get(node)
+      const counts = response === undefined ? chosen.has(node) : isComplete(response, ring, partition)
       if (counts && lacking?.includes(node) !== true) missing--
     }
     if (alive < r) return 'too-few'
@@ -202,7 +202,7 @@ function nodesToAsk(
     for (const isWanted of [isReadable, isAlive]) {
       for (let i = 0; i < slots && missing > 0; i++) {
         const node = list[(i + request) % slots] as NodeId
-        if (answers.has(node) || chosen.has(node) || lacking?.includes(node) || !isWanted(state, node))
+        if (responses.has(node) || chosen.has(node) || lacking?.includes(node) || !isWanted(state, node))
           continue
         chosen.add(node)
         missing--
@@ -210,28 +210,30 @@ function nodesToAsk(
     }
     if (missing <= 0) continue
     const replicas = list.slice(0, slots)
-    const isIncluded = (node: NodeId) => chosen.has(node) || isOfRing(answers.get(node), ring)
+    const isIncluded = (node: NodeId) => chosen.has(node) || isOfRing(responses.get(node), ring)
     if (!hasFullDisk(state, replicas) || !replicas.every(isIncluded) || slots - (lacking?.length ?? 0) < r)
       isStuck = true
   }
   // Counts are compared across nodes, so query all of them.
   if (limit === 0)
-    for (const node of ring.nodes) if (!answers.has(node) && isReadable(state, node)) chosen.add(node)
+    for (const node of ring.nodes) if (!responses.has(node) && isReadable(state, node)) chosen.add(node)
   return isStuck ? 'none' : chosen
 }
 
-function isOfRing(answer: EntriesFetched | ErrorCode | undefined, ring: Ring): boolean {
-  return typeof answer === 'object' && answer.epoch === ring.epoch
+function isOfRing(response: EntriesFetched | ErrorCode | undefined, ring: Ring): boolean {
+  return typeof response === 'object' && response.epoch === ring.epoch
 }
 
 /** Whether the node used the same ring and was missing no write of the partition. */
-function isComplete(answer: EntriesFetched | ErrorCode, ring: Ring, partition: Partition): boolean {
-  return typeof answer !== 'string' && answer.epoch === ring.epoch && !answer.lacking.includes(partition)
+function isComplete(response: EntriesFetched | ErrorCode, ring: Ring, partition: Partition): boolean {
+  return (
+    typeof response !== 'string' && response.epoch === ring.epoch && !response.lacking.includes(partition)
+  )
 }
 
-function answerRange(pending: PendingRange, turn: Turn): void {
-  const { envelope, answers, hintPages } = pending
-  const fetched = [...answers.values()].filter((answer) => typeof answer !== 'string')
+function respondWithRange(pending: PendingRange, turn: Turn): void {
+  const { envelope, responses, hintPages } = pending
+  const fetched = [...responses.values()].filter((response) => typeof response !== 'string')
   const [first, ...others] = fetched as [EntriesFetched, ...EntriesFetched[]]
   const { limit, isReverse } = envelope.message
   // Usually all nodes return the same entries.
@@ -256,13 +258,13 @@ function answerRange(pending: PendingRange, turn: Turn): void {
 
 /** Whether r complete primaries have listed each entry. Lagging and former replicas list outdated ones. */
 function areVouchedFor(
-  { envelope, ring, hinted, answers }: PendingRange,
+  { envelope, ring, hinted, responses }: PendingRange,
   entries: readonly string[],
 ): boolean {
   const { prefix, fields, n, r } = envelope.message
   const listed = new Map<NodeId, ReadonlySet<string>>()
-  for (const [node, answer] of answers)
-    if (typeof answer !== 'string') listed.set(node, new Set(textsIn(answer.entries)))
+  for (const [node, response] of responses)
+    if (typeof response !== 'string') listed.set(node, new Set(textsIn(response.entries)))
   return entries.every((entry) => {
     const partition = partitionOf(
       ring,
@@ -271,7 +273,7 @@ function areVouchedFor(
     const vouches = (node: NodeId, slot: number) =>
       slot < n &&
       listed.get(node)?.has(entry) === true &&
-      isComplete(answers.get(node) as EntriesFetched, ring, partition) &&
+      isComplete(responses.get(node) as EntriesFetched, ring, partition) &&
       hinted.get(partition)?.includes(node) !== true
     return preferenceList(ring, partition).filter(vouches).length >= r
   })
@@ -281,7 +283,7 @@ function areVouchedFor(
  * Responds with the number of keys. For each slot, the nodes together hold every key exactly once. If r slots
  * agree on a sum and no other slot has more keys, that sum is the count, as in count.ts.
  */
-function answerCount({ envelope, ring, hinted, answers }: PendingRange, turn: Turn): void {
+function sumCounts({ envelope, ring, hinted, responses }: PendingRange, turn: Turn): void {
   const { n, r } = envelope.message
   // If every node holds all keys, each node takes the place of a slot.
   const eachHasAllKeys = ring.nodes.length <= n
@@ -293,16 +295,16 @@ function answerCount({ envelope, ring, hinted, answers }: PendingRange, turn: Tu
     sums[slot] = undefined
   }
   for (const [place, node] of ring.nodes.entries()) {
-    const answer = answers.get(node)
-    const isKnown = answer !== undefined && typeof answer !== 'string' && answer.epoch === ring.epoch
-    const tally = isKnown ? answer.tally : []
+    const response = responses.get(node)
+    const isKnown = response !== undefined && typeof response !== 'string' && response.epoch === ring.epoch
+    const tally = isKnown ? response.tally : []
     if (eachHasAllKeys) sums[place] = new Int32Array(2)
     for (let slot = 0; slot < (eachHasAllKeys ? 1 : n); slot++) {
       const sum = sums[eachHasAllKeys ? place : slot]
       if (tally.length === 0) invalidate(eachHasAllKeys ? place : slot)
       else if (sum !== undefined) addCounts(sum, Int32Array.from(tally.slice(2 * slot, 2 * slot + 2)))
     }
-    for (const partition of isKnown ? answer.lacking : [])
+    for (const partition of isKnown ? response.lacking : [])
       invalidate(eachHasAllKeys ? place : preferenceList(ring, partition).indexOf(node))
   }
   for (const [partition, nodes] of hinted)
@@ -318,6 +320,6 @@ function answerCount({ envelope, ring, hinted, answers }: PendingRange, turn: Tu
 }
 
 function respondWithCount({ from, request }: Envelope<Range>, count: number, turn: Turn): void {
-  const answer = { type: 'range-answered', entries: Buffer.alloc(0), isCut: false, count } as const
-  turn.send(from as Address<'client'>, answer, request)
+  const response = { type: 'range-answered', entries: Buffer.alloc(0), isCut: false, count } as const
+  turn.send(from as Address<'client'>, response, request)
 }

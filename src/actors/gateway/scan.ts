@@ -12,7 +12,7 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import type { PageFetched, Scan } from '../../core/protocol/pages.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { hasDiedOrRestarted, isReadable } from '../active-preference.js'
-import { generationOf, nextRequest, type Turn } from '../actor.js'
+import { nextRequest, startCountOf, type Turn } from '../actor.js'
 import {
   mergedPageFailed,
   mergedPageFetched,
@@ -55,7 +55,7 @@ function readPage(state: GatewayState, envelope: Envelope<Scan>, attempt: number
     type: 'vouched-scan',
     envelope,
     replicas,
-    generations: replicas.map((node) => generationOf(state, node)),
+    generations: replicas.map((node) => startCountOf(state, node)),
     sums: replicas.map(() => undefined),
     page: undefined,
     attempt,
@@ -93,7 +93,7 @@ export function pageFetched(state: GatewayState, envelope: Envelope, message: Pa
   if (place === 0) pending.page = message
   const { page } = pending
   if (page !== undefined && countEqual(pending, page) >= pending.envelope.message.r)
-    return answerPage(state, request, pending, page, turn)
+    return acceptPage(state, request, pending, page, turn)
   if (sums.every((sum) => sum !== undefined)) readAgain(state, request, pending, turn)
 }
 
@@ -114,7 +114,7 @@ function countEqual({ sums }: PendingVouchedScan, { sum }: PageFetched): number 
   return equal
 }
 
-function answerPage(
+function acceptPage(
   state: GatewayState,
   request: RequestId,
   pending: PendingVouchedScan,

@@ -16,7 +16,7 @@ import type { RowsRead, WalkedRow } from '../../core/protocol/pages.js'
 import type { ReplicateFailed } from '../../core/protocol/write.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
-import { generationOf, nextRequest, type Turn } from '../actor.js'
+import { nextRequest, startCountOf, type Turn } from '../actor.js'
 import type { PageWalk } from '../page-walk.js'
 import { awaitsPage, isWalkDone, newWalk, requestPage, takePage } from '../page-walk.js'
 import {
@@ -54,7 +54,7 @@ export function hintsDue(state: HintedHandoffState, turn: Turn): void {
     const { round } = hints
     // The dispatcher responds to every page request, however slow the disk is. Only deliveries can be lost.
     const isLate = round?.walk.request === 0 && turn.now > round.pageAt + deliveryMsMax
-    const isInterrupted = round !== undefined && (generationOf(state, owner) !== round.generation || isLate)
+    const isInterrupted = round !== undefined && (startCountOf(state, owner) !== round.generation || isLate)
     if (isInterrupted) endRound(state, owner, hints)
     if (hints.round === undefined && isDeliverable(state, owner)) startRound(state, owner, hints, turn)
   }
@@ -64,11 +64,11 @@ export function hintsDue(state: HintedHandoffState, turn: Turn): void {
 function startRound(state: HintedHandoffState, owner: NodeId, hints: OwnerHints, turn: Turn): void {
   hints.storedInRound = 0
   hints.round = {
-    generation: generationOf(state, owner),
+    generation: startCountOf(state, owner),
     walk: newWalk('hints', [owner], turn.now),
     rewritten: new Set(),
     pageAt: turn.now,
-    unanswered: 0,
+    outstanding: 0,
     found: 0,
     failed: 0,
   }
@@ -113,7 +113,7 @@ export function rowsRead(state: HintedHandoffState, envelope: Envelope, message:
       if (turn.isCleared(keyOfHint(row.key))) deleteHint(hints, ring, row, turn)
       else deliver(state, ring, owner, round, row, turn)
     }
-    if (round.unanswered === 0) pageDelivered(state, owner, hints, round, turn)
+    if (round.outstanding === 0) pageDelivered(state, owner, hints, round, turn)
     return
   }
 }
@@ -134,7 +134,7 @@ function deliver(
   const delivery: Delivery = { owner, hint, hash, partition, bytes, isStale: round.rewritten.has(hint) }
   state.deliveries.set(request, delivery)
   state.deliveriesByHint.set(hint, delivery)
-  round.unanswered++
+  round.outstanding++
   turn.send(
     vnodeAddress(targetOf(state, ring, owner, partition), partition),
     { type: 'replicate', key, hash, object, level: 'disk' },
@@ -211,8 +211,8 @@ function closeDelivery(state: HintedHandoffState, request: RequestId, isDone: bo
   const round = hints?.round
   if (hints === undefined || round === undefined) return
   if (!isDone) round.failed++
-  round.unanswered--
-  if (round.unanswered === 0 && round.walk.request === 0)
+  round.outstanding--
+  if (round.outstanding === 0 && round.walk.request === 0)
     pageDelivered(state, delivery.owner, hints, round, turn)
 }
 

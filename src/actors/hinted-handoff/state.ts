@@ -40,7 +40,7 @@ export interface DeliveryRound {
   readonly rewritten: Set<Key>
   /** When the current page arrived from the store. */
   pageAt: Millis
-  unanswered: number
+  outstanding: number
   found: number
   failed: number
 }

@@ -22,7 +22,7 @@ export function startCatchUp(state: VnodeState, turn: Turn): void {
   const peers = []
   if (ring !== undefined && primaries.includes(self.node)) {
     for (const node of primaries) {
-      if (node !== self.node) peers.push({ node, copiesMin: 0, isOptional: false })
+      if (node !== self.node) peers.push({ node, replicasMin: 0, isOptional: false })
     }
     // If the next ring was lost in the crash, its replicas may already have taken over and acknowledged
     // writes.
@@ -30,7 +30,7 @@ export function startCatchUp(state: VnodeState, turn: Turn): void {
       .slice(0, copies)
       .forEach((node, index) => {
         if (primaries.includes(node)) return
-        peers.push({ node, copiesMin: Math.max(place, index) + 1, isOptional: true })
+        peers.push({ node, replicasMin: Math.max(place, index) + 1, isOptional: true })
       })
   }
   state.unsyncedPeers = []
@@ -86,10 +86,10 @@ export function catchUpAfterCorruption(state: VnodeState, turn: Turn): void {
   }
   // Peers and keys that the walk has already passed may have had those siblings.
   walk.interrupted = undefined
-  const copiesMin = receiving === undefined ? 0 : walk.place + 1
+  const replicasMin = receiving === undefined ? 0 : walk.place + 1
   for (const node of preference.slice(0, ring?.copies ?? 0)) {
     if (node === self.node || walk.peers.some((peer) => peer.node === node)) continue
-    walk.peers.push({ node, copiesMin, isOptional: true })
+    walk.peers.push({ node, replicasMin, isOptional: true })
   }
 }
 

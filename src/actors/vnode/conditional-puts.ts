@@ -12,11 +12,11 @@ import type { Address } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Put, PutAnswered, PutFailed } from '../../core/protocol/write.js'
 import { latestTimestamp } from '../../core/versions/encoded-object.js'
+import { isLocked } from '../../core/versions/lock-version.js'
 import { latestOf } from '../../core/versions/merge.js'
 import { codecOf, withMode } from '../../core/versions/mode.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
-import { isPending } from '../../core/versions/pending.js'
 import { contextOf, liveSiblings } from '../../core/versions/read.js'
 import { timestampSeconds } from '../../core/versions/timestamp.js'
 import { seen } from '../../core/versions/vector.js'
@@ -31,7 +31,7 @@ import { publishIfSettled, raiseWord, refuseAsNonDecider } from './term.js'
  * Returns the response to a put that writes nothing, or undefined if the put does write. `local` is this
  * replica's copy merged with the gateway's read.
  */
-export function answerWithoutWrite(
+export function responseWithoutWrite(
   state: VnodeState,
   message: Put,
   local: StoredObject | undefined,
@@ -39,19 +39,19 @@ export function answerWithoutWrite(
 ): PutAnswered | PutFailed | undefined {
   const failure = conditionFailure(state, message, local, turn)
   if (failure !== undefined || !isRead(message)) return failure
-  return getAnswer(message, local, turn)
+  return getResponse(message, local, turn)
 }
 
 /** Builds the response to a get, which carries the object. */
-export function getAnswer(message: Put, local: StoredObject | undefined, turn: Turn): PutAnswered {
+export function getResponse(message: Put, local: StoredObject | undefined, turn: Turn): PutAnswered {
   return {
-    ...readAnswer(message, local, turn),
+    ...readResponse(message, local, turn),
     result: local && copyBytes(encodeObject(local, message.hash)),
   }
 }
 
 /** Builds the response to a request that leaves the stored version unchanged. */
-export function readAnswer(message: Put, local: StoredObject | undefined, turn: Turn): PutAnswered {
+export function readResponse(message: Put, local: StoredObject | undefined, turn: Turn): PutAnswered {
   return {
     type: 'put-answered',
     context: local === undefined ? { clock: [], stamp: 0 } : contextOf(local),
@@ -95,11 +95,11 @@ function conditionFailure(
 }
 
 /**
- * Whether a transaction has locked the key. Only a put that names the pending version may replace it. The
+ * Whether a transaction has locked the key. Only a put that names the lock version may replace it. The
  * client sends any other put again once the key is unlocked (client/transactions/locked-keys.ts).
  */
 function isLockedOut(message: Put, local: StoredObject | undefined, turn: Turn): boolean {
-  if (!isPending(local) || isRead(message) || turn.isCleared(message.key)) return false
+  if (!isLocked(local) || isRead(message) || turn.isCleared(message.key)) return false
   return message.condition !== 'unchanged' || !isUnchanged(message, local)
 }
 
@@ -132,29 +132,29 @@ function isUnchanged({ context, conflicts }: Put, local: StoredObject | undefine
  * Responds without creating a new version. For an exact bucket, it first ensures that w primaries have the
  * version behind the response on disk.
  */
-export function answerFromStored(
+export function respondFromStored(
   state: VnodeState,
   envelope: Envelope,
   message: Put,
   { local, list }: { readonly local: StoredObject | undefined; readonly list: readonly NodeId[] },
-  answer: PutAnswered | PutFailed,
+  response: PutAnswered | PutFailed,
   turn: Turn,
 ): void {
   if (needsNoWrite(state, message, local, turn)) {
     if (message.exact && local !== undefined) keepCopy(state, message, local, turn)
     if (message.exact) publishIfSettled(state, turn)
-    return turn.send(envelope.from as Address<'gateway'>, answer, envelope.request)
+    return turn.send(envelope.from as Address<'gateway'>, response, envelope.request)
   }
-  if (local === undefined) return answerAbsent(state, envelope, message, list, answer, turn)
+  if (local === undefined) return respondAbsent(state, envelope, message, list, response, turn)
   const isFromEarlier = isOfEarlierTerm(state, local)
   const open = state.term.open.get(message.key)
   if (!isFromEarlier && open !== undefined) {
-    open.followers.push({ envelope, answer })
+    open.followers.push({ envelope, response })
     return
   }
   const object = isFromEarlier ? renewed(state, message, local, turn) : local
   if (isFromEarlier && !raiseWord(state, envelope, turn)) return refuseAsNonDecider(envelope, turn)
-  coordinate(state, envelope, message, { local, object, context: contextOf(object), list, answer }, turn)
+  coordinate(state, envelope, message, { local, object, context: contextOf(object), list, response }, turn)
 }
 
 /**
@@ -187,23 +187,23 @@ export function staysAbsent({ term }: VnodeState, { key, priorRead }: Put, turn:
  * Writes a tombstone to w primaries before responding. A reader receives the tombstone too, so that its
  * context refers to the stored version.
  */
-function answerAbsent(
+function respondAbsent(
   state: VnodeState,
   envelope: Envelope,
   message: Put,
   list: readonly NodeId[],
-  answer: PutAnswered | PutFailed,
+  response: PutAnswered | PutFailed,
   turn: Turn,
 ): void {
   const object = renewed(state, message, newTombstone(state), turn)
   if (!raiseWord(state, envelope, turn)) return refuseAsNonDecider(envelope, turn)
-  const readResponse = isRead(message) ? answerWithoutWrite(state, message, object, turn) : undefined
+  const ofRead = isRead(message) ? responseWithoutWrite(state, message, object, turn) : undefined
   const context = contextOf(object)
   coordinate(
     state,
     envelope,
     message,
-    { local: undefined, object, context, list, answer: readResponse ?? answer },
+    { local: undefined, object, context, list, response: ofRead ?? response },
     turn,
   )
 }

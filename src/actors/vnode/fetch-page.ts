@@ -19,8 +19,8 @@ export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchP
   if (message.form === 'sum') {
     const sum = turn.sum(state.self.partition, message.prefix, message.n, message.asOf)
     const { complete } = state
-    const answer = { type: 'page-fetched', ...noPage, sum, complete } as const
-    return turn.send(envelope.from as Address<'gateway'>, answer, envelope.request)
+    const response = { type: 'page-fetched', ...noPage, sum, complete } as const
+    return turn.send(envelope.from as Address<'gateway'>, response, envelope.request)
   }
   const isListing = envelope.from.kind === 'gateway' && message.since === 0
   const hasKeysAlone = message.form === 'keys' || message.form === 'count'
@@ -47,7 +47,7 @@ export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchP
 
 const noPage = { rows: [], keys: new Uint8Array(0), count: 0, next: undefined } as const
 
-export function answerPage(
+export function respondWithPage(
   state: VnodeState,
   asked: Envelope<FetchPage>,
   message: RowsRead,

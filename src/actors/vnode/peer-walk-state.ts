@@ -6,7 +6,7 @@ import type { Millis, NodeId, RequestId } from '../../base/units.js'
 export interface WalkedPeer {
   readonly node: NodeId
   /** The minimum replica count of the objects to sync with this peer (protocol/sync). */
-  readonly copiesMin: number
+  readonly replicasMin: number
   /** Whether the walk gives up on this peer after a few seconds if it is down. */
   isOptional: boolean
 }

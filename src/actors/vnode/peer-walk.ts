@@ -15,7 +15,7 @@ import type { Synced } from '../../core/protocol/sync.js'
 import { hashOf } from '../../core/ring/ring.js'
 import { modeOf } from '../../core/versions/encoded-object.js'
 import { acceptsWrites } from '../active-preference.js'
-import { generationOf, type Turn } from '../actor.js'
+import { startCountOf, type Turn } from '../actor.js'
 import { noteLatency, noteTimeout } from './adaptive-timeout.js'
 import type { PeerWalk, WalkedPeer } from './peer-walk-state.js'
 import { addPending } from './pending.js'
@@ -97,10 +97,10 @@ function nextPeer(state: VnodeState, walk: PeerWalk, turn: Turn): WalkedPeer | u
   return peer
 }
 
-function askPeer(state: VnodeState, walk: PeerWalk, { node, copiesMin }: WalkedPeer, turn: Turn): void {
+function askPeer(state: VnodeState, walk: PeerWalk, { node, replicasMin }: WalkedPeer, turn: Turn): void {
   walk.request = addPending(state, { type: 'peer-walk', walk })
   walk.askedAt = turn.now
-  walk.generation = generationOf(state, node)
+  walk.generation = startCountOf(state, node)
   if (!walk.copiesPages) {
     const sync = {
       type: 'sync',
@@ -108,7 +108,7 @@ function askPeer(state: VnodeState, walk: PeerWalk, { node, copiesMin }: WalkedP
       repairs: true,
       deep: false,
       isRoutine: false,
-      copiesMin,
+      replicasMin,
     } as const
     return turn.send(state.self, sync, walk.request)
   }
@@ -232,6 +232,6 @@ export function retryPeer(state: VnodeState, walk: PeerWalk, turn: Turn): void {
 export function walkPeersChanged(state: VnodeState, walk: PeerWalk, turn: Turn): void {
   const [peer] = walk.peers
   if (peer === undefined || walk.request === 0 || walk.outstanding > 0 || !walk.copiesPages) return
-  const isSameIncarnation = generationOf(state, peer.node) === walk.generation
+  const isSameIncarnation = startCountOf(state, peer.node) === walk.generation
   if (!acceptsWrites(state, peer.node) || !isSameIncarnation) retryPeer(state, walk, turn)
 }

@@ -46,12 +46,12 @@ export interface PendingPut {
   readonly previous: Uint8Array | undefined
   readonly result: Uint8Array | undefined
   /** The response, if the put writes no new version and is answered from the stored one. */
-  readonly answer: PutAnswered | PutFailed | undefined
+  readonly response: PutAnswered | PutFailed | undefined
   /** Other requests whose responses depend on the same version. */
-  readonly followers: { readonly envelope: Envelope; readonly answer: PutAnswered | PutFailed }[]
+  readonly followers: { readonly envelope: Envelope; readonly response: PutAnswered | PutFailed }[]
   /** The start of the term in which the put was decided (term.ts), or 0 for a put without a decider. */
   readonly term: Timestamp
-  answered: boolean
+  hasResponded: boolean
 }
 
 export interface Asked {
@@ -118,7 +118,7 @@ export interface UnwritableGet {
   readonly message: Put
   readonly waiting: Envelope[]
   readonly primaries: readonly NodeId[]
-  readonly answers: Map<NodeId, LoggedCopy>
+  readonly responses: Map<NodeId, LoggedCopy>
   /** The start of the term in which the primaries were queried. */
   readonly term: Timestamp
   readonly askedAt: Millis

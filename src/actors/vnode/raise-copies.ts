@@ -1,5 +1,9 @@
+// Raising the replica count. After a bucket's `n` has been increased, its stored objects get the new count,
+// and anti-entropy then finds that the new replicas are missing them. The versions do not change, and merging
+// keeps the greater count (versions/merge).
+
 import type { RaiseCopies } from '../../core/protocol/raise-copies.js'
-import { withCopies } from '../../core/versions/mode.js'
+import { withReplicas } from '../../core/versions/mode.js'
 import { type Turn, unreadable } from '../actor.js'
 import type { VnodeState } from './state.js'
 
@@ -12,6 +16,6 @@ export function raiseCopies(state: VnodeState, { key, hash, copies }: RaiseCopie
   if (turn.overloaded || state.transfers.length > 0) return
   const found = turn.get(key, hash)
   if (found === undefined || found === unreadable) return
-  const raised = withCopies(found, copies)
+  const raised = withReplicas(found, copies)
   if (raised !== found) turn.put(state.self.partition, key, hash, raised, 'memory')
 }

@@ -10,9 +10,9 @@ import type { Turn } from '../actor.js'
 import { noteLateResponse } from './adaptive-timeout.js'
 import { endWalk } from './catch-up.js'
 import { versionRefused, versionStored } from './coordinate.js'
-import { answerPage } from './fetch-page.js'
-import { forwardAnswered, relayResponse } from './handoff/giver.js'
-import { leftoverAnswered, returnPage } from './handoff/leftovers.js'
+import { respondWithPage } from './fetch-page.js'
+import { forwardEnded, relayResponse } from './handoff/giver.js'
+import { leftoverEnded, returnPage } from './handoff/leftovers.js'
 import { clearPage, reportProgress } from './handoff/receiver.js'
 import { pageFailed, peerSynced, rowRefused, rowStored, storePage } from './peer-walk.js'
 import type { Pending, RelayedRequest } from './pending.js'
@@ -24,7 +24,7 @@ import {
   objectStored,
   ownListingRead,
 } from './sync/compare-listings.js'
-import { answerListing } from './sync/run.js'
+import { respondWithListing } from './sync/run.js'
 import { abandonUnwritableGet, loggedFetched } from './unwritable-get.js'
 
 type VnodeResponse =
@@ -84,8 +84,8 @@ const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
     'replicate-failed': (state, { request }, _own, { code }, turn) =>
       objectRefused(state, request, code, turn),
   },
-  leftover: { replicated: leftoverAnswered, 'replicate-failed': leftoverAnswered },
-  'forwarded-write': { replicated: forwardAnswered, 'replicate-failed': forwardAnswered },
+  leftover: { replicated: leftoverEnded, 'replicate-failed': leftoverEnded },
+  'forwarded-write': { replicated: forwardEnded, 'replicate-failed': forwardEnded },
   relayed: {
     replicated: relay,
     'replicate-failed': relay,
@@ -95,7 +95,7 @@ const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
     'page-failed': relay,
   },
   page: {
-    'rows-read': (state, _envelope, { envelope }, rows, turn) => answerPage(state, envelope, rows, turn),
+    'rows-read': (state, _envelope, { envelope }, rows, turn) => respondWithPage(state, envelope, rows, turn),
   },
   'leftover-page': {
     'rows-read': (state, _envelope, { run }, rows, turn) => returnPage(state, run, rows, turn),
@@ -104,7 +104,7 @@ const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
     'rows-read': (state, _envelope, { walk }, rows, turn) => clearPage(state, walk, rows, turn),
   },
   listing: {
-    'listing-read': (_state, _envelope, { envelope }, read, turn) => answerListing(envelope, read, turn),
+    'listing-read': (_state, _envelope, { envelope }, read, turn) => respondWithListing(envelope, read, turn),
   },
   'own-listing': {
     'listing-read': (state, _envelope, { run }, read, turn) => ownListingRead(state, run, read, turn),

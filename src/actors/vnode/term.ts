@@ -136,7 +136,7 @@ export function notePutStarted({ term }: VnodeState, put: PendingPut): void {
 }
 
 /** Records the outcome of a put. `isKept` means that w replicas have the version on disk. */
-export function notePutAnswered(state: VnodeState, put: PendingPut, isKept: boolean, turn: Turn): void {
+export function notePutEnded(state: VnodeState, put: PendingPut, isKept: boolean, turn: Turn): void {
   const { key } = put.envelope.message as Put
   const { term } = state
   if (term.open.get(key) !== put) return
@@ -167,7 +167,8 @@ export function mayLeave(state: VnodeState, turn: Turn): boolean {
 }
 
 function hasOpenDecisions({ pending }: VnodeState): boolean {
-  for (const [, each] of pending) if (each.type === 'put' && each.term !== 0 && !each.answered) return true
+  for (const [, each] of pending)
+    if (each.type === 'put' && each.term !== 0 && !each.hasResponded) return true
   return false
 }
 

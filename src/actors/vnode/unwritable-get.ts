@@ -22,7 +22,7 @@ import type { StoredObject, Timestamp } from '../../core/versions/object.js'
 import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
 import { acceptsWrites, isAlive } from '../active-preference.js'
 import { type Turn, unreadable } from '../actor.js'
-import { getAnswer, newTombstone, renewed } from './conditional-puts.js'
+import { getResponse, newTombstone, renewed } from './conditional-puts.js'
 import { successorFor } from './handoff/giver.js'
 import { addPending, type UnwritableGet } from './pending.js'
 import type { VnodeState } from './state.js'
@@ -70,7 +70,7 @@ export function startUnwritableGet(
     message,
     waiting: [envelope],
     primaries,
-    answers: new Map(),
+    responses: new Map(),
     term: term.since,
     askedAt: turn.now,
   })
@@ -101,12 +101,12 @@ export function loggedFetched(
   { logged, latest, intact }: LoggedFetched,
   turn: Turn,
 ): void {
-  const { message, answers, primaries, waiting } = pending
+  const { message, responses, primaries, waiting } = pending
   const copy = logged && decoded(copyBytes(logged), message.hash)
   if (copy === unreadable) return abandonUnwritableGet(state, request, pending, turn)
-  answers.set(from.node, { logged: copy, latest, intact })
-  if (answers.size < primaries.length) return
-  const all = [...answers.values()]
+  responses.set(from.node, { logged: copy, latest, intact })
+  if (responses.size < primaries.length) return
+  const all = [...responses.values()]
   const mayMissWrite = all.filter((each) => !each.intact).length >= message.w
   if (mayMissWrite || !isInTerm(state, pending.term, turn) || turn.now > pending.askedAt + turn.travelMsMax)
     return abandonUnwritableGet(state, request, pending, turn)
@@ -115,8 +115,8 @@ export function loggedFetched(
   for (const each of all)
     if (each.logged !== undefined) object = merge(object, each.logged, message.conflicts)
   if (isStable(state, pending, stampOf(object))) {
-    const answer = getAnswer(message, object, turn)
-    for (const each of waiting) turn.send(each.from as Address<'gateway'>, answer, each.request)
+    const response = getResponse(message, object, turn)
+    for (const each of waiting) turn.send(each.from as Address<'gateway'>, response, each.request)
     return
   }
   pinVersion(state, pending, object, turn)
@@ -127,9 +127,9 @@ export function loggedFetched(
  * Whether w primaries have the version with this timestamp, and none has a later one. A primary that can
  * write must be among them, because it could otherwise log a version that the pinned one has replaced.
  */
-function isStable(state: VnodeState, { answers, message }: UnwritableGet, stamp: Timestamp): boolean {
+function isStable(state: VnodeState, { responses, message }: UnwritableGet, stamp: Timestamp): boolean {
   let holders = 0
-  for (const [node, { logged, latest }] of answers) {
+  for (const [node, { logged, latest }] of responses) {
     if (latest > stamp) return false
     if (stampOf(logged) === stamp) holders++
     else if (acceptsWrites(state, node)) return false
@@ -139,18 +139,18 @@ function isStable(state: VnodeState, { answers, message }: UnwritableGet, stamp:
 
 function pinVersion(
   state: VnodeState,
-  { message, answers, waiting, askedAt }: UnwritableGet,
+  { message, responses, waiting, askedAt }: UnwritableGet,
   logged: StoredObject | undefined,
   turn: Turn,
 ): void {
   const { key, hash } = message
-  for (const { latest } of answers.values()) state.lastStamp = Math.max(state.lastStamp, latest)
+  for (const { latest } of responses.values()) state.lastStamp = Math.max(state.lastStamp, latest)
   const object = encodeObject(renewed(state, message, logged ?? newTombstone(state), turn), hash)
   if (!raiseWord(state, waiting.at(-1) as Envelope, turn)) return
   // The first request that can write makes the version durable on w primaries.
   state.term.doubted.add(key)
   const copy = { type: 'pin', key, hash, object } as const
-  for (const node of answers.keys())
+  for (const node of responses.keys())
     turn.send(vnodeAddress(node, state.self.partition), copy, 0, askedAt + turn.travelMsMax)
 }
 
@@ -165,13 +165,13 @@ export function fetchLogged(state: VnodeState, envelope: Envelope, message: Fetc
   const hasMoved = state.ring?.epoch !== epoch || state.isUnsure || successorFor(state, n) !== undefined
   if (hasMoved || current === unreadable || logged === unreadable)
     return turn.send(decider, failed, envelope.request)
-  const answer = {
+  const response = {
     type: 'logged-fetched',
     logged: logged && copyBytes(logged),
     latest: stampOf(current),
     intact: !state.lacksLogged,
   } as const
-  turn.sendDurable(turn.log === 'unsynced' ? 'disk' : 'memory', decider, answer, failed, envelope.request)
+  turn.sendDurable(turn.log === 'unsynced' ? 'disk' : 'memory', decider, response, failed, envelope.request)
 }
 
 export function pin(state: VnodeState, { deadline }: Envelope, { key, hash, object }: Pin, turn: Turn): void {

@@ -5,7 +5,7 @@
 
 import type { Millis } from '../../base/units.js'
 import { isDue } from './clock.js'
-import { type Lists, quietMs } from './lists.js'
+import { type JobLists, quietMs } from './lists.js'
 import type { Place } from './records.js'
 
 /** A read fetches four times as many keys as were used since the previous read, within these bounds. */
@@ -20,7 +20,7 @@ const spreadMax = 6
 export type ClaimOutcome = 'taken' | 'contested' | 'gone'
 
 export class Front {
-  private readonly lists: Lists
+  private readonly lists: JobLists
   private keys: string[] = []
   private isPrioritized = false
   /** The view ends where its list ends. */
@@ -40,7 +40,7 @@ export class Front {
   private readonly coming = new Set<string>()
   private hasPassedOver = false
 
-  constructor(lists: Lists) {
+  constructor(lists: JobLists) {
     this.lists = lists
   }
 

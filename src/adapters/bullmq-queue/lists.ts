@@ -18,7 +18,7 @@ export interface Ranks {
   readonly to?: number
 }
 
-export class Lists {
+export class JobLists {
   private readonly store: JobStore
   private readonly queue: string
 

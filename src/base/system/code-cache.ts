@@ -20,7 +20,6 @@ import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 import { cachedDataVersionTag } from 'node:v8'
 import { Script } from 'node:vm'
-import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads'
 import { crc32 } from 'node:zlib'
 import { setTimeout } from './real-time.js'
 
@@ -45,17 +44,6 @@ interface CodeCache {
   readonly runs: number
 }
 
-const folderName = 'ringspun code'
-
-/** Sets the folder of the caches, for this thread and for those that it spawns from now on. */
-export function setCodeFolder(folder: string): void {
-  setEnvironmentData(folderName, folder)
-}
-
-export function codeFolder(): string | undefined {
-  return getEnvironmentData(folderName) as unknown as string | undefined
-}
-
 /** The caches to which this thread has yet to add. */
 const unsaved = new Set<() => void>()
 
@@ -66,10 +54,9 @@ export function saveFirstCodeCache(): void {
   if (isFirstRun) saveCodeCaches()
 }
 
-function saveCodeCaches(): void {
+export function saveCodeCaches(): void {
   for (const save of unsaved) save()
   unsaved.clear()
-  process.off('exit', saveCodeCaches)
 }
 
 /**
@@ -102,7 +89,6 @@ function compile(path: string, folder: string | undefined): Script {
   const script = new Script(source, { ...origin, ...(kept !== undefined && { cachedData: kept.code }) })
   const runs = kept === undefined || script.cachedDataRejected === true ? 0 : kept.runs
   if (runs >= runsMax) return script
-  if (isMainThread && unsaved.size === 0) process.on('exit', saveCodeCaches)
   unsaved.add(() => saveCodeCache(file, fingerprint, runs + 1, () => script.createCachedData()))
   if (runs === 0) isFirstRun = true
   setTimeout(saveCodeCaches, saveAfterMs).unref()

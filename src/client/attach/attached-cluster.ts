@@ -81,7 +81,7 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
   }
 
   verify(options: RequestOptions & { readonly deep?: boolean } = {}): Promise<Comparison> {
-    return verifyReplicas(this.core, this.buckets_.copiesMax(), options)
+    return verifyReplicas(this.core, this.buckets_.replicasMax(), options)
   }
 
   status(options?: StatusOptions): ClusterStatus {

@@ -79,12 +79,12 @@ class Overwrites implements Merger {
     const at = wall()
     let { existed } = outcome
     return puts.map(({ change, expires }, index) => {
-      const answer = responseLike(
+      const response = responseLike(
         outcome,
         index === puts.length - 1 ? { existed } : { existed, context: superseded },
       )
       existed = change === 'value' && (expires === 0 || expires > at)
-      return answer
+      return response
     })
   }
 }

@@ -37,12 +37,12 @@ export async function countPartitions(
     const some = partitions.slice(from, from + limits.tallyPartitionsMax)
     try {
       const message = { type: 'tally', prefix, partitions: some, conflicts, n, r } as const
-      const answer = (await core.requests.send(message, timeoutMs, options.signal)) as TallyAnswered
-      counts.keys += answer.keys
-      counts.expires += answer.expires
-      counts.expirySum += answer.expirySum
-      for (const partition of answer.live) counts.live.push(partition)
-      for (const partition of answer.unknown) counts.unknown.push(partition)
+      const response = (await core.requests.send(message, timeoutMs, options.signal)) as TallyAnswered
+      counts.keys += response.keys
+      counts.expires += response.expires
+      counts.expirySum += response.expirySum
+      for (const partition of response.live) counts.live.push(partition)
+      for (const partition of response.unknown) counts.unknown.push(partition)
     } catch (error) {
       if (!isTemporary(error)) throw error
       for (const partition of some) counts.unknown.push(partition)

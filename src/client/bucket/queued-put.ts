@@ -10,7 +10,7 @@ import { timeoutOf } from '../option-checks.js'
 import { verbOf } from '../requests/failure.js'
 import { countedBytes } from '../requests/flow.js'
 import { markUnsent, QueuedWrite, sendForAll, timeLeftOf, withRoom } from '../requests/queued-write.js'
-import type { Answer, WriteReader } from '../requests/requests.js'
+import type { SuccessResponse, WriteReader } from '../requests/requests.js'
 import type { KeyQueue } from '../requests/write-queue.js'
 import { type Merger, mergerFor } from './merge-puts.js'
 
@@ -41,7 +41,7 @@ export function sendPut<R>(
 }
 
 const outcomeReader: WriteReader<PutAnswered | PutFailed> = {
-  answered: (answer: Answer) => answer as PutAnswered,
+  answered: (response: SuccessResponse) => response as PutAnswered,
   refused: (failure) => failure,
 }
 

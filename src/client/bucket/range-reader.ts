@@ -135,8 +135,8 @@ export async function fetchEntries(
   const { n, r, conflicts } = properties
   const wanted = { prefix, fields: names, from, to, limit, isReverse }
   const message = { type: 'range', ...wanted, isSkipped, conflicts, n, r } as const
-  const answer = await requests.send(message, timeoutOf(waits), waits.signal)
-  const { entries, isCut, count, isCertain = false } = answer as RangeAnswered
+  const response = await requests.send(message, timeoutOf(waits), waits.signal)
+  const { entries, isCut, count, isCertain = false } = response as RangeAnswered
   return { entries: textsIn(entries), isCut, count, isCertain }
 }
 

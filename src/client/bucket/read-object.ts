@@ -37,8 +37,8 @@ export function readObject(
 ): Promise<FoundObject> {
   const plain: Get = { type: 'get', key, hash, conflicts, n, r, pr: 0 }
   const message = exact === true ? { ...plain, w } : plain
-  return requests.sendFor(message, timeoutOf(options), options.signal, (answer) => {
-    const { object, fastest } = answer as GetAnswered
+  return requests.sendFor(message, timeoutOf(options), options.signal, (response) => {
+    const { object, fastest } = response as GetAnswered
     return { object: shared?.withOwnWrites(message, w, object) ?? object, fastest }
   })
 }

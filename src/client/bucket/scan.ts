@@ -119,7 +119,7 @@ async function readPage<T, K extends keyof KeyTypes>(
   core: ClusterCore,
   options: ScanOptions<K>,
   form: PageForm,
-  entriesOf: (answer: ScanAnswered) => Iterable<ListedEntry<T, K>>,
+  entriesOf: (response: ScanAnswered) => Iterable<ListedEntry<T, K>>,
 ): Promise<ScanPage<T, K>> {
   const waits = copyWaitOptions(options, 'scan')
   const limitMax = form === 'keys' ? limits.listedKeysMax : limits.walkRowsMax
@@ -136,7 +136,7 @@ async function fillPage<T, K extends keyof KeyTypes>(
   from: PartitionCursor,
   isFirst: boolean,
   view: ReadView,
-  entriesOf: (answer: ScanAnswered) => Iterable<ListedEntry<T, K>>,
+  entriesOf: (response: ScanAnswered) => Iterable<ListedEntry<T, K>>,
 ): Promise<ScanPage<T, K>> {
   const { core, limit, form } = listing
   const { snapshot, isOutdated } = view
@@ -155,16 +155,16 @@ async function fillPage<T, K extends keyof KeyTypes>(
     const cursors = nextCursors(at, core.partitions, width, live?.partitions)
     if (cursors.length === 0 || isOutdated()) return { entries, cursor: undefined }
     const answers = await Promise.all(cursors.map((cursor) => readPartition(listing, cursor, view)))
-    for (const [index, answer] of answers.entries()) {
-      for (const entry of entriesOf(answer)) entries.push(entry)
+    for (const [index, response] of answers.entries()) {
+      for (const entry of entriesOf(response)) entries.push(entry)
       const { partition } = cursors[index] as PartitionCursor
       at =
-        answer.next === undefined
+        response.next === undefined
           ? { partition: partition + 1, after: '', begunAt }
-          : { partition, after: answer.next, begunAt }
+          : { partition, after: response.next, begunAt }
       partitionsRead++
       // The cursor can hold only one position, so the responses for later partitions are discarded.
-      if (answer.next !== undefined) break
+      if (response.next !== undefined) break
     }
     if (at.partition >= core.partitions) return { entries, cursor: undefined }
     if (entries.length >= limit) {
@@ -259,7 +259,7 @@ async function readStoredPage(
   // the new generation.
   const own = bucket.prefix
   const inGeneration = (text: string) => own + text.slice(text.indexOf('\0') + 1)
-  const answer = await core.requests.send(
+  const response = await core.requests.send(
     {
       type: 'scan',
       form,
@@ -275,7 +275,7 @@ async function readStoredPage(
     timeoutOf(waits),
     waits.signal,
   )
-  return answer as ScanAnswered
+  return response as ScanAnswered
 }
 
 /** The timeout for one page. A node that is busy with other requests may take several seconds. */

@@ -51,12 +51,12 @@ export async function* pagesOf(walk: Walk, step: LoopStep): AsyncGenerator<ScanA
     from: view.hasTransactions ? { ...walk.from, begunAt: now() } : walk.from,
     partitions: walk.partitions ?? [...(await liveFrom(walk, walk.from.partition, view.snapshot)).partitions],
   }))
-  const inFlight: { readonly cursor: PartitionCursor; readonly answer: Promise<ScanAnswered> }[] = []
+  const inFlight: { readonly cursor: PartitionCursor; readonly response: Promise<ScanAnswered> }[] = []
   const read = (cursor: PartitionCursor): void => {
-    const answer = step((view) => readPartition(walk, cursor, view))
+    const response = step((view) => readPartition(walk, cursor, view))
     // A failure surfaces when this page is awaited, or never if the application has left the loop.
-    answer.catch(() => {})
-    inFlight.push({ cursor, answer })
+    response.catch(() => {})
+    inFlight.push({ cursor, response })
   }
   let at = 0
   let width = 1
@@ -67,7 +67,7 @@ export async function* pagesOf(walk: Walk, step: LoopStep): AsyncGenerator<ScanA
   }
   if (partitions.length > 0) readNext()
   for (let first = inFlight.shift(); first !== undefined; first = inFlight.shift()) {
-    const page = await first.answer
+    const page = await first.response
     const { rows, count, next } = page
     width = bytesOf(rows) > limits.walkBytesMax ? 1 : Math.min(parallelMax, width * 2)
     if (next !== undefined) read({ ...first.cursor, after: next })

@@ -1,3 +1,5 @@
+// Counts the calls and loads of one cache in this thread's entry of the shared counters.
+
 import type { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { type Counters, fieldsOf } from '../../runtime/shared/counters.js'

@@ -5,7 +5,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
-import { importModule } from '../../base/system/import-module.cjs'
+import { importModule } from '../../base/system/import-module.js'
 import type { Millis } from '../../base/units.js'
 import { findProgram } from '../../installation.js'
 import { replicatorModule } from '../../program.js'

@@ -4,7 +4,7 @@
 import { pathToFileURL } from 'node:url'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import { importModule } from '../../base/system/import-module.cjs'
+import { importModule } from '../../base/system/import-module.js'
 import type { Millis } from '../../base/units.js'
 import type { Home } from '../../replication/home.js'
 import type { HomeSettings } from '../../replication/replicator.js'

@@ -10,7 +10,7 @@ import { retry, sleep, timeLeft } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import { now, threadClock } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
-import { UpdateLine } from '../bucket/update-line.js'
+import { UpdateWaitlist } from '../bucket/update-waitlist.js'
 import type { ClusterCore } from '../core.js'
 import { locksBucket } from '../internal-buckets.js'
 import { describe, keyText } from '../keys.js'
@@ -34,7 +34,7 @@ export class Acquisition {
   private until: Millis
   /** The tables are replaced when another process takes over the nodes. */
   private tables: ClusterCore['caches']
-  private line: UpdateLine | undefined
+  private waitlist: UpdateWaitlist | undefined
 
   constructor(core: ClusterCore, lease: LockLease, abandoned: ReadonlySet<string>, timeoutMs: Millis) {
     this.core = core
@@ -45,18 +45,18 @@ export class Acquisition {
     this.tables = core.caches
   }
 
-  /** `turn` resolves when the earlier callers of this thread are done. */
-  async run(turn: Promise<unknown> | undefined, signal: AbortSignal | undefined): Promise<void> {
+  /** `ticket` resolves when the earlier callers of this thread are done. */
+  async run(ticket: Promise<unknown> | undefined, signal: AbortSignal | undefined): Promise<void> {
     const { stopped } = this
     const unsubscribe = onAbort(signal, () => stopped.abort(this.error('aborted', 'the wait was aborted')))
     const forget = this.core.atClose(() => stopped.abort(this.error('closed', 'the cluster was closed')))
     try {
-      if (turn !== undefined) await this.whileTimeLeft(turn)
+      if (ticket !== undefined) await this.whileTimeLeft(ticket)
       await this.poll()
       stopped.signal.throwIfAborted()
     } finally {
       stopped.abort()
-      this.line?.leave()
+      this.waitlist?.leave()
       unsubscribe()
       forget()
     }
@@ -80,15 +80,18 @@ export class Acquisition {
   private async queue(arrivedAt: Millis, isFirst: boolean): Promise<void> {
     const hash = this.core.hash(bucketPrefix(locksBucket) + keyText(this.lease.name))
     for (let mayPass = isFirst; this.hasTime(); mayPass = false) {
-      this.line ??= new UpdateLine(this.tables, hash, arrivedAt)
-      const { line, tables } = this
+      this.waitlist ??= new UpdateWaitlist(this.tables, hash, arrivedAt)
+      const { waitlist, tables } = this
       // Without shared memory, a thread cannot see whether others are waiting, so it always queues.
-      if (line.isJoined ? !line.needsRenewal : mayPass && !line.isContested && !tables.areCopies) return
+      if (waitlist.isJoined ? !waitlist.needsRenewal : mayPass && !waitlist.isContested && !tables.areCopies)
+        return
       const { signal } = this.stopped
-      const waited = line.waitForTurn(() => !signal.aborted && this.hasTime() && this.line === line)
+      const waited = waitlist.waitUntilFirst(
+        () => !signal.aborted && this.hasTime() && this.waitlist === waitlist,
+      )
       // Over a socket, the place may be granted after the call has ended.
-      await this.whileTimeLeft(waited.then(() => signal.aborted && line.leave()))
-      if (this.line === line) return
+      await this.whileTimeLeft(waited.then(() => signal.aborted && waitlist.leave()))
+      if (this.waitlist === waitlist) return
     }
   }
 
@@ -119,7 +122,7 @@ export class Acquisition {
     const { core, calledAt, timeoutMs } = this
     if (core.caches !== this.tables) {
       this.tables = core.caches
-      this.line = undefined
+      this.waitlist = undefined
       const resumedAt = Math.min(now(), calledAt + timeoutMs + lastAttemptMs)
       if (timeoutMs > 0) this.until = Math.max(this.until, resumedAt + Math.min(timeoutMs, afterHandoverMs))
     }

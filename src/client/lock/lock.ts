@@ -51,21 +51,24 @@ export class Locks {
     if (refusal !== undefined) return refusal
     this.openBucket()
     const lease = new LockLease(transactionsOf(core).keys, name, ttl)
-    const turn = this.waiters.join([name])
+    const ticket = this.waiters.join([name])
     const allowClose = this.delayClose()
     let tenure: Tenure | undefined
     let result: R
     try {
-      await new Acquisition(core, lease, abandoned, options.timeout ?? timeoutDefault).run(turn.ready, signal)
+      await new Acquisition(core, lease, abandoned, options.timeout ?? timeoutDefault).run(
+        ticket.ready,
+        signal,
+      )
       // A lost lock is free for the next waiter, even if the work never returns.
-      tenure = new Tenure(core, lease, turn.leave)
+      tenure = new Tenure(core, lease, ticket.leave)
       result = await tenure.run(work, signal)
     } finally {
       const released = release(lease).then(allowClose)
       if (tenure !== undefined) await within(released, { ms: releaseMsMax })
       abandoned.add(lease.claim)
       void released.then(() => abandoned.delete(lease.claim))
-      turn.leave()
+      ticket.leave()
     }
     // The key may have been deleted since the last renewal, which only the release can notice.
     if (lease.wasRevoked) throw lockLost(name, 'it has expired or was deleted')

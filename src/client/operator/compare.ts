@@ -58,9 +58,9 @@ async function compare(
       const message = { type: 'audit', partition, n: copies, repairs, deep } as const
       const left = timeLeft(threadClock, until)
       try {
-        const answer = (await core.requests.send(message, left, signal)) as AuditAnswered
-        sum = addReports(sum, answer.report)
-        if (answer.missing.length > 0) missing++
+        const response = (await core.requests.send(message, left, signal)) as AuditAnswered
+        sum = addReports(sum, response.report)
+        if (response.missing.length > 0) missing++
       } catch (error) {
         // The node that was comparing this partition has died. Continue with the other partitions.
         if (!(error instanceof RingspunError) || error.code !== 'unavailable') throw error

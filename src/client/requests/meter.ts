@@ -85,8 +85,8 @@ export class Meter {
    */
   ended(message: Message, begunAt: Millis, code: ErrorCode | undefined): void {
     const kind = kindOf(message)
-    const isAnswered = code === undefined || code === 'condition-failed'
-    this.counters.countOperation(this.thread, kind, isAnswered ? 'ok' : errorTable[code].outcome)
+    const hasResponded = code === undefined || code === 'condition-failed'
+    this.counters.countOperation(this.thread, kind, hasResponded ? 'ok' : errorTable[code].outcome)
     this.counters.countLatency(this.thread, latencyKindOf[kind], now() - begunAt, 1)
   }
 

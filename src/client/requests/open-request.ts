@@ -14,7 +14,7 @@ import type { KeyQueue } from './write-queue.js'
 export type SuccessResponse = Exclude<ClientMessage, { readonly code: ErrorCode }>
 
 /** Converts a response to the call's result. If it throws, the request is rejected. */
-export type ResponseReader<M, R> = (answer: SuccessResponse, message: M) => R
+export type ResponseReader<M, R> = (response: SuccessResponse, message: M) => R
 
 export interface WriteReader<R> {
   readonly answered: ResponseReader<Put, R>

@@ -98,13 +98,13 @@ export class ReadGroup {
       shared.expect(keyWords.hash, r)
     }
     shared.load()
-    for (let i = 0; i < waiting; i++) this.answer(gets[i] as GroupedGet)
+    for (let i = 0; i < waiting; i++) this.respond(gets[i] as GroupedGet)
     this.waiting = 0
     this.isReading = false
     this.meter.endGets(this.begunAt)
   }
 
-  private answer(get: GroupedGet): void {
+  private respond(get: GroupedGet): void {
     const { resolve } = get
     let found: GetResult<unknown> | Promise<GetResult<unknown>>
     try {

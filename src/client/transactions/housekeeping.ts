@@ -1,7 +1,7 @@
 // The owning thread's part in transactions. It records which buckets have taken part in one, and cleans up
 // after the clients that leave, die, or belonged to the previous holder.
 //
-// Invariant: before a bucket gets its first pending version, the directory requires the feature, the internal
+// Invariant: before a bucket gets its first lock version, the directory requires the feature, the internal
 // buckets and the bucket's name are on disk, and every thread can see the name.
 
 import { join } from 'node:path'

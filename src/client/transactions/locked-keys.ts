@@ -1,7 +1,7 @@
 // Continues the single-key requests that have met a transaction's lock (requests/requests.ts), and removes
 // the locks from the pages of listings.
 //
-// Invariant: no pending version reaches the code that decodes values.
+// Invariant: no lock version reaches the code that decodes values.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
@@ -9,7 +9,7 @@ import { listOf } from '../../core/protocol/key-list.js'
 import type { PageForm, ScanAnswered } from '../../core/protocol/pages.js'
 import type { Get, GetAnswered, GetFailed } from '../../core/protocol/read.js'
 import type { Put, PutFailed } from '../../core/protocol/write.js'
-import { isPending } from '../../core/versions/pending.js'
+import { isLocked } from '../../core/versions/lock-version.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import { isLive, valueIn } from '../../transactions/exact-keys.js'
 import type { ReadView } from '../../transactions/isolated-read.js'
@@ -38,7 +38,7 @@ export async function passLock(
   }
 }
 
-/** Turns the stored objects of a span into those that the view shows, none of which is a pending version. */
+/** Turns the stored objects of a span into those that the view shows, none of which is a lock version. */
 export async function visibleRows(
   core: ClusterCore,
   { snapshot }: ReadView,
@@ -48,11 +48,11 @@ export async function visibleRows(
 ): Promise<readonly Row[]> {
   if (snapshot !== undefined) return snapshot.readSpan(span, rows)
   // Even a view without locks meets those of a transaction that has just made it outdated.
-  if (!rows.some(({ object }) => isPending(object))) return rows
+  if (!rows.some(({ object }) => isLocked(object))) return rows
   const { resolver } = transactionsOf(core)
   const deadline = now() + timeoutMs
   const objects = await Promise.all(
-    rows.map(({ key, object }) => (isPending(object) ? resolver.read(key, deadline) : object)),
+    rows.map(({ key, object }) => (isLocked(object) ? resolver.read(key, deadline) : object)),
   )
   return rows.flatMap(({ key }, at) => {
     const object = objects[at]

@@ -9,15 +9,15 @@ import type { Range, RangeAnswered } from '../../core/protocol/range.js'
 import type { Get, GetAnswered } from '../../core/protocol/read.js'
 import type { Put, PutAnswered, PutFailed } from '../../core/protocol/write.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
-import { transactionIdBytes } from '../../core/versions/pending.js'
+import { transactionIdBytes } from '../../core/versions/lock-version.js'
 import { clearTimeout, now, setTimeout, wall } from '../../runtime/threads/clock.js'
 import type { Activity } from '../../transactions/activity.js'
-import type { Line, Quorums, TransactionEvent, TransactionPorts } from '../../transactions/ports.js'
+import type { Quorums, TransactionEvent, TransactionPorts, Waitlist } from '../../transactions/ports.js'
 import { Transactions } from '../../transactions/transactions.js'
 import { BucketKeys } from '../bucket/bucket-keys.js'
 import { countPartitions, partitionsFrom } from '../bucket/partition-counts.js'
 import { type FoundObject, readUnconfirmed } from '../bucket/read-object.js'
-import { UpdateLine } from '../bucket/update-line.js'
+import { UpdateWaitlist } from '../bucket/update-waitlist.js'
 import type { ClusterCore } from '../core.js'
 import { userKey } from '../keys.js'
 
@@ -143,8 +143,8 @@ class ClientPorts implements TransactionPorts {
     return this.core.propertiesOf(bucket).indexes !== undefined
   }
 
-  lineOf(key: Key): Line {
-    return new UpdateLine(this.core.caches, this.hash(key))
+  lineOf(key: Key): Waitlist {
+    return new UpdateWaitlist(this.core.caches, this.hash(key))
   }
 
   count(event: TransactionEvent): void {

@@ -3,9 +3,9 @@
 
 import { copyBytes, Malformed, textOf, viewIn } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
+import { lockCodec } from '../../core/versions/lock-version.js'
 import { codecOf } from '../../core/versions/mode.js'
 import type { Sibling } from '../../core/versions/object.js'
-import { pendingCodec } from '../../core/versions/pending.js'
 import { checkNotTransferred, isBytes } from '../call-arguments.js'
 import { describe } from '../keys.js'
 import { pack } from './pack.js'
@@ -66,7 +66,7 @@ export function decodeValue(
 /** Returns true if the stored bytes are the value itself. `mode` is the sibling's encoding byte. */
 export function isRaw(mode: number, codec: 'auto' | 'bytes'): boolean {
   const encoding = codecOf(mode)
-  return (codec === 'bytes' && encoding !== pendingCodec) || encoding === encodings.bytes
+  return (codec === 'bytes' && encoding !== lockCodec) || encoding === encodings.bytes
 }
 
 const { copyWithin, slice } = Uint8Array.prototype

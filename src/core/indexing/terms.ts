@@ -12,11 +12,11 @@ import { codecs } from '../crdt/numbers.js'
 import { fieldOf as fieldOfMap } from '../crdt/read.js'
 import { dataTypes } from '../crdt/typed-value.js'
 import { findLatest, findOnly, ValuePlace } from '../versions/encoded-object.js'
+import { replacedBy } from '../versions/lock-version.js'
 import { isLater } from '../versions/merge.js'
 import { codecOf } from '../versions/mode.js'
 import type { Sibling } from '../versions/object.js'
 import { decodeVerified } from '../versions/object-codec.js'
-import { replacedBy } from '../versions/pending.js'
 import { propertyOf, skip, textHead, uintAt } from './packed-fields.js'
 
 /** The names that lead to a field, from the outermost object inwards, in UTF-8. */

@@ -1,3 +1,12 @@
+// The signature of a stored object is the 64-bit hash that goes into its partition's tree. Dynamo 4.7 hashes
+// values, but we hash versions, because equal versions imply equal objects and a version is only a few bytes.
+// The signature mixes the object's checksum (which covers its clock, dots and value), the bytes that hold the
+// newest timestamp or the first actor, the length, and the key's hash. That reads a dozen bytes, whatever the
+// size of the value.
+//
+// Invariant: equal bytes under equal keys have equal signatures. Two different objects collide with a
+// probability of about 2^-64, and at worst 2^-32. A read still detects such a difference.
+
 /** An object's signature. (0, 0) means that there is no object. */
 export interface Signature {
   high: number

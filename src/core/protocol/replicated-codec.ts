@@ -1,5 +1,5 @@
 // Encodes `replicated` in one byte. Bits 0 and 1 hold the level, bit 2 `existed`, bit 3 `overtaken` and bit 4
-// `astray`. If bit 5 is set, the timestamp `before` follows.
+// `mayBeDisplaced`. If bit 5 is set, the timestamp `before` follows.
 
 import { Malformed, type Reader, type Writer } from '../../base/bytes.js'
 import type { Timestamp } from '../versions/object.js'
@@ -19,7 +19,7 @@ const replicatedMessages: readonly (Replicated | undefined)[] = Array.from({ len
     level,
     ...((flags & 4) !== 0 && { existed: true }),
     ...((flags & 8) !== 0 && { overtaken: true }),
-    ...((flags & 16) !== 0 && { astray: true }),
+    ...((flags & 16) !== 0 && { mayBeDisplaced: true }),
   }
 })
 
@@ -27,10 +27,12 @@ export function replicatedMessage(
   level: Level,
   existed: boolean,
   overtaken: boolean,
-  astray: boolean,
+  mayBeDisplaced: boolean,
   before?: Timestamp,
 ): Replicated {
-  const message = replicatedMessages[flagsOfReplicated({ level, existed, overtaken, astray })] as Replicated
+  const message = replicatedMessages[
+    flagsOfReplicated({ level, existed, overtaken, mayBeDisplaced })
+  ] as Replicated
   return before === undefined ? message : { ...message, before }
 }
 
@@ -47,12 +49,12 @@ export function readReplicated(reader: Reader): Replicated {
 }
 
 export function flagsOfReplicated(message: Omit<Replicated, 'type'>): number {
-  const { level, existed, overtaken, astray } = message
+  const { level, existed, overtaken, mayBeDisplaced } = message
   return (
     levelNumber[level] |
     (existed === true ? 4 : 0) |
     (overtaken === true ? 8 : 0) |
-    (astray === true ? 16 : 0)
+    (mayBeDisplaced === true ? 16 : 0)
   )
 }
 

@@ -19,7 +19,7 @@ import { Copy, type Level, type Replicate, type Replicated, type ReplicateFailed
 /** The recipient is a dispatcher. It may also respond to some of the copies one by one. */
 export interface ReplicateRun {
   readonly type: 'replicate-run'
-  /** The number of each copy's level. The levels are apart, so that all replicas can get the same `copies`. */
+  /** The level of each copy. The levels are apart, so that all replicas can get the same `copies`. */
   readonly levels: Uint8Array
   readonly copies: Uint8Array
 }
@@ -37,8 +37,6 @@ export interface RunFailed {
   readonly code: ErrorCode
   readonly acknowledgements: Uint8Array
 }
-
-export type RunMessage = ReplicateRun | RunStored | RunFailed
 
 /** A part of a run or of its response. */
 export type VisitPart<M> = (partition: Partition, request: RequestId, message: M) => void

@@ -26,7 +26,7 @@ export interface Sync {
    * Compare only objects with at least this replica count. With 0, compare the objects that both nodes should
    * hold, given their positions in the preference list.
    */
-  readonly copiesMin: number
+  readonly replicasMin: number
 }
 
 export interface SyncReport {
@@ -66,7 +66,7 @@ export interface Synced {
 export interface FetchHashes {
   readonly type: 'fetch-hashes'
   /** Selects the tree over the objects with at least this replica count. */
-  readonly copiesMin: number
+  readonly replicasMin: number
   /** The level of the children. Level 0 is the root, which has no parent. */
   readonly level: number
   readonly parents: readonly number[]
@@ -86,7 +86,7 @@ export interface HashesFetched {
  */
 export interface FetchListing {
   readonly type: 'fetch-listing'
-  readonly copiesMin: number
+  readonly replicasMin: number
   /** The leaves to list. An empty array means all leaves. */
   readonly leaves: readonly number[]
   readonly after: string

@@ -75,7 +75,7 @@ export interface ReadTally {
    */
   mayLackHints: number
   /** Slots whose primary has responded, and the subset whose response was complete. */
-  primariesAnswered: number
+  primariesResponded: number
   primariesComplete: number
   /** Slots whose primary will not respond. */
   primariesLost: number
@@ -99,7 +99,7 @@ export function readTally(n: number, r: number, pr = 0, mayLackHints = 0): ReadT
     incomplete: 0,
     failed: 0,
     mayLackHints,
-    primariesAnswered: 0,
+    primariesResponded: 0,
     primariesComplete: 0,
     primariesLost: 0,
     hintsFound: 0,
@@ -112,7 +112,7 @@ export function noteRead(tally: ReadTally, index: number, complete: boolean, isP
   if (complete) tally.complete |= bit
   else tally.incomplete |= bit
   if (!isPrimary) return
-  tally.primariesAnswered |= bit
+  tally.primariesResponded |= bit
   if (complete) tally.primariesComplete |= bit
 }
 
@@ -144,18 +144,18 @@ export function noteReadPrimaryLost(tally: ReadTally, index: number): void {
  *     otherwise                                                                      lost
  */
 export function readVerdict(tally: ReadTally): ReadVerdict {
-  const { n, r, pr, complete, incomplete, failed, primariesAnswered, primariesLost } = tally
+  const { n, r, pr, complete, incomplete, failed, primariesResponded, primariesLost } = tally
   const all = (1 << n) - 1
   const sure = complete & ~tally.mayLackHints
   const surePrimaries = tally.primariesComplete & ~tally.mayLackHints
-  const isStrictEnough = pr === 0 || countBits(surePrimaries) >= pr || primariesAnswered === all
+  const isStrictEnough = pr === 0 || countBits(surePrimaries) >= pr || primariesResponded === all
   const answered = complete | incomplete
   // Without a primary's response or a hint, nothing is known about the key.
-  const isKnown = primariesAnswered !== 0 || tally.hintsFound !== 0
+  const isKnown = primariesResponded !== 0 || tally.hintsFound !== 0
   if (isStrictEnough && (countBits(sure) >= r || (answered === all && isKnown))) return 'enough'
   if (!isStrictEnough) {
-    const openPrimaries = all & ~primariesAnswered & ~primariesLost
-    if (countBits(surePrimaries | openPrimaries) < pr && (primariesAnswered | openPrimaries) !== all)
+    const openPrimaries = all & ~primariesResponded & ~primariesLost
+    if (countBits(surePrimaries | openPrimaries) < pr && (primariesResponded | openPrimaries) !== all)
       return 'lost'
   }
   const open = all & ~answered & ~failed

@@ -141,7 +141,7 @@ export function ringFromJson(json: unknown): Ring {
   ) {
     throw notARing('its change does not say what has moved')
   }
-  if (!isInteger(change.copies, 1, limits.copiesMax)) throw notARing('its change has no number of copies')
+  if (!isInteger(change.copies, 1, limits.replicasMax)) throw notARing('its change has no number of copies')
   return freeze(ring, ring.nodes, Uint16Array.from(ring.owners), {
     owners: Uint16Array.from(change.owners),
     moved: Uint8Array.from(change.moved),
@@ -221,8 +221,8 @@ function problemOf(options: RingOptions): string | undefined {
   if (!isInteger(partitions, 1, limits.partitionsMax)) {
     return `partitions must be an integer from 1 to ${limits.partitionsMax}, got ${String(partitions)}`
   }
-  if (!isInteger(copies, 1, limits.copiesMax)) {
-    return `copies must be an integer from 1 to ${limits.copiesMax}, got ${String(copies)}`
+  if (!isInteger(copies, 1, limits.replicasMax)) {
+    return `copies must be an integer from 1 to ${limits.replicasMax}, got ${String(copies)}`
   }
   if (hash !== 'halfsip' && hash !== 'md5') return 'hash must be halfsip or md5'
   if (!Array.isArray(seed) || seed.length !== 2) return 'seed must be two numbers'

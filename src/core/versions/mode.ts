@@ -11,8 +11,8 @@ import type { Conflicts, StoredObject } from './object.js'
 const lastWriteWinsBit = 0x80
 const volatileBit = 0x40
 const codecBits = 0x03
-const copiesShift = 2
-const copiesBits = 0x0f
+const replicasShift = 2
+const replicasBits = 0x0f
 
 /**
  * Builds the encoding byte of a new sibling. `codec` is the client's codec (0 to 3), and `copies` is the
@@ -21,7 +21,7 @@ const copiesBits = 0x0f
 export function withMode(codec: number, conflicts: Conflicts, volatile: boolean, copies: number): number {
   return (
     (codec & codecBits) |
-    (((copies - 1) & copiesBits) << copiesShift) |
+    (((copies - 1) & replicasBits) << replicasShift) |
     (conflicts === 'last-write-wins' ? lastWriteWinsBit : 0) |
     (volatile ? volatileBit : 0)
   )
@@ -51,23 +51,23 @@ export function isVolatile(object: StoredObject): boolean {
 /** Returns the object's replica count, which is the greatest among its values. */
 export function copiesOf(object: StoredObject): number {
   let copies = 1
-  for (const { encoding } of object.siblings) copies = Math.max(copies, copiesOfEncoding(encoding))
+  for (const { encoding } of object.siblings) copies = Math.max(copies, replicasOfEncoding(encoding))
   return copies
 }
 
-export function copiesOfEncoding(encoding: number): number {
-  return ((encoding >>> copiesShift) & copiesBits) + 1
+export function replicasOfEncoding(encoding: number): number {
+  return ((encoding >>> replicasShift) & replicasBits) + 1
 }
 
 /** Returns the same version with at least this replica count, or `object` itself if nothing changes. */
-export function withCopies(object: StoredObject, copies: number): StoredObject {
-  const isEnough = (encoding: number) => copiesOfEncoding(encoding) >= copies
+export function withReplicas(object: StoredObject, copies: number): StoredObject {
+  const isEnough = (encoding: number) => replicasOfEncoding(encoding) >= copies
   if (object.siblings.every(({ encoding }) => isEnough(encoding))) return object
-  const raised = (copies - 1) << copiesShift
+  const raised = (copies - 1) << replicasShift
   const siblings = object.siblings.map((sibling) => {
     const { encoding } = sibling
     if (isEnough(encoding)) return sibling
-    return { ...sibling, encoding: (encoding & ~(copiesBits << copiesShift)) | raised }
+    return { ...sibling, encoding: (encoding & ~(replicasBits << replicasShift)) | raised }
   })
   return { clock: object.clock, siblings }
 }
@@ -81,7 +81,7 @@ export function withPlace(
   volatile: boolean,
   copies: number,
 ): StoredObject {
-  const place = ((copies - 1) << copiesShift) | (volatile ? volatileBit : 0)
+  const place = ((copies - 1) << replicasShift) | (volatile ? volatileBit : 0)
   return {
     clock,
     siblings: siblings.map((sibling) => {

@@ -101,7 +101,7 @@ export class Checks {
     })
   }
 
-  checkAnswer(request: SimRequest, answer: ClientMessage, via: NodeId): void {
+  checkResponse(request: SimRequest, answer: ClientMessage, via: NodeId): void {
     // Only the client's own gateway is checked, because a response from a node's gateway can be lost like any
     // other message.
     if (

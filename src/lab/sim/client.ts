@@ -27,7 +27,7 @@ export interface SimRequest {
   /** Set when the client died with its process, so no response will arrive. */
   forgotten: boolean
   /** Called once, with the response. */
-  onAnswer: ((answer: ClientMessage) => void) | undefined
+  onResponse: ((answer: ClientMessage) => void) | undefined
 }
 
 export interface SimWrite {
@@ -182,7 +182,7 @@ export class SimClient {
       answeredAt: undefined,
       deadline,
       forgotten: false,
-      onAnswer: undefined,
+      onResponse: undefined,
     }
     this.open.set(request.id, request)
     const envelope: Envelope = {
@@ -221,7 +221,7 @@ export class SimClient {
     this.ended(request, !('code' in message && message.code === 'deadline'))
     request.answer = message
     request.answeredAt = this.now()
-    request.onAnswer?.(request.answer)
+    request.onResponse?.(request.answer)
   }
 
   /** Abandons all pending requests. None of them will get a response. */
@@ -248,13 +248,13 @@ export function keyIn(generation: number, key: string): string {
   return generation === 0 ? plain : `${plain}${generationSeparator}${generation}`
 }
 
-export function generationOf(key: string): number {
+export function startCountOf(key: string): number {
   const end = key.indexOf(generationSeparator)
   return end < 0 ? 0 : Number(key.slice(end + generationSeparator.length))
 }
 
 export function internalKey(key: string): Key {
-  return (bucketPrefix(simBucket, generationOf(key)) + keyIn(0, key)) as Key
+  return (bucketPrefix(simBucket, startCountOf(key)) + keyIn(0, key)) as Key
 }
 
 /** The inverse of `internalKey`. */

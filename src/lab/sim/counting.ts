@@ -117,9 +117,9 @@ export class Counting {
     const wasFaultFree = nemesis.isCalm
     const request = world.client.put(key, encodeOperation(wanted), options)
     sessions.open.set(request, planned)
-    request.onAnswer = (answer) => {
+    request.onResponse = (answer) => {
       sessions.open.delete(request)
-      checks.checkAnswer(request, answer, via)
+      checks.checkResponse(request, answer, via)
       written.answeredAt = world.now()
       written.fate = fateOf(answer)
       sessions.outcomes[written.fate === 'open' ? 'unknown' : written.fate]++

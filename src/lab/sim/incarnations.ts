@@ -1,3 +1,5 @@
+// Presents the incarnations of the simulated nodes through the interface of the shared status table.
+
 import type { NodeId } from '../../base/units.js'
 import type { StatusTable } from '../../runtime/shared/status-table.js'
 import type { SimNode } from './node.js'

@@ -46,7 +46,7 @@ function wrongOnDisk(disk: MemoryStore, ring: Ring): string | undefined {
 function wrongInMemory(list: List, disk: MemoryStore, ring: Ring, held: Objects): string | undefined {
   const expected = entriesOf(list, held, ring)
   if (expected === undefined) return undefined
-  const stored = storedEntries(list, disk).filter(({ entry }) => !list.isPending(list.keyOf(entry)))
+  const stored = storedEntries(list, disk).filter(({ entry }) => !list.hasChange(list.keyOf(entry)))
   const { sorted } = list
   for (const [at, piece] of sorted.pieces.entries()) {
     const isWithin = ({ entry }: Entry) => entry >= piece.from && entry < sorted.endOf(at)

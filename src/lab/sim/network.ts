@@ -52,8 +52,8 @@ export const threadNetwork: NetworkOptions = {
 export interface Delivery {
   readonly envelope: Envelope
   readonly from: NodeId
-  readonly fromGeneration: number
-  readonly toGeneration: number
+  readonly fromStartCount: number
+  readonly toStartCount: number
 }
 
 /** A message in flight. */
@@ -135,8 +135,8 @@ export class Network {
 
   /** Batches acknowledgements into one message, which is sent after all other messages of the turn. */
   private gather(delivery: Delivery): void {
-    const { envelope, from, fromGeneration, toGeneration } = delivery
-    const batchKey = `${from} ${fromGeneration} ${envelope.to.node} ${toGeneration}`
+    const { envelope, from, fromStartCount, toStartCount } = delivery
+    const batchKey = `${from} ${fromStartCount} ${envelope.to.node} ${toStartCount}`
     let gathered = this.gathered.get(batchKey)
     if (gathered === undefined) {
       const opened = new Acknowledgements()

@@ -85,7 +85,7 @@ export interface SimNodeWorld {
   readonly warms: boolean
   readonly members: Pick<SimMembership, 'gossip'>
   readonly gossipEveryMs: Millis
-  readonly copiesWanted: CopiesChanged | undefined
+  readonly replicasWanted: CopiesChanged | undefined
   /** The pause between two comparisons of replicas, or 0 to disable them. */
   readonly antiEntropyEveryMs: Millis
   readonly reapAfterMs: Millis
@@ -191,7 +191,7 @@ export class SimNode {
         latestStamp: latestTimestampOf(world.nodes),
         wall: world.wall(),
         incarnation: world.draws.incarnation(node, start),
-        damage: undefined,
+        corruption: undefined,
         full: this.staysFull && !isLeft ? new Error('ENOSPC: no space left on device') : undefined,
         begun: (_incarnation: Incarnation, sequence: number) => {
           this.noteHighWater(sequence, true)
@@ -262,13 +262,13 @@ export class SimNode {
     const self = singleAddress('host', this.node)
     const message = { type: 'ring-changed', ring: world.ring } as const
     this.dispatcher.receive({ to: self, from: self, request: 0, deadline: 0, message })
-    this.wantCopies()
+    this.wantReplicas()
     world.wake(this)
   }
 
   /** Sends the current n of all buckets to the anti-entropy actor. */
-  wantCopies(): void {
-    const message = this.world.copiesWanted
+  wantReplicas(): void {
+    const message = this.world.replicasWanted
     const to = singleAddress('anti-entropy', this.node)
     if (message === undefined) return
     this.dispatcher?.receive({ to, from: to, request: 0, deadline: 0, message })

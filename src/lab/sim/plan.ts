@@ -213,8 +213,8 @@ export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
   const nodesDrawn = 3 + randomBelow(random, 4)
   // A single copy cannot survive the loss of a node or of a row.
   const copiesAt = random()
-  const copiesMin = budget === 'wipe' || budget === 'rot' ? 2 : 1
-  const copiesDrawn = copiesAt < 0.7 ? 3 : copiesAt < 0.82 ? 2 : copiesMin
+  const replicasMin = budget === 'wipe' || budget === 'rot' ? 2 : 1
+  const copiesDrawn = copiesAt < 0.7 ? 3 : copiesAt < 0.82 ? 2 : replicasMin
   const secondsDrawn = 60 + randomBelow(random, 120)
   const nodes = options.nodes ?? nodesDrawn
   const copies = Math.min(nodes, options.copies ?? copiesDrawn)

@@ -71,9 +71,9 @@ export class Ranging {
     const { timeoutMs, via } = operation
     const request = world.client.send(question, timeoutMs, via)
     sessions.open.set(request, operation)
-    request.onAnswer = (answer) => {
+    request.onResponse = (answer) => {
       sessions.open.delete(request)
-      checks.checkAnswer(request, answer, via)
+      checks.checkResponse(request, answer, via)
       if (answer.type !== 'range-answered') {
         sessions.outcomes.failedReads++
         return

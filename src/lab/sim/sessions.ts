@@ -150,7 +150,7 @@ export class Sessions {
       ...(seen.context && !isElsewhere && { context: this.viaToken(operation, key, seen.context) }),
     })
     this.open.set(request, operation)
-    request.onAnswer = (answer) => {
+    request.onResponse = (answer) => {
       this.noteOutcome(request, write, answer, via)
       this.readSharedMemory(operation, key)
       if (answer.type === 'put-answered') {
@@ -179,7 +179,7 @@ export class Sessions {
       write.fate = errorTable[answer.code]?.outcome === 'refused' ? 'refused' : 'unknown'
     this.outcomes[write.fate === 'open' ? 'unknown' : write.fate]++
     this.checks.checkConditional(write)
-    this.checks.checkAnswer(request, answer, via)
+    this.checks.checkResponse(request, answer, via)
   }
 
   read(
@@ -200,9 +200,9 @@ export class Sessions {
       conflicts: Oracle.isLatest(key) ? 'last-write-wins' : 'siblings',
     })
     this.open.set(request, operation)
-    request.onAnswer = (answer) => {
+    request.onResponse = (answer) => {
       this.open.delete(request)
-      checks.checkAnswer(request, answer, via)
+      checks.checkResponse(request, answer, via)
       if (answer.type !== 'get-answered') {
         this.outcomes.failedReads++
         return
@@ -231,9 +231,9 @@ export class Sessions {
     const request = world.client.get(key, { w, timeoutMs, via, conflicts: 'last-write-wins' })
     const read = exact.begin(key, { isRead: true })
     this.open.set(request, operation)
-    request.onAnswer = (answer) => {
+    request.onResponse = (answer) => {
       this.open.delete(request)
-      checks.checkAnswer(request, answer, via)
+      checks.checkResponse(request, answer, via)
       if (answer.type !== 'get-answered') {
         this.outcomes.failedReads++
         return then(undefined)
@@ -326,9 +326,9 @@ export class Sessions {
     const conflicts = Oracle.isLatest(named) ? 'last-write-wins' : 'siblings'
     const request = world.client.scan({ ...at, conflicts, r }, timeoutMs, via)
     this.open.set(request, operation)
-    request.onAnswer = (answer) => {
+    request.onResponse = (answer) => {
       this.open.delete(request)
-      checks.checkAnswer(request, answer, via)
+      checks.checkResponse(request, answer, via)
       if (answer.type !== 'scan-answered') {
         this.outcomes.failedReads++
         return

@@ -86,7 +86,7 @@ export class World implements SimNodeWorld {
   /** Called with the node and ring updates that the client's thread receives. */
   news: DispatcherPorts['news'] | undefined
   /** The n of all buckets, for anti-entropy. It is undefined if n has never changed. */
-  copiesWanted: CopiesChanged | undefined
+  replicasWanted: CopiesChanged | undefined
   readonly threads: Threads
   private readonly timeline: Timeline
   /** The nodes whose mailboxes are full, with the time until which they stay full. */
@@ -377,14 +377,14 @@ export class World implements SimNodeWorld {
     return this.postFrom(from.node, from.generation, envelope)
   }
 
-  private postFrom(from: NodeId, fromGeneration: number, envelope: Envelope): Posted {
+  private postFrom(from: NodeId, fromStartCount: number, envelope: Envelope): Posted {
     const to = envelope.to.node
     const node = this.nodes.get(to)
     if (to !== supervisorThread && (node === undefined || !node.alive)) return 'dead'
     // As with real threads, a message that cannot be refused waits for space instead.
     const isJammed = this.jammed.size > 0 && (this.jammed.get(to) ?? 0) > this.now()
     if (isJammed && refusalOf(envelope.message, 'overloaded') !== undefined) return 'full'
-    this.network.send({ envelope, from, fromGeneration, toGeneration: node?.generation ?? 1 })
+    this.network.send({ envelope, from, fromStartCount, toStartCount: node?.generation ?? 1 })
     return 'sent'
   }
 
@@ -393,11 +393,11 @@ export class World implements SimNodeWorld {
    * incarnation of the recipient, are dropped.
    */
   private arrive(delivery: Delivery): void {
-    const { envelope, from, fromGeneration, toGeneration } = delivery
+    const { envelope, from, fromStartCount, toStartCount } = delivery
     const sender = this.nodes.get(from)
-    if (sender !== undefined && (!sender.alive || sender.generation !== fromGeneration)) return
+    if (sender !== undefined && (!sender.alive || sender.generation !== fromStartCount)) return
     const receiver = this.nodes.get(envelope.to.node)
-    if (receiver !== undefined && (receiver.generation !== toGeneration || receiver.dispatcher === undefined))
+    if (receiver !== undefined && (receiver.generation !== toStartCount || receiver.dispatcher === undefined))
       return
     splitRun(envelope, (part) => {
       this.transcript.envelope(this.now(), part)
@@ -455,9 +455,9 @@ export class World implements SimNodeWorld {
   }
 
   /** Changes the n of the test bucket. */
-  wantCopies(n: number): void {
-    this.copiesWanted = { type: 'copies-changed', defaultN: this.copies, nByBucket: [['test', n]] }
-    for (const node of this.nodes.values()) node.wantCopies()
+  wantReplicas(n: number): void {
+    this.replicasWanted = { type: 'copies-changed', defaultN: this.copies, nByBucket: [['test', n]] }
+    for (const node of this.nodes.values()) node.wantReplicas()
   }
 
   // -- membership ---------------------------------------------------------------------------------------

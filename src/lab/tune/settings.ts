@@ -10,10 +10,10 @@ export interface Setting {
 }
 
 /** The largest n to evaluate, which is more than the paper considers. */
-const copiesMax = 5
+const replicasMax = 5
 
 export function copiesOf(nodes: number): readonly number[] {
-  return Array.from({ length: Math.min(nodes, copiesMax) }, (_, index) => index + 1)
+  return Array.from({ length: Math.min(nodes, replicasMax) }, (_, index) => index + 1)
 }
 
 /** Returns all settings with 1 <= r <= n, 1 <= w <= n and 0 <= dw <= w. */

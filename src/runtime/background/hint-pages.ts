@@ -59,18 +59,18 @@ export class HintPages {
     this.parts = parts
   }
 
-  fetchPage(wanted: FetchHintPage, answer: (message: PageFetched | PageFailed) => void): void {
+  fetchPage(wanted: FetchHintPage, respond: (message: PageFetched | PageFailed) => void): void {
     const { owner, partition, prefix, begunAt } = wanted
     const rowOf = (key: string) => objectRow(partition, hintKey(owner, key as Key))
     // The lower bound is excluded, and the prefix itself may be a key.
     const bucket = prefix.slice(0, prefix.indexOf('\0'))
     const bounds = { after: rowOf(wanted.after || bucket), before: rowOf(`${bucket}\u0001`) }
     this.read(owner, bounds, begunAt, (page) => {
-      if (page === undefined) return answer({ type: 'page-failed', code: 'unreadable' })
+      if (page === undefined) return respond({ type: 'page-failed', code: 'unreadable' })
       const rows = page.rows.filter(({ key }) => key.startsWith(prefix))
       const next = page.last && keyOfHint(hintKeyOfRow(page.last))
-      if (rows.length === 0 && next !== undefined) return this.fetchPage({ ...wanted, after: next }, answer)
-      answer({
+      if (rows.length === 0 && next !== undefined) return this.fetchPage({ ...wanted, after: next }, respond)
+      respond({
         type: 'page-fetched',
         rows,
         keys: listOf([]),
@@ -83,13 +83,13 @@ export class HintPages {
   }
 
   /** Hints are in no sorted list, so this reads all hints for the owner. */
-  fetchEntries(wanted: FetchHintEntries, answer: (message: EntriesFetched | EntriesFailed) => void): void {
+  fetchEntries(wanted: FetchHintEntries, respond: (message: EntriesFetched | EntriesFailed) => void): void {
     const { owner, prefix, fields, from, to, limit, isReverse } = wanted
     const list = new List({ id: 0, prefix, fields, built: 0 }, false)
     const begunAt = this.ports.now()
     const step = (bounds: Bounds, found: Page): void =>
       this.read(owner, bounds, begunAt, (page) => {
-        if (page === undefined) return answer({ type: 'entries-failed', code: 'unreadable' })
+        if (page === undefined) return respond({ type: 'entries-failed', code: 'unreadable' })
         const more = page.rows
           .flatMap(({ key, object }) =>
             key.startsWith(prefix) ? (list.entryOf(key, locate(object)) ?? []) : [],
@@ -102,7 +102,14 @@ export class HintPages {
         )
         if (page.last !== undefined) return step({ ...bounds, after: page.last }, merged)
         const { entries, isCut } = merged
-        answer({ type: 'entries-fetched', entries: listOf(entries), isCut, tally: [], epoch: 0, lacking: [] })
+        respond({
+          type: 'entries-fetched',
+          entries: listOf(entries),
+          isCut,
+          tally: [],
+          epoch: 0,
+          lacking: [],
+        })
       })
     step(hintBounds(owner), { entries: [], isCut: false })
   }

@@ -89,7 +89,7 @@ export class Warming {
       return
     }
     this.due = now + pauseMs
-    if (queued > queuedMax || memory.hasPendingDeletes) return
+    if (queued > queuedMax || memory.hasUncommittedDeletes) return
     this.reading = true
     this.admission.schedule(() => this.read())
   }
@@ -97,7 +97,7 @@ export class Warming {
   private read(): void {
     const { memory } = this.storage
     const { deletionCount: forgets } = this.journal
-    const isForgetting = memory.hasPendingDeletes
+    const isForgetting = memory.hasUncommittedDeletes
     const limitedDrops = memory.limits.rowDrops
     this.scan.read(
       ranges[this.range] as Bounds,

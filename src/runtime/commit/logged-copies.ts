@@ -54,9 +54,9 @@ export class LoggedCopies {
         if (sought.delete(key)) inRows.push(key)
       },
     }
-    walkRedo(this.store, visitor, (error, damage) => {
+    walkRedo(this.store, visitor, (error, corruption) => {
       // The search is not repeated, because reading the log blocks the node.
-      if (error === undefined && damage === undefined) this.readRows([...inRows, ...sought], copies)
+      if (error === undefined && corruption === undefined) this.readRows([...inRows, ...sought], copies)
     })
   }
 

@@ -46,7 +46,7 @@ export class DerivedData {
     this.storage.derived?.deleting(key, hash, row)
   }
 
-  /** A corrupt row's bytes do not reveal how it was counted. Of an unreadable one, not even the version is known. */
+  /** A corrupt row does not reveal how it was counted, and an unreadable one not even its version. */
   corruptRowReplaced(key: Key, hash: number, isUnreadable: boolean): void {
     const { trees, derived } = this.storage
     const partition = trees.partitionOf(hash)

@@ -1,5 +1,5 @@
 // Builds the lists that are not ready, one bucket at a time and in the background. A build first records the
-// objects in memory that have no row yet as pending changes. It then reads the object rows, partition by
+// objects in memory that have no row yet as unsaved changes. It then reads the object rows, partition by
 // partition, and has the journal write their entries. After a restart it resumes at the same partition.
 //
 // Invariant: a step starts only while no batch is in flight, and a page is applied without the keys that a

@@ -35,8 +35,8 @@ export class ListMemory {
   private readonly journal: Journal
   private readonly cacheBytesMax: number
   private readonly pinnedBytesMax: number = limits.sortedBytesMax
-  /** This many bytes of pending changes start a flush. */
-  private readonly pendingBytesMax: number = limits.listCacheBytesMax
+  /** This many bytes of unsaved changes start a flush. */
+  private readonly changeBytesMax: number = limits.listCacheBytesMax
   /** The pending bytes that a flush does not free, because they belong to volatile objects. */
   private lastingBytes = 0
   private isFlushing = false
@@ -86,13 +86,13 @@ export class ListMemory {
   private limitPinned(all: readonly List[], now: Millis): void {
     if (sumOf(all, ({ pinnedBytes }) => pinnedBytes) > this.pinnedBytesMax)
       this.lists.refuse(all.reduce((most, list) => (list.pinnedBytes > most.pinnedBytes ? list : most)))
-    const pending = pendingBytesOf(all)
+    const pending = changeBytesOf(all)
     this.lastingBytes = Math.min(this.lastingBytes, pending)
-    if (this.isFlushing || pending - this.lastingBytes < this.pendingBytesMax) return
+    if (this.isFlushing || pending - this.lastingBytes < this.changeBytesMax) return
     this.isFlushing = true
     const flushed = () => {
       this.isFlushing = false
-      this.lastingBytes = pendingBytesOf(this.lists.all)
+      this.lastingBytes = changeBytesOf(this.lists.all)
     }
     this.journal.barrier(now, flushed, true)
   }
@@ -100,7 +100,7 @@ export class ListMemory {
   private sweep(now: Millis): void {
     const list = this.left.at(-1) as List
     this.position = list.sorted.unload(this.position, sweptMax, {
-      isPinned: (entry) => list.isPending(list.keyOf(entry)),
+      isPinned: (entry) => list.hasChange(list.keyOf(entry)),
       keptFrom: Math.min((this.sweptAt.get(list) ?? 0) + 1, this.reader.firstWaiting(list)),
       isForced: this.sweeps > gentleSweeps,
       wall: this.ports.wall(),
@@ -112,7 +112,7 @@ export class ListMemory {
   }
 }
 
-function pendingBytesOf(lists: readonly List[]): number {
+function changeBytesOf(lists: readonly List[]): number {
   return sumOf(lists, ({ isStored, pinnedBytes }) => (isStored ? pinnedBytes : 0))
 }
 

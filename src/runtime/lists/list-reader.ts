@@ -28,7 +28,7 @@ export interface EntriesRequest {
   readonly wanted: EntriesQuery
   /** 0 means no deadline. */
   readonly deadline: Millis
-  readonly answer: (message: EntriesFetched | EntriesFailed) => void
+  readonly respond: (message: EntriesFetched | EntriesFailed) => void
 }
 
 /** The dispatcher's view of this replica at the time of a response. */
@@ -76,28 +76,28 @@ export class ListReader {
   }
 
   fetch(request: EntriesRequest, rows = 0): void {
-    const { wanted, answer, deadline } = request
+    const { wanted, respond, deadline } = request
     const now = this.ports.now()
-    if (deadline !== 0 && now > deadline) return answer({ type: 'entries-failed', code: 'expired' })
-    if (this.lists.isCleared(wanted.prefix)) return this.answer(request, nothing)
+    if (deadline !== 0 && now > deadline) return respond({ type: 'entries-failed', code: 'expired' })
+    if (this.lists.isCleared(wanted.prefix)) return this.respond(request, nothing)
     const list = this.lists.open(wanted.prefix, wanted.fields)
-    if (list === undefined) return answer({ type: 'entries-failed', code: 'index-too-large' })
+    if (list === undefined) return respond({ type: 'entries-failed', code: 'index-too-large' })
     this.lists.noteUse(list, now)
     if (!list.isReady) {
       const percent = percentBuilt([list], this.storage.trees.partitions)
-      return answer({ type: 'entries-failed', code: 'recovering', percent })
+      return respond({ type: 'entries-failed', code: 'recovering', percent })
     }
     const found = wanted.limit === 0 ? this.count(list, wanted) : this.page(list, wanted)
-    if (found === undefined) answer({ type: 'entries-failed', code: 'recovering' })
+    if (found === undefined) respond({ type: 'entries-failed', code: 'recovering' })
     else if ('gap' in found) this.load(list, found.gap, { request, rows })
-    else this.answer(request, found)
+    else this.respond(request, found)
   }
 
-  private answer({ wanted, answer }: EntriesRequest, found: Found): void {
+  private respond({ wanted, respond }: EntriesRequest, found: Found): void {
     const { ring, lacking: all } = this.replica()
     const lacking = all.filter((partition) => this.slotAt(ring, partition, wanted.n) >= 0)
     const doubts = this.storage.shadowed?.affects(wanted) ? ({ tally: [], hasShadowed: true } as const) : {}
-    answer({ type: 'entries-fetched', ...found, ...doubts, epoch: ring.epoch, lacking })
+    respond({ type: 'entries-fetched', ...found, ...doubts, epoch: ring.epoch, lacking })
   }
 
   private slotAt(ring: Ring, partition: Partition, n: number): number {
@@ -153,7 +153,7 @@ export class ListReader {
 
   private failLoad(list: List, error: Error, waiting: readonly Waiting[]): void {
     list.endLoad(undefined, [])
-    for (const { request } of waiting) request.answer({ type: 'entries-failed', code: 'storage-failed' })
+    for (const { request } of waiting) request.respond({ type: 'entries-failed', code: 'storage-failed' })
     if (!isCorruption(error) || !this.lists.has(list)) return
     this.ports.corruptionFound?.(error)
     this.lists.rebuild(list, 'its rows are corrupt')

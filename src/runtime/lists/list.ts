@@ -1,12 +1,13 @@
 // One sorted list of a node: the keys of a bucket, or one index of it. Its rows are written in the same batch
-// as the rows of its objects. Until then, a change is pending: it is visible in memory, and the list
+// as the rows of its objects. Until then, a change is unsaved: it is visible in memory, and the list
 // remembers which row it replaces.
 //
 //     write --> dirty --batch composed--> written --batch committed--> committed --no load running-->
 //     forgotten
 //
 // Invariants: after every batch, the rows of a list are exactly the entries of the object rows, in all
-// partitions that were built. For a key with a pending change, memory holds its entry and its row is ignored.
+// partitions that were built. For a key with an unsaved change, memory holds its entry and its row is
+// ignored.
 
 import { assert } from '../../base/assert.js'
 import type { Key, Millis } from '../../base/units.js'
@@ -20,17 +21,17 @@ import type { Row, RowKey, Write } from '../../storage/store.js'
 
 /** The expiry time of a deleted or absent object. */
 const gone: Millis = Number.NEGATIVE_INFINITY
-/** Estimated heap bytes of a pending change, without its key and entry. */
-const pendingBytes = 128
+/** Estimated heap bytes of an unsaved change, without its key and entry. */
+const changeBytes = 128
 
-interface Pending {
+interface Change {
   readonly key: Key
   /** The entry that has a row once the batches composed so far are committed. */
   stored: string | undefined
   /** The entry of the current object. */
   entry: string | undefined
   ends: Millis
-  /** A volatile object never gets a row, so its change stays pending as long as it exists. */
+  /** A volatile object never gets a row, so its change stays unsaved as long as it exists. */
   object: 'absent' | 'volatile' | 'durable'
   phase: 'dirty' | 'written' | 'committed'
 }
@@ -51,12 +52,12 @@ export class List implements ListHeader {
   usedAt: Millis = Number.NEGATIVE_INFINITY
   private readonly paths: readonly Field[]
   private readonly firstRow: RowKey
-  private readonly pending = new Map<Key, Pending>()
-  private written: Pending[] = []
-  private committed: Pending[] = []
+  private readonly changes = new Map<Key, Change>()
+  private written: Change[] = []
+  private committed: Change[] = []
   private isLoading = false
-  private pendingEntryBytes = 0
-  private pendingKeyBytes = 0
+  private changeEntryBytes = 0
+  private changeKeyBytes = 0
 
   constructor({ id, prefix, fields, built, unusedSince }: ListHeader, isStored: boolean) {
     this.id = id
@@ -73,20 +74,20 @@ export class List implements ListHeader {
 
   /** Estimated heap bytes that cannot be freed, because the entries have no rows. */
   get pinnedBytes(): number {
-    return this.isStored ? this.pendingEntryBytes + this.pendingKeyBytes : this.sorted.bytes
+    return this.isStored ? this.changeEntryBytes + this.changeKeyBytes : this.sorted.bytes
   }
 
   /** Estimated heap bytes that only cache rows. */
   get cachedBytes(): number {
-    return this.isStored ? this.sorted.bytes - this.pendingEntryBytes : 0
+    return this.isStored ? this.sorted.bytes - this.changeEntryBytes : 0
   }
 
   keyOf(entry: string): Key {
     return (this.prefix + entry.slice(keyAt(entry, this.fields.length))) as Key
   }
 
-  isPending(key: Key): boolean {
-    return this.pending.has(key)
+  hasChange(key: Key): boolean {
+    return this.changes.has(key)
   }
 
   /** Returns undefined for an object that is not in the list. Expired objects stay in it until reaped. */
@@ -102,29 +103,29 @@ export class List implements ListHeader {
   /** Records a change to a key's object. Undefined means that the object does not exist. */
   change(key: Key, before: Located | undefined, after: Located | undefined): void {
     assert(key.startsWith(this.prefix), 'a list holds the keys of one bucket')
-    let pending = this.pending.get(key)
-    const old = pending === undefined ? this.entryOf(key, before) : pending.entry
-    const oldEnds = pending === undefined ? endsOf(before) : pending.ends
+    let change = this.changes.get(key)
+    const old = change === undefined ? this.entryOf(key, before) : change.entry
+    const oldEnds = change === undefined ? endsOf(before) : change.ends
     const fresh = this.entryOf(key, after)
     const ends = endsOf(after)
     const isSame = old === fresh && (fresh === undefined || oldEnds === ends)
     const entry = isSame ? old : fresh
-    const isInMemory = pending !== undefined || (!this.isStored && this.isReady)
+    const isInMemory = change !== undefined || (!this.isStored && this.isReady)
     if (this.isStored) {
-      if (pending === undefined) {
+      if (change === undefined) {
         // The entry's row, if there is one, remains correct.
         if (isSame && this.isReady && (entry === undefined || !isVolatile(after))) return
         // During a build, a volatile object may not have been visited yet.
         const stored = !this.isReady && isVolatile(before) ? undefined : old
-        pending = { key, stored, entry: undefined, ends, object: 'absent', phase: 'dirty' }
-        this.pending.set(key, pending)
-        this.pendingKeyBytes += key.length + pendingBytes
+        change = { key, stored, entry: undefined, ends, object: 'absent', phase: 'dirty' }
+        this.changes.set(key, change)
+        this.changeKeyBytes += key.length + changeBytes
       }
-      this.pendingEntryBytes += bytesOf(entry) - bytesOf(pending.entry)
-      pending.entry = entry
-      pending.ends = ends
-      pending.object = after === undefined ? 'absent' : isVolatile(after) ? 'volatile' : 'durable'
-      pending.phase = 'dirty'
+      this.changeEntryBytes += bytesOf(entry) - bytesOf(change.entry)
+      change.entry = entry
+      change.ends = ends
+      change.object = after === undefined ? 'absent' : isVolatile(after) ? 'volatile' : 'durable'
+      change.phase = 'dirty'
     }
     if (isSame && isInMemory) return
     if (old !== undefined) this.sorted.remove(old, oldEnds)
@@ -134,9 +135,9 @@ export class List implements ListHeader {
   /** Handles a volatile object's eviction. Returns false if an older row of the key is left in the store. */
   evict(key: Key, object: Located): boolean {
     this.change(key, object, undefined)
-    const pending = this.pending.get(key)
-    if (pending?.stored !== undefined) return false
-    if (pending !== undefined) this.settle(pending)
+    const change = this.changes.get(key)
+    if (change?.stored !== undefined) return false
+    if (change !== undefined) this.settle(change)
     return true
   }
 
@@ -145,43 +146,43 @@ export class List implements ListHeader {
   /** Called when a build finds an object's row. The next batch writes its entry. */
   addRow(key: Key, object: Located, writes: Write[]): void {
     const entry = this.entryOf(key, object)
-    const pending = this.pending.get(key)
-    if (pending !== undefined) pending.stored = entry
+    const change = this.changes.get(key)
+    if (change !== undefined) change.stored = entry
     if (entry !== undefined) writes.push(entryWrite(this.firstRow, entry, endsOf(object)))
   }
 
   /** Called when the next batch deletes an object's row. */
   deleteRow(key: Key, writes: Write[]): void {
-    const pending = this.pending.get(key)
-    if (pending === undefined) return
-    if (pending.stored !== undefined) writes.push(entryDeletion(this.firstRow, pending.stored))
-    pending.stored = undefined
-    if (pending.object === 'absent') this.settle(pending)
+    const change = this.changes.get(key)
+    if (change === undefined) return
+    if (change.stored !== undefined) writes.push(entryDeletion(this.firstRow, change.stored))
+    change.stored = undefined
+    if (change.object === 'absent') this.settle(change)
   }
 
   /** Called when the next batch writes a key's current object to its row. */
   writeRow(key: Key, writes: Write[]): void {
-    const pending = this.pending.get(key)
-    if (pending === undefined) return
-    const { stored, entry, ends } = pending
+    const change = this.changes.get(key)
+    if (change === undefined) return
+    const { stored, entry, ends } = change
     if (stored !== undefined && stored !== entry) writes.push(entryDeletion(this.firstRow, stored))
     if (entry !== undefined) writes.push(entryWrite(this.firstRow, entry, ends))
-    pending.stored = entry
-    if (pending.object === 'durable') this.settle(pending)
+    change.stored = entry
+    if (change.object === 'durable') this.settle(change)
   }
 
-  private settle(pending: Pending): void {
-    assert(pending.stored === pending.entry, 'a change ends only when its row matches memory')
-    pending.phase = 'written'
-    this.written.push(pending)
+  private settle(change: Change): void {
+    assert(change.stored === change.entry, 'a change ends only when its row matches memory')
+    change.phase = 'written'
+    this.written.push(change)
   }
 
   /** Called when all batches composed so far are committed. */
   commit(): void {
-    for (const pending of this.written) {
-      if (pending.phase !== 'written') continue
-      pending.phase = 'committed'
-      this.committed.push(pending)
+    for (const change of this.written) {
+      if (change.phase !== 'written') continue
+      change.phase = 'committed'
+      this.committed.push(change)
     }
     this.written = []
     // A load that is in flight may return the rows as they were before the batch.
@@ -190,12 +191,12 @@ export class List implements ListHeader {
 
   private forgetCommitted(): void {
     for (const { key, phase, entry } of this.committed) {
-      if (phase !== 'committed' || !this.pending.delete(key)) continue
-      this.pendingKeyBytes -= key.length + pendingBytes
-      this.pendingEntryBytes -= bytesOf(entry)
+      if (phase !== 'committed' || !this.changes.delete(key)) continue
+      this.changeKeyBytes -= key.length + changeBytes
+      this.changeEntryBytes -= bytesOf(entry)
     }
     assert(
-      this.pending.size > 0 || this.pendingKeyBytes + this.pendingEntryBytes === 0,
+      this.changes.size > 0 || this.changeKeyBytes + this.changeEntryBytes === 0,
       'only changes pin memory',
     )
     this.committed = []
@@ -212,7 +213,7 @@ export class List implements ListHeader {
   /** `rows` holds all rows within the bounds, in ascending order. Undefined bounds mean the load failed. */
   endLoad(bounds: Bounds | undefined, rows: readonly Row[]): void {
     assert(this.isLoading, 'only a load in flight ends')
-    const current = rows.map(entryOfRow).filter(({ entry }) => !this.isPending(this.keyOf(entry)))
+    const current = rows.map(entryOfRow).filter(({ entry }) => !this.hasChange(this.keyOf(entry)))
     if (bounds !== undefined) this.sorted.fill(bounds, current)
     this.isLoading = false
     this.forgetCommitted()

@@ -62,7 +62,7 @@ export class Lists {
   private reviewAt: Millis = never
   /** Lists whose header the next batch writes. */
   private readonly unsaved = new Set<List>()
-  /** Lists with pending changes that are discarded after the next commit. */
+  /** Lists with unsaved changes that are discarded after the next commit. */
   private readonly settling = new Set<List>()
 
   constructor(ports: DispatcherPorts, storage: DispatcherStorage, journal: Journal, accounts: Accounts) {
@@ -238,7 +238,7 @@ export class Lists {
   /** Called before an object whose old value cannot be read is replaced or deleted. */
   replacesCorrupt(key: Key): void {
     for (const list of this.listsOf(key))
-      if (!list.isPending(key)) this.rebuild(list, 'a corrupt object was replaced')
+      if (!list.hasChange(key)) this.rebuild(list, 'a corrupt object was replaced')
   }
 
   /** Handles the eviction of a volatile object. */

@@ -53,7 +53,7 @@ export interface RecoverySources {
   readonly wall: Millis
   readonly incarnation: Incarnation
   /** Set if part or all of the store is known to be lost. */
-  readonly damage: Error | undefined
+  readonly corruption: Error | undefined
   /** Set if the disk is full. This incarnation then only reads its store. */
   readonly full: Error | undefined
   /**
@@ -79,11 +79,11 @@ export interface Recovered extends Summaries {
   readonly lists?: DispatcherStorage['lists']
 }
 
-/** The outcome when the store could not be read or written. `damage` describes the data loss found so far. */
+/** The outcome when the store could not be read or written. `corruption` describes the data loss found so far. */
 export interface NotRecovered {
   readonly failed: 'to read' | 'to write'
   readonly error: Error
-  readonly damage: Error | undefined
+  readonly corruption: Error | undefined
 }
 
 export type Recovery = (outcome: Recovered | NotRecovered) => void
@@ -95,9 +95,9 @@ export function recover(sources: RecoverySources, done: Recovery): void {
   restoreRedo(
     { store, memory, isOutdated, partitionOf: (hash) => partitionOf(ring, hash) },
     (error, lost) => {
-      const damage = sources.damage ?? lost
-      if (error !== undefined) done({ failed: 'to read', error, damage })
-      else withLists({ ...sources, damage }, done)
+      const corruption = sources.corruption ?? lost
+      if (error !== undefined) done({ failed: 'to read', error, corruption })
+      else withLists({ ...sources, corruption }, done)
     },
   )
 }
@@ -110,7 +110,7 @@ function outdatedOf({ meta, peersSaw, currentPeers, ring }: RecoverySources): Is
 
 function withLists(sources: RecoverySources, done: Recovery): void {
   restoreLists(sources, lossesOf(sources).amnesia, (error, lists) => {
-    if (error !== undefined) done({ failed: 'to write', error, damage: sources.damage })
+    if (error !== undefined) done({ failed: 'to write', error, corruption: sources.corruption })
     else
       startIncarnation(sources, (outcome) =>
         done('incarnationInfo' in outcome ? { ...outcome, lists } : outcome),
@@ -119,10 +119,10 @@ function withLists(sources: RecoverySources, done: Recovery): void {
 }
 
 function startIncarnation(sources: RecoverySources, done: Recovery): void {
-  const { store, memory, ring, adopted, damage, full } = sources
+  const { store, memory, ring, adopted, corruption, full } = sources
   const verdict = lossesOf(sources)
   const meta = nextMeta(sources, verdict)
-  const fail = (failed: NotRecovered['failed'], error: Error) => done({ failed, error, damage })
+  const fail = (failed: NotRecovered['failed'], error: Error) => done({ failed, error, corruption })
   // A loss must be recorded on disk before the node starts serving.
   if (full !== undefined && (verdict.amnesia || sources.meta === undefined)) return fail('to write', full)
   if (adopted === undefined) memory.hasAllRows = sources.newborn || sources.isMemoryAlone
@@ -161,8 +161,8 @@ function startIncarnation(sources: RecoverySources, done: Recovery): void {
 
 /** Determines which acknowledged writes the node may be missing. */
 function lossesOf(sources: RecoverySources): Verdict {
-  const { adopted, newborn, damage, highWater } = sources
-  if (!sources.isMemoryAlone) return assess({ ...sources, highWater, damage: damage?.message })
+  const { adopted, newborn, corruption, highWater } = sources
+  if (!sources.isMemoryAlone) return assess({ ...sources, highWater, corruption: corruption?.message })
   // Without a store, the node either has all of the previous incarnation's memory, or must catch up on
   // everything.
   const isWhole = adopted === undefined ? newborn : adopted.wasComplete && adopted.dropped === 0

@@ -35,19 +35,19 @@ export interface RedoSources {
   readonly partitionOf: (hash: number) => Partition
 }
 
-/** `damage` is set if part of the log cannot be read, so acknowledged writes are missing. */
-export type RedoRestored = (error: Error | undefined, damage: Error | undefined) => void
+/** `corruption` is set if part of the log cannot be read, so acknowledged writes are missing. */
+export type RedoRestored = (error: Error | undefined, corruption: Error | undefined) => void
 
 /** Restores the redo log, unless memory already holds all of it. */
 export function restoreRedo(sources: RedoSources, done: RedoRestored): void {
   if (sources.memory.isLogRestored) return done(undefined, undefined)
   const found = new RestoredRecords(sources)
-  walkRedo(sources.store, found, (error, damage) => {
+  walkRedo(sources.store, found, (error, corruption) => {
     if (error !== undefined) return done(error, undefined)
     found.placeExcess(sources.store, () =>
       writeRows(sources.store, found.writes, (failure) => {
         if (failure === undefined) sources.memory.isLogRestored = true
-        done(failure, damage)
+        done(failure, corruption)
       }),
     )
   })

@@ -1,5 +1,5 @@
 // Restores the sorted lists of a node at its start. It reads their headers, and turns the objects in memory
-// that differ from their rows into pending changes. The cost depends on what was unflushed, not on the data.
+// that differ from their rows into unsaved changes. The cost depends on what was unflushed, not on the data.
 //
 // Invariant: lists are kept only if every write of an object row since they were built has maintained them.
 // Otherwise all of them are deleted before the node writes its meta row, and are rebuilt later. That happens
@@ -94,7 +94,7 @@ function readHeaders(
     if (error !== undefined || (row === undefined && lists.length === 0)) return done(undefined)
     if (row === undefined)
       return resumeDeletions(sources, dropped, (lists.at(-1) as List).id, () =>
-        restorePending(sources, lists, done),
+        restoreChanges(sources, lists, done),
       )
     const id = listIdOfRow(row.row)
     if (!isHeaderRow(row.row)) return readHeaders(sources, id, lists, [...dropped, id], done)
@@ -133,7 +133,7 @@ interface Unflushed {
   readonly lists: readonly List[]
 }
 
-function restorePending({ store, memory, ring }: ListSources, all: readonly List[], done: Found): void {
+function restoreChanges({ store, memory, ring }: ListSources, all: readonly List[], done: Found): void {
   const byPrefix = new Map<string, List[]>()
   for (const list of all) byPrefix.set(list.prefix, [...(byPrefix.get(list.prefix) ?? []), list])
   const readPage = (from: number): void => {

@@ -12,7 +12,7 @@ import { latin1Slice, latin1Write } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { NodeId } from '../../base/units.js'
-import { transactionIdBytes } from '../../core/versions/pending.js'
+import { transactionIdBytes } from '../../core/versions/lock-version.js'
 import type { SnapshotEntry } from '../../transactions/activity.js'
 
 const changesWord = 0

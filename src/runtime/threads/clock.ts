@@ -5,18 +5,12 @@
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
 import type { Clock } from '../../base/retry.js'
 import { runtime } from '../../base/system/node-process.js'
-import { clearTimeout, hrtime, setImmediate, setTimeout, systemNow } from '../../base/system/real-time.js'
+import * as realTime from '../../base/system/real-time.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Millis } from '../../base/units.js'
 
-export {
-  clearInterval,
-  clearTimeout,
-  queueMicrotask,
-  setImmediate,
-  setInterval,
-  setTimeout,
-} from '../../base/system/real-time.js'
+const { hrtime, systemNow } = realTime
+export const { clearInterval, clearTimeout, queueMicrotask, setImmediate, setInterval, setTimeout } = realTime
 
 function elapsed(): Millis {
   const [seconds, nanoseconds] = hrtime()

@@ -77,7 +77,7 @@ export class CorruptionReports {
 }
 
 interface HeldObjects {
-  holds(partition: Partition, copiesMin: number, copiesMax: number): boolean
+  holds(partition: Partition, replicasMin: number, replicasMax: number): boolean
 }
 
 /** Records in the status table how many partitions have objects that exist on no other node. */

@@ -5,9 +5,9 @@
 //     free -> loading -> storing -> free
 //                 `-> void ------> free      the key was deleted or set meanwhile: the value is not stored
 //
-// The table also holds the lines (FIFO queues) in which threads wait to update a key
-// (client/bucket/update-line.ts). Each thread in a line has its own lease, which records when the thread
-// arrived.
+// The table also holds the waitlists (FIFO queues) in which threads wait to update a key
+// (client/bucket/update-waitlist.ts). Each thread in a waitlist has its own lease, which records when the
+// thread arrived.
 //
 // Invariant: a key has at most one slot. Once a lease has been taken over, its previous holder can neither
 // store nor release.
@@ -38,13 +38,13 @@ const highWord = 2
 const threadWord = 3
 const startCountWord = 4
 const awaitedWord = 5
-/** A place in a line reuses this word for its arrival time, which is 0 until the place is fully written. */
+/** A place in a waitlist reuses this word for its arrival time, which is 0 until it is fully written. */
 const arrivalWord = awaitedWord
 /** A double, in words 6 and 7. */
 const deadlineWord = 6
 
-/** The places of one line are spread over this many adjacent sets, which have room for 128 threads. */
-const setsPerLine = 8
+/** The places of one waitlist are spread over this many adjacent sets, which have room for 128 threads. */
+const setsPerWaitlist = 8
 /** At this resolution, arrival times can be compared for 37 hours. */
 const arrivalsPerMs = 16
 
@@ -67,9 +67,9 @@ export function createLeases(): SharedArrayBuffer {
 export interface LeaseKey {
   readonly low: number
   readonly high: number
-  /** True if the key names a line, in which every thread gets a lease. */
+  /** True if the key names a waitlist, in which every thread gets a lease. */
   readonly isLine?: boolean
-  /** Orders the thread in the line. The default is the time at which it gets its place. */
+  /** Orders the thread in the waitlist. The default is the time at which it gets its place. */
   readonly arrivedAt?: Millis | undefined
 }
 
@@ -79,7 +79,7 @@ export interface Lease {
   readonly turn: number
   /** True if this thread took the lease, false if another load holds it. */
   readonly isOwn: boolean
-  /** In a line, the lease of the thread directly ahead. Undefined for the first thread. */
+  /** In a waitlist, the lease of the thread directly ahead. Undefined for the first thread. */
   readonly ahead?: Lease | undefined
 }
 
@@ -155,22 +155,25 @@ export class Leases {
     return { at: vacant, turn, isOwn: true }
   }
 
-  /** True if any thread has a place in this line. */
-  hasLine(line: LeaseKey): boolean {
-    return this.placesIn(line).length > 0
+  /** True if any thread has a place in this waitlist. */
+  hasWaitlist(waitlist: LeaseKey): boolean {
+    return this.placesIn(waitlist).length > 0
   }
 
-  /** Joins the end of a line, or renews this thread's place in it. */
-  private takePlace(line: LeaseKey, msMax: Millis): Lease | undefined {
+  /** Joins the end of a waitlist, or renews this thread's place in it. */
+  private takePlace(waitlist: LeaseKey, msMax: Millis): Lease | undefined {
     const { words, thread } = this
-    let at = this.placesIn(line).find((place) => words[place + threadWord] === thread)
+    let at = this.placesIn(waitlist).find((place) => words[place + threadWord] === thread)
     if (at === undefined) {
-      at = this.take({ low: line.low + (thread % setsPerLine), high: line.high + thread }, msMax)?.at
+      at = this.take(
+        { low: waitlist.low + (thread % setsPerWaitlist), high: waitlist.high + thread },
+        msMax,
+      )?.at
       if (at === undefined) return undefined
-      Atomics.store(words, at + arrivalWord, ((line.arrivedAt ?? now()) * arrivalsPerMs) | 0 || 1)
+      Atomics.store(words, at + arrivalWord, ((waitlist.arrivedAt ?? now()) * arrivalsPerMs) | 0 || 1)
     } else this.doubles[(at + deadlineWord) / 2] = now() + msMax
     let ahead: Lease | undefined
-    for (const place of this.placesIn(line)) {
+    for (const place of this.placesIn(waitlist)) {
       // The turn is read first. If the place is reused meanwhile, a wait for it ends at once.
       const turn = Atomics.load(words, place) >>> 2
       if (this.isBefore(place, at) && (ahead === undefined || this.isBefore(ahead.at, place)))
@@ -183,7 +186,7 @@ export class Leases {
   private placesIn({ low, high }: LeaseKey): number[] {
     const { words } = this
     const places: number[] = []
-    for (let offset = 0; offset < setsPerLine; offset++) {
+    for (let offset = 0; offset < setsPerWaitlist; offset++) {
       const first = slotsAt + (((low + offset) >>> 0) % sets) * slotsPerSet * wordsPerSlot
       for (let at = first; at < first + slotsPerSet * wordsPerSlot; at += wordsPerSlot) {
         if (words[at + lowWord] !== ((low + offset) | 0)) continue

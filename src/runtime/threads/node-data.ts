@@ -73,7 +73,7 @@ export class NodeData {
   /** The disk-full error, if any. While it is set, this incarnation only reads the store. */
   private full: Error | undefined
   /** Set if part or all of the store was lost to corruption. */
-  private damage: Error | undefined
+  private corruption: Error | undefined
   /** True once `replaceStore` has run. */
   private isReplaced = false
   /** True if every unflushed object in memory is in the store's redo log. */
@@ -127,7 +127,7 @@ export class NodeData {
   private async openToRead(dir: string, error: Error): Promise<OpenedStore> {
     if (!isDiskFull(error) || this.task.hasPredecessor) throw error
     this.full = error
-    return { store: await openStoreToRead(dir, this.storeOptions, error), damage: undefined }
+    return { store: await openStoreToRead(dir, this.storeOptions, error), corruption: undefined }
   }
 
   /** Opens the store and reports its metadata. */
@@ -139,7 +139,7 @@ export class NodeData {
       const opened = await openStore(dir, this.storeOptions).catch((error) => this.openToRead(dir, error))
       store = opened.store
       this.store = store
-      this.damage = opened.damage
+      this.corruption = opened.corruption
       await refuseHintsForHosts(store, dir)
       const highWater = openHighWater(`${dir}/${highWaterFile}`)
       this.highWaterFound = highWater.last?.sequence
@@ -161,7 +161,7 @@ export class NodeData {
       threadId,
       meta,
       highWater,
-      isCorrupt: this.damage !== undefined,
+      isCorrupt: this.corruption !== undefined,
       latestStamp,
       needsMemory,
       onlyReads,
@@ -191,11 +191,20 @@ export class NodeData {
     const hadAllRows = memory.hasAllRows
     for (;;) {
       if (task.hasPredecessor) this.adopted ??= adoptMemory(memory)
-      const { meta, damage, full, adopted, highWaterFound: highWater } = this
+      const { meta, corruption, full, adopted, highWaterFound: highWater } = this
       const store = this.store as Store
       const outcome = await new Promise<Recovered | NotRecovered>((resolve) => {
         const newborn = task.newborn || (this.isUnused && meta === undefined && sequenceSeen === 0)
-        const found = { adopted, meta, highWater, peersSaw: sequenceSeen, latestStamp, damage, full, newborn }
+        const found = {
+          adopted,
+          meta,
+          highWater,
+          peersSaw: sequenceSeen,
+          latestStamp,
+          corruption,
+          full,
+          newborn,
+        }
         const incarnationInfo = { wall: wall(), incarnation: newIncarnation(), copies: task.copies }
         const begun = (incarnation: Incarnation, sequence: number) => {
           this.highWater.note(incarnation, sequence, true)
@@ -211,7 +220,7 @@ export class NodeData {
         )
       })
       if ('incarnationInfo' in outcome) return this.begin(store, outcome)
-      this.damage = outcome.damage
+      this.corruption = outcome.corruption
       // A write to SQLite reads pages too, so it can also meet corruption. After a restart, the start fails
       // instead, and the machine decides whether the other nodes can refill the store.
       const isUnusable = outcome.failed === 'to read' || (isCorruption(outcome.error) && !task.hasPredecessor)
@@ -265,9 +274,9 @@ export class NodeData {
     if (dir === undefined || this.isReplaced || this.onlyReads) throw error
     this.isReplaced = true
     await closeStore(this.store as Store)
-    const { store, damage } = await replaceCorruptStore(dir, this.storeOptions, error)
+    const { store, corruption } = await replaceCorruptStore(dir, this.storeOptions, error)
     this.store = store
-    this.damage = damage
+    this.corruption = corruption
     this.meta = undefined
     this.isLogged = false
   }

@@ -2,8 +2,9 @@
 // there is one.
 
 import { fileURLToPath } from 'node:url'
-import { codeFolder, loadProgram, saveFirstCodeCache } from '../../base/system/code-cache.js'
+import { loadProgram, saveFirstCodeCache } from '../../base/system/code-cache.js'
 import { nodeRest } from '../../program.js'
+import { codeFolder } from './code-folder.js'
 
 const program = loadProgram(fileURLToPath(nodeRest()), codeFolder()) as typeof import('./node-thread.js')
 

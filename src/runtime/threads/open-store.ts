@@ -1,3 +1,7 @@
+// Promise wrappers for the store operations that an incarnation needs at startup: opening the store and
+// reading its meta row, redo log and membership history. An unreadable store is moved aside, and the node
+// starts with an empty one, which its peers fill (storage/missing-store).
+
 import { RingspunError } from '../../base/errors.js'
 import { decodeHistory, emptyHistory, type History } from '../../core/membership/history.js'
 import { hostsOwner } from '../../core/protocol/hint.js'
@@ -16,7 +20,7 @@ import { type BucketMode, findModes, type ModeSources } from '../background/buck
 export interface OpenedStore {
   readonly store: Store
   /** Set if the store was corrupt. */
-  readonly damage: Error | undefined
+  readonly corruption: Error | undefined
 }
 
 export interface StoreOptions extends RocksOptions {
@@ -56,15 +60,15 @@ export async function replaceCorruptStore(
   if (aside === undefined) throw error
   const { store } = await openExisting(dir, options)
   const reason = `${error.message}; it was set aside as ${aside}`
-  return { store, damage: new RingspunError('storage-failed', reason, { reason }, error) }
+  return { store, corruption: new RingspunError('storage-failed', reason, { reason }, error) }
 }
 
 function openExisting(dir: string, options: StoreOptions): Promise<OpenedStore> {
   if (options.kind === 'sqlite') return openSqliteStore(`${dir}/${objectsFolder}`, options)
   return new Promise((resolve, reject) => {
-    openRocksStore(`${dir}/${objectsFolder}`, options, (error, store, damage) => {
+    openRocksStore(`${dir}/${objectsFolder}`, options, (error, store, corruption) => {
       if (error !== undefined || store === undefined) reject(error)
-      else resolve({ store, damage })
+      else resolve({ store, corruption })
     })
   })
 }

@@ -1,3 +1,6 @@
+// Records when a node stores each put, which is when other threads can first read it there. `ringspun tune`
+// enables this in its own cluster, whose keys are numbers. Unless enabled, none of this code runs.
+
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Key } from '../../base/units.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'

@@ -115,7 +115,7 @@ function setOptions(args: Arguments): SetRequest {
 
 const plainPuts = new WeakMap<ByteBucket, PlainPut<Uint8Array, Reply>>()
 
-/** A put that replies OK. Only a client that tracks keys needs the result, which has the write's timestamp. */
+/** A put that replies OK. Only a client that tracks keys needs the result, for its timestamp. */
 function putForOk(
   { bucket, tracking }: Session,
   key: Buffer,

@@ -35,11 +35,11 @@ export function adoptMemory(
   index.clearUnusedArea()
   // Deleted objects may still have rows, so only the store can now tell whether a key that is not in memory
   // exists.
-  if (entries.hasPendingDeletes) {
+  if (entries.hasUncommittedDeletes) {
     entries.hasAllRows = false
     entries.isLogRestored = false
   }
-  entries.hasPendingDeletes = false
+  entries.hasUncommittedDeletes = false
   const wasMoving = ((words[headerWord.moveCount] as number) & 1) === 1
   let dropped = 0
   for (let slot = 0; slot < index.slots; slot++) {

@@ -57,7 +57,7 @@ export const headerWord = {
   /** Set to 1 by the first write. Such memory must be adopted before it is written again. */
   wasWritten: 18,
   /** 1 while a deleted object may still have a row, which the next incarnation finds if the node dies. */
-  hasPendingDeletes: 19,
+  hasUncommittedDeletes: 19,
   /** 1 once every object in the redo log is in memory or has its row. */
   isLogRestored: 20,
   /** 1 while the node has every write that it has acknowledged, in memory or in its store. */
@@ -105,8 +105,8 @@ export function entrySum(words: Int32Array, from: number, entryBytes: number): n
 
 /** `flushing` is set in addition to `unflushed` while the entry's row is being written. */
 export const entryState = { flushed: 0, unflushed: 1, volatile: 2, flushing: 4, mask: 0x0f } as const
-export const copiesShift = 4
-export const copiesMask = 0xf0
+export const replicasShift = 4
+export const replicasMask = 0xf0
 export const keyLengthShift = 8
 
 /** Objects are limited to an eighth of the memory, so that a large object fits alongside others. */

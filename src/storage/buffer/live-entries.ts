@@ -196,14 +196,14 @@ export class LiveEntries {
   }
 
   /** True while a deleted object may still have its row. */
-  get hasPendingDeletes(): boolean {
-    return this.words[headerWord.hasPendingDeletes] === 1
+  get hasUncommittedDeletes(): boolean {
+    return this.words[headerWord.hasUncommittedDeletes] === 1
   }
 
-  set hasPendingDeletes(value: boolean) {
+  set hasUncommittedDeletes(value: boolean) {
     const word = value ? 1 : 0
-    if (this.words[headerWord.hasPendingDeletes] !== word)
-      Atomics.store(this.words, headerWord.hasPendingDeletes, word)
+    if (this.words[headerWord.hasUncommittedDeletes] !== word)
+      Atomics.store(this.words, headerWord.hasUncommittedDeletes, word)
   }
 
   /** True once everything in the store's redo log is in memory or in rows. */

@@ -14,7 +14,7 @@ import { assert } from '../../base/assert.js'
 import type { HashList } from '../../base/hash-list.js'
 import type { Key } from '../../base/units.js'
 import type { Stored } from '../../core/merkle/signature.js'
-import { copiesMask, copiesShift, entryState, entryWord } from './layout.js'
+import { entryState, entryWord, replicasMask, replicasShift } from './layout.js'
 import { LiveEntries } from './live-entries.js'
 
 /**
@@ -55,11 +55,11 @@ export function writeStaleRow(
   if (hasStaleRow(oldState)) {
     words[at + entryWord.storedHigh] = words[old * 2 + entryWord.storedHigh] as number
     words[at + entryWord.storedLow] = words[old * 2 + entryWord.storedLow] as number
-    return (words[old * 2 + entryWord.state] as number) & copiesMask
+    return (words[old * 2 + entryWord.state] as number) & replicasMask
   }
   words[at + entryWord.storedHigh] = stored.high
   words[at + entryWord.storedLow] = stored.low
-  return (stored.copies - 1) << copiesShift
+  return (stored.copies - 1) << replicasShift
 }
 
 export class UnflushedEntries extends LiveEntries {
@@ -84,7 +84,8 @@ export class UnflushedEntries extends LiveEntries {
     const { words } = this
     staleSignature.high = (words[unit * 2 + entryWord.storedHigh] as number) >>> 0
     staleSignature.low = (words[unit * 2 + entryWord.storedLow] as number) >>> 0
-    staleSignature.copies = (((words[unit * 2 + entryWord.state] as number) & copiesMask) >>> copiesShift) + 1
+    staleSignature.copies =
+      (((words[unit * 2 + entryWord.state] as number) & replicasMask) >>> replicasShift) + 1
     return staleSignature
   }
 
@@ -94,7 +95,7 @@ export class UnflushedEntries extends LiveEntries {
     const slot = index.find(key, hash)
     if (slot < 0) return
     const unit = index.unit(slot)
-    const state = (words[unit * 2 + entryWord.state] as number) & ~copiesMask
+    const state = (words[unit * 2 + entryWord.state] as number) & ~replicasMask
     words[unit * 2 + entryWord.state] = writeStaleRow(words, unit, 0, entryState.flushed, stored) | state
   }
 

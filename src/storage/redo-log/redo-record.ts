@@ -79,13 +79,13 @@ const pageRowsFirst = 16
 const pageRowsMax = 1024
 const pageBytes = 2 * 1024 * 1024
 
-/** Visits all changes in a store's log, newest first. `damage` is set if a corrupt record was skipped. */
+/** Visits all changes in a store's log, newest first. `corruption` is set if a corrupt record was skipped. */
 export function walkRedo(
   store: Store,
   visitor: RedoVisitor,
-  done: (error: Error | undefined, damage: Error | undefined) => void,
+  done: (error: Error | undefined, corruption: Error | undefined) => void,
 ): void {
-  let damage: Error | undefined
+  let corruption: Error | undefined
   const page = (before: RowKey, limit: number): void => {
     const take = (error: Error | undefined, rows: readonly Row[]) => {
       if (error !== undefined) return done(error, undefined)
@@ -96,11 +96,11 @@ export function walkRedo(
           readRedo(value, visitor)
         } catch (failure) {
           if (!(failure instanceof Malformed)) throw failure
-          damage ??= failure
+          corruption ??= failure
         }
       }
       const last = rows.at(-1)
-      if (rows.length < limit || last === undefined) return done(undefined, damage)
+      if (rows.length < limit || last === undefined) return done(undefined, corruption)
       page(last.row, Math.min(pageRowsMax, Math.max(1, Math.floor((pageBytes * limit) / bytes))))
     }
     store.walk(redoBounds.after, before, limit, take, true)

@@ -1,6 +1,6 @@
 // Remembers stretches of the store that have no rows. The binding gives RocksDB's iterators no bounds, so a
-// walk of an empty range steps over all deletion markers up to the next row, however far away that is. After a
-// mass deletion, the walks of many adjacent ranges would each pass the same markers.
+// walk of an empty range steps over all deletion markers up to the next row, however far away that is. After
+// a mass deletion, the walks of many adjacent ranges would each pass the same markers.
 //
 // Invariant: no row, stored or in flight, lies strictly between the ends of a known gap.
 

@@ -59,7 +59,7 @@ function catchingUp(copiesPages: boolean) {
   const state = vnodeActor.start(self, turn) as VnodeState
   const up = (node: number) => ({ node, generation: 1, state: 'up' })
   Object.assign(state, { nodes: [undefined, up(1), up(2), up(3)], ring })
-  const peers = [2, 3].map((node) => ({ node, copiesMin: 0, isOptional: false }))
+  const peers = [2, 3].map((node) => ({ node, replicasMin: 0, isOptional: false }))
   state.catchingUp = startWalk(state, { copiesPages, place: 0, peers, waitsForFailed: true }, turn)
   const due = () => {
     clock.now += 250

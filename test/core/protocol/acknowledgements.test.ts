@@ -30,11 +30,17 @@ const acknowledgement = fc.oneof(
       level,
       existed: fc.boolean(),
       overtaken: fc.boolean(),
-      astray: fc.boolean(),
+      mayBeDisplaced: fc.boolean(),
     })
-    .map(({ partition, request, level, existed, overtaken, astray }) => {
+    .map(({ partition, request, level, existed, overtaken, mayBeDisplaced }) => {
       const [to, from] = [singleAddress('gateway', 2), vnodeAddress(1, partition)]
-      return { to, from, request, deadline: 0, message: replicatedMessage(level, existed, overtaken, astray) }
+      return {
+        to,
+        from,
+        request,
+        deadline: 0,
+        message: replicatedMessage(level, existed, overtaken, mayBeDisplaced),
+      }
     }),
 )
 

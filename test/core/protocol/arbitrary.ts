@@ -160,6 +160,9 @@ export const generators = {
   replicated: fc
     .record({ type: fc.constant('replicated'), level, before: optional(whole) })
     .map(({ before, ...replicated }) => ({ ...replicated, ...(before !== undefined && { before }) })),
+  'replicate-run': fc.record({ type: fc.constant('replicate-run'), levels: bytes, copies: bytes }),
+  'run-stored': fc.record({ type: fc.constant('run-stored'), level, acknowledgements: bytes }),
+  'run-failed': fc.record({ type: fc.constant('run-failed'), code, acknowledgements: bytes }),
   'replicate-failed': fc.record({ type: fc.constant('replicate-failed'), code }),
   get: fc.record({ type: fc.constant('get'), key, hash: u32, conflicts, n: small, r: small, pr: small }),
   'get-answered': fc.record({ type: fc.constant('get-answered'), object: optional(object), fastest: small }),
@@ -284,14 +287,14 @@ export const generators = {
     repairs: fc.boolean(),
     deep: fc.boolean(),
     isRoutine: fc.boolean(),
-    copiesMin: small,
+    replicasMin: small,
   }),
   synced: fc.record({ type: fc.constant('synced'), peer: small, report, failure: optional(code) }),
   'comparison-failed': fc.record({ type: fc.constant('comparison-failed'), code }),
   'push-object': fc.record({ type: fc.constant('push-object'), key, hash: u32, high: u32, low: u32 }),
   'fetch-hashes': fc.record({
     type: fc.constant('fetch-hashes'),
-    copiesMin: small,
+    replicasMin: small,
     level: small,
     parents: numbers,
   }),
@@ -303,7 +306,7 @@ export const generators = {
   }),
   'fetch-listing': fc.record({
     type: fc.constant('fetch-listing'),
-    copiesMin: small,
+    replicasMin: small,
     leaves: numbers,
     after: binary(10),
     deep: fc.boolean(),

@@ -5,9 +5,9 @@ import { describe, expect, it } from 'vitest'
 import {
   codecOf,
   conflictsOf,
-  copiesOfEncoding,
   isVolatile,
   isVolatileEncoding,
+  replicasOfEncoding,
   withMode,
 } from '../../../src/core/versions/mode.js'
 import type { Sibling, StoredObject } from '../../../src/core/versions/object.js'
@@ -31,7 +31,7 @@ describe('the encoding byte', () => {
           const encoding = withMode(codec, conflicts, volatile, copies)
           expect(encoding).toBeLessThan(256)
           expect(codecOf(encoding)).toBe(codec)
-          expect(copiesOfEncoding(encoding)).toBe(copies)
+          expect(replicasOfEncoding(encoding)).toBe(copies)
           expect(isVolatileEncoding(encoding)).toBe(volatile)
           expect(conflictsOf(objectOf(made(1, 1, { encoding })))).toBe(conflicts)
         }

@@ -25,7 +25,7 @@ test('the object buffer makes puts at least five times as fast at the 99.9th per
     for (let index = 0; index < puts; index++) {
       const begun = world.now()
       const request = world.client.put(`key${index % 500}`, 'value', { conflicts: 'last-write-wins', dw })
-      request.onAnswer = ({ type }) => {
+      request.onResponse = ({ type }) => {
         expect(type).toBe('put-answered')
         latencies.push(world.now() - begun)
       }

@@ -29,7 +29,7 @@ function begin(memoryBytes = 4 * 1024 * 1024, keys = 5_000) {
   const lateness = { lateUntil: 0, declareLate: () => {} }
   const admission = new Admission(ports.now, lateness)
   const drops = new Drops(ports, storage, {
-    journal: { isEnding: false } as Journal,
+    journal: { isEnding: false, deletionsQueued: 0 } as Journal,
     turn: { delete: (_partition, key, hash) => memory.remove(key, hash) } as DispatcherTurn,
     admission,
     accounts: { prefixes: () => undefined } as unknown as Accounts,

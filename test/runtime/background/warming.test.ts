@@ -188,7 +188,7 @@ describe('warming', () => {
     pump()
     expect(pages).toHaveLength(0)
     driven.store.rows.delete(rowOf(1))
-    driven.memory.hasPendingDeletes = false
+    driven.memory.hasUncommittedDeletes = false
     page()
     expect(text(1)).toBeUndefined()
     expect(text(2)).toBe('alive')

@@ -34,14 +34,14 @@ function storeWith(...batches: ((log: RecordEncoder) => void)[]): MemoryStore {
 }
 
 function restore(store: MemoryStore, memory: ObjectBuffer): Error | undefined {
-  let found: { readonly error: Error | undefined; readonly damage: Error | undefined } | undefined
-  restoreRedo({ store, memory, partitionOf }, (error, damage) => {
-    found = { error, damage }
+  let found: { readonly error: Error | undefined; readonly corruption: Error | undefined } | undefined
+  restoreRedo({ store, memory, partitionOf }, (error, corruption) => {
+    found = { error, corruption }
   })
   answer()
   expect(found?.error).toBeUndefined()
   expect(memory.isLogRestored).toBe(true)
-  return found?.damage
+  return found?.corruption
 }
 
 function fresh(bytes = 256 * 1024): ObjectBuffer {

@@ -52,7 +52,7 @@ function objectsOf(memory) {
   const unflushed = []
   memory.eachUnflushed((key) => unflushed.push(key))
   const rows = [...objects].sort(([a], [b]) => (a < b ? -1 : 1))
-  return `${objects.size} ${memory.hasAllRows} ${memory.hasPendingDeletes} ${short(JSON.stringify([rows, unflushed]))}`
+  return `${objects.size} ${memory.hasAllRows} ${memory.hasUncommittedDeletes} ${short(JSON.stringify([rows, unflushed]))}`
 }
 
 export function digestOfRows(rows) {

@@ -116,7 +116,7 @@ export class Replay implements SimNodeWorld {
   readonly gossipEveryMs: number
   readonly rarely = undefined
   /** The load never changes the n of a bucket. */
-  readonly copiesWanted = undefined
+  readonly replicasWanted = undefined
   readonly draws: NodeDraws
   readonly members: SimNodeWorld['members']
   private life: LifeLine

@@ -44,7 +44,7 @@ test('the queue keeps its order when a thread gives up or dies', async () => {
   first?.leases.release(first.place)
   expect(last?.take().ahead).toBeUndefined()
   last?.leases.release(last.place)
-  expect(last?.leases.hasLine(line)).toBe(false)
+  expect(last?.leases.hasWaitlist(line)).toBe(false)
 })
 
 test('a thread that does not renew its place loses it', async () => {

@@ -110,7 +110,14 @@ describe('concurrent audits of one partition', () => {
       deadline,
       message: change,
     })
-    const sync = { type: 'sync', peer: 3, repairs: true, deep: false, isRoutine: true, copiesMin: 0 } as const
+    const sync = {
+      type: 'sync',
+      peer: 3,
+      repairs: true,
+      deep: false,
+      isRoutine: true,
+      replicasMin: 0,
+    } as const
     const gateway = singleAddress('gateway', supervisorThread)
     world.client.sendTo({ to: vnodeAddress(2, 0), from: gateway, request: 3, deadline, message: sync })
     world.pass(100)

@@ -54,7 +54,7 @@ function race(world: World, name: string, index: number, seen: Seen): void {
           conflicts: 'last-write-wins',
           ...gateway(random),
         } as const
-        world.client.put(key, `by ${racer}`, options).onAnswer = (answer) => {
+        world.client.put(key, `by ${racer}`, options).onResponse = (answer) => {
           if (answer.type === 'put-answered') won++
           else if ('code' in answer) seen.failed[answer.code] = (seen.failed[answer.code] ?? 0) + 1
           if (--open > 0) return
@@ -80,7 +80,7 @@ function lock(world: World, key: string, index: number, seen: Seen): void {
     const take = () => {
       if (seen.stopped) return
       const options = { n, w, condition: 'absent', ...gateway(random) } as const
-      world.client.put(key, `by ${racer}`, options).onAnswer = (answer) => {
+      world.client.put(key, `by ${racer}`, options).onResponse = (answer) => {
         if (answer.type !== 'put-answered') return again()
         seen.decided++
         if (holder !== 0) seen.wrong.push(`seed ${world.seed}, ${key}: ${racer} took what ${holder} has`)
@@ -89,7 +89,7 @@ function lock(world: World, key: string, index: number, seen: Seen): void {
         const giveBack = () => {
           if (holder === racer) holder = 0
           const deletion = { n, w, change: 'delete', context, ...gateway(random) } as const
-          world.client.put(key, '', deletion).onAnswer = again
+          world.client.put(key, '', deletion).onResponse = again
         }
         world.schedule(randomBelow(random, 30), giveBack)
       }

@@ -43,9 +43,9 @@ function writeAndRead(world: World, key: string, index: number, seen: Seen): voi
   const next = () => {
     if (seen.stopped) return
     const written = ++step
-    world.client.put(key, `${written}`, { n, w, dw: 0, conflicts, ...via() }).onAnswer = (answer) => {
+    world.client.put(key, `${written}`, { n, w, dw: 0, conflicts, ...via() }).onResponse = (answer) => {
       if (answer.type !== 'put-answered') return world.schedule(everyMs, next)
-      world.client.get(key, { n, r, conflicts, ...via() }).onAnswer = (found) => {
+      world.client.get(key, { n, r, conflicts, ...via() }).onResponse = (found) => {
         if (found.type === 'get-answered') {
           seen.reads++
           const [text] = textsOf(found.object)

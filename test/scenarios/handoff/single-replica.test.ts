@@ -82,7 +82,7 @@ describe('a handoff with n = 1', () => {
         level: 'disk',
         conflicts: 'last-write-wins',
       })
-      request.onAnswer = (answer) => {
+      request.onResponse = (answer) => {
         if (answer.type === 'put-answered') acknowledged = step
         if (!hasMoved(world, partition)) next()
       }

@@ -189,7 +189,7 @@ describe('a stored list', () => {
 
   it('is flushed, and not dropped, when many of its changes are pending', () => {
     const { world, walks } = watchedWorld({ seed: 9, nodes: 2 })
-    limitLists(world, { pinnedBytesMax: 80_000, pendingBytesMax: 10_000 })
+    limitLists(world, { pinnedBytesMax: 80_000, changeBytesMax: 10_000 })
     declare(world)
     walks.bucket = 0
     fill(world, 600)

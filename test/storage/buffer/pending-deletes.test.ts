@@ -17,19 +17,19 @@ function bufferWithOne(): { memory: SharedArrayBuffer; buffer: ObjectBuffer } {
 describe('a deleted object', () => {
   it('may come back from the store if the node dies before its row is deleted', () => {
     const { memory, buffer } = bufferWithOne()
-    buffer.hasPendingDeletes = true
+    buffer.hasUncommittedDeletes = true
     buffer.remove('b\0k' as Key, 7)
     const successor = new ObjectBuffer(memory)
     successor.adopt(() => true)
     expect(successor.hasAllRows).toBe(false)
-    expect(successor.hasPendingDeletes).toBe(false)
+    expect(successor.hasUncommittedDeletes).toBe(false)
   })
 
   it('is gone once its row is deleted', () => {
     const { memory, buffer } = bufferWithOne()
-    buffer.hasPendingDeletes = true
+    buffer.hasUncommittedDeletes = true
     buffer.remove('b\0k' as Key, 7)
-    buffer.hasPendingDeletes = false
+    buffer.hasUncommittedDeletes = false
     const successor = new ObjectBuffer(memory)
     successor.adopt(() => true)
     expect(successor.hasAllRows).toBe(true)

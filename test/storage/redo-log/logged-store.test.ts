@@ -215,7 +215,7 @@ describe('corruption', () => {
     for (const each of [other('disk'), settle]) await world.take(each)
     await world.crash(crash)
     await world.open()
-    expect(world.damage).toMatchObject({ code: 'storage-failed' })
+    expect(world.corruption).toMatchObject({ code: 'storage-failed' })
     await world.accept()
     for (const each of [{ ...record('disk'), records: 0, meta: true }, settle]) await world.take(each)
     await world.crash(crash)
@@ -236,9 +236,9 @@ describe('corruption', () => {
         const logged = world.recordsNow().filter((value) => world.disk.hasText(value))
         await world.crash(everything)
         const victim = which % logged.length
-        world.disk.damage(logged[victim] as string, hurt)
+        world.disk.corruption(logged[victim] as string, hurt)
         await world.open()
-        expect(world.damage).toMatchObject({ code: 'storage-failed' })
+        expect(world.corruption).toMatchObject({ code: 'storage-failed' })
         const left = recordsOf(await world.rows()).filter((value) => logged.includes(value))
         expect(left).not.toContain(logged[victim])
         expect(left).toEqual(logged.filter((value) => world.disk.hasText(value)))
@@ -253,9 +253,9 @@ describe('corruption', () => {
     await world.live([record('disk'), record('disk'), settle])
     const [first, last] = world.recordsNow()
     await world.crash(everything)
-    world.disk.damage(last as string, 'flipped')
+    world.disk.corruption(last as string, 'flipped')
     await world.open()
-    expect(world.damage).toBeUndefined()
+    expect(world.corruption).toBeUndefined()
     expect(recordsOf(await world.rows())).toEqual([first])
   })
 
@@ -267,14 +267,14 @@ describe('corruption', () => {
       await world.live([record('disk'), record('os'), record('os'), withMeta, long, record('os'), settle])
       const [, second] = world.recordsNow()
       await world.crash({ kind: 'power', kept: 0.5 })
-      world.disk.damage(second as string, 'flipped')
+      world.disk.corruption(second as string, 'flipped')
       await world.open()
       const found = await world.accept()
-      const isTold = world.damage !== undefined
+      const isTold = world.corruption !== undefined
       if (isTold) expect(found.has(metaRow)).toBe(true)
       await world.crash({ kind: 'process', kept: 1 })
       await world.open()
-      expect([world.damage !== undefined, await world.accept()]).toEqual([isTold, found])
+      expect([world.corruption !== undefined, await world.accept()]).toEqual([isTold, found])
     }
   })
 
@@ -289,7 +289,7 @@ describe('corruption', () => {
         await world.crash(everything)
         world.memory = backup
         await world.open()
-        expect(world.damage).toMatchObject({ code: 'storage-failed' })
+        expect(world.corruption).toMatchObject({ code: 'storage-failed' })
         await goOn(world, told)
       }),
       { numRuns: runs(300), seed },

@@ -51,7 +51,7 @@ export class LoggedWorld {
   readonly disk: LogDisk
   memory: MemoryStore
   store!: Store
-  damage: Error | undefined
+  corruption: Error | undefined
   /** Failures detected inside callbacks, where a thrown error would be lost. */
   readonly faults: string[] = []
   private readonly fileBytes: number
@@ -87,9 +87,9 @@ export class LoggedWorld {
     const rows = memoryRows(this.memory, this.disk.schedule)
     const opened = await this.until(openLoggedStore(rows, this.disk.files, this.fileBytes), tasksMax)
     if (opened === undefined) return false
-    const { store, damage } = opened as OpenedStore
+    const { store, corruption } = opened as OpenedStore
     this.store = store
-    this.damage = damage
+    this.corruption = corruption
     this.hasFailed = false
     return true
   }
@@ -100,7 +100,7 @@ export class LoggedWorld {
    */
   async live(steps: readonly Step[], tasksMax?: number): Promise<boolean> {
     if (!(await this.open(tasksMax))) return false
-    expect(this.damage).toBeUndefined()
+    expect(this.corruption).toBeUndefined()
     await this.check()
     for (const step of steps) await this.take(step)
     this.expectNoFaults()

@@ -53,7 +53,7 @@ test.each([/\.log$/, /^MANIFEST/])(
         bytes[secondRecordAt + 6] = type
       })
       const error = await openRocks(dir).then(
-        ({ store, damage }) => close(store).then(() => damage),
+        ({ store, corruption }) => close(store).then(() => corruption),
         (thrown: Error) => thrown,
       )
       expect(error && isCorruption(error), `type ${type}: ${error}`).toBe(true)

@@ -16,7 +16,7 @@ import type { Replicate, Replicated, ReplicateFailed } from '../../../core/proto
 import { transfersOf } from '../../../core/ring/transfers.js'
 import { modeOf } from '../../../core/versions/encoded-object.js'
 import { acceptsWrites } from '../../active-preference.js'
-import { generationOf, type Turn } from '../../actor.js'
+import { startCountOf, type Turn } from '../../actor.js'
 import { addPending, type ForwardedWrite, type RelayedRequest } from '../pending.js'
 import type { VnodeState } from '../state.js'
 import { mayLeave, releaseWord } from '../term.js'
@@ -47,7 +47,7 @@ export function forwardWrites(
     if (known >= 0) removeTransfer(state, known)
     state.transfers.splice(known < 0 ? state.transfers.length : known, 0, {
       receiver: node,
-      generation: generationOf(state, node),
+      generation: startCountOf(state, node),
       place: planned.place,
       until: planned.until,
       stage: 'forwarding',
@@ -65,7 +65,7 @@ export function forwardWrites(
 /** Whether the request is a duplicate, in which case the transfer must keep its count of forwarded writes. */
 function isForwarding(state: VnodeState, transfer: Transfer | undefined, place: number): boolean {
   if (transfer === undefined || transfer.stage !== 'forwarding' || transfer.place !== place) return false
-  return transfer.generation === generationOf(state, transfer.receiver)
+  return transfer.generation === startCountOf(state, transfer.receiver)
 }
 
 /** Forwards a write that this node has stored to the receivers, which store it at the same level. */
@@ -85,17 +85,17 @@ export function forwardToReceivers(
 }
 
 /** Handles the receiver's acknowledgement or refusal of a forwarded write. */
-export function forwardAnswered(
+export function forwardEnded(
   state: VnodeState,
   { request }: Envelope,
   { transfer }: ForwardedWrite,
-  answer: Replicated | ReplicateFailed,
+  response: Replicated | ReplicateFailed,
   turn: Turn,
 ): void {
   state.pending.delete(request)
   transfer.outstanding--
-  if (answer.type === 'replicate-failed') transfer.failed++
-  answerTakeOver(state, transfer, turn)
+  if (response.type === 'replicate-failed') transfer.failed++
+  respondToTakeOver(state, transfer, turn)
 }
 
 export function takeOver(state: VnodeState, envelope: Envelope, turn: Turn): void {
@@ -112,11 +112,11 @@ export function takeOver(state: VnodeState, envelope: Envelope, turn: Turn): voi
     dropForwarded(state, transfer)
   }
   transfer.takeOver = envelope
-  answerTakeOver(state, transfer, turn)
+  respondToTakeOver(state, transfer, turn)
 }
 
 /** Responds to `take-over` as soon as no forwarded write is outstanding. */
-function answerTakeOver({ lacksLogged }: VnodeState, transfer: Transfer, turn: Turn): void {
+function respondToTakeOver({ lacksLogged }: VnodeState, transfer: Transfer, turn: Turn): void {
   const { takeOver: asked } = transfer
   if (asked === undefined || transfer.outstanding > 0) return
   transfer.takeOver = undefined
@@ -190,7 +190,7 @@ export function receiversChanged(state: VnodeState): boolean {
   for (let at = state.transfers.length - 1; at >= 0; at--) {
     const transfer = state.transfers[at] as Transfer
     const { receiver, stage, isOver } = transfer
-    const generation = generationOf(state, receiver)
+    const generation = startCountOf(state, receiver)
     const isDown = stage === 'taken-over' && !acceptsWrites(state, receiver)
     // The ring has made the receiver the replica, regardless of its incarnation.
     if (stage === 'taken-over' && isOver) transfer.generation = generation

@@ -90,16 +90,16 @@ function continueRun(state: VnodeState, run: LeftoverRun, turn: Turn): void {
 }
 
 /** Handles a replica's acknowledgement or refusal of a leftover. */
-export function leftoverAnswered(
+export function leftoverEnded(
   state: VnodeState,
   { request }: Envelope,
   { run, key, hash, high, low }: PendingLeftover,
-  answer: Replicated | ReplicateFailed,
+  response: Replicated | ReplicateFailed,
   turn: Turn,
 ): void {
   state.pending.delete(request)
   run.inFlight--
   // `reap` deletes it only if it is still the version that was sent.
-  if (answer.type === 'replicated') turn.send(state.self, { type: 'reap', key, hash, high, low })
+  if (response.type === 'replicated') turn.send(state.self, { type: 'reap', key, hash, high, low })
   continueRun(state, run, turn)
 }

@@ -19,7 +19,7 @@ import type { StartTransfer, TakenOver } from '../../../core/protocol/handoff.js
 import type { RowsRead } from '../../../core/protocol/pages.js'
 import { hashOf } from '../../../core/ring/ring.js'
 import { acceptsWrites } from '../../active-preference.js'
-import { generationOf, nextRequest, type Turn } from '../../actor.js'
+import { nextRequest, startCountOf, type Turn } from '../../actor.js'
 import type { PageWalk } from '../../page-walk.js'
 import { isWalkDone, newWalk, requestPage, takePage } from '../../page-walk.js'
 import { closeRequest, startWalk } from '../peer-walk.js'
@@ -53,7 +53,7 @@ export function startTransfer(
   const receiving: Receiving = {
     place,
     giver,
-    generation: generationOf(state, giver),
+    generation: startCountOf(state, giver),
     isHolder: state.hasReceived || state.preference.slice(0, copies).includes(state.self.node),
     stage: 'starting',
     walk: undefined,
@@ -122,7 +122,7 @@ function copyObjects(state: VnodeState, receiving: Receiving, copiesPages: boole
   if (first === undefined) return abandon(state, receiving, 'unavailable', turn)
   // The first peer is also synced after its pages are copied, because it received writes in the meantime.
   if (copiesPages) sources.unshift(first)
-  const peers: WalkedPeer[] = sources.map((node) => ({ node, copiesMin: place + 1, isOptional: false }))
+  const peers: WalkedPeer[] = sources.map((node) => ({ node, replicasMin: place + 1, isOptional: false }))
   receiving.stage = 'copying'
   receiving.walk = startWalk(state, { copiesPages, place, peers, waitsForFailed: true }, turn)
 }
@@ -208,7 +208,7 @@ export function giverChanged(state: VnodeState, turn: Turn): void {
   const { receiving } = state
   if (receiving === undefined || receiving.giver === 0) return
   const { giver, generation } = receiving
-  if (acceptsWrites(state, giver) && generationOf(state, giver) === generation) return
+  if (acceptsWrites(state, giver) && startCountOf(state, giver) === generation) return
   abandon(state, receiving, 'unavailable', turn)
 }
 

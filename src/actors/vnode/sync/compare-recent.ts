@@ -19,13 +19,13 @@ const triesMax = 3
 
 /** Sends this replica's recent keys to the peer, which adds its own. */
 export function requestRecent(state: VnodeState, run: SyncRun, turn: Turn): void {
-  const { copiesMin, leaves } = run
+  const { replicasMin, leaves } = run
   run.stage = 'listing'
   run.recentTries++
   run.own = undefined
   run.theirs = undefined
   const keys = turn.recentKeys(state.self.partition, new Set(leaves))
-  askSyncPeer(state, run, { type: 'fetch-listing', copiesMin, leaves, after: '', deep: false, keys }, turn)
+  askSyncPeer(state, run, { type: 'fetch-listing', replicasMin, leaves, after: '', deep: false, keys }, turn)
 }
 
 /** Lists the same keys locally, in the same order, once the peer has responded. */
@@ -48,7 +48,7 @@ export function takeExplained(ring: Ring, run: SyncRun, own: Listing, theirs: Li
 
 /** Schedules a retry if writes may have interfered. Returns false if the leaves must be listed in full. */
 export function retryRecent(state: VnodeState, run: SyncRun, turn: Turn): boolean {
-  const isWritten = turn.tree(state.self.partition, run.copiesMin).changedAt >= run.begunAt
+  const isWritten = turn.tree(state.self.partition, run.replicasMin).changedAt >= run.begunAt
   if (!isWritten || run.recentTries >= triesMax) return false
   pause(state, run, turn)
   return true

@@ -102,7 +102,7 @@ export class HostClients {
       ...{ w, dw, level, expires, clockEntries, timeoutMs },
       ...(seen.context && { context: seen.context }),
     })
-    request.onAnswer = (answer) => {
+    request.onResponse = (answer) => {
       open.delete(write)
       write.answeredAt = world.now()
       if (answer.type === 'put-answered') {
@@ -149,7 +149,7 @@ export class HostClients {
     const { oracle, outcomes } = this
     const conflicts = Oracle.isLatest(key) ? 'last-write-wins' : 'siblings'
     const request = world.client.get(key, { r: Math.floor(world.copies / 2) + 1, conflicts, timeoutMs })
-    request.onAnswer = (answer) => {
+    request.onResponse = (answer) => {
       if (answer.type !== 'get-answered') {
         outcomes.failedReads++
         return

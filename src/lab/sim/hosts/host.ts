@@ -8,7 +8,7 @@ import type { BucketProperties } from '../../../client/api.js'
 import type { ClusterCore } from '../../../client/core.js'
 import { ClusterCopies, type HostCluster } from '../../../client/home/local-copies.js'
 import { failureOf } from '../../../client/requests/failure.js'
-import type { Answer, ReadAnswer } from '../../../client/requests/requests.js'
+import type { ResponseReader, SuccessResponse } from '../../../client/requests/requests.js'
 import { ClientEvents } from '../../../client/watch/client-events.js'
 import type { Timing } from '../../../client/watch/event-clock.js'
 import { supervisorThread } from '../../../core/protocol/address.js'
@@ -301,7 +301,7 @@ class SimRequests {
     return false
   }
 
-  send(message: GatewayMessage, timeoutMs: Millis): Promise<Answer> {
+  send(message: GatewayMessage, timeoutMs: Millis): Promise<SuccessResponse> {
     return this.sendFor(message, timeoutMs, undefined, (answer) => answer)
   }
 
@@ -309,18 +309,18 @@ class SimRequests {
     message: M,
     timeoutMs: Millis,
     _signal: undefined,
-    read: ReadAnswer<M, R>,
+    read: ResponseReader<M, R>,
   ): Promise<R> {
     const { world, incarnation } = this
     return new Promise((resolve, reject) => {
       if (incarnation.isOver) return
       const request = world.client.send(message, timeoutMs)
-      request.onAnswer = (answer) =>
+      request.onResponse = (answer) =>
         incarnation.wake(() => {
           const { code, details } = answer as { readonly code?: ErrorCode; readonly details?: ErrorDetails }
           if (code !== undefined) return reject(failureOf(message, code, details))
           try {
-            resolve(read(answer as Answer, message))
+            resolve(read(answer as SuccessResponse, message))
           } catch (error) {
             reject(error)
           }

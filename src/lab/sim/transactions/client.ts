@@ -14,8 +14,8 @@ import type { Get, GetAnswered } from '../../../core/protocol/read.js'
 import type { Put, PutAnswered, PutFailed } from '../../../core/protocol/write.js'
 import { KeyWords } from '../../../core/ring/hash.js'
 import { hashOf, packAndHash, partitionOf } from '../../../core/ring/ring.js'
+import { lockCodec, transactionIdBytes } from '../../../core/versions/lock-version.js'
 import type { StoredObject } from '../../../core/versions/object.js'
-import { pendingCodec, transactionIdBytes } from '../../../core/versions/pending.js'
 import { Activity } from '../../../transactions/activity.js'
 import {
   type Quorums,
@@ -155,7 +155,7 @@ export class TransactionClient implements TransactionPorts {
   }
 
   put(message: Put, deadline: Millis): Promise<PutAnswered | PutFailed> {
-    if (message.encoding === pendingCodec) this.around.lockedKeys.add(message.key)
+    if (message.encoding === lockCodec) this.around.lockedKeys.add(message.key)
     return this.send(message, deadline) as Promise<PutAnswered | PutFailed>
   }
 
@@ -209,7 +209,7 @@ export class TransactionClient implements TransactionPorts {
       world.client.giveUp(request)
       done()
     })
-    request.onAnswer = (answer) => {
+    request.onResponse = (answer) => {
       stopTimer()
       done(answer)
     }
@@ -265,5 +265,5 @@ function stepOf(message: GatewayMessage): Step {
   if (bucket === snapshotsBucket) return 'image'
   if (bucket === recordsBucket) return message.type === 'get' ? 'read-record' : 'write-record'
   if (message.type === 'get') return 'read'
-  return message.encoding === pendingCodec ? 'lock' : 'write'
+  return message.encoding === lockCodec ? 'lock' : 'write'
 }

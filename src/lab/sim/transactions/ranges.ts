@@ -6,7 +6,7 @@ import type { Key, Millis } from '../../../base/units.js'
 import { type Bounds, boundsAfter, end, type Page } from '../../../core/indexing/pages.js'
 import { fieldOf, keyAt, siblingsEntry } from '../../../core/indexing/terms.js'
 import { textsIn } from '../../../core/protocol/key-list.js'
-import { isPending } from '../../../core/versions/pending.js'
+import { isLocked } from '../../../core/versions/lock-version.js'
 import { type IsolatedRead, type ReadView, readIsolated } from '../../../transactions/isolated-read.js'
 import type { Row } from '../../../transactions/snapshot.js'
 import { SnapshotRange } from '../../../transactions/snapshot-range.js'
@@ -52,7 +52,7 @@ async function readPages(
   const fetch = (bounds: Bounds, most: number) => fetchEntries(client, range, bounds, most)
   const readCurrent = (key: Key) => {
     const found = client.peek(key)
-    return found && !isPending(found.object) ? found.object : resolver.read(key, client.now() + timeoutMs)
+    return found && !isLocked(found.object) ? found.object : resolver.read(key, client.now() + timeoutMs)
   }
   let rest: Bounds = { from: '', to: end }
   const inSnapshot =

@@ -10,7 +10,7 @@
 import { bucketOf } from '../../../base/internal-key.js'
 import { randomBelow, seededRandom } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
-import { transactionIdBytes } from '../../../core/versions/pending.js'
+import { transactionIdBytes } from '../../../core/versions/lock-version.js'
 import { LockSearch } from '../../../transactions/lock-search.js'
 import { receiptsBucket, recordsBucket, snapshotsBucket } from '../../../transactions/ports.js'
 import { imageTag, markerTag } from '../../../transactions/snapshot-keys.js'

@@ -11,8 +11,8 @@ import type { Key, Millis, Partition } from '../../../base/units.js'
 import { codecs } from '../../../core/crdt/numbers.js'
 import type { Scan } from '../../../core/protocol/pages.js'
 import { ClientPut } from '../../../core/protocol/write.js'
+import { isLocked } from '../../../core/versions/lock-version.js'
 import type { StoredObject } from '../../../core/versions/object.js'
-import { isPending } from '../../../core/versions/pending.js'
 import { BatchRead } from '../../../transactions/batch-read.js'
 import { type Value, valueIn } from '../../../transactions/exact-keys.js'
 import type { ReadView } from '../../../transactions/isolated-read.js'
@@ -288,7 +288,7 @@ export class TransactionWorkload {
     this.end(call, await this.outcomeOf(client, work()))
   }
 
-  /** `expire` writes a new version without reading the key, and must not do that to a pending version. */
+  /** `expire` writes a new version without reading the key, and must not do that to a lock version. */
   private async touch(key: Key, timeoutMs: Millis): Promise<void> {
     const client = this.nextClient()
     const { n, r, w, durability: level } = client.quorumsOf()
@@ -352,7 +352,7 @@ export class TransactionWorkload {
   async readPartition(client: TransactionClient, bucket: string, partition: Partition): Promise<Row[]> {
     const view = currentView(client.activity, bucket)
     const rows = await storedRows(client, bucketPrefix(bucket), partition)
-    const locked = rows.find(({ object }) => isPending(object))
+    const locked = rows.find(({ object }) => isLocked(object))
     if (locked !== undefined && isQuiet(view)) this.fail('a quiet bucket has a lock', nameOf(locked.key))
     return rows
   }

@@ -20,7 +20,7 @@ export const listBugs = [
   {
     name: 'a start does not apply the redo log to the lists',
     file: 'runtime/restart/restore-lists.js',
-    of: 'restorePending',
+    of: 'restoreChanges',
     plant: () => (_sources, lists, done) => done(lists),
     found,
     focus: { ...focus, kinds: ['process', 'process', 'kill'] },
@@ -31,9 +31,9 @@ export const listBugs = [
     of: 'List.endLoad',
     plant: (endLoad) =>
       function (bounds, rows) {
-        this.isPending = () => false
+        this.hasChange = () => false
         endLoad.call(this, bounds, rows)
-        delete this.isPending
+        delete this.hasChange
       },
     found,
     focus: { ...focus, kinds: ['process', 'process', 'kill'] },
@@ -95,7 +95,7 @@ export const listBugs = [
     near: 33,
     file: 'actors/gateway/range.js',
     of: 'isComplete',
-    plant: () => (answer) => typeof answer !== 'string',
+    plant: () => (response) => typeof response !== 'string',
     found,
     focus: { ...focus, kinds: ['wipe'], bucket: { r: 1, w: 3 } },
   },

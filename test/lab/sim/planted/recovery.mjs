@@ -147,7 +147,7 @@ export const recoveryBugs = [
   {
     name: 'every third batch logs nothing',
     near: 18,
-    file: 'runtime/commit/journal.js',
+    file: 'runtime/commit/record-encoder.js',
     of: 'RecordEncoder.take',
     plant: (take) =>
       function () {

@@ -96,7 +96,7 @@ export const transactionBugs = [
     plant: () => () => true,
   },
   {
-    name: 'the decider lets a write replace a pending version unseen',
+    name: 'the decider lets a write replace a lock version unseen',
     near: 15,
     faults: slow(1_000, 'write-record'),
     file: 'actors/vnode/conditional-puts.js',

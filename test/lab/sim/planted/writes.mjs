@@ -16,6 +16,35 @@ export const writeBugs = [
     found: lost,
   },
   {
+    name: 'a copy that was split off its run goes to another partition',
+    file: 'runtime/runs/split-run.js',
+    of: 'partOfRun',
+    plant: (partOfRun) => (envelope, partition, request, message) =>
+      partOfRun(envelope, message.type === 'replicate' ? 0 : partition, request, message),
+    found: [...lost, ...differ],
+  },
+  {
+    name: 'a copy stays in its run although its row is not in memory',
+    file: 'runtime/runs/run-store.js',
+    of: 'RunStore.mayStore',
+    plant: () => () => true,
+    found: [...lost, ...differ, 'an account is wrong'],
+  },
+  {
+    name: 'a failed run is split into acknowledgements',
+    file: 'core/protocol/run.js',
+    of: 'eachResponse',
+    plant: (eachResponse) => (run, visit) => eachResponse({ ...run, type: 'run-stored' }, visit),
+    found: lost,
+  },
+  {
+    name: 'the filter of stored keys misses the rows of later batches',
+    file: 'runtime/derived/stored-keys.js',
+    of: 'StoredKeys.add',
+    plant: () => () => {},
+    found: [...lost, ...differ, 'an account is wrong'],
+  },
+  {
     name: 'written without fsync',
     near: 5,
     file: 'lab/sim/disk.js',

@@ -1,8 +1,9 @@
-// A first-come, first-served queue (a "line") for the threads that update one key. Without it, the fastest
-// thread would win every race, and the others would time out. The line lives in the lease table
+// A first-come, first-served queue for the threads that update one key. Without it, the fastest
+// thread would win every race, and the others would time out. The waitlist lives in the lease table
 // (runtime/threads/leases.ts), and a thread joins it only when the key is contended.
 //
-// Invariant: the line only orders the writers. Whether a write succeeds is decided where the key is stored.
+// Invariant: the waitlist only orders the writers. Whether a write succeeds is decided where the key is
+// stored.
 
 import type { Millis } from '../../base/units.js'
 import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
@@ -12,12 +13,12 @@ import type { CacheTables } from '../cache/tables.js'
 /** A thread that does not renew its place for this long loses it, so a hung thread cannot block others. */
 const placeMsMax: Millis = 1_000
 const renewEveryMs: Millis = 250
-/** For this long after a conflict with another writer, a thread joins the line before its first attempt. */
+/** For this long after a conflict, a thread joins the waitlist before its first attempt. */
 const contestedMs: Millis = 1_000
 /** The number of keys that a thread remembers as contended. Evicting one costs at most a wasted attempt. */
 const contestedMax = 1_000
 
-export class UpdateLine {
+export class UpdateWaitlist {
   /** A lease belongs to the table in which it was taken, even if other nodes have taken over since. */
   private readonly tables: CacheTables
   private readonly key: LeaseKey
@@ -34,10 +35,10 @@ export class UpdateLine {
     return this.place !== undefined
   }
 
-  /** True if other threads are in the line, or were a moment ago. */
+  /** True if other threads are in the waitlist, or were a moment ago. */
   get isContested(): boolean {
     const { contested, leases } = this.tables
-    if (leases instanceof Leases && leases.hasLine(this.key)) return true
+    if (leases instanceof Leases && leases.hasWaitlist(this.key)) return true
     if (contested.size === 0) return false
     const name = String(this.key.low)
     if (now() < (contested.get(name) ?? 0)) return true
@@ -49,11 +50,11 @@ export class UpdateLine {
     return this.isJoined && now() > this.renewedAt + renewEveryMs
   }
 
-  /** Joins the line or renews the place in it. Resolves on this thread's turn or when `isWanted` is false. */
-  async waitForTurn(isWanted: () => boolean): Promise<void> {
+  /** Joins the waitlist or renews the place in it. Resolves when it is first or `isWanted` is false. */
+  async waitUntilFirst(isWanted: () => boolean): Promise<void> {
     const { leases } = this.tables
     while (isWanted()) {
-      // If the table is full, the update goes ahead without a turn.
+      // If the table is full, the update goes ahead without waiting.
       this.place = await leases.take(this.key, placeMsMax)
       this.renewedAt = now()
       const ahead = this.place?.ahead

@@ -1,8 +1,8 @@
-// The pending keys: those for which this host has versions that the home may be missing, and when each is due
+// The unsent keys: those for which this host has versions that the home may be missing, and when each is due
 // for upload.
 //
 // Invariants: at most one upload per key is in flight, and a write during an upload makes the key pending
-// again. No pending version has a timestamp below `leastTimestamp`.
+// again. No lock version has a timestamp below `leastTimestamp`.
 
 import { Heap } from '../base/heap.js'
 import type { Millis } from '../base/units.js'
@@ -10,7 +10,7 @@ import type { Timestamp } from '../core/versions/object.js'
 import type { HomedKey } from './home.js'
 
 /** Beyond this many keys, only the timestamp is recorded, and a walk finds the keys later (walks.ts). */
-export const pendingKeysMax = 262_144
+export const unsentKeysMax = 262_144
 /** Keys that became pending within the same interval of this length share one lowest timestamp. */
 const groupMs: Millis = 10_000
 
@@ -19,7 +19,7 @@ interface Waiter {
   reject(error: Error): void
 }
 
-interface PendingOptions {
+interface UnsentOptions {
   /** The lowest timestamp that the home may be missing. */
   readonly stamp: Timestamp
   readonly due: Millis
@@ -41,7 +41,7 @@ interface Mark {
   readonly waiters: Waiter[]
 }
 
-export interface PendingKey {
+export interface UnsentKey {
   readonly key: HomedKey
   mustFetch: boolean
   /** The number of failed attempts since the last success. */
@@ -55,26 +55,26 @@ export interface PendingKey {
 interface QueueEntry {
   readonly due: Millis
   readonly number: number
-  readonly item: PendingKey
+  readonly item: UnsentKey
 }
 
-export class PendingKeys {
-  /** The pending keys, oldest first. */
-  private readonly items = new Map<HomedKey, PendingKey>()
+export class UnsentKeys {
+  /** The unsent keys, oldest first. */
+  private readonly items = new Map<HomedKey, UnsentKey>()
   private readonly groups = new Map<number, Group>()
   private readonly heap = new Heap<QueueEntry>(
     (a, b) => a.due < b.due || (a.due === b.due && a.number < b.number),
   )
   private lastNumber = 0
-  private readonly onPending: () => void
+  private readonly onUnsent: () => void
   private readonly onFull: (stamp: Timestamp) => void
 
   /**
    * `onFull` is called when there is no room for another key. The home may be missing that key's versions
    * from the given timestamp on.
    */
-  constructor(onPending: () => void, onFull: (stamp: Timestamp) => void) {
-    this.onPending = onPending
+  constructor(onUnsent: () => void, onFull: (stamp: Timestamp) => void) {
+    this.onUnsent = onUnsent
     this.onFull = onFull
   }
 
@@ -88,7 +88,7 @@ export class PendingKeys {
     return undefined
   }
 
-  /** A lower bound on the timestamps of all pending versions, or Infinity if nothing is pending. */
+  /** A lower bound on the timestamps of all lock versions, or Infinity if nothing is pending. */
   get leastTimestamp(): Timestamp {
     let least = Number.POSITIVE_INFINITY
     for (const { stamp } of this.groups.values()) least = Math.min(least, stamp)
@@ -99,10 +99,10 @@ export class PendingKeys {
     return this.heap.peek()?.due
   }
 
-  markPending(key: HomedKey, now: Millis, { stamp, due, mustFetch = false, waiter }: PendingOptions): void {
+  markUnsent(key: HomedKey, now: Millis, { stamp, due, mustFetch = false, waiter }: UnsentOptions): void {
     let item = this.items.get(key)
     if (item === undefined) {
-      if (this.items.size >= pendingKeysMax && waiter === undefined) return this.onFull(stamp)
+      if (this.items.size >= unsentKeysMax && waiter === undefined) return this.onFull(stamp)
       item = { key, mustFetch, failures: 0, taken: undefined, mark: undefined }
       this.items.set(key, item)
     }
@@ -120,7 +120,7 @@ export class PendingKeys {
     }
     if (waiter !== undefined) mark.waiters.push(waiter)
     if (isSooner && item.taken === undefined) this.queue(item, mark)
-    this.onPending()
+    this.onUnsent()
   }
 
   /** If the key is pending, makes it due no later than `due`. */
@@ -130,7 +130,7 @@ export class PendingKeys {
     item.mark.due = due
     if (item.taken !== undefined) return
     this.queue(item, item.mark)
-    this.onPending()
+    this.onUnsent()
   }
 
   private join(mark: Mark, stamp: Timestamp): void {
@@ -150,12 +150,12 @@ export class PendingKeys {
     return group.stamp
   }
 
-  private queue(item: PendingKey, { due }: Mark): void {
+  private queue(item: UnsentKey, { due }: Mark): void {
     this.heap.push({ due, number: ++this.lastNumber, item })
   }
 
   /** Returns the next key that is due. It is in flight until `uploaded`, `failed` or `putBack` is called. */
-  take(now: Millis): PendingKey | undefined {
+  take(now: Millis): UnsentKey | undefined {
     for (;;) {
       const entry = this.heap.peek()
       if (entry === undefined || entry.due > now) return undefined
@@ -173,7 +173,7 @@ export class PendingKeys {
    * Records that the home has everything that this host held when the key was taken. Later writes wait until
    * `notBefore`.
    */
-  uploaded(item: PendingKey, notBefore: Millis): void {
+  uploaded(item: UnsentKey, notBefore: Millis): void {
     const { key, taken, mark } = item
     if (taken === undefined) return
     item.taken = undefined
@@ -189,13 +189,13 @@ export class PendingKeys {
     for (const waiter of taken.waiters) waiter.resolve()
   }
 
-  failed(item: PendingKey, due: Millis): void {
+  failed(item: UnsentKey, due: Millis): void {
     item.failures++
     this.putBack(item, due)
   }
 
   /** Requeues a key that was not uploaded. Without `due`, it keeps its previous due time. */
-  putBack(item: PendingKey, due?: Millis): void {
+  putBack(item: UnsentKey, due?: Millis): void {
     const { taken, mark } = item
     if (taken === undefined) return
     item.taken = undefined

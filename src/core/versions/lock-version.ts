@@ -1,8 +1,8 @@
-// A pending version is a transaction's lock on a key (src/transactions). It is a value with codec 3:
+// A lock version is a transaction's lock on a key (src/transactions). It is a value with codec 3:
 //
 //     u8 kind (1), 16 bytes transaction ID, f64 yieldsAt, the encoded object that it replaced (if any)
 //
-// Invariant: a pending version never expires and is never a tombstone, so nothing purges it. It does not say
+// Invariant: a lock version never expires and is never a tombstone, so nothing purges it. It does not say
 // whether its transaction has committed, so replicas repair it like any other value.
 
 import { float64At, latin1Slice, onlyMalformed, viewOf } from '../../base/bytes.js'
@@ -14,14 +14,14 @@ import type { Sibling, StoredObject } from './object.js'
 import { decodeVerified } from './object-codec.js'
 import { latestKind } from './object-layout.js'
 
-export const pendingCodec = 3
+export const lockCodec = 3
 export const transactionIdBytes = 16
 
-const pendingKind = 1
+const lockKind = 1
 const yieldsAtOffset = 1 + transactionIdBytes
 const headerBytes = yieldsAtOffset + 8
 
-export interface Pending {
+export interface LockVersion {
   /** A binary string. */
   readonly transaction: string
   /** The wall clock time from which others may abort the transaction. */
@@ -30,27 +30,27 @@ export interface Pending {
   readonly before: StoredObject | undefined
 }
 
-export function encodePending(transaction: string, yieldsAt: Millis, before: Uint8Array | undefined): Buffer {
+export function encodeLock(transaction: string, yieldsAt: Millis, before: Uint8Array | undefined): Buffer {
   const bytes = Buffer.allocUnsafe(headerBytes + (before?.length ?? 0))
-  bytes[0] = pendingKind
+  bytes[0] = lockKind
   bytes.write(transaction, 1, 'latin1')
   bytes.writeDoubleLE(yieldsAt, yieldsAtOffset)
   if (before !== undefined) bytes.set(before, headerBytes)
   return bytes
 }
 
-function isPendingValue(encoding: number, bytes: Uint8Array, start: number, end: number): boolean {
-  return codecOf(encoding) === pendingCodec && end - start >= headerBytes && bytes[start] === pendingKind
+function isLockValue(encoding: number, bytes: Uint8Array, start: number, end: number): boolean {
+  return codecOf(encoding) === lockCodec && end - start >= headerBytes && bytes[start] === lockKind
 }
 
-/** Exact buckets use last-write-wins, so a pending version is the only sibling of its object. */
-export function isPending(object: StoredObject | undefined): boolean {
+/** Exact buckets use last-write-wins, so a lock version is the only sibling of its object. */
+export function isLocked(object: StoredObject | undefined): boolean {
   const only = object?.siblings[0]
-  return only !== undefined && isPendingValue(only.encoding, only.value, 0, only.value.length)
+  return only !== undefined && isLockValue(only.encoding, only.value, 0, only.value.length)
 }
 
-export function pendingIn(object: StoredObject | undefined): Pending | undefined {
-  if (object === undefined || !isPending(object)) return undefined
+export function lockIn(object: StoredObject | undefined): LockVersion | undefined {
+  if (object === undefined || !isLocked(object)) return undefined
   const { value } = object.siblings[0] as Sibling
   const bytes = viewOf(value, 0, value.length)
   return {
@@ -63,15 +63,14 @@ export function pendingIn(object: StoredObject | undefined): Pending | undefined
 const place = new ValuePlace()
 
 /**
- * If the encoded object is a pending version, returns the location of the object that it replaced, which is
+ * If the encoded object is a lock version, returns the location of the object that it replaced, which is
  * empty if there was none.
  */
 export function replacedBy(bytes: Uint8Array, start: number, end: number): Located | undefined {
   // This test spares nearly every object the search.
-  if (bytes[start + 1] === latestKind && codecOf(bytes[start + 3] as number) !== pendingCodec)
-    return undefined
+  if (bytes[start + 1] === latestKind && codecOf(bytes[start + 3] as number) !== lockCodec) return undefined
   if (!findOnly(bytes, start, end, place)) return undefined
-  if (!isPendingValue(place.encoding, bytes, place.start, place.end)) return undefined
+  if (!isLockValue(place.encoding, bytes, place.start, place.end)) return undefined
   return { bytes, start: place.start + headerBytes, end: place.end }
 }
 

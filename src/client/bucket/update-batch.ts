@@ -1,6 +1,6 @@
 // Runs the updates of one key that are waiting in this thread. A round reads the key once, passes the value
 // through the functions in call order, and stores the last result with one conditional put. If another writer
-// intervened, this thread waits for its turn (update-line.ts) and repeats the round.
+// intervened, this thread joins the waitlist (update-waitlist.ts) and repeats the round.
 //
 // Invariant: an outcome that depends on an unstored value reaches its caller only after the put has
 // succeeded. Otherwise the function runs again.
@@ -17,18 +17,18 @@ import type { WriteReader } from '../requests/requests.js'
 import type { KeyQueue } from '../requests/write-queue.js'
 import { type FoundObject, readObject, readUnconfirmed, valuesIn } from './read-object.js'
 import { type Invocation, UpdateCall, type Version } from './update.js'
-import { UpdateLine } from './update-line.js'
+import { UpdateWaitlist } from './update-waitlist.js'
 
-/** An update that starts a turn on reaching the head of its queue, unless an earlier turn included it. */
+/** An update that starts a batch on reaching the head of its queue, unless an earlier batch included it. */
 export class QueuedUpdate<T> extends UpdateCall<T> {
   start(queue: KeyQueue): void {
-    this.scope.runInAsyncScope(() => void new UpdateTurn(this as Update, queue).run())
+    this.scope.runInAsyncScope(() => void new UpdateBatch(this as Update, queue).run())
   }
 }
 
 type Update = UpdateCall<unknown>
 
-/** Bounds the work that a conflict can waste, and the time for which a turn blocks the event loop. */
+/** Bounds the work that a conflict can waste, and the time for which a batch blocks the event loop. */
 const updatesMax = 1024
 /** How long a finished update waits for the functions behind it before it is written without them. */
 const gatherMsMax: Millis = 20
@@ -43,18 +43,18 @@ interface Step {
 }
 
 const conditionalReader: WriteReader<PutAnswered | PutFailed> = {
-  answered: (answer) => answer as PutAnswered,
+  answered: (response) => response as PutAnswered,
   refused: (failure) => failure,
 }
 
 const noContext: Context = { clock: [], stamp: 0 }
 
-class UpdateTurn {
+class UpdateBatch {
   /** The name of the bucket, for tracers. */
   readonly name: string
   private readonly first: Update
   private readonly queue: KeyQueue
-  private readonly line: UpdateLine
+  private readonly waitlist: UpdateWaitlist
   private updates: Update[]
   private hasConflicted = false
 
@@ -62,29 +62,29 @@ class UpdateTurn {
     this.name = first.writes.name
     this.first = first
     this.queue = queue
-    this.line = new UpdateLine(first.writes.core.caches, first.hash)
+    this.waitlist = new UpdateWaitlist(first.writes.core.caches, first.hash)
     this.updates = [first]
   }
 
   async run(): Promise<void> {
-    const { line } = this
+    const { waitlist } = this
     try {
       // Updates that are called in the same tick share the first write. The pace keeps a loop of updates
       // that write nothing from blocking the event loop.
       await this.first.writes.core.pace.resolve(undefined)
       this.gather()
       while (this.hasUpdates()) {
-        if (!line.isJoined && (this.hasConflicted || line.isContested)) {
-          await line.waitForTurn(() => this.hasUpdates())
-          // Later arrivals wait for the next turn, behind the other threads.
+        if (!waitlist.isJoined && (this.hasConflicted || waitlist.isContested)) {
+          await waitlist.waitUntilFirst(() => this.hasUpdates())
+          // Later arrivals wait for the next batch, behind the other threads.
           this.gather()
-        } else if (line.needsRenewal) await line.waitForTurn(() => this.hasUpdates())
+        } else if (waitlist.needsRenewal) await waitlist.waitUntilFirst(() => this.hasUpdates())
         if (this.hasUpdates()) await this.round()
       }
     } catch (error) {
       for (const update of this.updates) update.failLike(error)
     } finally {
-      line.leave()
+      waitlist.leave()
       this.queue.release()
     }
   }
@@ -143,7 +143,7 @@ class UpdateTurn {
     return invocation.outcome
   }
 
-  /** Ends the turn, so an update that stepped aside earlier does not wait for every remaining function. */
+  /** Ends the batch, so an update that stepped aside earlier does not wait for every remaining function. */
   private setAside(update: Update): void {
     const returned: Update[] = []
     this.queue.takeWhile(returned, (next) => next instanceof UpdateCall && next.invocation !== undefined)
@@ -179,18 +179,18 @@ class UpdateTurn {
     const { change, expires, keepExpiry } = last
     const wanted = { change, expires, keepExpiry, condition: 'unchanged', returnPrevious: false } as const
     const put = new ClientPut(last, wanted, last, { context: base.context, coordinator: base.fastest }, last)
-    let answer: PutAnswered | PutFailed | undefined
+    let response: PutAnswered | PutFailed | undefined
     try {
-      answer = await traced('bucket', this, 'put', this.send, this.first.userKey, put, writers)
+      response = await traced('bucket', this, 'put', this.send, this.first.userKey, put, writers)
     } catch (error) {
       for (const writer of writers) writer.failLike(error)
       return
     }
-    if (answer === undefined) return
-    if (answer.type === 'put-failed') return this.refused(writers, answer)
-    version.context = answer.context
+    if (response === undefined) return
+    if (response.type === 'put-failed') return this.refused(writers, response)
+    version.context = response.context
     version.isStored = true
-    const stored = this.tokenOf(answer.context, undefined)
+    const stored = this.tokenOf(response.context, undefined)
     // An intermediate value was never a version of its own. It gets the context of the version that it
     // replaced, which is out of date in the same way.
     const superseded = writers.length > 1 ? this.tokenOf(base.context ?? noContext, undefined) : undefined
