@@ -4,7 +4,7 @@
 import { pathToFileURL } from 'node:url'
 import { temporaryDirectory } from '../tools.mjs'
 
-const { Cluster } = await import(pathToFileURL(`${process.argv[2]}/dist/index.js`).href)
+const { Cluster } = await import(pathToFileURL(`${process.argv[2]}/dist/ringspun.js`).href)
 const { dir, remove } = temporaryDirectory()
 const cluster = await Cluster.open({ dir, nodes: 3, memory: 64 * 1024 * 1024, log: () => {} })
 const bucket = cluster.bucket('memory', { conflicts: 'last-write-wins', durability: 'memory', dw: 0 })
@@ -20,6 +20,10 @@ const large = Buffer.alloc(2_000, 'x')
 const patient = { timeout: 60_000 }
 const increment = (count = 0) => count + 1
 
+async function listKeys() {
+  for await (const _ of bucket.keys());
+}
+
 /** For each workload: operations per round, operations in flight, and the operation. */
 const workloads = {
   'get, 1 in flight': [100_000, 1, async (at) => (await bucket.get(keyOf(at))).value],
@@ -28,6 +32,7 @@ const workloads = {
   'cache hit, decoded value': [500_000, 1, (at) => cache.getOrSet(keys[at % 1_000], loadText)],
   'cache hit, shared memory': [100_000, 1, (at) => objects.getOrSet(keys[at % 1_000], loadObject)],
   'cache get': [500_000, 1, (at) => cache.get(keys[at % 1_000])],
+  'listing of 10,000 keys': [5, 1, listKeys],
   'put, 1 in flight': [500, 1, (at) => bucket.put(keyOf(at), value)],
   'put, 64': [10_000, 64, (at) => bucket.put(keyOf(at), value)],
   'put of 2 kB, 64': [5_000, 64, (at) => bucket.put(`large${at % 1_000}`, large)],

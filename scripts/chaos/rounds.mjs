@@ -40,7 +40,7 @@ import {
  */
 async function killed(name, cycles, bucket, mustBeZero = true) {
   const tally = new Tally(name, mustBeZero)
-  const place = new Place(tally, { settings: { bucket: { ...quorum, ...bucket } } })
+  const place = new Place(tally, { settings: { bucket: { ...quorum, ...bucket }, withRuns: true } })
   while (tally.cycles < cycles) {
     if (tally.cycles % 4 === 3) {
       place.launch()
@@ -49,11 +49,13 @@ async function killed(name, cycles, bucket, mustBeZero = true) {
     } else {
       const { wasClosed } = await place.begin()
       if (wasClosed) tally.strange.push('a killed node reported a graceful shutdown')
+      await place.reachRuns()
       await place.progress(tally.cycles % 4 === 2 ? 0 : 2_000 + random(60_000))
     }
     await place.end(random(3) === 0 ? 'SIGTERM' : 'SIGKILL')
   }
   await place.last()
+  place.reportRuns()
   return tally.done()
 }
 
@@ -125,12 +127,14 @@ function copyAtOnce(file, copy) {
 async function power(here, image, cycles) {
   const tally = new Tally('power cuts, dw 1, level disk')
   const [copy, there] = [join(folder(), 'copy'), folder()]
-  const place = new Place(tally, { dir: join(here, 'data') })
+  const settings = { withRuns: true }
+  const place = new Place(tally, { dir: join(here, 'data'), settings })
   try {
     await place.begin()
+    await place.reachRuns()
     for (let cycle = 0; cycle < cycles; cycle++) {
       await place.progress(5_000 + random(40_000))
-      const left = new Place(tally, { dir: join(there, 'data') })
+      const left = new Place(tally, { dir: join(there, 'data'), settings })
       // The cluster is stopped during the copy, so that only the kernel still writes.
       place.life.child.kill('SIGSTOP')
       try {
@@ -149,6 +153,7 @@ async function power(here, image, cycles) {
     }
     await place.end()
     tally.written = place.count()
+    place.reportRuns()
   } finally {
     place.life?.child.kill('SIGKILL')
     await place.life?.exit
@@ -215,11 +220,12 @@ async function onSmallDisk(name, spoil, mend) {
   } catch (error) {
     return `cannot mount: ${error.message}`
   }
-  const settings = { errors: ['storage-failed'] }
+  const settings = { errors: ['storage-failed'], withRuns: true }
   const place = new Place(tally, { dir: join(disk, 'data'), settings })
   try {
     await place.begin()
     await place.progress(20_000)
+    await place.reachRuns()
     spoil(disk)
     await sleep(6_000)
     place.life.child.kill('SIGUSR2')
@@ -229,6 +235,7 @@ async function onSmallDisk(name, spoil, mend) {
     if (!(await place.progress(5_000))) tally.strange.push('the writer made no progress')
     await place.end()
     await place.last()
+    place.reportRuns()
   } finally {
     place.life?.child.kill('SIGKILL')
     await place.life?.exit

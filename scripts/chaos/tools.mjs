@@ -159,6 +159,21 @@ export class Place {
     this.tally.written += this.count()
   }
 
+  /** Waits until a node has stored copies in runs (src/runtime/runs/), so that the fault hits that path. */
+  async reachRuns() {
+    const until = performance.now() + 60_000
+    while (!existsSync(`${this.notes}.runs`) && performance.now() < until) await sleep(5)
+  }
+
+  reportRuns() {
+    const file = `${this.notes}.runs`
+    if (!existsSync(file)) return void this.tally.strange.push('no copy was stored in a run')
+    const counts = readFileSync(file, 'latin1').split('\n')
+    this.tally.words.push(
+      `node 1 stored ${counts.reduce((sum, count) => sum + Number(count), 0)} copies in runs`,
+    )
+  }
+
   /** Counts the acknowledged writes of all runs, and compacts the notes to the last number of each key. */
   count() {
     const last = new Map()

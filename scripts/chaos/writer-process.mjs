@@ -10,7 +10,7 @@ import { Load, whole } from './load.mjs'
 import { say } from './tools.mjs'
 
 const [dir, notes, given] = process.argv.slice(2)
-const { bucket, keys, writes = true, errors, ...options } = JSON.parse(given)
+const { bucket, keys, writes = true, errors, withRuns, ...options } = JSON.parse(given)
 
 let pending = []
 /**
@@ -30,7 +30,20 @@ function flush() {
 
 const lines = []
 const cluster = await Cluster.open({ dir, ...options, log: (_level, text) => lines.push(text) })
-const load = new Load(cluster.bucket('chaos', bucket), keys, { errors, note })
+const siblings = cluster.bucket('chaos', bucket)
+
+/** Gives the odd keys to a last-write-wins bucket, because a run stores only such copies in its own loop. */
+function twoBuckets() {
+  const buckets = [siblings, cluster.bucket('latest', { ...bucket, conflicts: 'last-write-wins' })]
+  const bucketOf = (name) => buckets[Number(name.slice(1)) % 2]
+  return {
+    put: (name, ...rest) => bucketOf(name).put(name, ...rest),
+    get: (name, given) => bucketOf(name).get(name, given),
+    getMany: (names, given) => Promise.all(names.map((name) => bucketOf(name).get(name, given))),
+  }
+}
+
+const load = new Load(withRuns ? twoBuckets() : siblings, keys, { errors, note })
 for (const line of existsSync(notes) ? readFileSync(notes, 'latin1').split('\n') : []) {
   const [name, number] = line.split(' ')
   const key = load.keys[Number(name.slice(1))]
@@ -52,6 +65,12 @@ say(JSON.stringify({ lost, strange, wasClosed }))
 
 if (writes) {
   process.on('SIGUSR2', () => say(JSON.stringify({ errors: load.errors })))
+  let counted = 0
+  setInterval(() => {
+    const copies = cluster.machine.status.counter(1, 'runCopies')
+    if (copies > counted) appendFileSync(`${notes}.runs`, `${copies - counted}\n`)
+    counted = copies
+  }, 20)
   load.start()
   await load.writers
 } else {

@@ -41,6 +41,7 @@ describe('the programs in the manual', () => {
       'docs/guides/adapters.md 6',
       'docs/guides/buckets.md 1',
       'docs/guides/buckets.md 2',
+      'docs/guides/buckets.md 3',
       'docs/guides/cache.md 1',
       'docs/guides/cache.md 2',
       'docs/guides/cache.md 3',

@@ -140,6 +140,18 @@ test.each(Object.entries(changes))(
   },
 )
 
+test.each(Object.entries(changes))(
+  'a process that has only used a cache runs a transaction and a backup after the package was %s',
+  async (_, change) => {
+    const app = temporary()
+    const member = await openFrom(install(app), temporary(), { shared: false, threads: 0 })
+    await member.do('load', { key: 'key', calls: 1 })
+    change(app)
+    await member.do('setAccounts', { from: 0, to: 2, value: 1 })
+    expect(await member.do('backup', { file: join(temporary(), 'backup') })).toMatchObject({ keys: 2 })
+  },
+)
+
 test('without a copy, a process uses a compatible installed holder, and loads nothing of that release', async () => {
   vi.stubEnv('RINGSPUN_CACHE_DIR', 'off')
   const [app, dir] = [temporary(), sharedDirectory()]

@@ -79,7 +79,7 @@ export interface Recovered extends Summaries {
   readonly lists?: DispatcherStorage['lists']
 }
 
-/** The outcome when the store could not be read or written. `corruption` describes the data loss found so far. */
+/** The store could not be read or written. `corruption` describes the data loss found so far. */
 export interface NotRecovered {
   readonly failed: 'to read' | 'to write'
   readonly error: Error

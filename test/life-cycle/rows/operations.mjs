@@ -1,6 +1,6 @@
 // The rows for opening, configuring, inspecting and operating a cluster.
 
-import { deepEqual, equal, ok, rejects, throws } from 'node:assert/strict'
+import { deepEqual, equal, fail, ok, rejects, throws } from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { Writable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -51,7 +51,7 @@ const fault = (methods, inject) => ({
   covers: methods.map((method) => `Faults.${method}`),
   async call({ cluster, opening, bucket, waits }) {
     if (!opening.isOwner) return equal(cluster.faults, undefined)
-    await inject(cluster.faults)
+    await inject(cluster.faults, cluster.options)
     do
       await bucket('catalog')
         .get('a', waits)
@@ -174,7 +174,16 @@ export const operationRows = {
     covers: ['Admin.dropHints'],
     call: ({ cluster }) => cluster.admin.dropHints(1),
   },
-  'faults.stall': fault(['stall'], (faults) => faults.stall(1, 1)),
+  'faults.stall': fault(['stall'], (faults, { threads }) =>
+    threads === 0
+      ? faults.stall(1, 1).then(
+          () => fail('the owning thread was stalled'),
+          (error) => {
+            if (error.code !== 'option-invalid') throw error
+          },
+        )
+      : faults.stall(1, 1),
+  ),
   'faults.isolate and heal': fault(['isolate', 'heal'], (faults) => {
     faults.isolate(1)
     faults.heal()

@@ -88,6 +88,7 @@ function recorded(Host, ports, dir) {
   })
   const host = trace.enter({ t: 'new' }, () => new Host(trace.portsOf(ports), { supervisor: false }))
   trace.look = () => digestOf({ host, memory, trees: storage.trees })
+  trace.arena = memory.arena
   trace.wrap(host)
   return host
 }
@@ -140,7 +141,8 @@ class Trace {
   enter(event, run) {
     if (this.inside) return run()
     this.inside = true
-    this.note(event)
+    // The node changes this setting outside the dispatcher, so it is an input.
+    this.note({ ...event, isThrifty: this.arena?.isThrifty })
     // When a thread dies in a turn, the trace still has the beginning of that turn.
     if (event.t !== 'receive') this.flush()
     const result = run()

@@ -239,6 +239,8 @@ export class Replay implements SimNodeWorld {
     const { dispatcher: host } = this.node
     if (host === undefined) throw this.fault('the node has died in the world')
     if (line.t === 'digest') return this.compare(line.parts)
+    const { arena } = (this.node.storage as { memory: ObjectBuffer }).memory
+    arena.isThrifty = 'isThrifty' in line && line.isThrifty === true
     if (line.t === 'receive') {
       this.counts.envelopes++
       host.receive(decode(line.bytes))

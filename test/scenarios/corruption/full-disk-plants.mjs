@@ -29,7 +29,7 @@ export function plants(flag) {
           execute.call(this, sql)
         },
     },
-    'storage/directories.js': {
+    'storage/free-space.js': {
       hasDiskSpace: (hasDiskSpace) => async (dir, bytes) => !existsSync(flag) && hasDiskSpace(dir, bytes),
     },
   }

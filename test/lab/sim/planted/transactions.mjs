@@ -31,7 +31,7 @@ export const transactionBugs = [
   },
   {
     name: 'the record is written although a lock was not acknowledged',
-    near: 3,
+    near: 19,
     faults: { lostResponse: 0.2 },
     file: attempt,
     of: 'Attempt.lockAll',
@@ -42,7 +42,7 @@ export const transactionBugs = [
   },
   {
     name: 'a record overwrites an earlier one',
-    near: 3,
+    near: 6,
     faults: slow(4_000, 'write-record'),
     file: 'transactions/exact-keys.js',
     of: 'ExactKeys.create',
@@ -54,7 +54,7 @@ export const transactionBugs = [
   },
   {
     name: 'a waiter restores the old value without writing an abort record',
-    near: 3,
+    near: 6,
     faults: slow(4_000, 'write-record'),
     file: resolver,
     of: 'Resolver.abort',
@@ -89,7 +89,7 @@ export const transactionBugs = [
   },
   {
     name: 'an abort record is deleted within the commit window',
-    near: 3,
+    near: 8,
     faults: slow(15_000, 'write-record'),
     file: 'transactions/sweeper.js',
     of: 'Sweeper.isOld',
@@ -97,7 +97,7 @@ export const transactionBugs = [
   },
   {
     name: 'the decider lets a write replace a lock version unseen',
-    near: 15,
+    near: 16,
     faults: slow(1_000, 'write-record'),
     file: 'actors/vnode/conditional-puts.js',
     of: 'isLockedOut',
@@ -129,7 +129,7 @@ export const transactionBugs = [
   },
   {
     name: 'a transaction that locks first does not check that it still holds its locks',
-    near: 43,
+    near: 47,
     faults: slow(4_000, 'lock'),
     file: attempt,
     of: 'Attempt.holdsAll',
@@ -167,7 +167,7 @@ export const transactionBugs = [
   },
   {
     name: 'a snapshot does not wait for a transaction that has locked a key',
-    near: 12,
+    near: 43,
     faults: slow(1_000, 'write-record'),
     file: reader,
     of: 'Snapshot.decided',
@@ -188,7 +188,7 @@ export const transactionBugs = [
   },
   {
     name: 'a batch read accepts keys that changed between its passes',
-    near: 15,
+    near: 23,
     faults: slow(300, 'read'),
     file: 'transactions/batch-read.js',
     of: 'areUnchanged',
@@ -256,7 +256,7 @@ export const transactionBugs = [
   },
   {
     name: 'a transaction commits under a new holder without an image for a reader that is not back yet',
-    near: 8,
+    near: 20,
     faults: { holderChanges: 3, ...slow(1_000, 'listing') },
     file: 'runtime/snapshot-keeper.js',
     of: 'SnapshotKeeper.openBridge',
@@ -281,7 +281,7 @@ export const transactionBugs = [
   },
   {
     name: 'a reader continues before it knows the bridges that it has missed',
-    near: 8,
+    near: 10,
     faults: { holderChanges: 3, stall: 0.1 },
     file: 'transactions/activity.js',
     of: 'Activity.checkResumed',
@@ -290,7 +290,7 @@ export const transactionBugs = [
   },
   {
     name: 'a snapshot reads the current objects although a transaction has started',
-    near: 15,
+    near: 23,
     faults: slow(1_000, 'listing'),
     file: reader,
     of: 'Snapshot.step',
@@ -303,6 +303,7 @@ export const transactionBugs = [
   },
   {
     name: 'the locks of a dead client are forgotten',
+    near: 2,
     faults: { death: 0.02 },
     file: 'runtime/shared/lock-table.js',
     of: 'LockTable.abandonAllOf',
@@ -324,7 +325,7 @@ export const transactionBugs = [
   },
   {
     name: 'a range omits the committed keys that cannot be unlocked',
-    near: 61,
+    near: 88,
     faults: { fullDisks: 2, ...slow(1_000, 'write') },
     file: 'transactions/snapshot-range.js',
     of: 'SnapshotRange.addEntriesOf',

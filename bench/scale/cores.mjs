@@ -1,0 +1,66 @@
+// Which thread would saturate first on more cores? Measures the CPU time per operation in each kind of thread,
+// with one client thread and three nodes, and calculates the rates at which they would be busy. Needs Linux.
+//
+// The calculation assumes one node per core, an unchanged cost per operation, and a disk that keeps up.
+
+import { readFileSync } from 'node:fs'
+import { Cluster } from '../../dist/index.js'
+import { rate, table, temporaryDirectory, threadTimes } from '../tools.mjs'
+
+const nodes = 3
+const warmUpSeconds = 10
+const keys = Array.from({ length: 10_000 }, (_, at) => `user${at}`)
+const value = Buffer.alloc(100, 'x')
+
+export async function run({ seconds }) {
+  const { dir, remove } = temporaryDirectory()
+  const earlier = threadTimes()
+  const cluster = await Cluster.open({ dir, nodes, log: () => {} })
+  const latest = cluster.bucket('latest', { conflicts: 'last-write-wins' })
+  const exact = cluster.bucket('exact', { exact: true })
+  const operations = {
+    'durable put': (at) => latest.put(keys[at % keys.length], value),
+    'exact update': (at) => exact.update(keys[at % keys.length], (count = 0) => count + 1),
+  }
+  const results = []
+  try {
+    for (const [operation, call] of Object.entries(operations)) {
+      await rate(call, 64, warmUpSeconds)
+      const cost = await measure(call, seconds, earlier)
+      const limits = [4, 8, 16].map((cores) => [`${cores} cores`, limitOf(cost, cores)])
+      results.push({ operation, ...cost, ...Object.fromEntries(limits) })
+    }
+  } finally {
+    await cluster.close()
+    remove()
+  }
+  table(results)
+  return results
+}
+
+/** Returns microseconds per operation. `earlier` has the threads that existed before the cluster. */
+async function measure(call, seconds, earlier) {
+  const before = threadTimes()
+  let count = 0
+  await rate(() => call(count++), 64, seconds)
+  const spent = [...threadTimes()].map(([task, ms]) => [
+    task,
+    (1000 * (ms - (before.get(task) ?? 0))) / count,
+  ])
+  const sum = (threads) => threads.reduce((total, [, micros]) => total + micros, 0)
+  const isOfRocksDB = (task) => readFileSync(`/proc/self/task/${task}/comm`, 'utf8').startsWith('rocksdb')
+  const busiest = spent
+    .filter(([task]) => !earlier.has(task) && !isOfRocksDB(task))
+    .sort((a, b) => b[1] - a[1])
+  const client = sum(spent.filter(([task]) => Number(task) === process.pid))
+  const ofNodes = sum(busiest.slice(0, nodes))
+  return { client, nodes: ofNodes, busiestNode: busiest[0][1], others: sum(spent) - client - ofNodes }
+}
+
+/** Returns the limit with one client thread, and the limit with as many as the cores allow. */
+function limitOf(cost, cores) {
+  const machine = (cost.client + cost.nodes + cost.others) / cores
+  const micros = { client: cost.client, 'a node': (cost.busiestNode * nodes) / cores, 'all cores': machine }
+  const [first, most] = Object.entries(micros).sort((a, b) => b[1] - a[1])[0]
+  return `${first} at ${Math.round(1e6 / most)}/s (${Math.round(1e6 / Math.max(machine, micros['a node']))})`
+}
