@@ -1,5 +1,6 @@
-// Which thread would saturate first on more cores? Measures the CPU time per operation in each kind of thread,
-// with one client thread and three nodes, and calculates the rates at which they would be busy. Needs Linux.
+// Which thread would saturate first on more cores? Measures the CPU time per operation in each kind of
+// thread, with one client thread and three nodes, and calculates the rates at which they would be busy. Needs
+// Linux.
 //
 // The calculation assumes one node per core, an unchanged cost per operation, and a disk that keeps up.
 

@@ -8,7 +8,9 @@
 
 import type { MessagePort } from 'node:worker_threads'
 import { type Endpoint, expose, type Remote, releaseProxy, transferHandlers, wrap } from 'comlink'
+import nodeEndpoint from 'comlink/dist/umd/node-adapter.js'
 import { type ErrorDetails, isErrorCode, RingspunError } from '../../base/errors.js'
+import { runtime } from '../../base/system/node-process.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { CopiesChanged } from '../../core/protocol/raise-copies.js'
 import type { DeclaredIndexes } from '../../core/protocol/range.js'
@@ -90,8 +92,14 @@ export interface NodeControl {
   exhaust(): Promise<void>
 }
 
+/** Node.js 22 and later load their whole HTTP client to create a `MessageEvent`. The adapter needs none. */
+function endpointOf(port: MessagePort): Endpoint {
+  const adapt = nodeEndpoint as unknown as (port: MessagePort) => Endpoint
+  return runtime === 'node' ? adapt(port) : (port as unknown as Endpoint)
+}
+
 export function exposeControl(control: NodeControl, port: MessagePort): void {
-  expose(control, port as unknown as Endpoint)
+  expose(control, endpointOf(port))
 }
 
 /** The machine's end of a control channel. A call settles when the node responds, times out, or exits. */
@@ -102,7 +110,7 @@ export interface RemoteControl {
 }
 
 export function wrapControl(port: MessagePort): RemoteControl {
-  const remote = wrap<NodeControl>(port as unknown as Endpoint)
+  const remote = wrap<NodeControl>(endpointOf(port))
   let ended: Error | undefined
   const open = new Set<(reason: Error) => void>()
   return {

@@ -92,6 +92,17 @@ test('more than three nodes on disk cause a warning about the default thread poo
   expect(await run(program(3), unset)).not.toContain('UV_THREADPOOL_SIZE')
 })
 
+test('a cache without threads loads neither the HTTP client of Node.js nor a thread pool', async () => {
+  const loaded = await run(`import(${entry}).then(async ({ Cluster }) => {
+    const cluster = await Cluster.open({ threads: 0 })
+    await cluster.cache('c', { ttl: 1_000 }).getOrSet('key', () => 1)
+    await cluster.close()
+    console.log([...process.moduleLoadList, ...Object.keys(require.cache)].join())
+  })`)
+  expect(loaded).toContain('comlink')
+  expect(loaded).not.toMatch(/undici|piscina|rocksdb/)
+})
+
 test.each([-1, 1.5, 65, '1'])('threads: %j is refused', async (threads) => {
   expect(await refusalOf({ threads })).toMatchObject({ code: 'option-invalid' })
 })
