@@ -95,7 +95,7 @@ export const births = [
   at('the store is open', nodeStore, 'readMeta', next, 1),
   at('before memory is taken over', 'runtime/restart/recover.js', 'adoptMemory', next, 1),
   at('memory is half taken over', 'storage/buffer/adopt.js', 'recount', next, 1),
-  at('before the log is read', 'runtime/restart/recover.js', 'restoreRedo', next, 1),
+  at('before the log is read', 'runtime/restart/replay-log.js', 'restoreRedo', next, 1),
   at('after memory is taken over', 'runtime/restart/recover.js', 'lossesOf', next, 1),
   at('the new incarnation is on disk', 'runtime/restart/recover.js', 'summariesOf', next, 1),
   at('before the first turn', thread, 'NodeThread.run', next, 1),

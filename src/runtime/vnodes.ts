@@ -54,6 +54,7 @@ export class Vnodes {
 
   private noteUnsettled(state: VnodeState): void {
     if (!state.complete || state.catchingUp !== undefined) this.unsettled.add(state)
+    else if (this.unsettled.size > 0) this.unsettled.delete(state)
   }
 
   /** True if this node is not missing any write in the partition. */
@@ -96,8 +97,6 @@ export class Vnodes {
   get areCatchingUp(): boolean {
     const { catchUp } = this.ports.incarnationInfo
     // Every commit asks, and would otherwise visit every vnode.
-    for (const state of this.unsettled)
-      if (state.complete && state.catchingUp === undefined) this.unsettled.delete(state)
     if (this.unsettled.size === 0) return false
     // A complete node may still find a corrupt replica, and repair that partition.
     if (catchUp === undefined) return this.states.some((state) => state?.catchingUp !== undefined)

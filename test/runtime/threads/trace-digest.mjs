@@ -34,12 +34,16 @@ export function textOf(bytes) {
 /** Returns one digest per component, so that a difference can be located. */
 export function digestOf({ host, memory, trees }) {
   const parts = { objects: objectsOf(memory), trees: hashOf(trees), unflushed: memory.unflushedBytes }
-  for (const name of Object.keys(host).sort()) {
+  const names = Object.keys(host)
+    .sort()
+    .filter((name) => !left.has(name) && typeof host[name] !== 'function' && host[name] !== undefined)
+  // The components refer to each other, and each has its own digest.
+  const components = names.map((name) => host[name]).filter((value) => typeof value === 'object')
+  for (const name of names) {
     const value = host[name]
-    if (left.has(name) || typeof value === 'function' || value === undefined) continue
     if (name === 'actors')
-      for (const actor of Object.keys(value)) parts[`actors.${actor}`] = hashOf(value[actor])
-    else parts[name] = hashOf(value)
+      for (const actor of Object.keys(value)) parts[`actors.${actor}`] = hashOf(value[actor], components)
+    else parts[name] = hashOf(value, components)
   }
   return parts
 }
@@ -67,9 +71,9 @@ function short(text) {
   return createHash('sha256').update(text).digest('base64').slice(0, 16)
 }
 
-function hashOf(value) {
+function hashOf(value, known = []) {
   const words = []
-  visit(value, words, new Map())
+  visit(value, words, new Map(known.filter((each) => each !== value).map((each, at) => [each, -1 - at])))
   return short(words.join(''))
 }
 
