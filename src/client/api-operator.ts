@@ -8,9 +8,12 @@ import type { ChangeReport, Comparison, HintReport, Plan, RingReport } from './a
  * an unknown number throws `option-invalid`.
  */
 export interface Faults {
-  /** Kills the node's thread as in a crash. The node restarts automatically and keeps its in-memory data. */
+  /** Stops the node as a crash would. The node restarts automatically and keeps its in-memory data. */
   kill(node: NodeId): void
-  /** Blocks the node's event loop for 1 to 600,000 milliseconds. Resolves when the stall starts. */
+  /**
+   * Blocks the node's event loop for 1 to 600,000 milliseconds, and resolves when the stall starts. All nodes
+   * on that thread stall. The call is refused with `threads: 0`.
+   */
   stall(node: NodeId, ms: Millis): Promise<void>
   /**
    * Stops the node and deletes all of its data, on disk and in memory. It restarts empty, and copies its data
@@ -125,7 +128,8 @@ export interface Admin {
   /**
    * Removes a bucket with its keys, properties and indexes in one atomic step. Returns false if it did not
    * exist. Writes through existing `Bucket` objects fail with `bucket-dropped` until the name is opened
-   * again. A bucket with a home and the bucket `default` cannot be dropped.
+   * again. A bucket with a home, `default` and `ringspun.locks` cannot be dropped. A drop is also refused
+   * once 4,096 other buckets have been cleared or dropped.
    */
   dropBucket(bucket: string): Promise<boolean>
   /** Lists the writes that nodes are holding for other nodes that are down or slow. */
