@@ -141,8 +141,9 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['another # per node', overhead],
   ],
   'docs/reference/options.md': [
-    ['(worker threads), from 1 to #', limits.nodesMax],
-    ['one per core, from # to #', nodesDefault(1, 1, 2 ** 40), nodesDefault(1, 999, 2 ** 40)],
+    ['number of nodes, from 1 to #', limits.nodesMax],
+    ['the nodes run, from 0 to #', limits.nodesMax],
+    ['per thread), from # to #', nodesDefault(1, 1, 2 ** 40), nodesDefault(1, 999, 2 ** 40)],
     ['in the ring, from 1 to #', limits.partitionsMax],
     ['a value in bytes: at most #', limits.valueBytesMaxCeiling],
     ['cache values, in bytes, up to #', limits.decodedBytesCeiling],

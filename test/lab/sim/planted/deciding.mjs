@@ -14,7 +14,7 @@ const term = 'actors/vnode/term.js'
 export const decidingBugs = [
   {
     name: 'before a decision the gateway reads one replica too few',
-    near: 100,
+    near: 103,
     focus: { ...focus, kinds: ['isolate', 'cut', 'split', 'loss'], nodes: 3, seconds: 15 },
     file: 'actors/gateway/decided.js',
     of: 'responsesNeeded',
@@ -37,7 +37,7 @@ export const decidingBugs = [
   { name: 'a decider answers after its term', near: 128, file: term, of: 'isInTerm', plant: always },
   {
     name: 'a put that may have been decided is sent again',
-    near: 20,
+    near: 23,
     file: 'actors/gateway/decided.js',
     of: 'deciderLost',
     plant: (deciderLost) => (state, request, pending, turn) =>

@@ -39,7 +39,7 @@ export const placeBugs = [
   },
   {
     name: 'a hint is deleted although it was written again on its way',
-    near: 13,
+    near: 35,
     file: 'actors/hinted-handoff/hinted-handoff.js',
     of: 'storeHint',
     plant: (storeHint) => (state, envelope, message, turn) => {
@@ -109,7 +109,7 @@ export const placeBugs = [
   },
   {
     name: 'an answer of any actor on the receiver’s node counts as the receiver’s',
-    near: 133,
+    near: 169,
     file: 'actors/vnode/handoff/giver.js',
     of: 'isFromSuccessor',
     plant:

@@ -50,14 +50,15 @@ export const listBugs = [
   },
   {
     name: 'lists miss what comes by repair, handoff and hints',
+    near: 9,
     file: 'runtime/turn.js',
     of: 'DispatcherTurn.putEncoded',
     plant: (putEncoded) =>
       function (...args) {
-        const { lists } = this
-        this.lists = undefined
+        const { lists } = this.derivedData
+        this.derivedData.lists = undefined
         putEncoded.apply(this, args)
-        this.lists = lists
+        this.derivedData.lists = lists
       },
     found,
     focus,

@@ -68,7 +68,7 @@ export const readBugs = [
   },
   {
     name: 'a read from memory takes replicas that differ for the same',
-    near: 33,
+    near: 47,
     file: 'storage/buffer/reader.js',
     of: 'ObjectReader.matches',
     plant: (matches) =>

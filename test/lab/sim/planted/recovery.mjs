@@ -30,7 +30,7 @@ export const recoveryBugs = [
   },
   {
     name: 'every sync reads whole partitions, and gives up after ten seconds',
-    near: 19,
+    near: 23,
     file: 'actors/vnode/sync/sync.js',
     of: 'hashesFetched',
     plant: (hashesFetched) => (state, envelope, message, turn) => {
@@ -43,7 +43,7 @@ export const recoveryBugs = [
   },
   {
     name: 'leaves count as explained although no key was compared',
-    near: 16,
+    near: 20,
     file: 'actors/vnode/sync/compare-recent.js',
     of: 'takeExplained',
     plant: (takeExplained) => (ring, run, own, theirs) =>

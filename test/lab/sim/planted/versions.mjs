@@ -34,7 +34,7 @@ const written = (change) => (write) => (local, context, sibling, conflicts, time
 export const versionBugs = [
   {
     name: 'a merge forgets what only the stored object has',
-    near: 6,
+    near: 9,
     file: 'core/versions/merge.js',
     of: 'merge',
     plant: merged((object, _local, incoming) => without(object, (sibling) => has(incoming, sibling))),

@@ -17,21 +17,25 @@ export const writeBugs = [
   },
   {
     name: 'a copy that was split off its run goes to another partition',
+    near: 10,
     file: 'runtime/runs/split-run.js',
     of: 'partOfRun',
     plant: (partOfRun) => (envelope, partition, request, message) =>
       partOfRun(envelope, message.type === 'replicate' ? 0 : partition, request, message),
-    found: [...lost, ...differ],
+    found: [...lost, ...differ, 'an account is wrong'],
   },
   {
     name: 'a copy stays in its run although its row is not in memory',
+    near: 3,
     file: 'runtime/runs/run-store.js',
     of: 'RunStore.mayStore',
     plant: () => () => true,
     found: [...lost, ...differ, 'an account is wrong'],
+    focus: { kinds: ['process', 'kill', 'slow-disk'], style: 'latest' },
   },
   {
     name: 'a failed run is split into acknowledgements',
+    near: 51,
     file: 'core/protocol/run.js',
     of: 'eachResponse',
     plant: (eachResponse) => (run, visit) => eachResponse({ ...run, type: 'run-stored' }, visit),
@@ -39,6 +43,7 @@ export const writeBugs = [
   },
   {
     name: 'the filter of stored keys misses the rows of later batches',
+    near: 76,
     file: 'runtime/derived/stored-keys.js',
     of: 'StoredKeys.add',
     plant: () => () => {},
@@ -88,7 +93,7 @@ export const writeBugs = [
   },
   {
     name: 'an older last-write-wins copy is stored',
-    near: 19,
+    near: 25,
     file: 'core/versions/encoded-object.js',
     of: 'replaces',
     plant: () => () => true,
