@@ -23,13 +23,14 @@ const provided = { './base/errors.js': errors, './base/system/real-time.js': rea
 
 let library: Library | undefined
 
+// Some test runners evaluate modules in a context of their own, with other classes such as `Map`.
+const canLoad = !isBundled && runtime === 'node' && runInThisContext('Object') === Object
+if (canLoad) process.once('exit', saveCodeCaches)
+
 /** Returns undefined where only the application's own module loader can load the library. */
 function loadLibrary(): Library | undefined {
-  if (library !== undefined) return library
-  // Some test runners evaluate modules in a context of their own, with other classes such as `Map`.
-  if (isBundled || runtime !== 'node' || runInThisContext('Object') !== Object) return undefined
+  if (library !== undefined || !canLoad) return library
   library = loadProgram(fileURLToPath(findProgram(libraryProgram)), openCodeFolder(), provided) as Library
-  process.once('exit', saveCodeCaches)
   return library
 }
 
