@@ -25,7 +25,6 @@ let library: Library | undefined
 
 // Some test runners evaluate modules in a context of their own, with other classes such as `Map`.
 const canLoad = !isBundled && runtime === 'node' && runInThisContext('Object') === Object
-if (canLoad) process.once('exit', saveCodeCaches)
 
 /** Returns undefined where only the application's own module loader can load the library. */
 function loadLibrary(): Library | undefined {
@@ -35,6 +34,8 @@ function loadLibrary(): Library | undefined {
 }
 
 export const Cluster: Library['Cluster'] = {
-  open: async (options) => (loadLibrary() ?? (await import('./index.js'))).Cluster.open(options),
+  // The cache is saved at once, because a short program exits before the timer for that fires.
+  open: async (options) =>
+    (loadLibrary() ?? (await import('./index.js'))).Cluster.open(options).finally(saveCodeCaches),
   attach: async (handle) => (loadLibrary() ?? (await import('./index.js'))).Cluster.attach(handle),
 }
