@@ -72,10 +72,9 @@ export function defineMatrix(eventsPerMode?: number): void {
         await column.run(trial, deployment).catch((error: Error) => {
           throw trial.faults.length === 0 ? error : new Error([error.message, ...trial.faults].join('\n'))
         })
-        expect(trial.faults.length, ['', ...trial.faults, ''].join('\n')).toBe(0)
+        expect(trial.faults.length, trial.faults.join('\n')).toBe(0)
         for (const outage of trial.outages)
-          process.stderr.write(`${event} (${mode}), with slow nodes: ${outage}
-`)
+          process.stderr.write(`${event} (${mode}), with slow nodes: ${outage}\n`)
       })
     }
   }

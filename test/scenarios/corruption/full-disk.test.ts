@@ -107,6 +107,28 @@ describe('a full disk', () => {
     expect(valuesAtEach(world, key)).toEqual([['meanwhile'], ['meanwhile'], ['meanwhile']])
   })
 
+  const kinds = { plain: {}, exact: { ...lastWins, exact: true, w: 2, dw: 2, pw: 2 } }
+  for (const [kind, options] of Object.entries(kinds)) {
+    it.each([
+      { full: [1], outcome: { type: 'put-answered' } },
+      { full: [1, 2, 3], outcome: { code: 'unavailable' } },
+    ])(`on nodes $full is not mistaken for overload before it is reported (${kind})`, ({ full, outcome }) => {
+      let isFull = false
+      const world = startWorld({
+        seed: 3,
+        nodes: 3,
+        wrapStore: disks((node) => isFull && full.includes(node)),
+      })
+      const key = keyLedBy(world, 1)
+      mustPut(world, key, 'before', options)
+      isFull = true
+      expect(put(world, 'other', 'v', { ...lastWins, w: 3, dw: 3 }).type).toBe('put-failed')
+      world.pass(10)
+      expect(world.dispatcher.view?.nodes.map(({ state }) => state)).toEqual(['up', 'up', 'up'])
+      expect(put(world, key, 'after', options)).toMatchObject(outcome)
+    })
+  }
+
   it('at any moment and for any duration loses no acknowledged write', () => {
     let times = 0
     for (const seed of seeds(1, 30)) {
