@@ -204,6 +204,18 @@ export function threadTimes() {
   }
 }
 
+/** Returns `[thread ID, CPU microseconds per operation]` for each thread, from two results of `threadTimes`. */
+export function threadCosts(before, after, count) {
+  return [...after].map(([task, ms]) => [task, (1000 * (ms - (before.get(task) ?? 0))) / count])
+}
+
+/** Splits the result of `threadCosts` between the application's thread and all others. */
+export function clientAndOthers(costs) {
+  const total = { client: 0, others: 0 }
+  for (const [task, micros] of costs) total[Number(task) === process.pid ? 'client' : 'others'] += micros
+  return total
+}
+
 export function table(rows) {
   const titles = Object.keys(rows[0])
   const text = rows.map((row) => titles.map((title) => cell(row[title])))

@@ -2,12 +2,13 @@
 // to.
 
 import { pathToFileURL } from 'node:url'
-import { temporaryDirectory } from '../tools.mjs'
+import { offer, temporaryDirectory } from '../tools.mjs'
 
 const { Cluster } = await import(pathToFileURL(`${process.argv[2]}/dist/ringspun.js`).href)
 const { dir, remove } = temporaryDirectory()
 const cluster = await Cluster.open({ dir, nodes: 3, memory: 64 * 1024 * 1024, log: () => {} })
 const bucket = cluster.bucket('memory', { conflicts: 'last-write-wins', durability: 'memory', dw: 0 })
+const durable = cluster.bucket('durable', { conflicts: 'last-write-wins' })
 const exact = cluster.bucket('exact', { exact: true })
 const cache = cluster.cache('texts', { ttl: 3_600_000 })
 const objects = cluster.cache('objects', { ttl: 3_600_000 })
@@ -37,6 +38,7 @@ const workloads = {
   'put, 64': [10_000, 64, (at) => bucket.put(keyOf(at), value)],
   'put of 2 kB, 64': [5_000, 64, (at) => bucket.put(`large${at % 1_000}`, large)],
   'put, 64 on one key': [10_000, 64, () => bucket.put('hot', value)],
+  'durable put, 64': [10_000, 64, (at) => durable.put(keyOf(at), value)],
   'counter, 64 on one key': [2_000, 64, () => bucket.counter('sum').add(1, patient)],
   'exact update, 64 keys': [640, 64, (at) => exact.update(keys[at % 64], increment, patient)],
   'exact update, 64 on one key': [128, 64, () => exact.update('hot', increment, patient)],
@@ -54,10 +56,19 @@ async function measure([count, inFlight, operation]) {
   return { micros: (user + system) / count, perSecond: (1000 * count) / (performance.now() - startedAt) }
 }
 
+const tail = 'p99.9 of 2,000 durable puts a second'
+
+async function measureTail() {
+  const { p999, perSecond } = await offer((at) => durable.put(keyOf(at), value), 2_000, 3, 1)
+  return { micros: p999, perSecond }
+}
+
 await bucket.putMany(
   keys.map((key) => [key, value]),
   { ...patient, w: 3 },
 )
-process.on('message', async (name) => process.send(await measure(workloads[name])))
+process.on('message', async (name) =>
+  process.send(await (name === tail ? measureTail() : measure(workloads[name]))),
+)
 process.once('disconnect', () => cluster.close().finally(remove))
-process.send(Object.keys(workloads))
+process.send([...Object.keys(workloads), tail])

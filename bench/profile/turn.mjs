@@ -4,7 +4,15 @@
 
 import { Session } from 'node:inspector/promises'
 import { Cluster } from '../../dist/index.js'
-import { rate, rateSync, table, temporaryDirectory, threadTimes } from '../tools.mjs'
+import {
+  clientAndOthers,
+  rate,
+  rateSync,
+  table,
+  temporaryDirectory,
+  threadCosts,
+  threadTimes,
+} from '../tools.mjs'
 
 const keys = 20_000
 const keyOf = (i) => `user${String((i * 7919) % keys).padStart(8, '0')}`
@@ -67,21 +75,7 @@ async function observe(cluster, load, seconds) {
   const after = threadTimes()
   const turns = (turnsNow() - turnsBefore) / count
   const stages = await profile(() => load(Math.min(seconds, 2)))
-  return { perSecond, cpu: after && share(before, after, count), turns, stages }
-}
-
-/**
- * Returns the CPU microseconds per operation of the application thread, and of all other threads together.
- */
-function share(before, after, count) {
-  let client = 0
-  let others = 0
-  for (const [task, ms] of after) {
-    const spent = ((ms - (before.get(task) ?? 0)) * 1000) / count
-    if (Number(task) === process.pid) client += spent
-    else others += spent
-  }
-  return { client, others }
+  return { perSecond, cpu: after && clientAndOthers(threadCosts(before, after, count)), turns, stages }
 }
 
 /** Returns the share of this thread's time spent in each source file, largest first. */

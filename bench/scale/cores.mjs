@@ -6,7 +6,7 @@
 
 import { readFileSync } from 'node:fs'
 import { Cluster } from '../../dist/index.js'
-import { rate, table, temporaryDirectory, threadTimes } from '../tools.mjs'
+import { clientAndOthers, rate, table, temporaryDirectory, threadCosts, threadTimes } from '../tools.mjs'
 
 const nodes = 3
 const warmUpSeconds = 10
@@ -44,18 +44,14 @@ async function measure(call, seconds, earlier) {
   const before = threadTimes()
   let count = 0
   await rate(() => call(count++), 64, seconds)
-  const spent = [...threadTimes()].map(([task, ms]) => [
-    task,
-    (1000 * (ms - (before.get(task) ?? 0))) / count,
-  ])
-  const sum = (threads) => threads.reduce((total, [, micros]) => total + micros, 0)
+  const spent = threadCosts(before, threadTimes(), count)
   const isOfRocksDB = (task) => readFileSync(`/proc/self/task/${task}/comm`, 'utf8').startsWith('rocksdb')
   const busiest = spent
     .filter(([task]) => !earlier.has(task) && !isOfRocksDB(task))
     .sort((a, b) => b[1] - a[1])
-  const client = sum(spent.filter(([task]) => Number(task) === process.pid))
-  const ofNodes = sum(busiest.slice(0, nodes))
-  return { client, nodes: ofNodes, busiestNode: busiest[0][1], others: sum(spent) - client - ofNodes }
+  const { client, others } = clientAndOthers(spent)
+  const ofNodes = busiest.slice(0, nodes).reduce((total, [, micros]) => total + micros, 0)
+  return { client, nodes: ofNodes, busiestNode: busiest[0][1], others: others - ofNodes }
 }
 
 /** Returns the limit with one client thread, and the limit with as many as the cores allow. */

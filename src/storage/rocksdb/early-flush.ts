@@ -18,23 +18,26 @@ export class EarlyFlush {
   private readonly database: Database
   private readonly onSwitch: () => void
   private bytes = 0
-  private checkedAt = systemNow()
+  private readonly now: () => number
+  private checkedAt: number
   /** The database must not be closed until this has resolved. */
   running: Promise<void> | undefined
 
   /** `onSwitch` is called before RocksDB is made to start a new write-ahead log. */
-  constructor(database: Database, onSwitch: () => void) {
+  constructor(database: Database, onSwitch: () => void, now: () => number = systemNow) {
     this.database = database
     this.onSwitch = onSwitch
+    this.now = now
+    this.checkedAt = now()
   }
 
   noteWritten(writes: readonly Write[]): void {
     for (const { row, value } of writes) this.bytes += rowOverheadBytes + row.length + (value?.length ?? 0)
     if (this.bytes < bytesMin || this.running !== undefined) return
-    if (Math.abs(systemNow() - this.checkedAt) < checkEveryMs) return
+    if (Math.abs(this.now() - this.checkedAt) < checkEveryMs) return
     const isBulkLoad = this.bytes > bytesMax
     this.bytes = 0
-    this.checkedAt = systemNow()
+    this.checkedAt = this.now()
     if (isBulkLoad) return
     const ended = () => {
       this.running = undefined
