@@ -48,8 +48,8 @@ export function isAlive(known: KnownNodes, node: NodeId): boolean {
 }
 
 /** Whether the node has died or restarted since this start count, and so has lost the requests sent to it. */
-export function hasDiedOrRestarted(known: KnownNodes, node: NodeId, generation: number): boolean {
-  return !isAlive(known, node) || startCountOf(known, node) !== generation
+export function hasDiedOrRestarted(known: KnownNodes, node: NodeId, startCount: number): boolean {
+  return !isAlive(known, node) || startCountOf(known, node) !== startCount
 }
 
 /** Returns the first healthy node after the primaries that is not excluded. */

@@ -175,9 +175,9 @@ async function replaceSession(
   idleMs: Millis,
 ): Promise<void> {
   const text = JSON.stringify(session)
-  const startCountOf = (stored: string) => JSON.parse(stored).__fastifySessionMetadata?.generation ?? id
+  const generationOf = (stored: string) => JSON.parse(stored).__fastifySessionMetadata?.generation ?? id
   const replace = (stored?: string) =>
-    stored !== undefined && startCountOf(stored) === generation ? text : undefined
+    stored !== undefined && generationOf(stored) === generation ? text : undefined
   // A session whose cookie has expired is stored as expired, because a delete would skip the comparison.
   const expiresAt = Math.max(expiryOf(session, idleMs), threadWall() - 1)
   const { written } = await bucket.update(id, replace, { expiresAt })

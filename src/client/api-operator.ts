@@ -141,7 +141,7 @@ export interface Admin {
   pauseHints(owner: NodeId): Promise<void>
   /** Resumes the delivery of hints to this node after `pauseHints`. */
   resumeHints(owner: NodeId): Promise<void>
-  /** Deletes the hints for this node, even if it has left the cluster. Anti-entropy repairs it later. */
+  /** Deletes the hints for this node, even if it has left. Anti-entropy repairs the node later. */
   dropHints(owner: NodeId): Promise<void>
 }
 

@@ -179,7 +179,7 @@ export interface HintReport {
   readonly owner: NodeId
   readonly count: number
   readonly bytes: number
-  /** How long `keeper` has continuously held hints for `owner`, in milliseconds, since `keeper` started. */
+  /** The milliseconds for which `keeper` has continuously held hints for `owner`. A restart resets it. */
   readonly ageMs: Millis
   /** True if `pauseHints` has stopped the delivery of these hints. */
   readonly paused: boolean

@@ -17,7 +17,7 @@ import {
 } from '../runtime/shared/counters.js'
 import { ClusterKeys } from './cluster-keys.js'
 import { conflictsOf, familiesOf, getsOf } from './cluster-metrics.js'
-import { bytes, count, duration, percent } from './exposition.js'
+import { bytes, count, duration, percent } from './format-number.js'
 import { nodeEvents } from './node-events.js'
 import { ClusterReader, type Measured, type Reading, type ServerCounts, sliceReason } from './reading.js'
 import type { Copies, KeyBrowser, MonitorSource, Panel, Row, Sample, Table, Tile } from './source.js'

@@ -47,7 +47,7 @@ export interface PageOptions {
   readonly tls?: PageTls
 }
 
-/** A certificate and private key, as PEM strings. With `ca`, each client needs a certificate signed by it. */
+/** A certificate and private key in PEM. With `ca`, each client needs a certificate signed by that CA. */
 export interface PageTls {
   readonly cert: string
   readonly key: string

@@ -14,10 +14,8 @@ import type { KnownEntry } from './known-entries.js'
 import { OwnPuts } from './own-puts.js'
 import type { ReplicatorParts } from './parts.js'
 import { deathOf } from './purger.js'
-import type { Throttle } from './throttle.js'
-import { backOff, withTimeout } from './timing.js'
-import type { UnsentKey } from './unsent-keys.js'
-import { withoutPurged } from './walks.js'
+import { withoutPurged } from './resynchronization.js'
+import { withTimeout } from './timing.js'
 
 /**
  * The result of an upload attempt.
@@ -26,7 +24,7 @@ import { withoutPurged } from './walks.js'
  * - fetch: the home's entry must be fetched first.
  * - full: too many bytes are in flight, so other puts must finish first.
  */
-type Outcome = 'uploaded' | 'again' | 'fetch' | 'too-large' | 'full'
+export type Outcome = 'uploaded' | 'again' | 'fetch' | 'too-large' | 'full'
 
 /** A put starts only while fewer bytes are in flight, so responses do not time out on a 5 Mbit/s link. */
 const sentBytesMax = 2_097_152
@@ -106,16 +104,16 @@ export class KeySync {
 
   /** Resolves once this host has what the home held for the key at the time of the call. */
   async refresh(key: HomedKey): Promise<void> {
-    const { pending, clock } = this.parts
+    const { unsent, clock } = this.parts
     const stamp = await this.fetch(key)
     const now = clock.now()
     if (stamp < Number.POSITIVE_INFINITY)
-      pending.markUnsent(key, now, { stamp, due: now + this.othersFirst() })
+      unsent.markUnsent(key, now, { stamp, due: now + this.othersFirst() })
   }
 
   /** Merges an entry that the watch has delivered. */
   async receive(name: HomeKey, revision: Revision, { key, object }: KeyedObject): Promise<void> {
-    const { clock, pending, known } = this.parts
+    const { clock, unsent, known } = this.parts
     const versions = versionsOf(object)
     const before = known.get(key)
     // This entry was delivered before.
@@ -129,8 +127,8 @@ export class KeySync {
     const due = clock.now() + this.othersFirst()
     known.postpone(key, due)
     if (this.needsUpload(versions, merged))
-      pending.markUnsent(key, clock.now(), { stamp: leastTimestamp(merged), due })
-    else pending.expedite(key, due)
+      unsent.markUnsent(key, clock.now(), { stamp: leastTimestamp(merged), due })
+    else unsent.expedite(key, due)
   }
 
   private othersFirst(): Millis {
@@ -167,154 +165,4 @@ export class KeySync {
  */
 function hasSeen(object: StoredObject, { clock }: KnownEntry): boolean {
   return conflictsOf(object) === 'last-write-wins' || covers(object.clock, clock)
-}
-
-// The uploader sends the unsent keys that are due, many at a time. After several consecutive failures it
-// backs off and then probes with a single key, so an unreachable home costs almost nothing, however large the
-// backlog.
-//
-// Keys that no caller is waiting for are uploaded in rounds. One message covers all writes to a key since the
-// previous round, and the reads, messages and responses of many keys are batched, which is much cheaper.
-//
-// An object's size is known only once it has been read. The number of keys in flight therefore grows with
-// each success, and shrinks when the link is saturated.
-
-/** Time between two rounds. */
-const roundEveryMs: Millis = 25
-/** The delay of the first round after an idle period. */
-const gatherMs: Millis = 2
-const inFlightMax = 256
-const initialWindow = 16
-const failuresMax = 8
-const changedMsMin: Millis = 2
-const failedMsMin: Millis = 100
-const pauseMsMax: Millis = 10_000
-/** When to retry an oversized object. A write may shrink it, and makes it due immediately. */
-const tooLargeMs: Millis = 60_000
-
-interface UploaderParts extends ReplicatorParts {
-  readonly sync: KeySync
-  readonly throttle: Throttle
-}
-
-export class Uploader {
-  /** The keys whose objects exceed the home's size limit. */
-  readonly tooLarge = new Set<HomedKey>()
-  private readonly parts: UploaderParts
-  private isOpen = false
-  private inFlight = 0
-  private window = initialWindow
-  private failures = 0
-  private backoffUntil: Millis = 0
-  private timer: { cancel(): void } | undefined
-  private timerAt: Millis = Number.POSITIVE_INFINITY
-  private roundAt: Millis = 0
-
-  constructor(parts: UploaderParts) {
-    this.parts = parts
-  }
-
-  open(): void {
-    this.isOpen = true
-    this.failures = 0
-    this.window = initialWindow
-    this.pump()
-  }
-
-  /** Stops starting uploads. Those in flight continue. */
-  pause(): void {
-    this.isOpen = false
-    this.timer?.cancel()
-    this.timerAt = Number.POSITIVE_INFINITY
-  }
-
-  /** Returns the due time for a key that was just written and that no caller is waiting for. */
-  nextRound(now: Millis): Millis {
-    if (this.roundAt <= now) this.roundAt = Math.max(now + gatherMs, this.roundAt + roundEveryMs)
-    return this.roundAt
-  }
-
-  /** Call this when a key has become pending. */
-  wake(): void {
-    if ((this.parts.pending.nextDue ?? Number.POSITIVE_INFINITY) < this.timerAt) this.pump()
-  }
-
-  private pump(): void {
-    if (!this.isOpen) return
-    const { pending, clock, throttle } = this.parts
-    const now = clock.now()
-    while (this.inFlight < this.windowAt(now) && throttle.allows(pending.nextDue ?? now, now)) {
-      const item = pending.take(now)
-      if (item === undefined) break
-      throttle.note()
-      this.inFlight++
-      void this.upload(item)
-    }
-    this.wakeFor(now)
-  }
-
-  private windowAt(now: Millis): number {
-    if (this.failures < failuresMax) return this.window
-    return now < this.backoffUntil ? 0 : 1
-  }
-
-  /** Sets the timer for the next due key. A key that is already due starts when an upload ends instead. */
-  private wakeFor(now: Millis): void {
-    const { pending, clock, throttle } = this.parts
-    const rest = this.failures < failuresMax ? 0 : this.backoffUntil
-    const { nextDue = Number.POSITIVE_INFINITY } = pending
-    const isPaced = nextDue <= now && !throttle.allows(nextDue, now)
-    const due = Math.max(isPaced ? throttle.nextAt(nextDue) : nextDue, rest)
-    if (due <= now || due >= this.timerAt) return
-    this.timer?.cancel()
-    this.timerAt = due
-    this.timer = clock.after(Math.max(1, Math.ceil(due - now)), () => {
-      this.timerAt = Number.POSITIVE_INFINITY
-      this.pump()
-    })
-  }
-
-  private async upload(item: UnsentKey): Promise<void> {
-    const { sync, clock, random, failed } = this.parts
-    try {
-      this.ended(item, await sync.upload(item.key, item.mustFetch))
-    } catch (error) {
-      const now = clock.now()
-      // Uploads that fail together count as one failure.
-      if (now >= this.backoffUntil) this.failures++
-      this.backoffUntil = now + backOff(this.failures - failuresMax, failedMsMin, pauseMsMax, random)
-      this.tryAgain(item, backOff(item.failures, failedMsMin, pauseMsMax, random))
-      failed(error)
-    }
-    this.inFlight--
-    this.pump()
-  }
-
-  private ended(item: UnsentKey, outcome: Outcome): void {
-    const { pending, known, clock, random } = this.parts
-    const { key } = item
-    if (outcome === 'full') {
-      this.window = Math.max(1, this.inFlight - 1)
-      item.mustFetch = false
-      return pending.putBack(item)
-    }
-    this.failures = 0
-    this.window = Math.min(inFlightMax, this.window + 1)
-    if (outcome !== 'too-large') this.tooLarge.delete(key)
-    if (outcome === 'uploaded') return pending.uploaded(item, known.postponedUntil(key))
-    if (outcome === 'too-large') {
-      this.tooLarge.add(key)
-      return pending.failed(item, clock.now() + tooLargeMs)
-    }
-    item.mustFetch = outcome === 'fetch'
-    this.tryAgain(item, backOff(item.failures, changedMsMin, pauseMsMax, random))
-  }
-
-  private tryAgain(item: UnsentKey, ms: Millis): void {
-    const { pending, clock } = this.parts
-    pending.failed(item, clock.now() + ms)
-    // If a caller is waiting for the key, its retry goes ahead of all other keys.
-    if (item.mark !== undefined && item.mark.waiters.length > 0)
-      clock.after(ms, () => pending.expedite(item.key, 0))
-  }
 }

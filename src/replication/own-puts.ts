@@ -45,7 +45,7 @@ export class OwnPuts {
     this.clock = clock
   }
 
-  /** Calls `Home.put`. The response may be lost, so if the watch delivers the entry first, that counts. */
+  /** Calls `Home.put`. Its response may be lost, so delivery by the watch also confirms the put. */
   put(name: HomeKey, { key, bytes, diesAt }: OwnPut, expected: Revision): Promise<Revision | 'changed'> {
     return new Promise((resolve, reject) => {
       const at = this.clock.now()

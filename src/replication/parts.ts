@@ -1,7 +1,7 @@
 // The state that all components of a replicator share. A component that needs other components declares them
 // in its own type, which keeps the dependencies acyclic.
 //
-//     nodes --follow--> pending --> uploader --> sync --put--> home
+//     nodes --follow--> unsent --> uploader --> sync --put--> home
 //                          ^                                     |
 //                        walks                                 watch
 //                                                                v
@@ -52,6 +52,6 @@ export interface ReplicatorParts extends ReplicatorOptions {
   readonly failed: (error: unknown) => void
   readonly pauses: Pauses
   readonly known: KnownEntries
-  readonly pending: UnsentKeys
+  readonly unsent: UnsentKeys
   readonly hosts: Hosts
 }

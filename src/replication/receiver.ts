@@ -11,9 +11,9 @@ import { type HomedKey, type HomeEntry, type HomeKey, neverMerged, type Revision
 import type { KeySync } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
 import { deathOf, type Purger } from './purger.js'
+import type { Reconciliation } from './reconciliation.js'
 import { Position } from './stored-revision.js'
 import { backOff } from './timing.js'
-import type { Reconciliation } from './walks.js'
 
 const mergingMax = 256
 const mergingBytesMax = 4_194_304

@@ -2,7 +2,7 @@
 // this host. Each host runs one.
 //
 // Invariant: no request fails or waits because the home is unreachable, unless the request explicitly needs
-// the home (`carried`, `refresh`). Whatever the home is missing stays pending, even if the process dies.
+// the home (`carried`, `refresh`). Whatever the home is missing stays unsent, even if the process dies.
 // docs/internals/homes.md explains the design.
 
 import { RingspunError } from '../base/errors.js'
@@ -10,21 +10,24 @@ import type { Millis } from '../base/units.js'
 import { joinAtStartup } from './handshake.js'
 import type { Home, HomedKey } from './home.js'
 import { Hosts } from './hosts.js'
-import { KeySync, Uploader } from './key-sync.js'
+import { KeySync } from './key-sync.js'
 import { KnownEntries } from './known-entries.js'
 import type { ReplicatorOptions, ReplicatorParts } from './parts.js'
 import { Progress, WallWindow } from './progress.js'
 import { Purger } from './purger.js'
 import { Receiver } from './receiver.js'
+import { Reconciliation } from './reconciliation.js'
 import type { HostRecord } from './record.js'
 import { randomName } from './record.js'
+import { dotsOf } from './resynchronization.js'
 import type { SessionParts } from './session.js'
 import { heartbeatEveryMs, Session } from './session.js'
 import { Position } from './stored-revision.js'
 import { Throttle } from './throttle.js'
 import { Pauses, withTimeout } from './timing.js'
 import { UnsentKeys } from './unsent-keys.js'
-import { dotsOf, Reconciliation, Resync } from './walks.js'
+import { Uploader } from './uploader.js'
+import { UnsentScans } from './walks.js'
 
 export interface ReplicatorStatus {
   readonly connected: boolean
@@ -58,7 +61,7 @@ export class Replicator {
    * `home-invalid` or `unavailable`, and the replicator is then closed.
    */
   async start(): Promise<HostRecord> {
-    const { clock, local, record, pending, known, uploader, walks, walls, progress, session } = this.parts
+    const { clock, local, record, unsent, known, uploader, walks, walls, progress, session } = this.parts
     try {
       local.keepFrom(0)
       const { identity, hasResponded } = await joinAtStartup(this.parts, record)
@@ -66,7 +69,7 @@ export class Replicator {
       this.subscription = local.follow(
         (key, stamp) => {
           const now = clock.now()
-          pending.markUnsent(key, now, {
+          unsent.markUnsent(key, now, {
             stamp,
             due: Math.max(uploader.nextRound(now), known.postponedUntil(key)),
           })
@@ -151,12 +154,12 @@ export class Replicator {
    * only if the replicator is closed.
    */
   carried(key: HomedKey): Promise<void> {
-    const { pending, clock, pauses } = this.parts
+    const { unsent, clock, pauses } = this.parts
     if (pauses.isOver) return Promise.reject(closedError())
     return new Promise((resolve, reject) => {
       // The nodes report the write's timestamp separately.
       const stamp = Number.POSITIVE_INFINITY
-      pending.markUnsent(key, clock.now(), { stamp, due: 0, waiter: { resolve, reject } })
+      unsent.markUnsent(key, clock.now(), { stamp, due: 0, waiter: { resolve, reject } })
     })
   }
 
@@ -170,7 +173,7 @@ export class Replicator {
   }
 
   /**
-   * Makes the keys of a bucket pending because the bucket is being given a home. Call this before the
+   * Marks a bucket's keys as unsent because the bucket is being given a home. Call this before the
    * bucket's property is on disk, so that a crash in between loses nothing, and again once `walk` can find
    * the bucket's keys.
    */
@@ -192,15 +195,15 @@ export class Replicator {
 
   status(): ReplicatorStatus {
     const { lastError } = this
-    const { pending, session, uploader, clock } = this.parts
+    const { unsent, session, uploader, clock } = this.parts
     const now = clock.now()
     const behindMs = now - session.receivedUntil
     const isRecent = lastError !== undefined && (!session.isOpen || now - lastError.at < errorMs)
     const [large] = uploader.tooLarge
     return {
       connected: session.phase !== 'closed',
-      owedKeys: pending.size,
-      oldestOwedMs: pending.since === undefined ? 0 : now - pending.since,
+      owedKeys: unsent.size,
+      oldestOwedMs: unsent.since === undefined ? 0 : now - unsent.since,
       // A heartbeat normally returns within about two seconds.
       behindMs: behindMs < 3 * heartbeatEveryMs ? 0 : behindMs,
       clockSkewMs: session.clockSkewMs,
@@ -212,17 +215,17 @@ export class Replicator {
 
   /** Uploads the unsent keys for up to `msMax`, as long as the home responds, and then closes the home. */
   async close(msMax: Millis): Promise<void> {
-    const { pauses, pending, uploader, session, progress, clock, home } = this.parts
+    const { pauses, unsent, uploader, session, progress, clock, home } = this.parts
     if (pauses.isOver) return
     const until = clock.now() + msMax
     if (session.isOpen) await pauses.for(Math.min(msMax, reportDelayMsMax))
-    while (session.isOpen && pending.size > uploader.tooLarge.size && clock.now() < until)
+    while (session.isOpen && unsent.size > uploader.tooLarge.size && clock.now() < until)
       await pauses.for(closingPollMs)
     this.subscription?.close()
     if (this.subscription !== undefined) await progress.end()
     pauses.end()
     uploader.pause()
-    pending.abandon(closedError())
+    unsent.abandon(closedError())
     try {
       await withTimeout(clock, 'a close request', () => home.close())
     } catch (error) {
@@ -246,13 +249,13 @@ function newParts(options: ReplicatorOptions, failed: ReplicatorParts['failed'])
     failed,
     pauses: new Pauses(clock),
     known: new KnownEntries(),
-    pending: new UnsentKeys(onUnsent, (stamp) => parts.walks.request(stamp)),
+    unsent: new UnsentKeys(onUnsent, (stamp) => parts.walks.request(stamp)),
     hosts: new Hosts(record.hosts),
   }
   shared.known.latest = Math.max(record.position, record.beat)
   const sync = new KeySync(shared)
   const purger = new Purger(shared)
-  const walks = new Resync(shared)
+  const walks = new UnsentScans(shared)
   const walls = new WallWindow(travelMsMax, heartbeatEveryMs, clock.wall())
   const uploader = new Uploader({ ...shared, sync, throttle: new Throttle(() => local.areRequestsLate()) })
   const receiver = new Receiver({ ...shared, sync, purger }, record.position)

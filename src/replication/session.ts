@@ -16,14 +16,16 @@ import { homeKeyOf } from './entry.js'
 import { type HandshakeResult, handshake, joinAgain, openWatch } from './handshake.js'
 import type { HomeNews, Revision } from './home.js'
 import { type Heartbeat, parseHeartbeat } from './hosts.js'
-import type { KeySync, Uploader } from './key-sync.js'
+import type { KeySync } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
 import type { Progress } from './progress.js'
 import type { Purger } from './purger.js'
 import type { Receiver } from './receiver.js'
+import { Reconciliation } from './reconciliation.js'
 import { Position } from './stored-revision.js'
 import { backOff, responseMsMax, withTimeout } from './timing.js'
-import { Reconciliation, type Resync } from './walks.js'
+import type { Uploader } from './uploader.js'
+import type { UnsentScans } from './walks.js'
 
 export const heartbeatEveryMs: Millis = 1_000
 const silentMsMax: Millis = 5_000
@@ -53,7 +55,7 @@ const notJoined = new Error('the handshake with the home has not completed yet')
 export interface SessionParts extends ReplicatorParts {
   readonly sync: KeySync
   readonly uploader: Uploader
-  readonly walks: Resync
+  readonly walks: UnsentScans
   readonly receiver: Receiver
   readonly purger: Purger
   readonly progress: Progress
@@ -348,12 +350,12 @@ export class Session {
   }
 
   private caughtUp(): void {
-    const { clock, receiver, known, pending } = this.parts
+    const { clock, receiver, known, unsent } = this.parts
     this.phase = 'caught-up'
     // The home has lost every known entry that the new watch did not deliver again.
     for (const key of receiver.undelivered.keys()) {
       known.delete(key)
-      pending.markUnsent(key, clock.now(), { stamp: 0, due: clock.now(), mustFetch: true })
+      unsent.markUnsent(key, clock.now(), { stamp: 0, due: clock.now(), mustFetch: true })
     }
     receiver.undelivered.clear()
     const { reconciliation } = receiver
@@ -362,7 +364,7 @@ export class Session {
 
   /** The second half of a reconciliation: finds local keys that the home did not mention. Never rejects. */
   private async findUnnamed(reconciliation: Reconciliation): Promise<void> {
-    const { clock, pauses, receiver, sync, walks, pending, known, progress, uploader } = this.parts
+    const { clock, pauses, receiver, sync, walks, unsent, known, progress, uploader } = this.parts
     reconciliation.stage = 'scanning'
     const { renewSince } = sync
     const { beat } = progress
@@ -372,7 +374,7 @@ export class Session {
       if (renewSince !== undefined) return sync.drop(key, renewSince)
       // The home had this key before the heartbeat, and has lost it.
       if ((known.get(key)?.revision ?? 0) < beat) known.delete(key)
-      return pending.markUnsent(key, clock.now(), { stamp: 0, due: clock.now() })
+      return unsent.markUnsent(key, clock.now(), { stamp: 0, due: clock.now() })
     })
     if (receiver.reconciliation !== reconciliation || pauses.isOver) return
     receiver.reconciliation = reconciliation.isOutdated ? new Reconciliation(0) : undefined

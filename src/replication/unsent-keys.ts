@@ -1,8 +1,8 @@
 // The unsent keys: those for which this host has versions that the home may be missing, and when each is due
 // for upload.
 //
-// Invariants: at most one upload per key is in flight, and a write during an upload makes the key pending
-// again. No lock version has a timestamp below `leastTimestamp`.
+// Invariants: at most one upload per key is in flight, and a write during an upload marks the key unsent
+// again. No unsent version has a timestamp below `leastTimestamp`.
 
 import { Heap } from '../base/heap.js'
 import type { Millis } from '../base/units.js'
@@ -11,7 +11,7 @@ import type { HomedKey } from './home.js'
 
 /** Beyond this many keys, only the timestamp is recorded, and a walk finds the keys later (walks.ts). */
 export const unsentKeysMax = 262_144
-/** Keys that became pending within the same interval of this length share one lowest timestamp. */
+/** Keys that became unsent within the same interval of this length share one lowest timestamp. */
 const groupMs: Millis = 10_000
 
 interface Waiter {
@@ -34,7 +34,7 @@ interface Group {
   stamp: Timestamp
 }
 
-/** The writes to a key that have been pending since one point in time. */
+/** The writes to a key that have been unsent since one point in time. */
 interface Mark {
   readonly since: Millis
   due: Millis
@@ -82,13 +82,13 @@ export class UnsentKeys {
     return this.items.size
   }
 
-  /** When the oldest key became pending. */
+  /** When the oldest key became unsent. */
   get since(): Millis | undefined {
     for (const { taken, mark } of this.items.values()) return (taken ?? mark)?.since
     return undefined
   }
 
-  /** A lower bound on the timestamps of all lock versions, or Infinity if nothing is pending. */
+  /** A lower bound on the timestamps of all unsent versions, or Infinity if there are none. */
   get leastTimestamp(): Timestamp {
     let least = Number.POSITIVE_INFINITY
     for (const { stamp } of this.groups.values()) least = Math.min(least, stamp)
@@ -123,7 +123,7 @@ export class UnsentKeys {
     this.onUnsent()
   }
 
-  /** If the key is pending, makes it due no later than `due`. */
+  /** If the key is unsent, makes it due no later than `due`. */
   expedite(key: HomedKey, due: Millis): void {
     const item = this.items.get(key)
     if (item?.mark === undefined || item.mark.due <= due) return

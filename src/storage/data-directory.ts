@@ -249,8 +249,8 @@ function opened(
 
 function repairAll(dir: string, { nodes }: ClusterIdentity): string[] {
   const owners = Array.from({ length: nodes }, (_, index) => join(`node-${index + 1}`, ownerFile))
-  const damaged = [...copied, ...owners].filter((file) => repairJson(join(dir, file)))
-  return damaged.map((file) => `${join(dir, file)} was corrupt, and has been restored from its second copy`)
+  const repaired = [...copied, ...owners].filter((file) => repairJson(join(dir, file)))
+  return repaired.map((file) => `${join(dir, file)} was corrupt, and has been restored from its second copy`)
 }
 
 /**

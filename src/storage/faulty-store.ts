@@ -81,16 +81,16 @@ class PlannedStore implements FaultyStore {
     this.calls.commit++
     if (level === 'disk') this.calls.sync++
     for (const { row, value } of writes) this.bytes += row.length + (value?.length ?? 0)
-    const answer = this.late('commit', (error: Error | undefined) => done(error))
-    if (this.failed !== undefined) return this.refuse(answer)
+    const respond = this.late('commit', (error: Error | undefined) => done(error))
+    if (this.failed !== undefined) return this.refuse(respond)
     const fault = this.commitFault(level)
-    if (fault === undefined) return this.inner.commit(writes, level, answer)
-    if (fault.type === 'lose') return this.ports.after(0, () => answer(undefined))
+    if (fault === undefined) return this.inner.commit(writes, level, respond)
+    if (fault.type === 'lose') return this.ports.after(0, () => respond(undefined))
     this.failed = fault.type === 'full' ? 'ENOSPC' : fault.error
     const { failed } = this
     const lands = fault.type === 'fail' && (fault.lands === true || fault.call === 'sync')
-    if (lands) this.inner.commit(writes, 'os', () => answer(storageFailed(failed)))
-    else this.ports.after(0, () => answer(storageFailed(failed)))
+    if (lands) this.inner.commit(writes, 'os', () => respond(storageFailed(failed)))
+    else this.ports.after(0, () => respond(storageFailed(failed)))
   }
 
   deleteRange(from: RowKey, to: RowKey, done: Done): void {
@@ -98,9 +98,9 @@ class PlannedStore implements FaultyStore {
     else this.inner.deleteRange(from, to, done)
   }
 
-  private refuse(answer: Done): void {
+  private refuse(respond: Done): void {
     const error = storageFailed(`the store failed before, ${this.failed}`)
-    this.ports.after(0, () => answer(error))
+    this.ports.after(0, () => respond(error))
   }
 
   private commitFault(level: CommitLevel) {
@@ -116,15 +116,15 @@ class PlannedStore implements FaultyStore {
 
   read(rows: readonly RowKey[], done: Answer<readonly (Uint8Array | Error | undefined)[]>): void {
     this.calls.read++
-    const answer = this.late('read', done)
+    const respond = this.late('read', done)
     const failure = this.failure('read')
-    if (failure !== undefined) return this.ports.after(0, () => answer(failure, []))
+    if (failure !== undefined) return this.ports.after(0, () => respond(failure, []))
     this.inner.read(rows, (error, values) => {
-      if (error !== undefined) return answer(error, values)
+      if (error !== undefined) return respond(error, values)
       const seen = values.map((value, at) =>
-        value instanceof Uint8Array ? this.corruption(rows[at] as RowKey, value) : value,
+        value instanceof Uint8Array ? this.corrupt(rows[at] as RowKey, value) : value,
       )
-      answer(undefined, seen)
+      respond(undefined, seen)
     })
   }
 
@@ -136,17 +136,17 @@ class PlannedStore implements FaultyStore {
     backwards?: boolean,
   ): void {
     this.calls.walk++
-    const answer = this.late('walk', done)
+    const respond = this.late('walk', done)
     const failure = this.failure('walk')
-    if (failure !== undefined) return this.ports.after(0, () => answer(failure, []))
+    if (failure !== undefined) return this.ports.after(0, () => respond(failure, []))
     const corruptAll = (error: Error | undefined, rows: readonly Row[]) => {
       const seen: Row[] = []
       for (const { row, value } of rows) {
-        const damaged = this.corruption(row, value)
-        if (damaged instanceof Error) return answer(damaged, [])
-        seen.push({ row, value: damaged })
+        const returned = this.corrupt(row, value)
+        if (returned instanceof Error) return respond(returned, [])
+        seen.push({ row, value: returned })
       }
-      answer(error, seen)
+      respond(error, seen)
     }
     this.inner.walk(after, before, limit, corruptAll, backwards)
   }
@@ -164,7 +164,7 @@ class PlannedStore implements FaultyStore {
     return undefined
   }
 
-  private corruption(row: RowKey, value: Uint8Array): Uint8Array | Error {
+  private corrupt(row: RowKey, value: Uint8Array): Uint8Array | Error {
     let seen = value
     for (const fault of this.active) {
       if (fault.type !== 'rot' && fault.type !== 'unreadable') continue
@@ -186,8 +186,8 @@ class PlannedStore implements FaultyStore {
   /** Wraps `done` so that it runs after all delays that are due for this call. */
   private late<A extends unknown[]>(
     call: 'commit' | 'read' | 'walk',
-    done: (...answer: A) => void,
-  ): (...answer: A) => void {
+    done: (...respond: A) => void,
+  ): (...respond: A) => void {
     let delay = 0
     for (const fault of this.active) {
       if (fault.type !== 'delay' || fault.call !== call || !this.isTime(call, fault.when)) continue
@@ -195,7 +195,7 @@ class PlannedStore implements FaultyStore {
       delay += fault.delay
     }
     if (delay === 0) return done
-    return (...answer) => this.ports.after(delay, () => done(...answer))
+    return (...respond) => this.ports.after(delay, () => done(...respond))
   }
 
   private isTime(call: FaultyCall, when: FaultTime): boolean {

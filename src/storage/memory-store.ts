@@ -69,7 +69,7 @@ class SortedStore implements MemoryStore {
       this.applyUnsynced(copies)
       if (level === 'disk' || this.unsyncedBytes > unsyncedBytesMax) this.sync()
     }
-    this.answer(this.closed, done)
+    this.respond(this.closed, done)
   }
 
   private applyUnsynced(batch: readonly Write[]): void {
@@ -101,7 +101,7 @@ class SortedStore implements MemoryStore {
     done: (error: Error | undefined, values: readonly (Uint8Array | Error | undefined)[]) => void,
   ): void {
     const values = this.closed ? [] : rows.map((row) => this.rows.get(row))
-    this.answer(this.closed, (error) => done(error, error === undefined ? values : []))
+    this.respond(this.closed, (error) => done(error, error === undefined ? values : []))
   }
 
   walk(
@@ -112,7 +112,7 @@ class SortedStore implements MemoryStore {
     backwards = false,
   ): void {
     const found = this.closed ? [] : this.rowsWithin(after, before, limit, backwards)
-    this.answer(this.closed, (error) => done(error, error === undefined ? found : []))
+    this.respond(this.closed, (error) => done(error, error === undefined ? found : []))
   }
 
   rowsWithin(after: RowKey, before: RowKey, limit = Number.POSITIVE_INFINITY, backwards = false): Row[] {
@@ -135,7 +135,7 @@ class SortedStore implements MemoryStore {
   close(done: Done): void {
     const refused = this.closed
     this.closed = true
-    this.answer(refused, done)
+    this.respond(refused, done)
   }
 
   crash(kind: 'process' | 'power', keep = 0): MemoryStore {
@@ -160,7 +160,7 @@ class SortedStore implements MemoryStore {
   }
 
   /** Schedules a callback. A call made before `close` gets its result. After a crash, every call fails. */
-  private answer(refused: boolean, done: Done): void {
+  private respond(refused: boolean, done: Done): void {
     this.schedule(() => {
       if (this.crashed) done(new RingspunError('storage-failed', 'the store has crashed'))
       else done(refused ? new RingspunError('closed', 'the store is closed') : undefined)

@@ -66,7 +66,7 @@ export class Attempt {
     return snapshotKey(markerTag + this.id)
   }
 
-  /** Locks a key if it still has this version, which must not be a pending one. */
+  /** Locks a key if it still has this version, which must not be a lock version. */
   async lock(key: Key, before: StoredObject | undefined): Promise<boolean> {
     const { keys } = this
     assert(lockIn(before) === undefined, 'a lock never replaces another lock')

@@ -76,6 +76,6 @@ export interface TransactionPorts {
   /** Marks a bucket as one that may contain lock versions. Returns undefined if it is marked already. */
   declare(bucket: string): Promise<void> | undefined
   hasIndexes(bucket: string): boolean
-  lineOf(key: Key): Waitlist | undefined
+  waitlistOf(key: Key): Waitlist | undefined
   count(event: TransactionEvent): void
 }

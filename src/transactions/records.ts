@@ -6,7 +6,7 @@
 //     and for a value: f64 expires, varint length, bytes
 //
 // Invariants: a record is only ever created, never overwritten. `committed` stays while a key that it writes
-// is pending. `aborted` stays for longer than the owner may try to commit.
+// is locked. `aborted` stays for longer than the owner may try to commit.
 
 import { Reader, Writer } from '../base/bytes.js'
 import { bucketPrefix } from '../base/internal-key.js'

@@ -59,7 +59,7 @@ export class Resolver {
   }
 
   /**
-   * Reads a key, and waits for the transaction that has locked it, if any. The result may be a pending
+   * Reads a key, and waits for the transaction that has locked it, if any. The result may be a lock
    * version of a later transaction. For `undecided`, see `outwait`.
    */
   readAfterWaiting(

@@ -82,9 +82,9 @@ export class Transaction {
   async run(): Promise<TransactionOutcome> {
     const { shared, call } = this
     const keys = call.keys()
-    const ticket = shared.turns.join(keys)
+    const ticket = shared.mutex.join(keys)
     const first = keys.reduce((least, key) => (key < least ? key : least))
-    this.waitlist = shared.ports.lineOf(first)
+    this.waitlist = shared.ports.waitlistOf(first)
     shared.running++
     try {
       if (ticket.ready !== undefined) await this.wait(ticket.ready, 'earlier transactions on its keys')

@@ -12,7 +12,7 @@ export class Transactions {
   readonly resolver: Resolver
   readonly snapshots: Snapshots
   /** This thread's transactions take turns on their keys, instead of conflicting with each other. */
-  readonly turns = new KeyedMutex()
+  readonly mutex = new KeyedMutex()
   /** The number of this thread's transactions that have not returned. */
   running = 0
   /** The transactions that have returned, and are still unlocking their keys. */

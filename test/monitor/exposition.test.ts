@@ -2,7 +2,8 @@
 
 import { spawnSync } from 'node:child_process'
 import { expect, test } from 'vitest'
-import { bytes, count, duration, exposition, type Family, percent } from '../../src/monitor/exposition.js'
+import { exposition, type Family } from '../../src/monitor/exposition.js'
+import { bytes, count, duration, percent } from '../../src/monitor/format-number.js'
 import { isOwnHost } from '../../src/monitor/host-check.js'
 
 const families: readonly Family[] = [

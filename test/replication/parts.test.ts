@@ -19,9 +19,9 @@ import {
   parseHomeText,
   parseHostText,
 } from '../../src/replication/record.js'
+import { withoutPurged } from '../../src/replication/resynchronization.js'
 import { Position } from '../../src/replication/stored-revision.js'
 import { type UnsentKey, UnsentKeys, unsentKeysMax } from '../../src/replication/unsent-keys.js'
-import { withoutPurged } from '../../src/replication/walks.js'
 import { anyObject, clockOf, made } from '../core/versions/arbitrary.js'
 import type { Copies } from './copies.js'
 import type { Host } from './host.js'

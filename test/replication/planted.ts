@@ -8,7 +8,7 @@ import { WallWindow } from '../../src/replication/progress.js'
 import { Session } from '../../src/replication/session.js'
 import { Position } from '../../src/replication/stored-revision.js'
 import { UnsentKeys } from '../../src/replication/unsent-keys.js'
-import { Resync } from '../../src/replication/walks.js'
+import { UnsentScans } from '../../src/replication/walks.js'
 import type { Trouble, Violation } from './random-scenario.js'
 
 // biome-ignore lint/suspicious/noExplicitAny: replacements reach what is private.
@@ -97,7 +97,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'missed events are not made up for',
-    of: Resync,
+    of: UnsentScans,
     method: 'request',
     plant: () => () => {},
     found: wrongEnd,

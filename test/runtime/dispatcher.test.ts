@@ -83,10 +83,10 @@ describe('deadlines', () => {
   const elsewhere = singleAddress('gateway', 2)
 
   it.each([
-    { message: fetchMessage, answer: 'fetch-failed' },
+    { message: fetchMessage, response: 'fetch-failed' },
     {
       message: { type: 'replicate', key: key('k'), hash, object: Buffer.from('x'), level: 'os' },
-      answer: 'replicate-failed',
+      response: 'replicate-failed',
     },
     {
       message: {
@@ -100,14 +100,14 @@ describe('deadlines', () => {
         n: 1,
         asOf: 0,
       },
-      answer: 'page-failed',
+      response: 'page-failed',
     },
-  ] as const)('an expired $message.type is not executed, and receives $answer', ({ message, answer }) => {
+  ] as const)('an expired $message.type is not executed, and receives $answer', ({ message, response }) => {
     const { say, run, posted, clock } = bench()
     say(vnodeAddress(1, 0), elsewhere, message, clock.now - 1)
     run()
     expect(posted).toMatchObject([
-      { to: elsewhere, from: vnodeAddress(1, 0), message: { type: answer, code: 'expired' } },
+      { to: elsewhere, from: vnodeAddress(1, 0), message: { type: response, code: 'expired' } },
     ])
   })
 

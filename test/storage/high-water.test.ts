@@ -33,7 +33,7 @@ function last(): number | undefined {
 }
 
 /** Overwrites bytes of the file, as a torn write or a bad sector would. */
-function corruption(position: number, bytes: Uint8Array): void {
+function corrupt(position: number, bytes: Uint8Array): void {
   const file = openSync(path, 'r+')
   writeSync(file, bytes, 0, bytes.length, position)
   closeSync(file)
@@ -140,7 +140,7 @@ describe('a high-water file', () => {
     ['in its checksum', 17],
   ])('uses the previous note when the newest is torn %s', (_where, at) => {
     note(1, 2)
-    corruption(4096 + at, Uint8Array.of(0xa5))
+    corrupt(4096 + at, Uint8Array.of(0xa5))
     expect(last()).toBe(1)
     note(3)
     expect(last()).toBe(3)
@@ -151,7 +151,7 @@ describe('a high-water file', () => {
     ['zeros', () => writeFileSync(path, Buffer.alloc(8192))],
     ['nothing', () => writeFileSync(path, '')],
     ['half a slot', () => truncateSync(path, 10)],
-    ['both slots torn', () => [8, 4096 + 8].map((at) => corruption(at, Uint8Array.of(0xff, 0xff)))],
+    ['both slots torn', () => [8, 4096 + 8].map((at) => corrupt(at, Uint8Array.of(0xff, 0xff)))],
   ])('that holds %s has no note, and can be used again', (_what, ruin) => {
     note(1, 2)
     ruin()

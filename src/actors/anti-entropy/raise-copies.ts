@@ -112,7 +112,7 @@ export function rowsRead(state: AntiEntropyState, envelope: Envelope, message: R
   raising.timerAt = undefined
   if (message.failed) raising.repeatUntil = turn.now + oldPutMsMax
   for (const { key, object } of message.rows) {
-    const copies = copiesOf(raising, key)
+    const copies = replicaCountOf(raising, key)
     if (modeOf(object).copies >= copies || turn.isCleared(key)) continue
     const hash = hashOf(ring, key)
     // Anti-entropy replaces a corrupt copy with a good one, whose n is then raised if necessary.
@@ -127,6 +127,6 @@ export function rowsRead(state: AntiEntropyState, envelope: Envelope, message: R
 }
 
 /** Returns the n of the key's bucket. */
-function copiesOf({ defaultN = 1, nByBucket }: RaiseScan, key: Key): number {
+function replicaCountOf({ defaultN = 1, nByBucket }: RaiseScan, key: Key): number {
   return key.startsWith(cacheBucketPrefix) ? 1 : (nByBucket.get(bucketOf(key)) ?? defaultN)
 }

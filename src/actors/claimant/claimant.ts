@@ -47,7 +47,7 @@ export interface PendingDrop {
   readonly partition: Partition
   readonly copies: number
   /** The start count of the incarnation that transferred the partition. */
-  readonly generation: number
+  readonly startCount: number
   readonly due: Millis
 }
 
@@ -236,9 +236,9 @@ function persistArrived(state: ClaimantState, turn: Turn): void {
 function endChange(state: ClaimantState, copies: number, turn: Turn): void {
   if (state.transfers.size > 0)
     turn.note(`the ring has changed: ${state.transfers.size} partition replicas have moved`)
-  for (const { transfer, giverStartCount: generation } of state.transfers.values()) {
+  for (const { transfer, giverStartCount: startCount } of state.transfers.values()) {
     const { giver: node, partition } = transfer
-    state.drops.push({ node, partition, copies, generation, due: turn.now + oldRingMsMax })
+    state.drops.push({ node, partition, copies, startCount, due: turn.now + oldRingMsMax })
   }
   state.transfers.clear()
   state.arrived = []
@@ -273,7 +273,7 @@ function recheckDone(state: ClaimantState, each: TransferState): void {
   const { giver, receiver, partition } = each.transfer
   const ring = state.persisting ?? state.ring
   if (ring?.change === undefined || ring.change.moved[partition] === 1) return
-  const isSameIncarnation = (node: NodeId, generation: number) => state.nodes[node]?.generation === generation
+  const isSameIncarnation = (node: NodeId, startCount: number) => state.nodes[node]?.generation === startCount
   const isGiverSame = isLost(state, giver) || isSameIncarnation(giver, each.giverStartCount)
   if (isGiverSame && isSameIncarnation(receiver, each.receiverStartCount)) return
   each.stage = 'waiting'
@@ -380,12 +380,12 @@ function dropTransferred(state: ClaimantState, turn: Turn): void {
   const due = state.drops.filter((drop) => drop.due <= turn.now)
   if (due.length === 0) return
   state.drops = state.drops.filter((drop) => drop.due > turn.now)
-  for (const { node, partition, copies, generation } of due) {
+  for (const { node, partition, copies, startCount } of due) {
     const view = state.nodes[node]
     const isReachable = view?.state === 'up' || view?.state === 'slow' || view?.state === 'starting'
     // A later incarnation may hold writes that no receiver got, so it hands back its data itself
     // (vnode/handoff/leftovers.ts).
-    if (isReachable && view.generation === generation)
+    if (isReachable && view.generation === startCount)
       turn.send(vnodeAddress(node, partition), { type: 'drop-partition', copies })
   }
 }

@@ -131,7 +131,7 @@ function attempt(state: GatewayState, put: CoordinatedPut, coordinator: NodeId, 
     envelope,
     put,
     coordinator,
-    generation: startCountOf(state, coordinator),
+    startCount: startCountOf(state, coordinator),
     wasPrimary: fallbackFor === 0,
     silentAt: turn.now + coordinatorSilentMs,
     hasSecondCoordinator: false,
@@ -225,8 +225,8 @@ function mayHaveForwarded(
 
 export const attemptKind: RequestKind<PendingAttempt> = {
   nodesChanged(state, request, pending, turn) {
-    const { put, coordinator, generation } = pending
-    if (!hasDiedOrRestarted(state, coordinator, generation)) return
+    const { put, coordinator, startCount } = pending
+    if (!hasDiedOrRestarted(state, coordinator, startCount)) return
     closeAttempt(state, request, put)
     put.mayBeStored = true
     if (!put.tried.includes(coordinator)) put.tried.push(coordinator)

@@ -106,8 +106,8 @@ function noteResponse(
 export const tallyKind: RequestKind<PendingTally> = {
   /** Stops waiting for nodes that are unresponsive or have restarted. */
   nodesChanged(state, request, pending, turn) {
-    for (const [node, generation] of pending.waiting)
-      if (!isReadable(state, node) || startCountOf(state, node) !== generation) pending.waiting.delete(node)
+    for (const [node, startCount] of pending.waiting)
+      if (!isReadable(state, node) || startCountOf(state, node) !== startCount) pending.waiting.delete(node)
     settleTally(state, request, pending, turn)
   },
 }

@@ -24,8 +24,8 @@ export function sendHint(
   const keeper = turn.now > travelEnd ? undefined : keeperFor(state, pending, slot, tried)
   if (keeper === undefined) return requestSync(state, pending, owner, turn)
   const request = nextRequest(state)
-  const generation = startCountOf(state, keeper)
-  addPending(state, request, { type: 'hint', envelope, put: pending, slot, keeper, generation, tried }, turn)
+  const startCount = startCountOf(state, keeper)
+  addPending(state, request, { type: 'hint', envelope, put: pending, slot, keeper, startCount, tried }, turn)
   const hint = {
     type: 'store-hint',
     owner,
@@ -71,7 +71,7 @@ export function hintFailed(state: GatewayState, request: RequestId, hint: Pendin
 
 export const hintKind: RequestKind<PendingHint> = {
   nodesChanged(state, request, hint, turn) {
-    const isSame = acceptsWrites(state, hint.keeper) && startCountOf(state, hint.keeper) === hint.generation
+    const isSame = acceptsWrites(state, hint.keeper) && startCountOf(state, hint.keeper) === hint.startCount
     if (!isSame) hintFailed(state, request, hint, turn)
   },
 

@@ -56,7 +56,7 @@ export function collectHints(
   query: HintQuery,
   turn: Turn,
 ): void {
-  askNext(state, { type: 'hints', envelope, sources, query, responses: [], generation: 0 }, turn)
+  askNext(state, { type: 'hints', envelope, sources, query, responses: [], startCount: 0 }, turn)
 }
 
 function askNext(state: GatewayState, pending: PendingHints, turn: Turn): void {
@@ -70,7 +70,7 @@ function askNext(state: GatewayState, pending: PendingHints, turn: Turn): void {
     const message = query.messageFor(owner)
     const kind = message.type === 'fetch-hint' ? 'hinted-handoff' : 'host'
     turn.send(singleAddress(kind, keeper), message, request, envelope.deadline)
-    return addPending(state, request, { ...pending, generation: startCountOf(state, keeper) }, turn)
+    return addPending(state, request, { ...pending, startCount: startCountOf(state, keeper) }, turn)
   }
   query.proceed(responses, turn)
 }
@@ -101,7 +101,7 @@ export const hintsKind: RequestKind<PendingHints> = {
   /** Stops waiting for a node that is unresponsive or has restarted. */
   nodesChanged(state, request, pending, turn) {
     const { keeper } = pending.sources[pending.responses.length] as HintSource
-    if (!isReadable(state, keeper) || startCountOf(state, keeper) !== pending.generation)
+    if (!isReadable(state, keeper) || startCountOf(state, keeper) !== pending.startCount)
       noteResponse(state, request, pending, undefined, turn)
   },
 

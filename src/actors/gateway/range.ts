@@ -120,8 +120,8 @@ export const rangeKind: RequestKind<PendingRange> = {
   nodesChanged(state, request, pending, turn) {
     const { waiting, responses } = pending
     if (waiting.size === 0) return
-    for (const [node, generation] of waiting) {
-      if (isReadable(state, node) && startCountOf(state, node) === generation) continue
+    for (const [node, startCount] of waiting) {
+      if (isReadable(state, node) && startCountOf(state, node) === startCount) continue
       waiting.delete(node)
       responses.set(node, 'unavailable')
     }

@@ -32,18 +32,18 @@ export function settleRepair(
 /** Closes the read, and repairs the replicas that it found stale. */
 export function endRead(state: GatewayState, request: RequestId, pending: PendingRead, turn: Turn): void {
   state.pending.delete(request)
-  const { object, replicas, responses, tally, envelope, differ, damaged } = pending
+  const { object, replicas, responses, tally, envelope, differ, corruptSlots } = pending
   const { ring } = state
   if (!differ || object === undefined || ring === undefined) return
   const { key, hash } = envelope.message
   const encoded = encodeObject(object, hash)
   const partition = partitionOf(ring, hash)
   // A replica with a corrupt copy counts as failed, but it can still store the good copy.
-  const reached = tally.complete | tally.incomplete | damaged
+  const reached = tally.complete | tally.incomplete | corruptSlots
   for (let slot = 0; slot < replicas.length; slot++) {
     const node = replicas[slot] as NodeId
     if (((reached >>> slot) & 1) === 0 || !acceptsWrites(state, node)) continue
-    const response = ((damaged >>> slot) & 1) === 1 ? undefined : responses[slot]
+    const response = ((corruptSlots >>> slot) & 1) === 1 ? undefined : responses[slot]
     if (response !== undefined && Buffer.compare(response, encoded) === 0) continue
     const copy = { type: 'replicate', key, hash, object: encoded, level: 'memory' } as const
     turn.send(vnodeAddress(node, partition), copy, 0, pending.travelEnd)

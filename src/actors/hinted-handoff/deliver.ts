@@ -54,7 +54,7 @@ export function hintsDue(state: HintedHandoffState, turn: Turn): void {
     const { round } = hints
     // The dispatcher responds to every page request, however slow the disk is. Only deliveries can be lost.
     const isLate = round?.walk.request === 0 && turn.now > round.pageAt + deliveryMsMax
-    const isInterrupted = round !== undefined && (startCountOf(state, owner) !== round.generation || isLate)
+    const isInterrupted = round !== undefined && (startCountOf(state, owner) !== round.startCount || isLate)
     if (isInterrupted) endRound(state, owner, hints)
     if (hints.round === undefined && isDeliverable(state, owner)) startRound(state, owner, hints, turn)
   }
@@ -64,7 +64,7 @@ export function hintsDue(state: HintedHandoffState, turn: Turn): void {
 function startRound(state: HintedHandoffState, owner: NodeId, hints: OwnerHints, turn: Turn): void {
   hints.storedInRound = 0
   hints.round = {
-    generation: startCountOf(state, owner),
+    startCount: startCountOf(state, owner),
     walk: newWalk('hints', [owner], turn.now),
     rewritten: new Set(),
     pageAt: turn.now,
@@ -186,7 +186,7 @@ export function replicateFailed(
 ): void {
   const isCorrupt = message.code === 'unreadable' || message.code === 'value-too-large'
   if (isCorrupt) {
-    state.damaged++
+    state.corrupt++
     const owner = state.deliveries.get(envelope.request)?.owner
     if (owner !== undefined) reportMissedWrites(state, owner, turn)
   }

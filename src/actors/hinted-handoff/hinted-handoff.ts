@@ -54,7 +54,7 @@ export const hintedHandoffActor: ObjectActor<HintedHandoffState, HintedHandoffMe
       counting: undefined,
       reportedAt: new Map(),
       deliveryDue: 0,
-      damaged: 0,
+      corrupt: 0,
       refused: 0,
       dropped: 0,
     }

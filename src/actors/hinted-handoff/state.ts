@@ -34,7 +34,7 @@ export interface DeliveryRound {
    * The owner's start count when the round started, or 0 if it has left the cluster. If the owner restarts,
    * so does the round.
    */
-  readonly generation: number
+  readonly startCount: number
   readonly walk: PageWalk
   /** The hints stored since the page was requested. The page may show outdated versions of them. */
   readonly rewritten: Set<Key>
@@ -88,7 +88,7 @@ export interface HintedHandoffState {
   // Counts of hints that will never be delivered. The owner is missing these writes until anti-entropy
   // repairs it.
   /** The number of corrupt hints, which no replica can store. */
-  damaged: number
+  corrupt: number
   /** Hints refused because of the size or age limit. */
   refused: number
   /** Hints that an operator dropped. */

@@ -14,7 +14,7 @@ export interface WalkedPeer {
 /** The progress of a failed sync's full listing. It is valid only for this peer, until the peer restarts. */
 export interface InterruptedSync {
   readonly peer: NodeId
-  readonly generation: number
+  readonly startCount: number
   readonly leaves: readonly number[]
   readonly after: string
 }
@@ -34,7 +34,7 @@ export interface PeerWalk {
   /** The pending request to the current peer (or 0), when it was sent, and the peer's start count then. */
   request: RequestId
   askedAt: Millis
-  generation: number
+  startCount: number
   /** A page that has not arrived by then is requested again. */
   pageDeadline: Millis
   /** The next sync continues from here instead of starting again. */

@@ -41,7 +41,7 @@ export function startWalk(
     request: 0,
     askedAt: 0,
     pageDeadline: 0,
-    generation: 0,
+    startCount: 0,
     interrupted: undefined,
     outstanding: 0,
     begunAt: turn.now,
@@ -100,7 +100,7 @@ function nextPeer(state: VnodeState, walk: PeerWalk, turn: Turn): WalkedPeer | u
 function askPeer(state: VnodeState, walk: PeerWalk, { node, replicasMin }: WalkedPeer, turn: Turn): void {
   walk.request = addPending(state, { type: 'peer-walk', walk })
   walk.askedAt = turn.now
-  walk.generation = startCountOf(state, node)
+  walk.startCount = startCountOf(state, node)
   if (!walk.copiesPages) {
     const sync = {
       type: 'sync',
@@ -232,6 +232,6 @@ export function retryPeer(state: VnodeState, walk: PeerWalk, turn: Turn): void {
 export function walkPeersChanged(state: VnodeState, walk: PeerWalk, turn: Turn): void {
   const [peer] = walk.peers
   if (peer === undefined || walk.request === 0 || walk.outstanding > 0 || !walk.copiesPages) return
-  const isSameIncarnation = startCountOf(state, peer.node) === walk.generation
+  const isSameIncarnation = startCountOf(state, peer.node) === walk.startCount
   if (!acceptsWrites(state, peer.node) || !isSameIncarnation) retryPeer(state, walk, turn)
 }

@@ -59,7 +59,7 @@ export interface Asked {
   node: NodeId
   readonly slot: number
   /** The node's start count when it was asked. If it has restarted since, it has lost the request. */
-  readonly generation: number
+  readonly startCount: number
 }
 
 /** A walk's request to its current peer. The rows of a page are stored under the same request ID. */

@@ -50,7 +50,7 @@ export class UpdateWaitlist {
     return this.isJoined && now() > this.renewedAt + renewEveryMs
   }
 
-  /** Joins the waitlist or renews the place in it. Resolves when it is first or `isWanted` is false. */
+  /** Joins the waitlist or renews a place. Resolves when this thread is first or `isWanted` is false. */
   async waitUntilFirst(isWanted: () => boolean): Promise<void> {
     const { leases } = this.tables
     while (isWanted()) {

@@ -87,9 +87,9 @@ export class ClusterCopies implements LocalCopies {
     // Once a bucket has left its home, its data is private to this host.
     if (!this.cluster.hasBucket(bucket) || !this.isHomed(bucket)) return undefined
     const properties = this.cluster.core.propertiesOf(bucket)
-    const answer = this.readAs(key, properties)
+    const response = this.readAs(key, properties)
     // Most reads are served synchronously from shared memory.
-    const { object: found } = answer instanceof Promise ? await answer : answer
+    const { object: found } = response instanceof Promise ? await response : response
     if (found === undefined) return undefined
     // The last write may come from a host on which the bucket has the other mode, and that mode then applies
     // (core/versions/mode.ts).

@@ -9,7 +9,7 @@ import { bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import { retry } from '../../base/retry.js'
 import type { Key, Millis } from '../../base/units.js'
-import { copiesOf, withPlace } from '../../core/versions/mode.js'
+import { replicaCountOf, withPlace } from '../../core/versions/mode.js'
 import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
 import { now, threadClock } from '../../runtime/threads/clock.js'
 import { type BackupBucket, type BackupHead, type BackupRow, rowsIn } from '../../storage/backup/contents.js'
@@ -152,8 +152,8 @@ export class Restore {
     const object = decodeObject(stored, hash)
     const { conflicts, exact, n: bucketN } = core.propertiesOf(bucket)
     // An exact bucket needs all its replicas at once, and a managed one may have more than in the backup.
-    const n = exact ? bucketN : Math.min(copiesOf(object), options.nodes)
-    const placed = n === copiesOf(object) ? object : withPlace(object, false, n)
+    const n = exact ? bucketN : Math.min(replicaCountOf(object), options.nodes)
+    const placed = n === replicaCountOf(object) ? object : withPlace(object, false, n)
     if (object.siblings.some(({ type }) => type !== undefined)) await core.declareTypes()
     const needs = { conflicts, n, r: n, w: n, dw: 0, level: 'disk', clockEntriesMax } as const
     const encoded = encodeObject(placed, hash)

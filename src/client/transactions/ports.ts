@@ -143,7 +143,7 @@ class ClientPorts implements TransactionPorts {
     return this.core.propertiesOf(bucket).indexes !== undefined
   }
 
-  lineOf(key: Key): Waitlist {
+  waitlistOf(key: Key): Waitlist {
     return new UpdateWaitlist(this.core.caches, this.hash(key))
   }
 

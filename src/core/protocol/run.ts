@@ -19,7 +19,7 @@ import { Copy, type Level, type Replicate, type Replicated, type ReplicateFailed
 /** The recipient is a dispatcher. It may also respond to some of the copies one by one. */
 export interface ReplicateRun {
   readonly type: 'replicate-run'
-  /** The level of each copy. The levels are apart, so that all replicas can get the same `copies`. */
+  /** The level of each copy. They are sent separately, so that all replicas can get the same `copies`. */
   readonly levels: Uint8Array
   readonly copies: Uint8Array
 }

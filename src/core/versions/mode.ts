@@ -49,7 +49,7 @@ export function isVolatile(object: StoredObject): boolean {
 }
 
 /** Returns the object's replica count, which is the greatest among its values. */
-export function copiesOf(object: StoredObject): number {
+export function replicaCountOf(object: StoredObject): number {
   let copies = 1
   for (const { encoding } of object.siblings) copies = Math.max(copies, replicasOfEncoding(encoding))
   return copies

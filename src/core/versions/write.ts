@@ -68,7 +68,7 @@ function prunedClock(
   return prune(shorter, limits.siblingsMax + entriesMax, ({ actor }) => present.has(actor))
 }
 
-/** Returns the cutoff for young entries. Copies of versions covered by later ones may still be in flight. */
+/** The cutoff for young entries. Copies of versions covered by later entries may still be in flight. */
 function youngAt(timeSeconds: number): number {
   return timeSeconds - limits.travelMsMax / 1000
 }

@@ -3,7 +3,8 @@
 
 import type { Cluster } from '../../client/api.js'
 import { ClusterSource } from '../../monitor/cluster-source.js'
-import { count, duration, type Family } from '../../monitor/exposition.js'
+import type { Family } from '../../monitor/exposition.js'
+import { count, duration } from '../../monitor/format-number.js'
 import type { MonitorSource, Panel, Sample } from '../../monitor/source.js'
 import type { Row } from './report.js'
 

@@ -70,7 +70,7 @@ export interface Lesson {
   run(laboratory: Laboratory): Promise<Finding>
 }
 
-/** Formats a number with about three digits and its unit. It is not finite if too many requests failed. */
+/** Formats about three digits and a unit. The value is not finite if too many requests failed. */
 export function amount(value: number, unit: Unit): string {
   if (!Number.isFinite(value)) return 'unknown'
   const digits = rounded(value)

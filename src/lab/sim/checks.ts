@@ -101,7 +101,7 @@ export class Checks {
     })
   }
 
-  checkResponse(request: SimRequest, answer: ClientMessage, via: NodeId): void {
+  checkResponse(request: SimRequest, response: ClientMessage, via: NodeId): void {
     // Only the client's own gateway is checked, because a response from a node's gateway can be lost like any
     // other message.
     if (
@@ -111,8 +111,8 @@ export class Checks {
     ) {
       this.fail('a request was answered late or never', `${request.message.type} #${request.id}`)
     }
-    if ('code' in answer && errorTable[answer.code] === undefined) {
-      this.fail('an error without a code', `${answer.type} ${String(answer.code)}`)
+    if ('code' in response && errorTable[response.code] === undefined) {
+      this.fail('an error without a code', `${response.type} ${String(response.code)}`)
     }
   }
 

@@ -21,13 +21,13 @@ export interface SimRequest {
   readonly message: GatewayMessage
   /** The thread of the gateway that handles the request. */
   readonly via: NodeId
-  answer: ClientMessage | undefined
+  response: ClientMessage | undefined
   answeredAt: Millis | undefined
   readonly deadline: Millis
   /** Set when the client died with its process, so no response will arrive. */
   forgotten: boolean
   /** Called once, with the response. */
-  onResponse: ((answer: ClientMessage) => void) | undefined
+  onResponse: ((response: ClientMessage) => void) | undefined
 }
 
 export interface SimWrite {
@@ -178,7 +178,7 @@ export class SimClient {
       id: ++this.last,
       message,
       via,
-      answer: undefined,
+      response: undefined,
       answeredAt: undefined,
       deadline,
       forgotten: false,
@@ -212,16 +212,16 @@ export class SimClient {
     if (this.dispatcher !== undefined) this.gateways.ended(this.dispatcher.gateway, via, isInTime, this.now())
   }
 
-  answer(envelope: Envelope): void {
+  respond(envelope: Envelope): void {
     if (envelope.request === 0) return this.told?.(envelope)
     const request = this.open.get(envelope.request)
     if (request === undefined) return
     this.open.delete(envelope.request)
     const message = envelope.message as ClientMessage
     this.ended(request, !('code' in message && message.code === 'deadline'))
-    request.answer = message
+    request.response = message
     request.answeredAt = this.now()
-    request.onResponse?.(request.answer)
+    request.onResponse?.(request.response)
   }
 
   /** Abandons all pending requests. None of them will get a response. */
@@ -248,13 +248,13 @@ export function keyIn(generation: number, key: string): string {
   return generation === 0 ? plain : `${plain}${generationSeparator}${generation}`
 }
 
-export function startCountOf(key: string): number {
+export function generationOf(key: string): number {
   const end = key.indexOf(generationSeparator)
   return end < 0 ? 0 : Number(key.slice(end + generationSeparator.length))
 }
 
 export function internalKey(key: string): Key {
-  return (bucketPrefix(simBucket, startCountOf(key)) + keyIn(0, key)) as Key
+  return (bucketPrefix(simBucket, generationOf(key)) + keyIn(0, key)) as Key
 }
 
 /** The inverse of `internalKey`. */

@@ -117,15 +117,15 @@ export class Counting {
     const wasFaultFree = nemesis.isCalm
     const request = world.client.put(key, encodeOperation(wanted), options)
     sessions.open.set(request, planned)
-    request.onResponse = (answer) => {
+    request.onResponse = (response) => {
       sessions.open.delete(request)
-      checks.checkResponse(request, answer, via)
+      checks.checkResponse(request, response, via)
       written.answeredAt = world.now()
-      written.fate = fateOf(answer)
+      written.fate = fateOf(response)
       sessions.outcomes[written.fate === 'open' ? 'unknown' : written.fate]++
       if (written.fate === 'ok') {
         if (isExact || (wasFaultFree && nemesis.isCalm && change.amount > 0))
-          this.checkNumber(key, answer, isExact ? change.amount : 1)
+          this.checkNumber(key, response, isExact ? change.amount : 1)
         done()
       } else if (triesLeft > 1) {
         world.schedule(50, () => this.send(planned, change, wanted, triesLeft - 1, done))
@@ -137,9 +137,9 @@ export class Counting {
    * Two additions never return the same number while there is a single decider. In an exact bucket, each
    * addition has exclusive use of the whole range of numbers that it added.
    */
-  private checkNumber(key: string, answer: ClientMessage, amount: number): void {
-    if (answer.type !== 'put-answered' || answer.result === undefined) return
-    const { count } = decodeResult(answer.result)
+  private checkNumber(key: string, response: ClientMessage, amount: number): void {
+    if (response.type !== 'put-answered' || response.result === undefined) return
+    const { count } = decodeResult(response.result)
     const known = this.numbers.get(key) ?? new Set()
     this.numbers.set(key, known)
     for (let number = count; number > count - BigInt(amount); number--) {
@@ -196,7 +196,7 @@ const unwritten: SimWritten = {
   fate: 'open',
 }
 
-function fateOf(answer: ClientMessage): Fate {
-  if (answer.type !== 'put-failed') return 'ok'
-  return errorTable[answer.code]?.outcome === 'refused' ? 'refused' : 'unknown'
+function fateOf(response: ClientMessage): Fate {
+  if (response.type !== 'put-failed') return 'ok'
+  return errorTable[response.code]?.outcome === 'refused' ? 'refused' : 'unknown'
 }

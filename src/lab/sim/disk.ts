@@ -55,21 +55,21 @@ export class FaultyDisk implements Store {
   }
 
   commit(writes: readonly Write[], level: CommitLevel, done: Done): void {
-    this.change(done, (at, answer) => this.inner.commit(writes, at === 'failing' ? 'os' : level, answer))
+    this.change(done, (at, respond) => this.inner.commit(writes, at === 'failing' ? 'os' : level, respond))
   }
 
-  private change(done: Done, change: (at: 'failing' | 'well', answer: Done) => void): void {
+  private change(done: Done, change: (at: 'failing' | 'well', respond: Done) => void): void {
     const now = this.ports.now()
     const { faults } = this
-    const answer = this.delayed(done)
+    const respond = this.delayed(done)
     if (this.failed === undefined && now < faults.fullUntil) this.failed = 'ENOSPC'
     else if (this.failed === undefined && now < faults.failingUntil) {
       this.failed = 'EIO'
       // A failed commit may still have reached the disk.
-      if (this.ports.random() < 0.5) return change('failing', () => answer(this.failure()))
+      if (this.ports.random() < 0.5) return change('failing', () => respond(this.failure()))
     }
-    if (this.failed !== undefined) this.ports.schedule(0, () => answer(this.failure()))
-    else this.inTurn(() => change('well', answer))
+    if (this.failed !== undefined) this.ports.schedule(0, () => respond(this.failure()))
+    else this.inTurn(() => change('well', respond))
   }
 
   /**
@@ -84,7 +84,7 @@ export class FaultyDisk implements Store {
   }
 
   deleteRange(from: RowKey, to: RowKey, done: Done): void {
-    this.change(done, (_at, answer) => this.inner.deleteRange(from, to, answer))
+    this.change(done, (_at, respond) => this.inner.deleteRange(from, to, respond))
   }
 
   private failure(): RingspunError {
@@ -96,13 +96,13 @@ export class FaultyDisk implements Store {
     rows: readonly RowKey[],
     done: (error: Error | undefined, values: readonly (Uint8Array | Error | undefined)[]) => void,
   ): void {
-    const answer = this.delayed(done)
+    const respond = this.delayed(done)
     this.inner.read(rows, (error, values) => {
-      if (!this.isRotten) return answer(error, values)
+      if (!this.isRotten) return respond(error, values)
       const seen = values.map((value, at) =>
         value instanceof Uint8Array ? this.corrupt(rows[at] as RowKey, value) : value,
       )
-      answer(error, seen)
+      respond(error, seen)
     })
   }
 
@@ -113,16 +113,16 @@ export class FaultyDisk implements Store {
     done: (error: Error | undefined, rows: readonly Row[]) => void,
     backwards?: boolean,
   ): void {
-    const answer = this.delayed(done, after.startsWith(objectRows) ? this.ports.pageMs : 0)
+    const respond = this.delayed(done, after.startsWith(objectRows) ? this.ports.pageMs : 0)
     const read: typeof done = (error, rows) => {
-      if (!this.isRotten) return answer(error, rows)
+      if (!this.isRotten) return respond(error, rows)
       const seen: Row[] = []
       for (const { row, value } of rows) {
         const corrupted = this.corrupt(row, value)
-        if (corrupted instanceof Error) return answer(corrupted, [])
+        if (corrupted instanceof Error) return respond(corrupted, [])
         seen.push({ row, value: corrupted })
       }
-      answer(error, seen)
+      respond(error, seen)
     }
     this.inner.walk(after, before, limit, read, backwards)
   }
@@ -147,19 +147,19 @@ export class FaultyDisk implements Store {
 
   /** Wraps a callback so that the disk's faults delay it. */
   private delayed<A extends unknown[]>(
-    done: (...answer: A) => void,
+    done: (...respond: A) => void,
     extraMs: Millis = 0,
-  ): (...answer: A) => void {
+  ): (...respond: A) => void {
     const { faults, ports } = this
     const now = ports.now()
     let delay = 0
     if (now < faults.slowUntil) delay = faults.slowMs * ports.random()
     if (now < faults.stalledUntil) delay = Math.max(delay, faults.stalledUntil - now)
     delay += extraMs
-    const deliver = (...answer: A) => {
-      if (!ports.isOver()) done(...answer)
+    const deliver = (...respond: A) => {
+      if (!ports.isOver()) done(...respond)
     }
     if (delay === 0) return deliver
-    return (...answer) => ports.schedule(delay, () => deliver(...answer))
+    return (...respond) => ports.schedule(delay, () => deliver(...respond))
   }
 }

@@ -103,11 +103,11 @@ export class Ending {
       this.countLive(prefix, [], -countLagMs) !== this.countLive(prefix, [], countLagMs)
     while (isExpiring()) world.pass(countLagMs)
     const request = world.client.tally(prefix, Math.min(2, world.copies))
-    world.runUntil(() => request.answer !== undefined, 10_000)
-    const { answer } = request
-    if (answer?.type !== 'tally-answered')
-      return checks.fail('an account is wrong', `the count failed: ${answer?.type}`)
-    const { keys, unknown } = answer
+    world.runUntil(() => request.response !== undefined, 10_000)
+    const { response } = request
+    if (response?.type !== 'tally-answered')
+      return checks.fail('an account is wrong', `the count failed: ${response?.type}`)
+    const { keys, unknown } = response
     const live = this.countLive(prefix, unknown)
     if (keys !== live) checks.fail('an account is wrong', `${keys} keys were counted, but ${live} are live`)
   }

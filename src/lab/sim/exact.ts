@@ -72,8 +72,8 @@ export class ExactHistories {
   }
 
   /** Records the response. `fate` is the write's outcome according to the error table. */
-  end(request: ExactRequest, answer: ClientMessage, fate: 'ok' | 'refused' | 'unknown'): void {
-    const isConditionFailed = 'code' in answer && answer.code === 'condition-failed'
+  end(request: ExactRequest, response: ClientMessage, fate: 'ok' | 'refused' | 'unknown'): void {
+    const isConditionFailed = 'code' in response && response.code === 'condition-failed'
     request.ended = ++this.moment
     if (fate !== 'unknown')
       request.result = fate === 'ok' ? 'done' : isConditionFailed ? 'condition-failed' : 'undone'

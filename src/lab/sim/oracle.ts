@@ -5,7 +5,7 @@
 import type { Millis } from '../../base/units.js'
 import type { Level } from '../../core/protocol/write.js'
 import type { StoredObject } from '../../core/versions/object.js'
-import { exactPrefix, startCountOf } from './client.js'
+import { exactPrefix, generationOf } from './client.js'
 import type { DataLoss } from './nemesis.js'
 
 export type Fate = 'open' | 'ok' | 'refused' | 'unknown'
@@ -80,7 +80,7 @@ export class Oracle {
   }
 
   isCleared(key: string): boolean {
-    return startCountOf(key) < this.generation()
+    return generationOf(key) < this.generation()
   }
 
   /** Whether an acknowledged write must still exist, given the faults that have since destroyed data. */

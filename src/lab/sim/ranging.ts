@@ -71,23 +71,23 @@ export class Ranging {
     const { timeoutMs, via } = operation
     const request = world.client.send(question, timeoutMs, via)
     sessions.open.set(request, operation)
-    request.onResponse = (answer) => {
+    request.onResponse = (response) => {
       sessions.open.delete(request)
-      checks.checkResponse(request, answer, via)
-      if (answer.type !== 'range-answered') {
+      checks.checkResponse(request, response, via)
+      if (response.type !== 'range-answered') {
         sessions.outcomes.failedReads++
         return
       }
       sessions.outcomes.reads++
       const { fields, isReverse } = question
-      const entries = textsIn(answer.entries)
+      const entries = textsIn(response.entries)
       this.checkOrder(question, entries)
       for (const entry of entries) {
         const key = keyOf((question.prefix + entry.slice(keyAt(entry, fields.length))) as Key)
         query.proposed.set(key, [...(query.proposed.get(key) ?? []), entry])
       }
       const last = entries.at(-1)
-      if (answer.isCut && last !== undefined) {
+      if (response.isCut && last !== undefined) {
         const bounds = isReverse ? { to: last } : { from: `${last}\0` }
         this.page(operation, { ...question, ...bounds }, { ...query, pages: query.pages + 1 })
       } else this.compare(question, query)

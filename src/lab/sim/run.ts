@@ -161,7 +161,7 @@ function rareBranches(
       counts.set(branch, count)
     }
     count.seen++
-    // Simulated clients seldom write at the same instant, and have few keys. Odd seeds take these paths.
+    // Simulated clients seldom write at once, and have few keys. Odd seeds always take these paths.
     const isBySeed = branch === 'run-of-one' || branch === 'keys-filtered'
     if (isBySeed ? plan.seed % 2 === 0 : plan.rare === 0 || isOver() || random() >= plan.rare) return false
     count.taken++

@@ -71,7 +71,7 @@ export interface Writing {
   readonly isExact?: boolean
   /** Whether another host creates the version. */
   readonly isElsewhere?: boolean
-  readonly done?: (write: SimWritten, answer: ClientMessage) => void
+  readonly done?: (write: SimWritten, response: ClientMessage) => void
 }
 
 export class Sessions {
@@ -150,16 +150,16 @@ export class Sessions {
       ...(seen.context && !isElsewhere && { context: this.viaToken(operation, key, seen.context) }),
     })
     this.open.set(request, operation)
-    request.onResponse = (answer) => {
-      this.noteOutcome(request, write, answer, via)
+    request.onResponse = (response) => {
+      this.noteOutcome(request, write, response, via)
       this.readSharedMemory(operation, key)
-      if (answer.type === 'put-answered') {
+      if (response.type === 'put-answered') {
         // If the clock has no new event, the context does not cover the write itself.
-        const isNew = JSON.stringify(answer.context.clock) !== JSON.stringify(seen.context?.clock ?? [])
+        const isNew = JSON.stringify(response.context.clock) !== JSON.stringify(seen.context?.clock ?? [])
         const known = isNew ? { history, covered } : { history: seen.history, covered }
-        this.memories.set(placeOf(operation, key), { context: answer.context, ...known })
+        this.memories.set(placeOf(operation, key), { context: response.context, ...known })
       }
-      writing.done?.(write, answer)
+      writing.done?.(write, response)
       // Some clients read the key back immediately, because an acknowledged write must be visible.
       if (write.fate === 'ok' && operation.index % 3 === 0) this.read(operation, key, () => {})
     }
@@ -171,15 +171,15 @@ export class Sessions {
     return throughToken(this.world.ring, key, context, operation.index, complain)
   }
 
-  private noteOutcome(request: SimRequest, write: SimWritten, answer: ClientMessage, via: NodeId): void {
+  private noteOutcome(request: SimRequest, write: SimWritten, response: ClientMessage, via: NodeId): void {
     this.open.delete(request)
     write.answeredAt = this.world.now()
-    if (answer.type === 'put-answered') write.fate = 'ok'
-    else if (answer.type === 'put-failed')
-      write.fate = errorTable[answer.code]?.outcome === 'refused' ? 'refused' : 'unknown'
+    if (response.type === 'put-answered') write.fate = 'ok'
+    else if (response.type === 'put-failed')
+      write.fate = errorTable[response.code]?.outcome === 'refused' ? 'refused' : 'unknown'
     this.outcomes[write.fate === 'open' ? 'unknown' : write.fate]++
     this.checks.checkConditional(write)
-    this.checks.checkResponse(request, answer, via)
+    this.checks.checkResponse(request, response, via)
   }
 
   read(
@@ -200,15 +200,15 @@ export class Sessions {
       conflicts: Oracle.isLatest(key) ? 'last-write-wins' : 'siblings',
     })
     this.open.set(request, operation)
-    request.onResponse = (answer) => {
+    request.onResponse = (response) => {
       this.open.delete(request)
-      checks.checkResponse(request, answer, via)
-      if (answer.type !== 'get-answered') {
+      checks.checkResponse(request, response, via)
+      if (response.type !== 'get-answered') {
         this.outcomes.failedReads++
         return
       }
       this.outcomes.reads++
-      const { object } = answer
+      const { object } = response
       const found = foundOf(key, object)
       checks.checkRead(found, object, due, isStrict)
       const context = object && contextOf(object)
@@ -231,20 +231,20 @@ export class Sessions {
     const request = world.client.get(key, { w, timeoutMs, via, conflicts: 'last-write-wins' })
     const read = exact.begin(key, { isRead: true })
     this.open.set(request, operation)
-    request.onResponse = (answer) => {
+    request.onResponse = (response) => {
       this.open.delete(request)
-      checks.checkResponse(request, answer, via)
-      if (answer.type !== 'get-answered') {
+      checks.checkResponse(request, response, via)
+      if (response.type !== 'get-answered') {
         this.outcomes.failedReads++
         return then(undefined)
       }
       this.outcomes.reads++
-      const found = foundOf(key, answer.object)
-      checks.checkFound(found, answer.object)
+      const found = foundOf(key, response.object)
+      checks.checkFound(found, response.object)
       const [id = ''] = found.ids
       read.id = id
-      exact.end(read, answer, 'ok')
-      const seen = { id, context: answer.object && contextOf(answer.object) }
+      exact.end(read, response, 'ok')
+      const seen = { id, context: response.object && contextOf(response.object) }
       exact.noteSeen(client, key, seen)
       then(seen)
     }
@@ -270,10 +270,10 @@ export class Sessions {
       condition,
       isExact: true,
       seen: { context: seen?.context, history: ids, covered: ids },
-      done: ({ fate, id }, answer) => {
-        exact.end(request, answer, fate === 'open' ? 'unknown' : fate)
-        if (answer.type === 'put-answered')
-          exact.noteSeen(client, key, { id: isDelete ? '' : id, context: answer.context })
+      done: ({ fate, id }, response) => {
+        exact.end(request, response, fate === 'open' ? 'unknown' : fate)
+        if (response.type === 'put-answered')
+          exact.noteSeen(client, key, { id: isDelete ? '' : id, context: response.context })
         // Read after an indeterminate write, because all later reads must agree with the outcome that this
         // one observes.
         if (fate === 'unknown' && !exact.isFull(key)) this.readExact(operation, named)
@@ -326,15 +326,15 @@ export class Sessions {
     const conflicts = Oracle.isLatest(named) ? 'last-write-wins' : 'siblings'
     const request = world.client.scan({ ...at, conflicts, r }, timeoutMs, via)
     this.open.set(request, operation)
-    request.onResponse = (answer) => {
+    request.onResponse = (response) => {
       this.open.delete(request)
-      checks.checkResponse(request, answer, via)
-      if (answer.type !== 'scan-answered') {
+      checks.checkResponse(request, response, via)
+      if (response.type !== 'scan-answered') {
         this.outcomes.failedReads++
         return
       }
       this.outcomes.reads++
-      const { rows, keys, next } = answer
+      const { rows, keys, next } = response
       const bucket = at.prefix.slice(0, at.prefix.indexOf('\0') + 1)
       for (const key of keysIn(keys)) {
         const name = keyOf((bucket + key.toString('latin1')) as Key)

@@ -420,7 +420,7 @@ export class World implements SimNodeWorld {
     const { message } = envelope
     if (envelope.to.kind === 'client') {
       this.transcript.envelope(this.now(), envelope)
-      this.client.answer(envelope)
+      this.client.respond(envelope)
     } else if (message.type === 'spawn') this.spawn(message.node)
     else if (message.type === 'persist-ring') {
       this.ring = message.ring

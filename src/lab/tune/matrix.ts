@@ -80,7 +80,7 @@ export interface MatrixOptions {
 
 export const staleAfterMsDefault: readonly Millis[] = readAfterMs
 const durationMsDefault: Millis = 12_000
-/** The number of measurements per setting, in rotation as other programs may load the machine for a while. */
+/** Measurements per setting. The settings alternate, because other programs may load the machine. */
 export const rounds = 3
 
 /**

@@ -46,7 +46,7 @@ export class DerivedData {
     this.storage.derived?.deleting(key, hash, row)
   }
 
-  /** A corrupt row does not reveal how it was counted, and an unreadable one not even its version. */
+  /** A corrupt row does not reveal how it was counted. If it is unreadable, its version is unknown too. */
   corruptRowReplaced(key: Key, hash: number, isUnreadable: boolean): void {
     const { trees, derived } = this.storage
     const partition = trees.partitionOf(hash)

@@ -37,7 +37,7 @@ export class ListMemory {
   private readonly pinnedBytesMax: number = limits.sortedBytesMax
   /** This many bytes of unsaved changes start a flush. */
   private readonly changeBytesMax: number = limits.listCacheBytesMax
-  /** The pending bytes that a flush does not free, because they belong to volatile objects. */
+  /** The unsaved bytes that a flush does not free, because they belong to volatile objects. */
   private lastingBytes = 0
   private isFlushing = false
   private measuredAt = 0
@@ -86,9 +86,9 @@ export class ListMemory {
   private limitPinned(all: readonly List[], now: Millis): void {
     if (sumOf(all, ({ pinnedBytes }) => pinnedBytes) > this.pinnedBytesMax)
       this.lists.refuse(all.reduce((most, list) => (list.pinnedBytes > most.pinnedBytes ? list : most)))
-    const pending = changeBytesOf(all)
-    this.lastingBytes = Math.min(this.lastingBytes, pending)
-    if (this.isFlushing || pending - this.lastingBytes < this.changeBytesMax) return
+    const unsaved = changeBytesOf(all)
+    this.lastingBytes = Math.min(this.lastingBytes, unsaved)
+    if (this.isFlushing || unsaved - this.lastingBytes < this.changeBytesMax) return
     this.isFlushing = true
     const flushed = () => {
       this.isFlushing = false

@@ -23,7 +23,7 @@ export class RelayedInvalidations extends Invalidations {
     return this.process
   }
 
-  /** Only the holder process advances the counter. Cache entries numbered too high survive invalidation. */
+  /** Only the holder process advances the counter. Entries numbered too high would survive invalidation. */
   override startAbove(): void {}
 
   /** Adopts the holder process's latest invalidation number. */

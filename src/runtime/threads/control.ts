@@ -102,7 +102,7 @@ export function exposeControl(control: NodeControl, port: MessagePort): void {
   expose(control, endpointOf(port))
 }
 
-/** The machine's end of a control channel. A call settles when the node responds, times out, or exits. */
+/** The machine's end of a control channel. A call settles when the node responds or exits, or on timeout. */
 export interface RemoteControl {
   call<T>(what: (control: Remote<NodeControl>) => Promise<T>, deadlineMs: Millis): Promise<T>
   /** Rejects all pending and future calls. */

@@ -233,7 +233,7 @@ export class Leases {
     return Atomics.load(this.words, at) >>> 2 === turn && this.words[at + awaitedWord] === 1
   }
 
-  /** Call this before storing the value, and finish within `msMax`. False means it must not be stored. */
+  /** Call this before storing the value, and finish within `msMax`. If it returns false, do not store. */
   beginStoring({ at, turn }: Lease, msMax: Millis): boolean {
     const known = (turn << 2) | loading
     if (Atomics.load(this.words, at) !== known) return false

@@ -34,7 +34,7 @@ interface Running extends Ticket<Running> {
 class Batch {
   private readonly session: Session
   private readonly queued: readonly QueuedCommand[]
-  private readonly answer: (reply: Reply) => void
+  private readonly respond: (reply: Reply) => void
   private readonly database: number
   private readonly keys = new KeyOrder<Running>()
   /** Commands that waited for another one with the same key, and may run now. */
@@ -56,10 +56,10 @@ class Batch {
   private refusal: { readonly at: number; readonly reply: Reply } | undefined
   private isAdvancing = false
 
-  constructor(session: Session, queued: readonly QueuedCommand[], answer: (reply: Reply) => void) {
+  constructor(session: Session, queued: readonly QueuedCommand[], respond: (reply: Reply) => void) {
     this.session = session
     this.queued = queued
-    this.answer = answer
+    this.respond = respond
     this.database = session.database
     this.draft = session.draftReply([])
   }
@@ -182,9 +182,9 @@ class Batch {
 
   private end(): void {
     this.draft.release()
-    if (this.refusal === undefined) return this.answer(this.replies)
+    if (this.refusal === undefined) return this.respond(this.replies)
     this.session.select(this.database)
-    this.answer(this.refusal.reply)
+    this.respond(this.refusal.reply)
   }
 }
 

@@ -258,13 +258,13 @@ function tracking(session: Session, args: Arguments): Reply | Promise<Reply> {
 }
 
 function caching({ tracking: known }: Session, args: Arguments): Reply {
-  const answer = word(args[2])
+  const response = word(args[2])
   const opts = known?.options.opts
   if (known === undefined || opts === undefined) return error(noOpt)
-  if (answer !== 'YES' && answer !== 'NO') throw new CommandError(syntaxError)
-  if (answer === 'YES' && opts !== 'in') return error(notOptIn)
-  if (answer === 'NO' && opts !== 'out') return error(notOptOut)
-  known.caching = answer === 'YES'
+  if (response !== 'YES' && response !== 'NO') throw new CommandError(syntaxError)
+  if (response === 'YES' && opts !== 'in') return error(notOptIn)
+  if (response === 'NO' && opts !== 'out') return error(notOptOut)
+  known.caching = response === 'YES'
   return ok
 }
 

@@ -39,14 +39,14 @@ export function readTyped(
   reply: (value: Uint8Array | undefined) => Reply,
 ): Reply | Promise<Reply> {
   const { statistics } = server
-  const answer = (held: Held | undefined): Reply => {
+  const respond = (held: Held | undefined): Reply => {
     if (held !== undefined && held.type !== type) return wrongType
     if (held === undefined) statistics.misses++
     else statistics.hits++
     return reply(held?.value)
   }
   const held = typesOf(bucket).read(key)
-  return held instanceof Promise ? held.then(answer) : answer(held)
+  return held instanceof Promise ? held.then(respond) : respond(held)
 }
 
 /** Selects the Redis error messages for a number that cannot be changed. 'hash value' is for hash fields. */

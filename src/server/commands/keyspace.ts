@@ -303,9 +303,9 @@ const entryBytes = 80
 const namesMax = 512
 const fieldBytesMax = 64
 
-async function withValue({ bucket }: Session, key: Buffer, answer: (held: Held) => Reply): Promise<Reply> {
+async function withValue({ bucket }: Session, key: Buffer, respond: (held: Held) => Reply): Promise<Reply> {
   const held = await heldAt(bucket, key)
-  return held === undefined ? null : answer(held)
+  return held === undefined ? null : respond(held)
 }
 
 function encodingOf({ type, value }: Held): string {

@@ -3,9 +3,8 @@
 //
 // Invariant: a refused command has no effect, whatever its arguments.
 
-import { propertiesOfDatabase } from '../../client/databases.js'
 import { error } from '../resp/reply.js'
-import type { Command, Session } from './command.js'
+import type { Command } from './command.js'
 import { notSupported } from './errors.js'
 
 const groups: readonly (readonly [reason: string, names: string])[] = [
@@ -70,22 +69,3 @@ function refusals(reason: string, names: string): Command[] {
 export const refusedCommands: readonly Command[] = groups.flatMap(([reason, names]) =>
   refusals(reason, names),
 )
-
-// The eviction and durability of a connection's database, expressed in Redis terms for INFO and CONFIG.
-// docs/reference/guarantees.md gives the exact guarantees.
-
-interface Guarantees {
-  /** `maxmemory-policy`. */
-  readonly eviction: 'noeviction' | 'allkeys-lru'
-  /** `appendonly`: whether values are written to disk. */
-  readonly isLogged: boolean
-  /** `appendfsync`: whether to fsync before the reply, in the background, or when the kernel decides. */
-  readonly fsync: 'always' | 'everysec' | 'no'
-}
-
-export function guaranteesOf({ server, database }: Session): Guarantees {
-  const { durability, dw } = propertiesOfDatabase(server.cluster, database)
-  if (durability === 'memory') return { eviction: 'allkeys-lru', isLogged: false, fsync: 'no' }
-  const fsync = durability === 'os' ? 'no' : dw === 0 ? 'everysec' : 'always'
-  return { eviction: 'noeviction', isLogged: true, fsync }
-}

@@ -18,7 +18,7 @@ export class ConnectionError extends Error {
   readonly code = 'connection-lost'
   readonly outcome: Outcome
 
-  /** `cause` is the socket's error, a `Malformed` for an invalid reply, or undefined after a close. */
+  /** `cause` is the socket's error, a `Malformed` for an invalid reply, or undefined after a clean close. */
   constructor(outcome: Outcome, cause?: Error) {
     super('the connection to the server is broken', { cause })
     this.outcome = outcome

@@ -158,12 +158,12 @@ export class Ledger {
    * run forever.
    */
   unfinished(): string[] {
-    const isLocked = ({ list, job }: Stored) =>
+    const isUnfinished = ({ list, job }: Stored) =>
       list === 'flows' ||
       (job !== undefined && !job.repeatJobKey && list !== 'completed' && list !== 'failed')
     return this.store
       .live()
-      .flatMap((stored) => (isLocked(stored) ? `${stored.storedKey} in ${stored.list}` : []))
+      .flatMap((stored) => (isUnfinished(stored) ? `${stored.storedKey} in ${stored.list}` : []))
   }
 
   checkEnd(): void {

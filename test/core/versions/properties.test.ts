@@ -4,7 +4,12 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { merge } from '../../../src/core/versions/merge.js'
-import { copiesOf, replicasOfEncoding, withMode, withReplicas } from '../../../src/core/versions/mode.js'
+import {
+  replicaCountOf,
+  replicasOfEncoding,
+  withMode,
+  withReplicas,
+} from '../../../src/core/versions/mode.js'
 import type { ClockEntry, Conflicts, StoredObject } from '../../../src/core/versions/object.js'
 import { encodeObject } from '../../../src/core/versions/object-codec.js'
 import { sameObject } from '../../../src/core/versions/read.js'
@@ -143,7 +148,7 @@ describe.each(modes)('for arbitrary objects, even unreachable ones (%s)', (mode)
     fc.assert(
       fc.property(any, fc.integer({ min: 1, max: 16 }), (a, copies) => {
         const raised = withReplicas(a, copies)
-        expect(copiesOf(raised)).toBe(Math.max(copies, copiesOf(a)))
+        expect(replicaCountOf(raised)).toBe(Math.max(copies, replicaCountOf(a)))
         expect(raised === a).toBe(a.siblings.every(({ encoding }) => replicasOfEncoding(encoding) >= copies))
         expectSame(merge(a, raised, mode), raised)
         expect(merge(raised, a, mode)).toBe(raised)

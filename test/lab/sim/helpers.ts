@@ -51,9 +51,9 @@ export function startLedWorld(options: WorldOptions): World {
 
 /** Waits for the response. A request that never gets one fails the test. */
 export function answerOf(world: World, request: SimRequest): ClientMessage {
-  const answered = world.runUntil(() => request.answer !== undefined, 120_000)
+  const answered = world.runUntil(() => request.response !== undefined, 120_000)
   if (!answered) expect.fail(`request ${request.id} of seed ${world.seed} was never answered`)
-  return request.answer as ClientMessage
+  return request.response as ClientMessage
 }
 
 export function put(
@@ -71,9 +71,9 @@ export function mustPut(
   value: string | Uint8Array,
   options: SimWrite = {},
 ): PutAnswered {
-  const answer = put(world, key, value, options)
-  if (answer.type !== 'put-answered') expect.fail(`put ${key} in seed ${world.seed}: ${inspect(answer)}`)
-  return answer as PutAnswered
+  const response = put(world, key, value, options)
+  if (response.type !== 'put-answered') expect.fail(`put ${key} in seed ${world.seed}: ${inspect(response)}`)
+  return response as PutAnswered
 }
 
 export function get(world: World, key: string, options: SimRead = {}): ClientMessage {
@@ -81,9 +81,9 @@ export function get(world: World, key: string, options: SimRead = {}): ClientMes
 }
 
 export function mustGet(world: World, key: string, options: SimRead = {}): GetAnswered {
-  const answer = get(world, key, options)
-  if (answer.type !== 'get-answered') expect.fail(`get ${key} in seed ${world.seed}: ${inspect(answer)}`)
-  return answer as GetAnswered
+  const response = get(world, key, options)
+  if (response.type !== 'get-answered') expect.fail(`get ${key} in seed ${world.seed}: ${inspect(response)}`)
+  return response as GetAnswered
 }
 
 /** The values of a key as a quorum reads them. */
@@ -129,11 +129,11 @@ export function askVnode(world: World, node: NodeId, key: string, message: Messa
 
 export function ask(world: World, to: Address, message: Message): Message {
   const request = ++probes
-  let answer: Message | undefined
+  let response: Message | undefined
   const { client } = world
-  const forward = client.answer
-  client.answer = (envelope: Envelope) => {
-    if (envelope.request === request) answer = envelope.message
+  const forward = client.response
+  client.response = (envelope: Envelope) => {
+    if (envelope.request === request) response = envelope.message
     else forward.call(client, envelope)
   }
   client.sendTo({
@@ -143,10 +143,10 @@ export function ask(world: World, to: Address, message: Message): Message {
     deadline: world.now() + 60_000,
     message,
   })
-  const answered = world.runUntil(() => answer !== undefined, 60_000)
-  client.answer = forward
+  const answered = world.runUntil(() => response !== undefined, 60_000)
+  client.response = forward
   if (!answered) expect.fail(`node ${to.node} did not answer ${message.type}`)
-  return answer as unknown as Message
+  return response as unknown as Message
 }
 
 /** Returns the response of a single replica for a key. */
@@ -158,10 +158,10 @@ export function fetchFrom(world: World, node: NodeId, key: string): Fetched | Fe
 
 /** The copy of a key at one replica. */
 export function copyAt(world: World, node: NodeId, key: string): StoredObject | undefined {
-  const answer = fetchFrom(world, node, key)
-  if (answer.type !== 'fetched') throw new Error(`node ${node} could not read ${key}`)
-  if (answer.object === undefined) return undefined
-  return decodeObject(answer.object, hashOf(world.ring, internalKey(key)))
+  const response = fetchFrom(world, node, key)
+  if (response.type !== 'fetched') throw new Error(`node ${node} could not read ${key}`)
+  if (response.object === undefined) return undefined
+  return decodeObject(response.object, hashOf(world.ring, internalKey(key)))
 }
 
 /** The values at each of the first n nodes of the key's preference list. */

@@ -147,19 +147,19 @@ export class Workload {
     })
     for (let i = this.readings.length - 1; i >= 0; i--) {
       const reading = this.readings[i] as Reading
-      const { answer } = reading.request
-      if (answer === undefined) continue
+      const { response } = reading.request
+      if (response === undefined) continue
       this.readings.splice(i, 1)
-      if (answer.type !== 'get-answered' || answer.object === undefined) {
-        if (answer.type === 'get-answered') this.checkDue(reading, [])
+      if (response.type !== 'get-answered' || response.object === undefined) {
+        if (response.type === 'get-answered') this.checkDue(reading, [])
         continue
       }
-      const found = textsOf(answer.object)
+      const found = textsOf(response.object)
       this.check(reading.key, found)
       this.checkDue(reading, found)
       this.siblingsSeen = Math.max(this.siblingsSeen, new Set(found).size)
       const values = this.historyOf(found)
-      this.seen.set(`${reading.client} ${reading.key}`, { context: contextOf(answer.object), values })
+      this.seen.set(`${reading.client} ${reading.key}`, { context: contextOf(response.object), values })
     }
   }
 
@@ -200,10 +200,10 @@ export class Workload {
     const lost: string[] = []
     for (let i = 0; i < this.options.keys; i++) {
       const key = `k${i}`
-      const answer = answerOf(world, world.client.get(key, { r: world.copies, timeoutMs: 30_000 }))
-      expect(answer.type, `seed ${world.seed}: the last read of ${key}`).toBe('get-answered')
-      if (answer.type !== 'get-answered') continue
-      const found = textsOf(answer.object)
+      const response = answerOf(world, world.client.get(key, { r: world.copies, timeoutMs: 30_000 }))
+      expect(response.type, `seed ${world.seed}: the last read of ${key}`).toBe('get-answered')
+      if (response.type !== 'get-answered') continue
+      const found = textsOf(response.object)
       this.check(key, found)
       const history = this.historyOf(found)
       for (const each of this.written.values()) {
@@ -227,8 +227,8 @@ export class Workload {
 }
 
 function fateOf(request: SimRequest): Fate {
-  const { answer } = request
-  if (answer === undefined) return 'open'
-  if (answer.type === 'put-answered') return 'ok'
-  return answer.type === 'put-failed' ? errorTable[answer.code].outcome : 'open'
+  const { response } = request
+  if (response === undefined) return 'open'
+  if (response.type === 'put-answered') return 'ok'
+  return response.type === 'put-failed' ? errorTable[response.code].outcome : 'open'
 }

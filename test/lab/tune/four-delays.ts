@@ -13,7 +13,7 @@ export interface Delays {
   readonly write: readonly Millis[]
   readonly acknowledge: readonly Millis[]
   readonly request: readonly Millis[]
-  readonly answer: readonly Millis[]
+  readonly response: readonly Millis[]
 }
 
 /** Returns the time at which the put has w responses. */
@@ -22,8 +22,8 @@ function acknowledgedAfter({ write, acknowledge }: Delays, w: number): Millis {
 }
 
 /** Returns the r replicas that respond first to the get. */
-function replicasRead({ request, answer }: Delays, r: number): readonly number[] {
-  const arrivals = request.map((ms, replica) => ({ replica, at: ms + (answer[replica] as Millis) }))
+function replicasRead({ request, response }: Delays, r: number): readonly number[] {
+  const arrivals = request.map((ms, replica) => ({ replica, at: ms + (response[replica] as Millis) }))
   return arrivals
     .sort((a, b) => a.at - b.at)
     .slice(0, r)

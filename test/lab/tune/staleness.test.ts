@@ -34,7 +34,7 @@ function freshShares(
     write: three(write),
     acknowledge: three(rest),
     request: three(rest),
-    answer: three(rest),
+    response: three(rest),
   })
   return staleShares(draw, quorums, afterMs, 50_000).map((share) => 1 - share)
 }
@@ -85,7 +85,7 @@ describe('the worst case', () => {
       const late = [...order].sort((a, b) => a - b)[2] as number
       const write = order.map((at) => (at < late ? 0 : 1e6))
       const zeros = order.map(() => 0)
-      return { write, acknowledge: zeros, request: zeros, answer: order.map(() => random()) }
+      return { write, acknowledge: zeros, request: zeros, response: order.map(() => random()) }
     }
     const [stale] = staleShares(draw, { r: 2, w: 2 }, [0], 50_000)
     expect(stale).toBeCloseTo(staleShareMax({ n: 5, r: 2, w: 2 }), 1)

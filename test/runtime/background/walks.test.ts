@@ -95,10 +95,10 @@ function bench() {
     let after: string | undefined = ''
     for (let pages = 0; after !== undefined; pages++) {
       if (pages > 1_000) throw new Error('a walk without end')
-      const answer: RowsRead = page({ ...options, after })
-      keys.push(...answer.rows.map(({ key }) => key))
-      expect(answer.rows.length).toBeLessThanOrEqual(options.limit)
-      after = answer.next
+      const response: RowsRead = page({ ...options, after })
+      keys.push(...response.rows.map(({ key }) => key))
+      expect(response.rows.length).toBeLessThanOrEqual(options.limit)
+      after = response.next
     }
     return keys
   }
@@ -107,8 +107,8 @@ function bench() {
   return { clock, disk, memory, trees, walks, answers, journal, store, remember, ask, page, all }
 }
 
-const texts = (answer: RowsRead) =>
-  answer.rows.map(({ object }) => `${decodeObject(object, hash).siblings[0]?.value}`)
+const texts = (response: RowsRead) =>
+  response.rows.map(({ object }) => `${decodeObject(object, hash).siblings[0]?.value}`)
 
 it('a walk does not read the store if the hash tree of the partition is empty', () => {
   const { ask, answers, trees, disk } = bench()

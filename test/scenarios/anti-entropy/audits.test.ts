@@ -69,15 +69,15 @@ describe('concurrent audits of one partition', () => {
     mustPut(world, 'k', 'v', { w: 3 })
     const asked = Array.from({ length: 100 }, () => world.client.audit(0, { repairs: true, deep: true }))
     const answers = asked.map((each) => answerOf(world, each))
-    expect(answers.some((answer) => answer.type === 'audit-answered' && answer.missing.length === 0)).toBe(
-      true,
-    )
+    expect(
+      answers.some((response) => response.type === 'audit-answered' && response.missing.length === 0),
+    ).toBe(true)
     expect(
       answers.some(
-        (answer) =>
-          JSON.stringify(answer).includes('overloaded') ||
-          answer.type === 'audit-failed' ||
-          (answer.type === 'audit-answered' && answer.missing.length > 0),
+        (response) =>
+          JSON.stringify(response).includes('overloaded') ||
+          response.type === 'audit-failed' ||
+          (response.type === 'audit-answered' && response.missing.length > 0),
       ),
     ).toBe(true)
   })
@@ -87,8 +87,8 @@ describe('concurrent audits of one partition', () => {
     world.jam(2, 5_000)
     const client = singleAddress('client', supervisorThread)
     const heard: string[] = []
-    const forward = world.client.answer
-    world.client.answer = (envelope) => {
+    const forward = world.client.response
+    world.client.response = (envelope) => {
       heard.push(envelope.message.type)
       forward.call(world.client, envelope)
     }

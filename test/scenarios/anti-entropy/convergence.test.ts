@@ -30,7 +30,7 @@ it.each([3, 5])(
       settle(world, 20_000)
       expect([...world.nodes.values()].every(hasNoHints)).toBe(true)
       for (const { key, value, request } of written) {
-        if (request.answer?.type !== 'put-answered') continue
+        if (request.response?.type !== 'put-answered') continue
         for (const node of preference(world, key).slice(0, 3)) {
           if (!textsOf(copyAt(world, node, key)).includes(value))
             bad.push(`seed ${seed}: ${key} not at ${node}`)

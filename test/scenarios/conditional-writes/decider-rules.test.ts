@@ -41,7 +41,7 @@ const won = { type: 'put-answered' }
 const foundNothing = { type: 'put-answered', existed: false }
 
 interface Asked {
-  answer: Message | undefined
+  response: Message | undefined
 }
 
 class Scenario {
@@ -57,11 +57,11 @@ class Scenario {
     this.nodes = inLogOrder(preference(world, key).slice(0, 3)) as [NodeId, NodeId, NodeId]
     this.partition = partitionOfKey(world, key)
     const { client } = world
-    const forward = client.answer
-    client.answer = (envelope: Envelope) => {
+    const forward = client.response
+    client.response = (envelope: Envelope) => {
       const asked = this.asked.get(envelope.request)
       if (asked === undefined) forward.call(client, envelope)
-      else asked.answer = envelope.message
+      else asked.response = envelope.message
     }
   }
 
@@ -111,8 +111,8 @@ class Scenario {
   }
 
   private answerOf(asked: Asked): Message {
-    this.world.runUntil(() => asked.answer !== undefined, 10_000)
-    return asked.answer as Message
+    this.world.runUntil(() => asked.response !== undefined, 10_000)
+    return asked.response as Message
   }
 
   private ask(
@@ -132,7 +132,7 @@ class Scenario {
       priorRead,
     }
     const request = 2_000_000 + this.asked.size
-    const asked: Asked = { answer: undefined }
+    const asked: Asked = { response: undefined }
     this.asked.set(request, asked)
     const from = singleAddress('client', supervisorThread)
     const deadline = world.now() + 2_000
@@ -234,8 +234,8 @@ it('a put counts only in the term in which it was decided', () => {
   story.take(two)
   expect(story.put(two, 'first', story.look(two, three))).toMatchObject(won)
   story.take(one)
-  world.runUntil(() => late.answer !== undefined, 10_000)
-  expect(late.answer).toMatchObject({ code: 'coordinator-lost' })
+  world.runUntil(() => late.response !== undefined, 10_000)
+  expect(late.response).toMatchObject({ code: 'coordinator-lost' })
 })
 
 it('a replica that lost its store does not count until it has caught up from enough peers', () => {
@@ -263,10 +263,10 @@ it('hints do not count toward the quorum of an exact put', () => {
   const nothing = story.look(two, three)
   const fallback = preference(world, key)[3] as NodeId
   for (const primary of [two, three]) for (const other of [one, fallback]) separate(world, primary, other)
-  const answer = story.put(one, 'first', nothing)
+  const response = story.put(one, 'first', nothing)
   story.take(two)
   expect(story.put(two, 'second', story.look(two, three))).toMatchObject(won)
-  expect(answer).toMatchObject({ type: 'put-failed' })
+  expect(response).toMatchObject({ type: 'put-failed' })
 })
 
 it('a timed-out put does not appear after a read has found the key absent', () => {
@@ -277,8 +277,8 @@ it('a timed-out put does not appear after a read has found the key absent', () =
   const nothing = story.look(two, three)
   story.cutOff(one)
   const unfinished = story.send(one, 'unfinished', nothing)
-  world.runUntil(() => unfinished.answer !== undefined, 30_000)
-  expect(unfinished.answer).toMatchObject({ type: 'put-failed', code: 'deadline' })
+  world.runUntil(() => unfinished.response !== undefined, 30_000)
+  expect(unfinished.response).toMatchObject({ type: 'put-failed', code: 'deadline' })
   story.take(two)
   expect(story.get(two, story.look(two, three))).toMatchObject(foundNothing)
   world.network.healAll()

@@ -196,10 +196,10 @@ describe('a listing over corrupt rows', () => {
     const found: string[] = []
     const about = { partition: 0, prefix: internalKey(''), limit: 4, begunAt: world.now() }
     for (let after: string | undefined = ''; after !== undefined; ) {
-      const answer = answerOf(world, world.client.scan({ ...about, after, conflicts: 'siblings', r }))
-      if (answer.type !== 'scan-answered') return 'code' in answer ? answer.code : answer.type
-      found.push(...answer.rows.map(({ key }) => key.slice(internalKey('').length)))
-      after = answer.next
+      const response = answerOf(world, world.client.scan({ ...about, after, conflicts: 'siblings', r }))
+      if (response.type !== 'scan-answered') return 'code' in response ? response.code : response.type
+      found.push(...response.rows.map(({ key }) => key.slice(internalKey('').length)))
+      after = response.next
     }
     return found.sort()
   }

@@ -203,7 +203,7 @@ describe('a node that catches up', () => {
       world.client.scan({ ...page, conflicts: 'siblings', r: 2 }, 60_000),
     ]
     world.pass(2_000)
-    expect(requests.filter(({ answer }) => answer !== undefined)).toEqual([])
+    expect(requests.filter(({ response }) => response !== undefined)).toEqual([])
     world.start()
     const types = requests.map((request) => answerOf(world, request).type)
     expect(types).toEqual(['get-answered', 'get-answered', 'put-answered', 'scan-answered'])

@@ -65,9 +65,9 @@ describe('a restarted node', () => {
     const asked = ['x', 'y', 'z'].map((value) =>
       world.client.put('b', value, { ...latest, coordinator: leader, w: 2, dw: 2, timeoutMs: 2_000 }),
     )
-    world.runUntil(() => asked.every(({ answer }) => answer !== undefined))
+    world.runUntil(() => asked.every(({ response }) => response !== undefined))
     expect(copyAt(world, slow, 'b')).toBeUndefined()
-    expect(asked.map(({ answer }) => answer?.type)).toEqual(['put-failed', 'put-failed', 'put-failed'])
+    expect(asked.map(({ response }) => response?.type)).toEqual(['put-failed', 'put-failed', 'put-failed'])
   })
 
   it('remembers that it had lost a version, and does not count toward r until it has caught up', () => {

@@ -42,10 +42,10 @@ describe('when the coordinator dies', () => {
       const request = world.client.put(key, value, { w: 2, dw: seed % 3 })
       const random = seededRandom(seed, 9)
       world.pass(0.05 + random() * 0.8)
-      expect(request.answer).toBeUndefined()
+      expect(request.response).toBeUndefined()
       world.kill(1)
       expect(waited(world, request)).toBeLessThan(200)
-      expect(request.answer, `seed ${seed}`).toMatchObject({ type: 'put-answered' })
+      expect(request.response, `seed ${seed}`).toMatchObject({ type: 'put-answered' })
       world.network.healAll()
       settle(world)
       expect(values(world, key, { r: 3 }), `seed ${seed}`).toEqual([value])
@@ -79,10 +79,10 @@ describe('when the coordinator dies', () => {
     for (const other of [2, 3]) world.network.cutLink(1, other)
     const request = world.client.put(key, 'v', { w: 2, condition: 'absent' })
     world.pass(20)
-    expect(request.answer).toBeUndefined()
+    expect(request.response).toBeUndefined()
     world.kill(1)
     expect(waited(world, request)).toBeLessThan(5)
-    expect(request.answer).toMatchObject({ type: 'put-failed', code: 'coordinator-lost' })
+    expect(request.response).toMatchObject({ type: 'put-failed', code: 'coordinator-lost' })
     world.network.healAll()
     settle(world)
     expect([[], ['v']]).toContainEqual(values(world, key, { r: 3 }))
@@ -105,10 +105,10 @@ describe('when a replica dies', () => {
     separate(world, 1, 3)
     const request = world.client.put(key, 'v', { w: 3, timeoutMs: 5_000 })
     world.pass(10)
-    expect(request.answer).toBeUndefined()
+    expect(request.response).toBeUndefined()
     world.kill(3)
     expect(waited(world, request)).toBeLessThan(5)
-    expect(request.answer).toMatchObject({
+    expect(request.response).toMatchObject({
       type: 'put-failed',
       code: 'quorum-lost',
       details: { needed: 3, stored: 2 },
@@ -125,7 +125,7 @@ describe('when a replica dies', () => {
     world.pass(10)
     world.kill(3)
     world.pass(10)
-    expect(request.answer).toBeUndefined()
+    expect(request.response).toBeUndefined()
     world.kill(2)
     expect(answerOf(world, request)).toMatchObject({ code: 'quorum-lost' })
     world.network.healAll()
@@ -140,10 +140,10 @@ describe('when a replica dies', () => {
     separate(world, 0, third)
     const request = world.client.get('k', { r: 3 })
     world.pass(10)
-    expect(request.answer).toBeUndefined()
+    expect(request.response).toBeUndefined()
     world.kill(third)
     expect(waited(world, request)).toBeLessThan(5)
-    expect(request.answer).toMatchObject({
+    expect(request.response).toMatchObject({
       type: 'get-failed',
       code: 'unavailable',
       details: { needed: 3, reached: 2 },
@@ -161,7 +161,7 @@ describe('deadlines', () => {
         world.client.get('k', { timeoutMs }),
       ]) {
         const ms = waited(world, request)
-        expect(request.answer).toMatchObject({ code: 'deadline' })
+        expect(request.response).toMatchObject({ code: 'deadline' })
         expect(ms).toBeGreaterThanOrEqual(0)
         expect(ms).toBeLessThan(timeoutMs + marginMs)
       }
@@ -203,7 +203,7 @@ describe('deadlines', () => {
       }
       world.pass(1_000)
       for (const { request, begun, timeoutMs } of requests) {
-        expect(request.answer, `seed ${seed}: request ${request.id}`).toBeDefined()
+        expect(request.response, `seed ${seed}: request ${request.id}`).toBeDefined()
         expect((request.answeredAt ?? 0) - begun).toBeLessThan(timeoutMs + marginMs)
       }
       expect(world.client.unanswered).toBe(0)

@@ -31,11 +31,11 @@ describe('links that are clogged one by one and freed in another order', () => {
       world.pass(2_000)
     }
     world.pass(10_000)
-    expect(requests.filter(({ request }) => request.answer === undefined)).toEqual([])
+    expect(requests.filter(({ request }) => request.response === undefined)).toEqual([])
     drainHints(world)
     world.pass(20_000)
     for (const { key, request } of requests) {
-      if (request.answer?.type !== 'put-answered') continue
+      if (request.response?.type !== 'put-answered') continue
       const value = Buffer.from((request.message as { value: Uint8Array }).value).toString()
       expect(textsOf(mustGet(world, key, { r: 3 }).object), key).toContain(value)
       const [first, ...others] = valuesAtEach(world, key)

@@ -97,9 +97,9 @@ describe('a fallback whose memory is full', () => {
     sendAway(world, [second])
     refuseCopies(world, fourth)
     const before = world.transcript.lines.length
-    const answer = put(world, key, 'v', { w: 3, conflicts: 'last-write-wins', timeoutMs: 5_000 })
+    const response = put(world, key, 'v', { w: 3, conflicts: 'last-write-wins', timeoutMs: 5_000 })
     const asked = world.transcript.lines.slice(before).filter((line) => line.includes('store-hint')).length
-    expect({ answer, asked }).toMatchObject({ answer: { type: 'put-failed' } })
+    expect({ response, asked }).toMatchObject({ response: { type: 'put-failed' } })
     expect(asked).toBeLessThanOrEqual(3)
   })
 })

@@ -23,13 +23,13 @@ function filled(seed: number, nodes = 4): World {
 let requests = 5_000_000
 
 /** Requests a change from one node. The returned object gets its `answer` when the response arrives. */
-function wish(world: World, node: NodeId, ...changes: Change[]): { answer: Message | undefined } {
-  const asked: { answer: Message | undefined } = { answer: undefined }
+function wish(world: World, node: NodeId, ...changes: Change[]): { response: Message | undefined } {
+  const asked: { response: Message | undefined } = { response: undefined }
   const request = ++requests
   const { client } = world
-  const forward = client.answer
-  client.answer = (envelope: Envelope) => {
-    if (envelope.request === request) asked.answer = envelope.message
+  const forward = client.response
+  client.response = (envelope: Envelope) => {
+    if (envelope.request === request) asked.response = envelope.message
     else forward.call(client, envelope)
   }
   client.sendTo({
@@ -74,8 +74,8 @@ describe('a join', () => {
   it('requested at any node reaches all nodes, and the new node gets its partitions without data loss', () => {
     const world = filled(1)
     const asked = wish(world, 3, join(5))
-    expect(world.runUntil(() => asked.answer !== undefined, 5_000)).toBe(true)
-    expect(asked.answer).toMatchObject({ type: 'membership-changed' })
+    expect(world.runUntil(() => asked.response !== undefined, 5_000)).toBe(true)
+    expect(asked.response).toMatchObject({ type: 'membership-changed' })
     expectSettled(world, [1, 2, 3, 4, 5])
   })
 
@@ -83,7 +83,7 @@ describe('a join', () => {
     const world = filled(2)
     const asked = [wish(world, 1, join(5)), wish(world, 4, join(6))]
     world.pass(500)
-    for (const { answer } of asked) expect(answer).toMatchObject({ type: 'membership-changed' })
+    for (const { response } of asked) expect(response).toMatchObject({ type: 'membership-changed' })
     expectSettled(world, [1, 2, 3, 4, 5, 6])
   })
 
@@ -121,7 +121,7 @@ describe('a membership change', () => {
     const asked = wish(world, 3, join(5))
     // The node's response cannot get out, but its store has the change.
     world.pass(1_000)
-    expect(asked.answer).toBeUndefined()
+    expect(asked.response).toBeUndefined()
     world.kill(3)
     world.runUntil(() => nodeOf(world, 3).dispatcher !== undefined)
     world.network.healAll()
@@ -131,7 +131,7 @@ describe('a membership change', () => {
   it('survives a power failure once it is acknowledged', () => {
     const world = filled(6)
     const asked = wish(world, 2, join(5))
-    expect(world.runUntil(() => asked.answer !== undefined, 5_000)).toBe(true)
+    expect(world.runUntil(() => asked.response !== undefined, 5_000)).toBe(true)
     world.crash('power')
     world.start()
     expectSettled(world, [1, 2, 3, 4, 5])
@@ -141,7 +141,7 @@ describe('a membership change', () => {
     const world = filled(7)
     const asked = wish(world, 2, join(3))
     world.pass(100)
-    expect(asked.answer).toMatchObject({ type: 'membership-refused', code: 'membership-invalid' })
+    expect(asked.response).toMatchObject({ type: 'membership-refused', code: 'membership-invalid' })
     world.pass(5_000)
     expectSettled(world, [1, 2, 3, 4])
   })

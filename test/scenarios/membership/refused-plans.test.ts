@@ -18,10 +18,10 @@ let requests = 6_000_000
 function ask(world: World, changes: unknown): Message {
   const request = ++requests
   const { client } = world
-  const forward = client.answer
-  let answer: Message | undefined
-  client.answer = (envelope: Envelope) => {
-    if (envelope.request === request) answer = envelope.message
+  const forward = client.response
+  let response: Message | undefined
+  client.response = (envelope: Envelope) => {
+    if (envelope.request === request) response = envelope.message
     else forward.call(client, envelope)
   }
   client.sendTo({
@@ -31,9 +31,9 @@ function ask(world: World, changes: unknown): Message {
     deadline: 0,
     message: { type: 'change-membership', changes: changes as readonly Change[] },
   })
-  expect(world.runUntil(() => answer !== undefined, 5_000)).toBe(true)
-  client.answer = forward
-  return answer as unknown as Message
+  expect(world.runUntil(() => response !== undefined, 5_000)).toBe(true)
+  client.response = forward
+  return response as unknown as Message
 }
 
 const join = { kind: 'join', node: 5, weight: 1, host: '', zone: '' }
@@ -69,9 +69,9 @@ describe('an invalid membership change', () => {
   it.each(refused)('%s is refused with the reason, and does not spread', (_what, changes) => {
     const world = startWorld({ seed: 1, nodes: 4, partitions: 8, gossipEveryMs: 500 })
     const before = digestOf(world.members.history)
-    const answer = ask(world, changes)
-    expect(answer).toMatchObject({ type: 'membership-refused', code: 'membership-invalid' })
-    expect((answer as unknown as { details: { reason: string } }).details.reason.length).toBeGreaterThan(5)
+    const response = ask(world, changes)
+    expect(response).toMatchObject({ type: 'membership-refused', code: 'membership-invalid' })
+    expect((response as unknown as { details: { reason: string } }).details.reason.length).toBeGreaterThan(5)
     world.pass(5_000)
     expect(digestOf(world.members.history)).toBe(before)
   })

@@ -60,10 +60,10 @@ describe('when a link between two nodes is cut', () => {
     expect(stateSeen(world, first, second)).toBe('suspected')
     const request = world.client.get(key, { r: 3, via: first, timeoutMs: 5_000 })
     world.pass(100)
-    expect(request.answer).toBeUndefined()
+    expect(request.response).toBeUndefined()
     world.kill(second)
     world.pass(500)
-    expect(request.answer).toMatchObject({ type: 'get-failed', code: 'unavailable' })
+    expect(request.response).toMatchObject({ type: 'get-failed', code: 'unavailable' })
   })
 
   it('permanently in one direction, keys stay available and no node is restarted', () => {

@@ -42,8 +42,8 @@ function ledPuts(world: World): () => number {
   return () => count() - before
 }
 
-function outcomeOf(answer: PutAnswered | PutFailed): string {
-  return answer.type === 'put-failed' ? errorTable[answer.code].outcome : 'ok'
+function outcomeOf(response: PutAnswered | PutFailed): string {
+  return response.type === 'put-failed' ? errorTable[response.code].outcome : 'ok'
 }
 
 /** Fills the object buffers of these nodes with unflushed objects, until the returned function is called. */
@@ -95,7 +95,7 @@ describe('the field `existed` of a delete', () => {
       const racing = [0, 1 + (round % 3)].map((via) => world.client.put(`k${round}`, '', { ...gone, via }))
       const found = racing
         .map((request) => answerOf(world, request))
-        .filter((answer) => (answer as PutAnswered).existed)
+        .filter((response) => (response as PutAnswered).existed)
       expect(found.length).toBeLessThanOrEqual(1)
       told += found.length
     }
@@ -224,8 +224,8 @@ describe('when replicas do not respond', () => {
     const request = world.client.put(key, 'v', { ...latest, w: 2, timeoutMs: 30_000 })
     world.pass(1)
     if (how === 'killed') for (const node of [second, third]) world.kill(node)
-    world.runUntil(() => request.answer !== undefined)
-    expect(request.answer).toMatchObject({ type: 'put-answered', existed: false })
+    world.runUntil(() => request.response !== undefined)
+    expect(request.response).toMatchObject({ type: 'put-answered', existed: false })
     expect(led()).toBe(1)
     world.network.healAll()
     settle(world, 10_000)
@@ -235,8 +235,12 @@ describe('when replicas do not respond', () => {
   it('because acknowledgements are lost, the put is indeterminate at its deadline, and the replicas converge', () => {
     const world = startWorld({ seed: 5, nodes: 3 })
     for (const node of [1, 2, 3]) world.network.cutLink(node, 0)
-    const answer = put(world, 'k', 'v', { ...latest, timeoutMs: 100 })
-    expect(answer).toMatchObject({ type: 'put-failed', code: 'deadline', details: { needed: 2, stored: 0 } })
+    const response = put(world, 'k', 'v', { ...latest, timeoutMs: 100 })
+    expect(response).toMatchObject({
+      type: 'put-failed',
+      code: 'deadline',
+      details: { needed: 2, stored: 0 },
+    })
     world.network.healAll()
     settle(world)
     expect(valuesAtEach(world, 'k')).toEqual([['v'], ['v'], ['v']])
@@ -291,8 +295,8 @@ describe('when replicas refuse a put', () => {
     const request = world.client.put('k', 'sent', latest)
     const { value } = request.message as unknown as { value: Buffer }
     value.write('lost')
-    world.runUntil(() => request.answer !== undefined)
-    expect(request.answer).toMatchObject({ type: 'put-failed', code: 'value-invalid' })
+    world.runUntil(() => request.response !== undefined)
+    expect(request.response).toMatchObject({ type: 'put-failed', code: 'value-invalid' })
     world.pass(100)
     expectNoTrace(world, 'k')
   })
@@ -320,10 +324,10 @@ describe.each([1, 2])('dw %i', (dw) => {
     const world = startWorld({ seed: 11, nodes: 4, wrapStore: failing })
     const key = keyLedBy(world, 1)
     fails = true
-    const answer = put(world, key, 'v', { ...latest, dw })
+    const response = put(world, key, 'v', { ...latest, dw })
     expect(fails).toBe(false)
-    if (answer.type === 'put-answered') expect(answer.durable).toBeGreaterThanOrEqual(dw)
-    else expect(['quorum-lost', 'coordinator-lost', 'deadline']).toContain(answer.code)
+    if (response.type === 'put-answered') expect(response.durable).toBeGreaterThanOrEqual(dw)
+    else expect(['quorum-lost', 'coordinator-lost', 'deadline']).toContain(response.code)
     settle(world, 10_000)
     mustPut(world, key, 'w', { ...latest, dw, w: 3 })
     expect(valuesAtEach(world, key)).toEqual([['w'], ['w'], ['w']])
@@ -364,9 +368,9 @@ it('the replicas converge after the node of the sending gateway dies during a pu
     const request = world.client.put('k', 'v', { ...latest, via: 4, timeoutMs: 500 })
     world.pass(1 + (seed % 5))
     world.kill(4)
-    world.runUntil(() => request.answer !== undefined || world.now() > request.deadline, 2_000)
-    if (request.answer?.type === 'put-failed')
-      expect(['coordinator-lost', 'deadline', 'unavailable']).toContain(request.answer.code)
+    world.runUntil(() => request.response !== undefined || world.now() > request.deadline, 2_000)
+    if (request.response?.type === 'put-failed')
+      expect(['coordinator-lost', 'deadline', 'unavailable']).toContain(request.response.code)
     settle(world, 5_000)
     mustGet(world, 'k', { ...latest, r: 3 })
     world.pass(1_000)
@@ -388,8 +392,8 @@ describe('when the ring changes under load', () => {
       const via = () => ({ via: [0, 1, 2, 3, 4][Math.floor(random() * 5)] as NodeId })
       const next = (key: string, step: number): void => {
         if (stopped) return
-        world.client.put(key, `${step}`, { ...latest, w: 2, ...via() }).onResponse = (answer) => {
-          if (answer.type !== 'put-answered') return world.schedule(10, () => next(key, step + 1))
+        world.client.put(key, `${step}`, { ...latest, w: 2, ...via() }).onResponse = (response) => {
+          if (response.type !== 'put-answered') return world.schedule(10, () => next(key, step + 1))
           world.client.get(key, { ...latest, r: 2, ...via() }).onResponse = (found) => {
             const [text] = found.type === 'get-answered' ? textsOf(found.object) : [`${step}`]
             reads++

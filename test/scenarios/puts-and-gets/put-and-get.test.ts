@@ -77,8 +77,8 @@ describe('with server-driven coordination', () => {
     const message = world.client.put(key, 'first', { w: 3 }).message as Put
     world.pass(50)
     const begun = world.transcript.lines.length
-    const answer = askVnode(world, outsider, key, { ...message, context: undefined })
-    expect(answer).toMatchObject({ type: 'put-answered', stored: expect.any(Number) })
+    const response = askVnode(world, outsider, key, { ...message, context: undefined })
+    expect(response).toMatchObject({ type: 'put-answered', stored: expect.any(Number) })
     const puts = world.transcript.lines.slice(begun).filter((line) => / put test/.test(line))
     expect(puts).toHaveLength(2)
     expect(puts[0]).toContain(`-> vnode ${outsider}/`)
@@ -140,9 +140,9 @@ describe('a corrupt request', () => {
     const { context } = mustPut(world, 'k', 'v')
     const [entry] = context.clock
     const forged = { clock: [{ ...entry, counter: (entry?.counter ?? 0) + 1000 }], stamp: context.stamp }
-    const answer = world.client.put('k', 'w', { context: forged as typeof context })
+    const response = world.client.put('k', 'w', { context: forged as typeof context })
     world.pass(100)
-    expect(answer.answer).toMatchObject({ type: 'put-failed', code: 'context-invalid' })
+    expect(response.response).toMatchObject({ type: 'put-failed', code: 'context-invalid' })
     expect(values(world, 'k', { r: 3 })).toEqual(['v'])
   })
 })

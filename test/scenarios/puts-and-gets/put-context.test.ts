@@ -6,19 +6,19 @@ import { type SimRequest, textsOf } from '../../../src/lab/sim/client.js'
 import { World } from '../../../src/lab/sim/world.js'
 
 const settle = (world: World, request: SimRequest) => {
-  expect(world.runUntil(() => request.answer !== undefined)).toBe(true)
-  return request.answer
+  expect(world.runUntil(() => request.response !== undefined)).toBe(true)
+  return request.response
 }
 
 function put(world: World, value: string, context?: Context): Context {
-  const answer = settle(world, world.client.put('k', value, { w: 3, ...(context && { context }) }))
-  if (answer?.type !== 'put-answered') throw new Error(`the put was answered ${answer?.type}`)
-  return answer.context
+  const response = settle(world, world.client.put('k', value, { w: 3, ...(context && { context }) }))
+  if (response?.type !== 'put-answered') throw new Error(`the put was answered ${response?.type}`)
+  return response.context
 }
 
 function valuesNow(world: World): string[] {
-  const answer = settle(world, world.client.get('k', { r: 3 }))
-  return answer?.type === 'get-answered' ? textsOf(answer.object) : []
+  const response = settle(world, world.client.get('k', { r: 3 }))
+  return response?.type === 'get-answered' ? textsOf(response.object) : []
 }
 
 describe('the context of a put', () => {

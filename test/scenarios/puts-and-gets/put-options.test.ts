@@ -13,8 +13,8 @@ const latest = 'last-write-wins' as const
 const seeds = [1, 2, 3]
 
 /** Returns the previous values in the response, or undefined if the key did not exist. */
-function previousOf(world: World, key: string, answer: PutAnswered): string[] | undefined {
-  const { previous } = answer
+function previousOf(world: World, key: string, response: PutAnswered): string[] | undefined {
+  const { previous } = response
   return previous && textsOf(decodeObject(previous, hashOf(world.ring, internalKey(key))))
 }
 
@@ -38,8 +38,8 @@ describe('the previous value', () => {
     const world = startWorld({ seed, nodes: 3 })
     mustPut(world, 'k', 'one')
     mustPut(world, 'k', 'other')
-    const answer = mustPut(world, 'k', 'third', { returnPrevious: true })
-    expect(previousOf(world, 'k', answer)).toEqual(['one', 'other'])
+    const response = mustPut(world, 'k', 'third', { returnPrevious: true })
+    expect(previousOf(world, 'k', response)).toEqual(['one', 'other'])
   })
 
   it.each(seeds)('comes from the other replicas when the coordinator has missed it (%i)', (seed) => {
@@ -49,9 +49,9 @@ describe('the previous value', () => {
     sendAway(world, [first as number])
     mustPut(world, 'k', 'new', { w: 2, conflicts: latest })
     world.start()
-    const answer = put(world, 'k', 'newest', { returnPrevious: true, conflicts: latest, timeoutMs: 30_000 })
-    expect(answer.type).toBe('put-answered')
-    expect(previousOf(world, 'k', answer as PutAnswered)).toEqual(['new'])
+    const response = put(world, 'k', 'newest', { returnPrevious: true, conflicts: latest, timeoutMs: 30_000 })
+    expect(response.type).toBe('put-answered')
+    expect(previousOf(world, 'k', response as PutAnswered)).toEqual(['new'])
   })
 })
 
@@ -92,6 +92,6 @@ it('a write without enough replicas fails, and does not return the previous valu
   const world = startWorld({ seed: 6, nodes: 3 })
   mustPut(world, 'k', 'one', { conflicts: latest })
   takeDown(world, [1, 2])
-  const answer = put(world, 'k', 'two', { w: 3, returnPrevious: true, conflicts: latest })
-  expect(answer).toMatchObject({ type: 'put-failed', code: 'unavailable' })
+  const response = put(world, 'k', 'two', { w: 3, returnPrevious: true, conflicts: latest })
+  expect(response).toMatchObject({ type: 'put-failed', code: 'unavailable' })
 })

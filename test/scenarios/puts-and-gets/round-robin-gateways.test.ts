@@ -16,7 +16,7 @@ const inTurn = { via: 'turn', w: 2, conflicts: 'last-write-wins' } as const
  */
 function ask(world: World, key: string, value: string, timeoutMs = 5_000): void {
   const request = world.client.put(key, value, { ...inTurn, timeoutMs })
-  world.runUntil(() => request.answer !== undefined || world.now() > request.deadline + 200, 10_000)
+  world.runUntil(() => request.response !== undefined || world.now() > request.deadline + 200, 10_000)
   world.client.giveUp(request)
 }
 

@@ -83,7 +83,7 @@ describe('a node that was not asked', () => {
       }
     }
     world.pass(10)
-    for (const request of asked) expect(request.answer, request.message.type).toBeUndefined()
+    for (const request of asked) expect(request.response, request.message.type).toBeUndefined()
     expect(answerOf(world, asked[1] as never)).toMatchObject({
       type: 'scan-answered',
       rows: [{ key: expect.any(String) }],
@@ -109,7 +109,7 @@ describe('a node that was not asked', () => {
         say(world, vnodeAddress(1, partition), vnodeAddress(stranger, partition), request, message)
     }
     world.pass(10)
-    expect(asked.answer).toBeUndefined()
+    expect(asked.response).toBeUndefined()
     expect(answerOf(world, asked)).toMatchObject({ type: 'put-answered', stored: 3 })
   })
 })

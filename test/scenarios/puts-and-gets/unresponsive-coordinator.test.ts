@@ -35,8 +35,8 @@ function sendToSilent(world: World, key: string, value: string, ms: number, opti
 /** Like `sendToSilent`, but waits for the response, and returns it with the time waited. */
 function putToSilent(world: World, key: string, value: string, ms: number, options: SimWrite = {}) {
   const begun = world.now()
-  const answer = answerOf(world, sendToSilent(world, key, value, ms, options))
-  return { answer, waited: world.now() - begun }
+  const response = answerOf(world, sendToSilent(world, key, value, ms, options))
+  return { response, waited: world.now() - begun }
 }
 
 describe('an unresponsive coordinator', () => {
@@ -44,8 +44,8 @@ describe('an unresponsive coordinator', () => {
     for (let seed = 1; seed <= 10; seed++) {
       const world = startLedWorld({ seed, nodes: 5 })
       const key = keyLedBy(world, 1)
-      const { answer, waited } = putToSilent(world, key, 'v', 1_500, { conflicts })
-      expect(answer, `seed ${seed}`).toMatchObject({ type: 'put-answered' })
+      const { response, waited } = putToSilent(world, key, 'v', 1_500, { conflicts })
+      expect(response, `seed ${seed}`).toMatchObject({ type: 'put-answered' })
       expect(waited).toBeLessThan(1_000)
       // The first coordinator resumes, and coordinates the old put.
       world.pass(3_000)
@@ -59,9 +59,9 @@ describe('an unresponsive coordinator', () => {
     for (let seed = 1; seed <= 10; seed++) {
       const world = startLedWorld({ seed, nodes: 5 })
       const key = keyLedBy(world, 1)
-      const { answer } = putToSilent(world, key, 'old', 2_500)
-      if (answer.type !== 'put-answered') throw new Error(`seed ${seed}: ${answer.type}`)
-      mustPut(world, key, 'new', { context: answer.context, w: 2 })
+      const { response } = putToSilent(world, key, 'old', 2_500)
+      if (response.type !== 'put-answered') throw new Error(`seed ${seed}: ${response.type}`)
+      mustPut(world, key, 'new', { context: response.context, w: 2 })
       world.pass(4_000)
       settle(world)
       expect(values(world, key, { r: 3 }), `seed ${seed}`).toEqual(['new'])
@@ -73,8 +73,8 @@ describe('an unresponsive coordinator', () => {
       const world = startLedWorld({ seed, nodes: 5 })
       const key = keyLedBy(world, 1)
       const conflicts = 'last-write-wins'
-      const { answer } = putToSilent(world, key, 'old', 2_500, { conflicts })
-      expect(answer).toMatchObject({ type: 'put-answered' })
+      const { response } = putToSilent(world, key, 'old', 2_500, { conflicts })
+      expect(response).toMatchObject({ type: 'put-answered' })
       mustPut(world, key, 'new', { conflicts, w: 2 })
       world.pass(4_000)
       settle(world)
@@ -125,8 +125,8 @@ describe('an unresponsive coordinator', () => {
       mustPut(world, key, 'first', { conflicts, coordinator, w: 3 })
       world.wallOffset -= 300
       mustPut(world, key, 'second', { conflicts, coordinator, w: 3 })
-      const { answer } = putToSilent(world, key, 'third', 1_500, { conflicts })
-      expect(answer).toMatchObject({ type: 'put-answered' })
+      const { response } = putToSilent(world, key, 'third', 1_500, { conflicts })
+      expect(response).toMatchObject({ type: 'put-answered' })
       world.pass(4_000)
       settle(world)
       expect(values(world, key, { r: 3, conflicts }), `seed ${seed}`).toEqual(['third'])
@@ -136,10 +136,10 @@ describe('an unresponsive coordinator', () => {
   it('does not cause a conditional put to be applied twice', () => {
     const world = startLedWorld({ seed: 3, nodes: 5 })
     const key = keyLedBy(world, 1)
-    const { answer } = putToSilent(world, key, 'v', 10_000, { condition: 'absent', timeoutMs: 2_000 })
+    const { response } = putToSilent(world, key, 'v', 10_000, { condition: 'absent', timeoutMs: 2_000 })
     settle(world)
     const found = values(world, key, { r: 3 })
-    if (answer.type === 'put-answered') expect(found).toEqual(['v'])
+    if (response.type === 'put-answered') expect(found).toEqual(['v'])
     else expect([[], ['v']]).toContainEqual(found)
   })
 })

@@ -56,7 +56,7 @@ describe.each(['strict', 'sloppy'])(
             for (let dw = 0; dw <= quorum; dw++) {
               const name = `${key(world)}`
               const before = world.transcript.lines.length
-              const answer = put(world, name, `w${quorum} dw${dw}`, {
+              const response = put(world, name, `w${quorum} dw${dw}`, {
                 n,
                 w: quorum,
                 dw,
@@ -65,16 +65,16 @@ describe.each(['strict', 'sloppy'])(
                 level: dw % 2 === 0 ? 'disk' : 'os',
               })
               if (up >= quorum) {
-                expect(answer).toMatchObject({ type: 'put-answered' })
-                if (answer.type !== 'put-answered') continue
-                expect(answer.stored).toBeGreaterThanOrEqual(quorum)
-                expect(answer.durable).toBeGreaterThanOrEqual(dw)
+                expect(response).toMatchObject({ type: 'put-answered' })
+                if (response.type !== 'put-answered') continue
+                expect(response.stored).toBeGreaterThanOrEqual(quorum)
+                expect(response.durable).toBeGreaterThanOrEqual(dw)
               } else {
-                expect(answer).toMatchObject({
+                expect(response).toMatchObject({
                   type: 'put-failed',
                   code: 'unavailable',
                 })
-                const { needed, reached, pw, atHome } = (answer as PutFailed).details
+                const { needed, reached, pw, atHome } = (response as PutFailed).details
                 if (pw !== undefined) expect({ pw, atHome }).toEqual({ pw: quorum, atHome: up })
                 else expect(reached).toBeLessThan(needed as number)
                 expect(world.transcript.lines.slice(before).join()).not.toContain('replicate')
@@ -121,8 +121,8 @@ describe('a refused put', () => {
     takeDown(world, preference(world, 'k').slice(1))
     const request = world.client.put('k', 'v', { w: 2, timeoutMs: 5_000 })
     const begun = world.now()
-    world.runUntil(() => request.answer !== undefined)
-    expect(request.answer).toMatchObject({ code: 'unavailable' })
+    world.runUntil(() => request.response !== undefined)
+    expect(request.response).toMatchObject({ code: 'unavailable' })
     expect((request.answeredAt ?? 0) - begun).toBeLessThan(5)
   })
 

@@ -43,8 +43,8 @@ describe('a put with dw 2', () => {
     const request = world.client.put(key, 'v', { w: 2, dw: 2, coordinator: first })
     world.pass(2.2)
     world.kill(second)
-    world.runUntil(() => request.answer !== undefined)
-    expect(request.answer).toMatchObject({ type: 'put-answered', durable: 2 })
+    world.runUntil(() => request.response !== undefined)
+    expect(request.response).toMatchObject({ type: 'put-answered', durable: 2 })
     expect(world.now() - begun).toBeLessThan(1_000)
   })
 

@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.js'
-import { copiesOf } from '../../../src/core/versions/mode.js'
+import { replicaCountOf } from '../../../src/core/versions/mode.js'
 import type { World } from '../../../src/lab/sim/world.js'
 import {
   copyAt,
@@ -39,7 +39,7 @@ function toldAt(world: World, key: string, n: number): (number | undefined)[] {
   const nodes = preference(world, key).slice(0, n)
   return nodes.map((node) => {
     const copy = copyAt(world, node, key)
-    return copy && copiesOf(copy)
+    return copy && replicaCountOf(copy)
   })
 }
 

@@ -107,8 +107,8 @@ describe('a range', () => {
 
 describe('a count', () => {
   const count = (world: World, asked: Partial<Range> = {}) => {
-    const answer = ask(world, { ...asked, limit: 0 })
-    return answer.type === 'range-answered' ? answer.count : answer
+    const response = ask(world, { ...asked, limit: 0 })
+    return response.type === 'range-answered' ? response.count : response
   }
 
   it.each([3, 6])('is computed from the lists of %i nodes when they agree', (nodes) => {
@@ -199,11 +199,11 @@ describe('a list', () => {
         n: 2,
         r: 2,
       })
-      while (request.answer === undefined) {
+      while (request.response === undefined) {
         write()
         world.pass(0.3)
       }
-      expect(request.answer.type).toBe('range-answered')
+      expect(request.response.type).toBe('range-answered')
       settle(world)
       expect(keys(world, byPlace)).not.toEqual([])
       expectRight(world)

@@ -51,19 +51,19 @@ class Baits {
 
   advance(bait: Bait): void {
     const { random } = this
-    const { answer } = bait.request
-    if (bait.stage === 'putting' && answer !== undefined) {
+    const { response } = bait.request
+    if (bait.stage === 'putting' && response !== undefined) {
       // An indeterminate put may take effect after the delete, so its key cannot be checked.
-      bait.stage = answer.type === 'put-answered' ? 'put' : 'spoilt'
+      bait.stage = response.type === 'put-answered' ? 'put' : 'spoilt'
     } else if (bait.stage === 'put' && random() < 0.3) this.remove(bait)
-    else if (bait.stage === 'deleting' && answer !== undefined) {
-      if (answer.type === 'put-answered') bait.stage = 'deleted'
+    else if (bait.stage === 'deleting' && response !== undefined) {
+      if (response.type === 'put-answered') bait.stage = 'deleted'
       else this.remove(bait)
     }
   }
 
   private remove(bait: Bait): void {
-    const put = bait.put.answer
+    const put = bait.put.response
     if (put?.type !== 'put-answered') return
     bait.stage = 'deleting'
     bait.request = this.world.client.put(bait.key, '', {
@@ -83,11 +83,11 @@ class Baits {
     const reads = this.all
       .filter(({ stage }) => stage === 'deleted')
       .map((bait) => ({ bait, get: world.client.get(bait.key, { r: 3, conflicts: bait.conflicts }) }))
-    world.runUntil(() => reads.every(({ get }) => get.answer !== undefined), 60_000)
+    world.runUntil(() => reads.every(({ get }) => get.response !== undefined), 60_000)
     for (const { bait, get } of reads) {
-      const { answer } = get
-      if (answer?.type !== 'get-answered') continue
-      expect(textsOf(answer.object), `${bait.key}, seed ${world.seed}`).toEqual([])
+      const { response } = get
+      if (response?.type !== 'get-answered') continue
+      expect(textsOf(response.object), `${bait.key}, seed ${world.seed}`).toEqual([])
     }
   }
 }

@@ -56,7 +56,9 @@ describe('an object from another host', () => {
       preference(here, 'a')
         .slice(0, 3)
         .map((node) => fetchFrom(here, node, 'a'))
-        .map((answer) => (answer.type === 'fetched' ? Buffer.from(answer.object ?? []).toString('hex') : ''))
+        .map((response) =>
+          response.type === 'fetched' ? Buffer.from(response.object ?? []).toString('hex') : '',
+        )
     const before = bytes()
     expect(new Set(before).size).toBe(1)
     for (let times = 0; times < 3; times++) {
@@ -107,8 +109,8 @@ describe('an object from another host', () => {
     bytes[bytes.length - 6] = (bytes[bytes.length - 6] as number) ^ 1
     const refusals = [bytes, encodedFor(here, 'b', object)].map((value) => {
       const request = here.client.put('a', value, { change: 'merge' })
-      here.runUntil(() => request.answer !== undefined)
-      return request.answer
+      here.runUntil(() => request.response !== undefined)
+      return request.response
     })
     expect(refusals).toEqual(
       Array(2).fill(expect.objectContaining({ type: 'put-failed', code: 'value-invalid' })),

@@ -19,7 +19,7 @@ describe('after two concurrent puts of 64 KB each', () => {
       world.client.put(key, `${coordinator}${'x'.repeat(large)}`, { w: 3, dw: 3, coordinator }),
     )
     world.pass(5_000)
-    for (const { answer } of puts) expect(answer).toMatchObject({ type: 'put-answered', stored: 3 })
+    for (const { response } of puts) expect(response).toMatchObject({ type: 'put-answered', stored: 3 })
     return { world, key, third }
   }
 

@@ -88,7 +88,9 @@ describe('new timestamps stay ahead of stored ones when the wall clock moves bac
   /** Sends `count` puts, and runs until all are acknowledged. */
   const putMany = (world: World, key: string, count: number, options: SimWrite) => {
     const requests = Array.from({ length: count }, (_, i) => world.client.put(key, `v${i}`, options))
-    expect(world.runUntil(() => requests.every(({ answer }) => answer?.type === 'put-answered'))).toBe(true)
+    expect(world.runUntil(() => requests.every(({ response }) => response?.type === 'put-answered'))).toBe(
+      true,
+    )
     world.pass(1_000)
   }
 
@@ -118,7 +120,7 @@ describe('new timestamps stay ahead of stored ones when the wall clock moves bac
     const request = world.client.put('a', 'ahead', { ...latest, w: 3 })
     expect(world.runUntil(() => world.dispatcher.gateway.lastStamp > before)).toBe(true)
     world.wallOffset -= hour
-    expect(world.runUntil(() => request.answer !== undefined)).toBe(true)
+    expect(world.runUntil(() => request.response !== undefined)).toBe(true)
     world.pass(1_000)
     const stored = stampOf(world, 'a')
     world.crashAndRestart('process', 1)

@@ -196,7 +196,7 @@ export class LogDisk {
   }
 
   /** Corrupts the file that contains this text: deletes it, empties it, or flips one bit of the text. */
-  corruption(text: string, how: 'removed' | 'emptied' | 'flipped'): void {
+  corrupt(text: string, how: 'removed' | 'emptied' | 'flipped'): void {
     for (const [number, file] of this.names) {
       const at = file.cache.indexOf(text, 0, 'latin1')
       if (at < 0) continue

@@ -236,7 +236,7 @@ describe('corruption', () => {
         const logged = world.recordsNow().filter((value) => world.disk.hasText(value))
         await world.crash(everything)
         const victim = which % logged.length
-        world.disk.corruption(logged[victim] as string, hurt)
+        world.disk.corrupt(logged[victim] as string, hurt)
         await world.open()
         expect(world.corruption).toMatchObject({ code: 'storage-failed' })
         const left = recordsOf(await world.rows()).filter((value) => logged.includes(value))
@@ -253,7 +253,7 @@ describe('corruption', () => {
     await world.live([record('disk'), record('disk'), settle])
     const [first, last] = world.recordsNow()
     await world.crash(everything)
-    world.disk.corruption(last as string, 'flipped')
+    world.disk.corrupt(last as string, 'flipped')
     await world.open()
     expect(world.corruption).toBeUndefined()
     expect(recordsOf(await world.rows())).toEqual([first])
@@ -267,7 +267,7 @@ describe('corruption', () => {
       await world.live([record('disk'), record('os'), record('os'), withMeta, long, record('os'), settle])
       const [, second] = world.recordsNow()
       await world.crash({ kind: 'power', kept: 0.5 })
-      world.disk.corruption(second as string, 'flipped')
+      world.disk.corrupt(second as string, 'flipped')
       await world.open()
       const found = await world.accept()
       const isTold = world.corruption !== undefined

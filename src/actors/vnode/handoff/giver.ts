@@ -47,7 +47,7 @@ export function forwardWrites(
     if (known >= 0) removeTransfer(state, known)
     state.transfers.splice(known < 0 ? state.transfers.length : known, 0, {
       receiver: node,
-      generation: startCountOf(state, node),
+      startCount: startCountOf(state, node),
       place: planned.place,
       until: planned.until,
       stage: 'forwarding',
@@ -65,7 +65,7 @@ export function forwardWrites(
 /** Whether the request is a duplicate, in which case the transfer must keep its count of forwarded writes. */
 function isForwarding(state: VnodeState, transfer: Transfer | undefined, place: number): boolean {
   if (transfer === undefined || transfer.stage !== 'forwarding' || transfer.place !== place) return false
-  return transfer.generation === startCountOf(state, transfer.receiver)
+  return transfer.startCount === startCountOf(state, transfer.receiver)
 }
 
 /** Forwards a write that this node has stored to the receivers, which store it at the same level. */
@@ -190,11 +190,11 @@ export function receiversChanged(state: VnodeState): boolean {
   for (let at = state.transfers.length - 1; at >= 0; at--) {
     const transfer = state.transfers[at] as Transfer
     const { receiver, stage, isOver } = transfer
-    const generation = startCountOf(state, receiver)
+    const startCount = startCountOf(state, receiver)
     const isDown = stage === 'taken-over' && !acceptsWrites(state, receiver)
     // The ring has made the receiver the replica, regardless of its incarnation.
-    if (stage === 'taken-over' && isOver) transfer.generation = generation
-    if (generation === transfer.generation && (isOver || !isDown)) continue
+    if (stage === 'taken-over' && isOver) transfer.startCount = startCount
+    if (startCount === transfer.startCount && (isOver || !isDown)) continue
     wasTakenOver ||= stage === 'taken-over'
     removeTransfer(state, at)
   }

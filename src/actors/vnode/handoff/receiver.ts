@@ -53,7 +53,7 @@ export function startTransfer(
   const receiving: Receiving = {
     place,
     giver,
-    generation: startCountOf(state, giver),
+    startCount: startCountOf(state, giver),
     isHolder: state.hasReceived || state.preference.slice(0, copies).includes(state.self.node),
     stage: 'starting',
     walk: undefined,
@@ -207,8 +207,8 @@ export function reportProgress(state: VnodeState, turn: Turn): void {
 export function giverChanged(state: VnodeState, turn: Turn): void {
   const { receiving } = state
   if (receiving === undefined || receiving.giver === 0) return
-  const { giver, generation } = receiving
-  if (acceptsWrites(state, giver) && startCountOf(state, giver) === generation) return
+  const { giver, startCount } = receiving
+  if (acceptsWrites(state, giver) && startCountOf(state, giver) === startCount) return
   abandon(state, receiving, 'unavailable', turn)
 }
 

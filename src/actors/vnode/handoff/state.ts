@@ -11,7 +11,7 @@ export interface Receiving {
   readonly place: number
   /** The source node, or 0 if it is permanently gone and all other replicas are used instead. */
   readonly giver: NodeId
-  readonly generation: number
+  readonly startCount: number
   /** Whether this node already holds the partition for another position and needs only the differences. */
   readonly isHolder: boolean
   stage: 'starting' | 'copying' | 'taking-over'
@@ -33,7 +33,7 @@ export interface Receiving {
  */
 export interface Transfer {
   readonly receiver: NodeId
-  generation: number
+  startCount: number
   readonly place: number
   until: number
   stage: 'forwarding' | 'taken-over'

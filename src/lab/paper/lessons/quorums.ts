@@ -170,11 +170,11 @@ async function availabilities(options: AvailabilityOptions): Promise<Availabilit
         const gets = names.map((name) => world.client.get(name, { n, r }))
         // Each round writes its own keys, so that hints from earlier rounds cannot satisfy the reads.
         const puts = names.map((name) => world.client.put(`${name} ${down} ${r} ${w}`, 'next', { n, w }))
-        world.runUntil(() => [...gets, ...puts].every(({ answer }) => answer !== undefined))
+        world.runUntil(() => [...gets, ...puts].every(({ response }) => response !== undefined))
         const share = (
-          some: readonly { readonly answer: { readonly type: string } | undefined }[],
+          some: readonly { readonly response: { readonly type: string } | undefined }[],
           type: string,
-        ) => some.filter(({ answer }) => answer?.type === type).length / keys
+        ) => some.filter(({ response }) => response?.type === type).length / keys
         found.push({ n, r, w, down, reads: share(gets, 'get-answered'), writes: share(puts, 'put-answered') })
       }
     }

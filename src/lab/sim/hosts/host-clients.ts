@@ -102,15 +102,15 @@ export class HostClients {
       ...{ w, dw, level, expires, clockEntries, timeoutMs },
       ...(seen.context && { context: seen.context }),
     })
-    request.onResponse = (answer) => {
+    request.onResponse = (response) => {
       open.delete(write)
       write.answeredAt = world.now()
-      if (answer.type === 'put-answered') {
+      if (response.type === 'put-answered') {
         write.fate = 'ok'
-        this.memories.set(`${client} ${key}`, { context: answer.context, history, covered })
+        this.memories.set(`${client} ${key}`, { context: response.context, history, covered })
         if (isHomed) this.waitForHome(host, write)
-      } else if (answer.type === 'put-failed')
-        write.fate = errorTable[answer.code].outcome === 'refused' ? 'refused' : 'unknown'
+      } else if (response.type === 'put-failed')
+        write.fate = errorTable[response.code].outcome === 'refused' ? 'refused' : 'unknown'
       outcomes[write.fate === 'open' ? 'unknown' : write.fate]++
     }
   }
@@ -149,14 +149,14 @@ export class HostClients {
     const { oracle, outcomes } = this
     const conflicts = Oracle.isLatest(key) ? 'last-write-wins' : 'siblings'
     const request = world.client.get(key, { r: Math.floor(world.copies / 2) + 1, conflicts, timeoutMs })
-    request.onResponse = (answer) => {
-      if (answer.type !== 'get-answered') {
+    request.onResponse = (response) => {
+      if (response.type !== 'get-answered') {
         outcomes.failedReads++
         return
       }
       outcomes.reads++
       oracle.wallMax = Math.max(oracle.wallMax, world.wall())
-      const { object } = answer
+      const { object } = response
       const found = foundOf(key, object)
       this.judge.checkRead(found, object, due)
       const context = object && contextOf(object)

@@ -302,7 +302,7 @@ class SimRequests {
   }
 
   send(message: GatewayMessage, timeoutMs: Millis): Promise<SuccessResponse> {
-    return this.sendFor(message, timeoutMs, undefined, (answer) => answer)
+    return this.sendFor(message, timeoutMs, undefined, (response) => response)
   }
 
   sendFor<M extends GatewayMessage, R>(
@@ -315,12 +315,12 @@ class SimRequests {
     return new Promise((resolve, reject) => {
       if (incarnation.isOver) return
       const request = world.client.send(message, timeoutMs)
-      request.onResponse = (answer) =>
+      request.onResponse = (response) =>
         incarnation.wake(() => {
-          const { code, details } = answer as { readonly code?: ErrorCode; readonly details?: ErrorDetails }
+          const { code, details } = response as { readonly code?: ErrorCode; readonly details?: ErrorDetails }
           if (code !== undefined) return reject(failureOf(message, code, details))
           try {
-            resolve(read(answer as SuccessResponse, message))
+            resolve(read(response as SuccessResponse, message))
           } catch (error) {
             reject(error)
           }

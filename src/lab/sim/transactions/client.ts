@@ -179,15 +179,15 @@ export class TransactionClient implements TransactionPorts {
     return new Promise((resolve, reject) => {
       if (faults !== undefined && random() < faults.death) this.die()
       const isLost = faults !== undefined && message.type === 'put' && random() < faults.lostResponse
-      const respond = (answer: ClientMessage | undefined) => {
-        if (answer === undefined || isLost) reject(new RingspunError('deadline', 'the response was lost'))
-        else if (!('code' in answer) || answer.code === 'condition-failed') resolve(answer)
-        else reject(new RingspunError(answer.code, `${message.type} failed with ${answer.code}`))
+      const respond = (response: ClientMessage | undefined) => {
+        if (response === undefined || isLost) reject(new RingspunError('deadline', 'the response was lost'))
+        else if (!('code' in response) || response.code === 'condition-failed') resolve(response)
+        else reject(new RingspunError(response.code, `${message.type} failed with ${response.code}`))
       }
       const isSlow = faults?.slowSteps.includes(stepOf(message)) === true
       const delayMs = this.stallMs() + (isSlow ? faults.slowMsMax * random() ** 8 : 0)
-      const responded = (answer?: ClientMessage) =>
-        this.after(this.stallMs(), () => this.whenAttached(() => respond(answer)))
+      const responded = (response?: ClientMessage) =>
+        this.after(this.stallMs(), () => this.whenAttached(() => respond(response)))
       this.after(delayMs, () => this.whenAttached(() => this.transmit(message, deadline, responded)))
     })
   }
@@ -197,7 +197,11 @@ export class TransactionClient implements TransactionPorts {
     return faults !== undefined && random() < faults.stall ? stallMsMax * random() ** 4 : 0
   }
 
-  private transmit(message: GatewayMessage, deadline: Millis, done: (answer?: ClientMessage) => void): void {
+  private transmit(
+    message: GatewayMessage,
+    deadline: Millis,
+    done: (response?: ClientMessage) => void,
+  ): void {
     const { world, random, faults } = this.around
     if (message.type === 'put' && this.now() < this.around.fullUntil)
       return done({ type: 'put-failed', code: 'unavailable', details: {} })
@@ -209,9 +213,9 @@ export class TransactionClient implements TransactionPorts {
       world.client.giveUp(request)
       done()
     })
-    request.onResponse = (answer) => {
+    request.onResponse = (response) => {
       stopTimer()
-      done(answer)
+      done(response)
     }
   }
 
@@ -250,7 +254,7 @@ export class TransactionClient implements TransactionPorts {
   }
 
   /** Without a line, the clients conflict as often as possible. */
-  lineOf(): undefined {
+  waitlistOf(): undefined {
     return undefined
   }
 

@@ -1,0 +1,32 @@
+import type { Timestamp } from '../core/versions/object.js'
+import type { HomeKey, Revision } from './home.js'
+import { NamedKeys } from './known-entries.js'
+
+export class Reconciliation {
+  readonly named = new NamedKeys()
+  /** The home may be missing versions from this timestamp on. Infinity if only unsent keys are missing. */
+  since: Timestamp
+  /** The revision from which a later watch resumes. */
+  position: Revision = 0
+  /**
+   * - waiting: no watch from the beginning has been opened yet.
+   * - receiving: the home is delivering its entries.
+   * - scanning: this host is scanning for keys that the home did not mention.
+   */
+  stage: 'waiting' | 'receiving' | 'scanning' = 'waiting'
+  /**
+   * True if a bucket was given a home after the delivery started. Its entries that were already delivered
+   * must be delivered again.
+   */
+  isOutdated = false
+
+  constructor(since: Timestamp) {
+    this.since = since
+  }
+
+  record(key: HomeKey, revision: Revision): void {
+    if (this.stage === 'waiting') return
+    this.named.add(key)
+    this.position = Math.max(this.position, revision)
+  }
+}
