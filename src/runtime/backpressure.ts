@@ -1,7 +1,10 @@
 // Holds writes back while the object buffer has no room for more unflushed objects, so that a bulk load runs
 // at the speed of the flush. The vnodes would refuse these writes, and still do if the disk fails or hangs.
 //
-// Invariant: the writes that wait stay in order, and take a bounded amount of memory.
+// A write waits here before its row is read, and has its space reserved during the read. Otherwise, all
+// waiting writes would read their rows whenever there is room for one of them.
+//
+// Invariant: the writes that wait leave in the order in which they were held, and take bounded memory.
 
 import { assert } from '../base/assert.js'
 import type { Millis } from '../base/units.js'
@@ -20,6 +23,7 @@ export class Backpressure {
   private readonly journal: Journal
   private readonly waiting = new Inbox()
   private bytes = 0
+  private reservedBytes = 0
   private released: Envelope | undefined
 
   constructor(turn: DispatcherTurn, journal: Journal) {
@@ -34,6 +38,21 @@ export class Backpressure {
   /** Keeps the envelope and returns true if it is a write that must wait. */
   holds(envelope: Envelope): boolean {
     if ((this.waiting.length === 0 && !this.mustWait) || envelope === this.released) return false
+    return this.hold(envelope)
+  }
+
+  /** Called for each message to a vnode that starts to wait for its row. */
+  reserve(envelope: Envelope): void {
+    this.reservedBytes += bytesOf(envelope) ?? 0
+  }
+
+  /** Ends a reservation. The write waits again only if its space was taken, for example by a repair. */
+  holdsAfterRead(envelope: Envelope): boolean {
+    this.reservedBytes -= bytesOf(envelope) ?? 0
+    return this.turn.isFlushBehind && this.mustWait && this.hold(envelope)
+  }
+
+  private hold(envelope: Envelope): boolean {
     const bytes = bytesOf(envelope)
     if (bytes === undefined || this.bytes + bytes > bytesMax) return false
     this.bytes += bytes
@@ -43,7 +62,7 @@ export class Backpressure {
 
   private get mustWait(): boolean {
     const { turn, journal } = this
-    return turn.isFlushBehind && !journal.isEnding && turn.now < this.givesUpAt
+    return this.reservedBytes > turn.unflushedBytesLeft && !journal.isEnding && turn.now < this.givesUpAt
   }
 
   private get givesUpAt(): Millis {

@@ -29,7 +29,7 @@ describe('when choosing the log writers of direct puts', () => {
     const nodes = Array.from({ length: 300 }, (_, at) => {
       const list = preferenceList(ring, at % ring.partitions)
       const node = list[Math.log2(chooseLogWriters(writers, ring, list, 3, 1, at * 50))]
-      logWriterResponded(writers, node)
+      logWriterResponded(writers, node, at * 50)
       return node
     })
     for (const part of [0, 1, 2]) {
@@ -46,11 +46,18 @@ describe('when choosing the log writers of direct puts', () => {
 
     const heard = startLogRotation()
     const [[before]] = chosen(heard, [100]) as [number[]]
-    logWriterResponded(heard, before as number)
+    logWriterResponded(heard, before as number, 101)
     expect(chosen(heard, [115])).toEqual([[before]])
     // Responses from other nodes prove nothing about this one.
-    for (const node of [1, 2, 3]) if (node !== before) logWriterResponded(heard, node)
+    for (const node of [1, 2, 3]) if (node !== before) logWriterResponded(heard, node, 116)
     expect(chosen(heard, [126])).not.toEqual([[before]])
+  })
+
+  it('a slow log is replaced even if the puts do not overlap', () => {
+    const writers = startLogRotation()
+    const [[slow]] = chosen(writers, [0])
+    logWriterResponded(writers, slow, 400)
+    expect(chosen(writers, [500])).not.toEqual([[slow]])
   })
 
   it('exactly dw distinct replicas are chosen', () => {

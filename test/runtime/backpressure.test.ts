@@ -6,7 +6,13 @@ import { Backpressure } from '../../src/runtime/backpressure.js'
 const write = (key: string, bytes = 1) => ({ message: { type: 'replicate', key, object: { length: bytes } } })
 
 function behind() {
-  const turn = { isFlushBehind: true, now: 0 }
+  const turn = {
+    unflushedBytesLeft: -1,
+    now: 0,
+    get isFlushBehind() {
+      return this.unflushedBytesLeft < 0
+    },
+  }
   const backpressure = new Backpressure(turn, { isEnding: false, busySince: 0 })
   const release = () => {
     const keys = []
@@ -21,7 +27,7 @@ test('reads pass the waiting writes, but later writes do not', () => {
   expect(backpressure.holds(write('a'))).toBe(true)
   expect(backpressure.holds({ message: { type: 'fetch' } })).toBe(false)
   expect(release()).toEqual([])
-  turn.isFlushBehind = false
+  turn.unflushedBytesLeft = 1_000
   expect(backpressure.holds(write('b'))).toBe(true)
   expect(release()).toEqual(['a', 'b'])
   expect(backpressure.holds(write('c'))).toBe(false)
@@ -40,4 +46,30 @@ test('less than 32 MiB of writes wait', () => {
   const { backpressure } = behind()
   for (let at = 0; at < 100; at++) backpressure.holds(write('a', 1024 * 1024))
   expect(backpressure.messages).toBe(31)
+})
+
+test('each waiting write reads its row once, and keeps its place', () => {
+  const { turn, backpressure } = behind()
+  const keys = Array.from({ length: 400 }, (_, at) => `k${at}`)
+  for (const key of keys) backpressure.holds(write(key, 1_000))
+  const read = []
+  while (backpressure.messages > 0) {
+    turn.unflushedBytesLeft = 10_000
+    const reading = []
+    backpressure.release((envelope) => {
+      backpressure.reserve(envelope)
+      reading.push(envelope)
+    })
+    for (const envelope of reading) {
+      read.push(envelope.message.key)
+      if (!backpressure.holdsAfterRead(envelope)) turn.unflushedBytesLeft -= 1_000
+    }
+  }
+  expect(read).toEqual(keys)
+})
+
+test('a write whose space was taken during its read waits again', () => {
+  const { backpressure } = behind()
+  backpressure.reserve(write('a'))
+  expect(backpressure.holdsAfterRead(write('a'))).toBe(true)
 })
