@@ -204,7 +204,7 @@ export function threadTimes() {
   }
 }
 
-/** Returns `[thread ID, CPU microseconds per operation]` for each thread, from two results of `threadTimes`. */
+/** Returns `[thread ID, CPU microseconds per operation]` pairs, from two results of `threadTimes`. */
 export function threadCosts(before, after, count) {
   return [...after].map(([task, ms]) => [task, (1000 * (ms - (before.get(task) ?? 0))) / count])
 }

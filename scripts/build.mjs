@@ -81,7 +81,7 @@ async function bundle(input, file, format, more = []) {
 
 await bundle('entry.js', 'ringspun.js', 'esm', common)
 await bundle('base/system/import-module.js', 'import-module.cjs', 'cjs')
-await bundle('index.js', 'library.cjs', 'cjs', common)
+await bundle('index.js', 'library.cjs', 'cjs', [...common, 'base/system/code-cache.js'])
 await bundle('index.js', 'library.js', 'esm', common)
 // The entry point for programs that cannot `require` ES modules, such as Jest. Node can (`module-sync`).
 await bundle('index.js', 'ringspun.cjs', 'cjs')

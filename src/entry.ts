@@ -6,7 +6,7 @@
 import { fileURLToPath } from 'node:url'
 import { runInThisContext } from 'node:vm'
 import * as errors from './base/errors.js'
-import { loadProgram, saveCodeCaches } from './base/system/code-cache.js'
+import { loadProgram, saveCodeCaches, saveFirstCodeCache } from './base/system/code-cache.js'
 import { runtime } from './base/system/node-process.js'
 import * as realTime from './base/system/real-time.js'
 import { findProgram, isBundled, openCodeFolder } from './installation.js'
@@ -18,8 +18,12 @@ export { version } from './version.js'
 
 type Library = typeof import('./index.js')
 
-/** The library must use this file's error class and timers. scripts/build.mjs leaves them out of it. */
-const provided = { './base/errors.js': errors, './base/system/real-time.js': realTime }
+/** The library must use this file's errors, timers and code cache. scripts/build.mjs leaves them out. */
+const provided = {
+  './base/errors.js': errors,
+  './base/system/real-time.js': realTime,
+  './base/system/code-cache.js': { saveCodeCaches },
+}
 
 let library: Library | undefined
 
@@ -34,8 +38,8 @@ function loadLibrary(): Library | undefined {
 }
 
 export const Cluster: Library['Cluster'] = {
-  // The cache is saved at once, because a short program exits before the timer for that fires.
+  // A program may exit without closing its cluster, which would save the cache.
   open: async (options) =>
-    (loadLibrary() ?? (await import('./index.js'))).Cluster.open(options).finally(saveCodeCaches),
+    (loadLibrary() ?? (await import('./index.js'))).Cluster.open(options).finally(saveFirstCodeCache),
   attach: async (handle) => (loadLibrary() ?? (await import('./index.js'))).Cluster.attach(handle),
 }

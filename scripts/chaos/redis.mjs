@@ -21,6 +21,7 @@ async function serve(dir) {
     ...options,
     '--store',
     commonOptions.store,
+    ...(commonOptions.threads === undefined ? [] : ['--threads', String(commonOptions.threads)]),
     '--faults',
     '--quiet',
   ])

@@ -1,3 +1,9 @@
+// The state of a reconciliation with the home. The host receives all entries from the beginning, and every
+// local key that the home did not mention then counts as unsent.
+//
+// A reconciliation runs after the first handshake, when the home was rolled back, when a bucket is given a
+// home, and once a week.
+
 import type { Timestamp } from '../core/versions/object.js'
 import type { HomeKey, Revision } from './home.js'
 import { NamedKeys } from './known-entries.js'

@@ -28,3 +28,9 @@ test.each([
     }
   },
 )
+
+test('corruption is recognized by another copy of the module', async () => {
+  const other = await import(`${new URL('../../dist/storage/store.js', import.meta.url)}?copy`)
+  expect(other.StoreCorruption).not.toBe(StoreCorruption)
+  expect(isCorruption(new other.StoreCorruption('a page is unreadable'))).toBe(true)
+})

@@ -8,3 +8,5 @@ export const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeou
 export const { queueMicrotask } = globalThis
 export const { hrtime } = process
 export const systemNow = Date.now
+/** When the package was imported. The rest of the library may be loaded much later. */
+export const loadedAt: number = systemNow()

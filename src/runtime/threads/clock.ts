@@ -9,7 +9,7 @@ import * as realTime from '../../base/system/real-time.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Millis } from '../../base/units.js'
 
-const { hrtime, systemNow } = realTime
+const { hrtime, loadedAt, systemNow } = realTime
 export const { clearInterval, clearTimeout, queueMicrotask, setImmediate, setInterval, setTimeout } = realTime
 
 function elapsed(): Millis {
@@ -43,7 +43,6 @@ export function nodeWall(): Millis {
   return systemNow() + (movedMs[0] as Millis)
 }
 
-const loadedAt: Millis = systemNow()
 let fakeDate: unknown
 let fakeLagMs: Millis = 0
 

@@ -1,3 +1,5 @@
+// Only a small store under a light load flushes its memtable early.
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import type { Database } from '../../../src/storage/rocksdb/binding.js'
