@@ -131,8 +131,8 @@ export function ask(world: World, to: Address, message: Message): Message {
   const request = ++probes
   let response: Message | undefined
   const { client } = world
-  const forward = client.response
-  client.response = (envelope: Envelope) => {
+  const forward = client.respond
+  client.respond = (envelope: Envelope) => {
     if (envelope.request === request) response = envelope.message
     else forward.call(client, envelope)
   }
@@ -144,7 +144,7 @@ export function ask(world: World, to: Address, message: Message): Message {
     message,
   })
   const answered = world.runUntil(() => response !== undefined, 60_000)
-  client.response = forward
+  client.respond = forward
   if (!answered) expect.fail(`node ${to.node} did not answer ${message.type}`)
   return response as unknown as Message
 }

@@ -87,8 +87,8 @@ describe('concurrent audits of one partition', () => {
     world.jam(2, 5_000)
     const client = singleAddress('client', supervisorThread)
     const heard: string[] = []
-    const forward = world.client.response
-    world.client.response = (envelope) => {
+    const forward = world.client.respond
+    world.client.respond = (envelope) => {
       heard.push(envelope.message.type)
       forward.call(world.client, envelope)
     }

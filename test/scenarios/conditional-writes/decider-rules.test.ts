@@ -57,8 +57,8 @@ class Scenario {
     this.nodes = inLogOrder(preference(world, key).slice(0, 3)) as [NodeId, NodeId, NodeId]
     this.partition = partitionOfKey(world, key)
     const { client } = world
-    const forward = client.response
-    client.response = (envelope: Envelope) => {
+    const forward = client.respond
+    client.respond = (envelope: Envelope) => {
       const asked = this.asked.get(envelope.request)
       if (asked === undefined) forward.call(client, envelope)
       else asked.response = envelope.message

@@ -27,8 +27,8 @@ function wish(world: World, node: NodeId, ...changes: Change[]): { response: Mes
   const asked: { response: Message | undefined } = { response: undefined }
   const request = ++requests
   const { client } = world
-  const forward = client.response
-  client.response = (envelope: Envelope) => {
+  const forward = client.respond
+  client.respond = (envelope: Envelope) => {
     if (envelope.request === request) asked.response = envelope.message
     else forward.call(client, envelope)
   }

@@ -18,9 +18,9 @@ let requests = 6_000_000
 function ask(world: World, changes: unknown): Message {
   const request = ++requests
   const { client } = world
-  const forward = client.response
+  const forward = client.respond
   let response: Message | undefined
-  client.response = (envelope: Envelope) => {
+  client.respond = (envelope: Envelope) => {
     if (envelope.request === request) response = envelope.message
     else forward.call(client, envelope)
   }
@@ -32,7 +32,7 @@ function ask(world: World, changes: unknown): Message {
     message: { type: 'change-membership', changes: changes as readonly Change[] },
   })
   expect(world.runUntil(() => response !== undefined, 5_000)).toBe(true)
-  client.response = forward
+  client.respond = forward
   return response as unknown as Message
 }
 
