@@ -60,6 +60,8 @@ export interface Asked {
   readonly slot: number
   /** The node's start count when it was asked. If it has restarted since, it has lost the request. */
   readonly startCount: number
+  /** What the node has acknowledged. A durable copy counts toward `dw`. */
+  copy: 'none' | 'stored' | 'durable'
 }
 
 /** A walk's request to its current peer. The rows of a page are stored under the same request ID. */
