@@ -1,7 +1,7 @@
 // `ringspun paper`: repeats the experiments of the Dynamo paper, prints the paper's results beside the local
 // ones, and writes an HTML page with plots.
 
-import { accessSync, constants, mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
+import { accessSync, constants, mkdirSync, mkdtempSync, statfsSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { withJsonNames } from '../lab/paper/json-names.js'
@@ -19,6 +19,7 @@ import {
 } from './arguments.js'
 import { canShowProgress, clearProgress, print, printError, printJson, showProgress } from './output.js'
 import { checkWritable, describeMachine } from './report-file.js'
+import { exitInterrupted, removeScratch } from './scratch-directory.js'
 import { duration, table } from './table.js'
 
 const options: readonly Option[] = [
@@ -98,7 +99,7 @@ async function run(args: readonly string[]): Promise<number> {
   const ending = new AbortController()
   const progress = new Progress(chosen, isQuick)
   const end = () => {
-    if (ending.signal.aborted) exitImmediately(dir)
+    if (ending.signal.aborted) exitInterrupted(dir)
     ending.abort()
     progress.end()
     printError(['stopping; press Ctrl+C again to exit immediately'])
@@ -136,20 +137,8 @@ async function run(args: readonly string[]): Promise<number> {
   } finally {
     progress.end()
     // An interrupted experiment may have left threads running, and they may still write.
-    if (ending.signal.aborted) setTimeout(() => process.exit(130), 100)
-    removeDirectory(dir)
-  }
-}
-
-function removeDirectory(dir: string): void {
-  rmSync(dir, { recursive: true, force: true, maxRetries: 10 })
-}
-
-function exitImmediately(dir: string): never {
-  try {
-    removeDirectory(dir)
-  } finally {
-    process.exit(130)
+    if (ending.signal.aborted) setTimeout(() => exitInterrupted(dir), 100)
+    else removeScratch(dir)
   }
 }
 

@@ -2,7 +2,7 @@
 // machine. It measures its own cluster in a temporary directory, and touches no other data.
 
 import { existsSync } from 'node:fs'
-import { mkdtemp, rm, stat, statfs } from 'node:fs/promises'
+import { mkdtemp, stat, statfs } from 'node:fs/promises'
 import { loadavg, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Millis } from '../base/units.js'
@@ -19,6 +19,7 @@ import {
   UsageError,
 } from './arguments.js'
 import { clearProgress, print, printJson, showProgress } from './output.js'
+import { exitInterrupted, removeScratch } from './scratch-directory.js'
 import { renderReport } from './tune-report.js'
 
 const options: readonly Option[] = [
@@ -99,7 +100,7 @@ async function run(args: readonly string[]): Promise<number> {
     return report.choice.row === undefined || brokenIn(report.checks).length > 0 ? 1 : 0
   } finally {
     signal.forget()
-    await removeDirectory(dir)
+    removeScratch(dir)
   }
 }
 
@@ -117,14 +118,10 @@ async function makeDirectory(parent: string): Promise<string> {
   }
 }
 
-async function removeDirectory(dir: string): Promise<void> {
-  await rm(dir, { recursive: true, force: true, maxRetries: 10 })
-}
-
 /** Installs signal handlers that delete the directory and exit. */
 function whenSignalled(dir: string): { forget(): void } {
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
-  const end = () => void removeDirectory(dir).finally(() => process.exit(130))
+  const end = () => exitInterrupted(dir)
   for (const signal of signals) process.once(signal, end)
   return {
     forget: () => {

@@ -16,6 +16,7 @@ import {
 } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
+import { guarded } from './native-guard.js'
 
 /**
  * Creates the missing directories of `path` (mode 0700), and fsyncs their parents. It creates them one at a
@@ -36,7 +37,8 @@ export function makeDirectory(path: string): void {
 /** Creates one directory, tolerating another process that creates it at the same time. */
 function makeOne(path: string): void {
   try {
-    mkdirSync(path, { mode: 0o700 })
+    // A thread that is about to be terminated must not bring back a directory that was removed.
+    guarded(() => mkdirSync(path, { mode: 0o700 }))
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
   }
