@@ -9,6 +9,7 @@ import { createHash } from 'node:crypto'
 import { chmodSync, cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { rolldown } from 'rolldown'
+import { deferBuiltins } from './defer-builtins.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
@@ -18,7 +19,13 @@ function digestOfSources() {
   const sources = readdirSync(`${root}/src`, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map(({ parentPath, name }) => `${parentPath}/${name}`)
-  const others = ['package.json', 'package-lock.json', 'tsconfig.json', 'scripts/build.mjs']
+  const others = [
+    'package.json',
+    'package-lock.json',
+    'tsconfig.json',
+    'scripts/build.mjs',
+    'scripts/defer-builtins.mjs',
+  ]
   for (const path of [...sources.sort(), ...others.map((name) => `${root}/${name}`)])
     hash
       .update(`${path.slice(root.length)}\0`)
@@ -76,7 +83,7 @@ async function bundle(input, file, format, more = []) {
   await program.close()
   // Escape non-ASCII characters. A single one would make V8 hold the whole file as a two-byte string.
   const escaped = (each) => `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`
-  writeFileSync(path, readFileSync(path, 'utf8').replace(/[^\0-\x7f]/g, escaped))
+  writeFileSync(path, deferBuiltins(file, readFileSync(path, 'utf8')).replace(/[^\0-\x7f]/g, escaped))
 }
 
 await bundle('entry.js', 'ringspun.js', 'esm', common)

@@ -87,7 +87,7 @@ export function oldestCompatibleCommit() {
 
 export function buildCommit(commit, folder) {
   mkdirSync(folder)
-  const inputs = ['src', 'scripts/build.mjs', 'package.json', 'package-lock.json', 'tsconfig.json']
+  const inputs = ['src', 'scripts', 'package.json', 'package-lock.json', 'tsconfig.json']
   const input = execFileSync('git', ['archive', commit, ...inputs], { cwd: root, maxBuffer: 2 ** 28 })
   execFileSync('tar', ['-x'], { cwd: folder, input })
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'junction')
