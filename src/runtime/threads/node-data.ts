@@ -39,6 +39,7 @@ import {
   refuseHintsForHosts,
   replaceCorruptStore,
   type StoreOptions,
+  smallFootprint,
   storeOptions,
 } from './open-store.js'
 
@@ -111,8 +112,13 @@ export class NodeData {
   }
 
   private get storeOptions(): StoreOptions {
-    const { store: kind, ring, writeBufferBytes } = this.task
-    return { kind, writeBufferBytes, ...storeOptions(ring.nodes.length, availableParallelism()) }
+    const { store: kind, ring, writeBufferBytes, sharesThread } = this.task
+    return {
+      kind,
+      writeBufferBytes,
+      ...storeOptions(ring.nodes.length, availableParallelism()),
+      ...(sharesThread && smallFootprint),
+    }
   }
 
   get onlyReads(): boolean {

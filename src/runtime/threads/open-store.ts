@@ -33,6 +33,12 @@ export function storeOptions(nodes: number, cores: number): RocksOptions {
 }
 
 /**
+ * Applications share threads to save resources. The block cache would fill its fixed 32 MiB with the blocks
+ * of deleted tables, and the redo log keeps at least two files, however little data is live.
+ */
+export const smallFootprint = { blockCache: false, logFileBytes: 1024 * 1024 } as const
+
+/**
  * Opens the store in `dir`. A store that is too corrupt to open is moved aside, provided that another node
  * has an intact one.
  */

@@ -66,6 +66,8 @@ export interface DatabaseOptions {
   readonly writeBufferSize?: number
   readonly maxWriteBufferNumber?: number
   readonly tableBlockSize?: number
+  readonly blockCache?: boolean
+  readonly tableCacheIndexAndFilterBlocks?: boolean
   readonly walRecoveryMode?: number
   readonly avoidFlushDuringShutdown?: boolean
   readonly filterPolicy?: object

@@ -1,6 +1,8 @@
 // Nodes that share a thread (the option `threads`). The life-cycle matrix covers their calls.
 
 import { execFile } from 'node:child_process'
+import { readdirSync, readFileSync, statSync } from 'node:fs'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { openMembers } from '../../processes/members.js'
@@ -48,6 +50,19 @@ test.each([0, 1])('a killed or wiped node restarts without the others, with thre
     expect(await read(cluster)).toEqual([fault])
   }
   expect(nodes().map(({ generation }) => generation)).toEqual([1, 3, 1])
+})
+
+test('nodes that share a thread have small log files and no block cache', async () => {
+  const dir = temporary()
+  const cluster = await openCluster({ dir, threads: 1 })
+  for (let round = 0; round < 20; round++) await write(cluster, 'x'.repeat(500))
+  await cluster.close()
+  const store = join(dir, 'node-1', 'objects')
+  const sizes = readdirSync(join(store, 'redo')).map((name) => statSync(join(store, 'redo', name)).size)
+  expect(sizes).not.toEqual([])
+  expect(Math.max(...sizes)).toBeLessThanOrEqual(2 ** 20)
+  const options = readdirSync(store).find((name) => name.startsWith('OPTIONS'))
+  expect(readFileSync(join(store, options), 'utf8')).toContain('no_block_cache=true')
 })
 
 test('a holder runs the nodes in its main thread', async () => {
