@@ -2,15 +2,11 @@
 // open, as virus scanners and indexers do for a moment after every write, so there the rename is retried.
 
 import { renameSync } from 'node:fs'
-import { createSharedMemory } from './shared-memory.js'
-import { blockUntilWoken } from './waking.js'
+import { blockThread } from './block-thread.js'
 
 const sharingViolations: readonly unknown[] = ['EPERM', 'EBUSY', 'EACCES']
 /** The pauses between attempts: two seconds in total. */
 const pausesMs = [1, 4, 15, 30, 50, 100, 200, 400, 400, 400, 400]
-
-/** Nothing ever wakes a thread that waits on this word. */
-let sleeper: Int32Array | undefined
 
 /** Like `renameSync`. On Windows it may block this thread for up to two seconds. */
 export function renameWithRetry(from: string, to: string): void {
@@ -20,8 +16,7 @@ export function renameWithRetry(from: string, to: string): void {
     } catch (error) {
       if (!sharingViolations.includes((error as NodeJS.ErrnoException).code)) throw error
     }
-    sleeper ??= new Int32Array(createSharedMemory('word of one thread', 4))
-    blockUntilWoken(sleeper, 0, 0, pauseMs)
+    blockThread(pauseMs)
   }
   renameSync(from, to)
 }

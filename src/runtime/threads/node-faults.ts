@@ -1,16 +1,14 @@
 // Faults that a node injects into itself on request, for tests and `cluster.faults`.
 
 import { RingspunError } from '../../base/errors.js'
-import { createSharedMemory } from '../../base/system/shared-memory.js'
-import { blockUntilWoken } from '../../base/system/waking.js'
+import { blockThread } from '../../base/system/block-thread.js'
 import { setImmediate } from './clock.js'
 import type { NodeControl } from './control.js'
 
 /** Each fault starts after the call has returned. */
 export const faults: Pick<NodeControl, 'stall' | 'crash' | 'exhaust'> = {
   stall: async (ms) => {
-    const word = new Int32Array(createSharedMemory('word of one thread', 4), 0, 1)
-    setImmediate(() => blockUntilWoken(word, 0, 0, ms))
+    setImmediate(() => blockThread(ms))
   },
   exhaust: async () => {
     setImmediate(() => {
