@@ -33,7 +33,7 @@ const careless: Application<Cart, string> = {
 const firstSeeds = Number(process.env['RINGSPUN_SEEDS'] ?? runs(60))
 
 describe('an application in the simulated world', () => {
-  it('loses nothing with a merge function that keeps everything', { timeout: 60_000 }, () => {
+  it('loses nothing with a merge function that keeps everything', () => {
     const count = runs(25)
     const report = simulate({ seeds: count, application: cart, bucket: { r: 2, w: 2, dw: 1 } })
     expect(report.failures).toEqual([])
@@ -42,7 +42,7 @@ describe('an application in the simulated world', () => {
     expect(Object.keys(report.faults).length).toBeGreaterThan(Math.min(15, 3 * count))
   })
 
-  it('is shown the items that a careless merge function loses', { timeout: 60_000 }, () => {
+  it('is shown the items that a careless merge function loses', () => {
     const { failures } = simulate({ seeds: runs(10), application: careless, bucket: { r: 2, w: 2, dw: 1 } })
     const checks = failures.flatMap(({ violations }) => violations.map(({ check }) => check))
     expect(checks).toContain('the application says so')
@@ -50,7 +50,7 @@ describe('an application in the simulated world', () => {
     expect(new Set(checks).size).toBe(1)
   })
 
-  it('is shown that last-write-wins loses concurrent changes', { timeout: 60_000 }, () => {
+  it('is shown that last-write-wins loses concurrent changes', () => {
     const { failures } = simulate({
       seeds: 2,
       application: cart,
@@ -94,7 +94,7 @@ describe('a run', () => {
 })
 
 describe('a failing run', () => {
-  it('is shrunk to the few operations and faults that cause the failure', { timeout: 120_000 }, () => {
+  it('is shrunk to the few operations and faults that cause the failure', () => {
     const given = { style: 'application', bucket: { r: 2, w: 2, dw: 1 } } as const
     const application = careless as unknown as Application
     // Seed 6 needs few attempts.
