@@ -34,16 +34,16 @@ function isStalled(known: KnownNodes, { tally, asked }: PendingPut, slot: number
 
 /** Finds a healthy fallback whose slot has another copy, and stops counting it for that slot. */
 function releaseFallback(known: KnownNodes, pending: PendingPut): NodeId | undefined {
-  const holders = pending.asked.filter(({ node, copy }) => node !== 0 && copy !== 'none')
-  for (const holder of holders) {
-    const { node, slot } = holder
-    const others = holders.filter((each) => each !== holder && each.slot === slot)
+  const copies = pending.asked.filter(({ node, copy }) => node !== 0 && copy !== 'none')
+  for (const candidate of copies) {
+    const { node, slot } = candidate
+    const others = copies.filter((each) => each !== candidate && each.slot === slot)
     if (node === pending.list[slot] || !isHealthy(known, node) || others.length === 0) continue
     if (!others.some(({ copy }) => copy === 'durable')) {
       pending.tally.durable &= ~(1 << slot)
       pending.writers &= ~(1 << slot)
     }
-    holder.node = 0
+    candidate.node = 0
     return node
   }
   return undefined

@@ -3,8 +3,7 @@
 // about 20 microseconds later.
 
 import type { MessagePort } from 'node:worker_threads'
-import { createSharedMemory } from '../../base/system/shared-memory.js'
-import { blockUntilWoken } from '../../base/system/waking.js'
+import { blockThread } from '../../base/system/block-thread.js'
 import type { Millis } from '../../base/units.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { Schedule } from './arrivals.js'
@@ -13,7 +12,6 @@ import { type ClientSettings, type Part, scheduleOf } from './options.js'
 /** The minimum time between wake-ups. Requests that fall due within it share the next wake-up. */
 const pauseMs: Millis = 0.05
 
-const word = new Int32Array(createSharedMemory('word of one thread', 4))
 let ports: readonly MessagePort[] = []
 let schedules: readonly Schedule[] = []
 
@@ -31,7 +29,7 @@ export function keepTime({ startAt, untilMs }: Part): void {
   for (;;) {
     const next = schedules.reduce((least, each) => Math.min(least, each.next), Number.POSITIVE_INFINITY)
     if (next >= untilMs) return
-    blockUntilWoken(word, 0, 0, Math.max(pauseMs, startAt + next - now()))
+    blockThread(Math.max(pauseMs, startAt + next - now()))
     const time = now()
     const elapsed = Math.min(time - startAt, untilMs)
     for (const [client, schedule] of schedules.entries()) {
