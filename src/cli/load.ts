@@ -21,6 +21,7 @@ import { LoadProgress } from './load-progress.js'
 import { csvOf, exitCodeOf, render, verdictOf } from './load-report.js'
 import { print, printJson } from './output.js'
 import { checkWritable, describeMachine } from './report-file.js'
+import { onStopSignal } from './signals.js'
 
 const options: readonly Option[] = [
   {
@@ -199,13 +200,10 @@ async function measure(
   const { client } = checkLoadOptions({ ...common, target: targets[0] as string })
   const progress = new LoadProgress(targets, client, isQuiet)
   const interruption = new AbortController()
-  const interrupt = () => {
-    if (interruption.signal.aborted) process.exit(130)
+  const removeHandler = onStopSignal(() => {
     progress.say('stopping early: verifying and deleting the written keys (press Ctrl+C again to leave them)')
     interruption.abort()
-  }
-  process.on('SIGINT', interrupt)
-  process.on('SIGTERM', interrupt)
+  })
   const page = new LoadPage(http)
   const runs = targets.map(
     (target, at): LoadOptions => ({
@@ -228,8 +226,7 @@ async function measure(
   } finally {
     progress.end()
     await page.close()
-    process.off('SIGINT', interrupt)
-    process.off('SIGTERM', interrupt)
+    removeHandler()
   }
 }
 

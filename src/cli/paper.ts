@@ -20,6 +20,7 @@ import {
 import { canShowProgress, clearProgress, print, printError, printJson, showProgress } from './output.js'
 import { checkWritable, describeMachine } from './report-file.js'
 import { exitInterrupted, removeScratch } from './scratch-directory.js'
+import { onStopSignal } from './signals.js'
 import { duration, table } from './table.js'
 
 const options: readonly Option[] = [
@@ -99,12 +100,11 @@ async function run(args: readonly string[]): Promise<number> {
   const ending = new AbortController()
   const progress = new Progress(chosen, isQuick)
   const end = () => {
-    if (ending.signal.aborted) exitInterrupted(dir)
     ending.abort()
     progress.end()
     printError(['stopping; press Ctrl+C again to exit immediately'])
   }
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, end)
+  onStopSignal(end, () => exitInterrupted(dir))
   const date = new Date().toISOString()
   let directories = 0
   try {

@@ -26,6 +26,7 @@ import {
 import { fewerConnections } from './file-limit.js'
 import { httpOptions, isLoopback, openMonitor, readHttp } from './http.js'
 import { print } from './output.js'
+import { onStopSignal } from './signals.js'
 import { freeSocket } from './stale-socket.js'
 
 const options: readonly Option[] = [
@@ -217,7 +218,7 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
   if (http !== undefined) await tryToListen(http.host, http.port, undefined)
   // The handlers are installed before the nodes start, so that an early signal also shuts them down
   // gracefully.
-  const signal = whenSignalled()
+  const signal = new Promise<string>((resolve) => onStopSignal(resolve))
   const served = await serveDirectory(settings)
   const { cluster } = served
   const lost = new Promise<Error>((resolve) => {
@@ -275,21 +276,6 @@ function failAfterClosing(...open: readonly { close(): Promise<void> }[]) {
 function countsOf({ connections, statistics }: RedisServer): ServerCounts {
   const { connections: accepted, connectionsRejected: rejected, ...others } = statistics
   return { connections, accepted, rejected, ...others }
-}
-
-function whenSignalled(): Promise<string> {
-  return new Promise((resolve) => {
-    let seen = 0
-    const onSignal = (name: string) => {
-      seen++
-      if (seen > 1) process.exit(130)
-      resolve(name)
-    }
-    process.on('SIGTERM', onSignal)
-    process.on('SIGINT', onSignal)
-    // SIGHUP means that the terminal was closed.
-    process.on('SIGHUP', onSignal)
-  })
 }
 
 export const serve = { run: serveUntilSignal, help }

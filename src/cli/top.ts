@@ -12,6 +12,7 @@ import { optionLines, readArguments } from './arguments.js'
 import { drawFullScreen, enterFullScreen, leaveFullScreen, print, printJson } from './output.js'
 import { parseReport, unexpectedReply } from './reply-shapes.js'
 import { errorOf, type Server, sendCommand, serverOf, serverOptions } from './send-command.js'
+import { onStopSignal } from './signals.js'
 import { table } from './table.js'
 
 const help = `Usage: ringspun top [OPTIONS]
@@ -69,7 +70,10 @@ async function follow(pipe: Pipe, server: Server): Promise<void> {
   const press = (keys: Buffer) => {
     if (keys.some((key) => exitKeys.includes(key))) end()
   }
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, end)
+  onStopSignal(end, () => {
+    leaveFullScreen()
+    process.exit(130)
+  })
   if (stdin.isTTY) stdin.setRawMode(true).on('data', press)
   enterFullScreen()
   try {

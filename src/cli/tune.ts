@@ -20,6 +20,7 @@ import {
 } from './arguments.js'
 import { clearProgress, print, printJson, showProgress } from './output.js'
 import { exitInterrupted, removeScratch } from './scratch-directory.js'
+import { onStopSignal } from './signals.js'
 import { renderReport } from './tune-report.js'
 
 const options: readonly Option[] = [
@@ -87,7 +88,7 @@ async function run(args: readonly string[]): Promise<number> {
   const seconds = integerOption(given, 'seconds', 1, 600) ?? secondsDefault
   const parent = resolve(String(given['dir'] ?? tmpdir()))
   const dir = await makeDirectory(parent)
-  const signal = whenSignalled(dir)
+  const removeHandler = onStopSignal(() => exitInterrupted(dir))
   const [load] = loadavg()
   try {
     const progress = progressLine(seconds)
@@ -99,7 +100,7 @@ async function run(args: readonly string[]): Promise<number> {
     else print(renderReport(report, targets, { dir: parent, isInMemory, load }))
     return report.choice.row === undefined || brokenIn(report.checks).length > 0 ? 1 : 0
   } finally {
-    signal.forget()
+    removeHandler()
     removeScratch(dir)
   }
 }
@@ -115,18 +116,6 @@ async function makeDirectory(parent: string): Promise<string> {
     return await mkdtemp(join(parent, 'ringspun-tune-'))
   } catch (error) {
     throw new UsageError(`--dir must be a directory that can be written: ${(error as Error).message}`)
-  }
-}
-
-/** Installs signal handlers that delete the directory and exit. */
-function whenSignalled(dir: string): { forget(): void } {
-  const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
-  const end = () => exitInterrupted(dir)
-  for (const signal of signals) process.once(signal, end)
-  return {
-    forget: () => {
-      for (const signal of signals) process.off(signal, end)
-    },
   }
 }
 
