@@ -1,5 +1,5 @@
 // The package version, and the three numbers that decide how processes of different releases share a cluster
-// (docs/internals/releases.md). test/tidy checks each of them against what it stands for.
+// (docs/internals/releases.md). test/formats checks each of them against recorded samples.
 
 /** The version of this package. */
 export const version = '0.1.0'
