@@ -38,6 +38,8 @@ export async function* receiveChunks<R>(
   const { port1: port, port2 } = new MessageChannel()
   const pool = new Pool({
     filename,
+    // Without a name, Piscina looks for a default export, with an `import()` that needs `eval`.
+    name: work,
     minThreads: 1,
     maxThreads: 1,
     atomics: 'disabled',
@@ -46,7 +48,7 @@ export async function* receiveChunks<R>(
   })
   // The task fails with the same error.
   pool.on('error', () => {})
-  const running = pool.run({ ...input, port: port2 }, { name: work, transferList: [port2] })
+  const running = pool.run({ ...input, port: port2 }, { transferList: [port2] })
   const isLost = running.then(() => new Promise<never>(() => {}))
   isLost.catch(() => {})
   const isClosed = new Promise<never>((_, reject) =>
