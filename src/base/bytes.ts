@@ -283,3 +283,8 @@ export class Reader {
     return latin1Slice(this.bytes, at, at + count)
   }
 }
+
+/** True for a Uint8Array of any realm. Under jsdom, a Buffer is not an instance of the global class. */
+export function isBytes(value: unknown): value is Uint8Array {
+  return ArrayBuffer.isView(value) && (value as Uint8Array)[Symbol.toStringTag] === 'Uint8Array'
+}

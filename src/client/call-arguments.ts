@@ -3,12 +3,9 @@
 // JavaScript realm (node:vm, jest, jsdom) has its own classes.
 
 import { Buffer } from 'node:buffer'
-import { types } from 'node:util'
+import { isBytes } from '../base/bytes.js'
 import { RingspunError } from '../base/errors.js'
 import type { KeyInput } from './api.js'
-
-/** True for a Uint8Array of any realm, including a Buffer. */
-export const isBytes: (value: unknown) => value is Uint8Array = types.isUint8Array
 
 /** Refuses bytes whose ArrayBuffer was transferred to another thread, which leaves them with length 0. */
 export function checkNotTransferred(bytes: Uint8Array): void {

@@ -7,6 +7,7 @@
 import { isUtf8 } from 'node:buffer'
 import { setTimeout as pause } from 'node:timers/promises'
 import { inspect } from 'node:util'
+import { isBytes } from '../base/bytes.js'
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import type { AttachedCluster, Bucket } from '../client/api.js'
@@ -108,7 +109,7 @@ async function keyOf(bucket: Bucket<unknown>, id: string): Promise<Buffer | unde
 
 function typeOf(value: unknown): string {
   if (typeof value === 'string') return `string of length ${value.length}`
-  if (value instanceof Uint8Array)
+  if (isBytes(value))
     return `byte array of length ${value.length}, shown as ${isUtf8(value) ? 'UTF-8' : 'hexadecimal'}`
   if (value instanceof Date) return 'date'
   return value === null ? 'null' : Array.isArray(value) ? 'array' : typeof value
@@ -116,7 +117,7 @@ function typeOf(value: unknown): string {
 
 function textOf(value: unknown): string {
   if (typeof value === 'string') return value
-  if (value instanceof Uint8Array) return textOfBytes(value, textCharactersMax)
+  if (isBytes(value)) return textOfBytes(value, textCharactersMax)
   return inspect(value, {
     depth: shownDepth,
     maxArrayLength: 1_000,

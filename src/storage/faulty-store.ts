@@ -5,6 +5,7 @@
 // commit is acknowledged like any other, and a row with bit rot looks like a normal row. Without faults, it
 // passes the contract suite for all stores.
 
+import { isBytes } from '../base/bytes.js'
 import { RingspunError } from '../base/errors.js'
 import { type Random, randomBelow } from '../base/random.js'
 import type { Millis } from '../base/units.js'
@@ -122,7 +123,7 @@ class PlannedStore implements FaultyStore {
     this.inner.read(rows, (error, values) => {
       if (error !== undefined) return respond(error, values)
       const seen = values.map((value, at) =>
-        value instanceof Uint8Array ? this.corrupt(rows[at] as RowKey, value) : value,
+        isBytes(value) ? this.corrupt(rows[at] as RowKey, value) : value,
       )
       respond(undefined, seen)
     })

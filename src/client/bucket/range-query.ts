@@ -1,6 +1,7 @@
 // Validates the options of `range` and `count`, and translates them into bounds on index entries
 // (core/indexing/terms.ts).
 
+import { isBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
@@ -8,7 +9,6 @@ import { type Bounds, boundsAfter, end } from '../../core/indexing/pages.js'
 import { type Field, fieldOf, firstOrdered, prefixTermOf, termsOf } from '../../core/indexing/terms.js'
 import type { KeyInput, KeyTypes, RequestOptions } from '../api.js'
 import type { RangeBounds, RangeOptions } from '../api-listings.js'
-import { isBytes } from '../call-arguments.js'
 import type { Indexes } from '../indexes.js'
 import { describe, keyText } from '../keys.js'
 import {

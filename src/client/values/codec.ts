@@ -1,12 +1,12 @@
 // Encodes values as bytes, and decodes them. Bytes and strings are stored as they are, and plain data as
 // MessagePack (pack.ts, unpack.ts).
 
-import { copyBytes, Malformed, textOf, viewIn } from '../../base/bytes.js'
+import { copyBytes, isBytes, Malformed, textOf, viewIn } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { lockCodec } from '../../core/versions/lock-version.js'
 import { codecOf } from '../../core/versions/mode.js'
 import type { Sibling } from '../../core/versions/object.js'
-import { checkNotTransferred, isBytes } from '../call-arguments.js'
+import { checkNotTransferred } from '../call-arguments.js'
 import { describe } from '../keys.js'
 import { pack } from './pack.js'
 import { unpack } from './unpack.js'

@@ -7,9 +7,10 @@
 
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
+import { isBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import { checkNotTransferred, isBytes } from '../call-arguments.js'
+import { checkNotTransferred } from '../call-arguments.js'
 import { describe } from '../keys.js'
 
 const scratchBytes = 16 * 1024

@@ -2,12 +2,11 @@
 // here, and binary strings in messages to the nodes.
 
 import { onAbort } from '../../base/abort.js'
-import { copyBytes } from '../../base/bytes.js'
+import { copyBytes, isBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Cluster, RequestOptions } from '../api.js'
 import type { BucketEvent, ChannelMessage, WatchedKeys, WatchOptions } from '../api-events.js'
-import { isBytes } from '../call-arguments.js'
 import type { ClusterCore } from '../core.js'
 import { describe, prefixText } from '../keys.js'
 import { abortSignal, checkOptions, oneOf, onUse, requestShape } from '../option-checks.js'

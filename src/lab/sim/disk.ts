@@ -5,6 +5,7 @@
 // To add a disk fault, add a field to `DiskFaults`, implement its effect here, and add a case to
 // `Nemesis.onDisk`.
 
+import { isBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { type Random, randomBelow } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
@@ -100,7 +101,7 @@ export class FaultyDisk implements Store {
     this.inner.read(rows, (error, values) => {
       if (!this.isRotten) return respond(error, values)
       const seen = values.map((value, at) =>
-        value instanceof Uint8Array ? this.corrupt(rows[at] as RowKey, value) : value,
+        isBytes(value) ? this.corrupt(rows[at] as RowKey, value) : value,
       )
       respond(error, seen)
     })

@@ -4,6 +4,7 @@
 
 import type { RareBranch } from '../../actors/actor.js'
 import type { Deciders } from '../../actors/deciders.js'
+import { isBytes } from '../../base/bytes.js'
 import { type Random, seededRandom } from '../../base/random.js'
 import type { Incarnation, Millis, NodeId } from '../../base/units.js'
 import { decodeHistory, emptyHistory, type History } from '../../core/membership/history.js'
@@ -169,8 +170,8 @@ export class SimNode {
     const { node, world } = this
     this.disk.read([metaRow, membershipRow], (_error, [row, history]) => {
       if (this.closed || start !== this.starts) return
-      this.history = history instanceof Uint8Array ? decodeHistory(history) : emptyHistory
-      this.meta = row instanceof Uint8Array ? decodeMeta(row) : undefined
+      this.history = isBytes(history) ? decodeHistory(history) : emptyHistory
+      this.meta = isBytes(row) ? decodeMeta(row) : undefined
       const isLeft = this.memory !== undefined
       this.memory ??= createObjectBuffer(world.memoryBytes)
       const memory = new ObjectBuffer(this.memory, { wall: () => world.wall(), endOf })

@@ -5,7 +5,7 @@
 // Invariant: a bucket is recorded no later than in the batch that logs such an object. Objects that an
 // earlier release wrote are noticed when they are loaded into memory at a start.
 
-import { latin1Slice } from '../../base/bytes.js'
+import { isBytes, latin1Slice } from '../../base/bytes.js'
 import type { Key } from '../../base/units.js'
 import { isHintKey } from '../../core/protocol/hint.js'
 import { hasShadowedValue } from '../../core/versions/lifetime.js'
@@ -23,7 +23,7 @@ export class ShadowedValues {
   /** Restores the buckets from the store. An unreadable row counts as missing. */
   read(store: Store, done: () => void): void {
     store.read([shadowedRow], (_error, [row]) => {
-      const names = row instanceof Uint8Array ? Buffer.from(row).toString('latin1').split('\0') : []
+      const names = isBytes(row) ? Buffer.from(row).toString('latin1').split('\0') : []
       for (const name of names.slice(0, -1)) this.prefixes.add(`${name}\0`)
       done()
     })

@@ -6,7 +6,7 @@
 // So an object that the reaper could not remove is found again by the next search.
 
 import type { DeadRowsRequest } from '../../actors/actor.js'
-import { copyBytes } from '../../base/bytes.js'
+import { copyBytes, isBytes } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
 import type { Key } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
@@ -88,7 +88,7 @@ export class DeadObjects {
     store.read(names, (error, values) => {
       if (error !== undefined) return this.fail(wanted, error)
       values.forEach((object, at) => {
-        if (object instanceof Uint8Array) rows.push({ key: cold[at] as Key, object })
+        if (isBytes(object)) rows.push({ key: cold[at] as Key, object })
       })
       this.respond(wanted, { type: 'rows-read', rows, next, failed: false })
     })

@@ -5,7 +5,7 @@
 //
 // Invariant: an incarnation's number is on disk before it issues its first dot.
 
-import { copyBytes } from '../../base/bytes.js'
+import { copyBytes, isBytes } from '../../base/bytes.js'
 import type { Incarnation, Key, Millis, NodeId, Partition } from '../../base/units.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { latestTimestamp as latestStampOf, modeOf } from '../../core/versions/encoded-object.js'
@@ -221,7 +221,7 @@ function readAccounts(
 ): void {
   if (meta?.clean !== true || adopted !== undefined || amnesia) return done(undefined)
   store.read([accountsRow], (error, [row]) => {
-    const isThere = error === undefined && row instanceof Uint8Array
+    const isThere = error === undefined && isBytes(row)
     done(isThere ? decodeAccounts(row, meta, ring.partitions) : undefined)
   })
 }

@@ -11,7 +11,7 @@
 // it was, are written directly to their rows. Their partitions are marked unsound, so restore-trees.ts
 // rereads them.
 
-import { copyBytes } from '../../base/bytes.js'
+import { copyBytes, isBytes } from '../../base/bytes.js'
 import type { Key, Partition } from '../../base/units.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
@@ -109,7 +109,7 @@ class RestoredRecords implements RedoVisitor {
     store.read(rows, (_error, values) => {
       objects.forEach((object, at) => {
         const row = values[at]
-        if (!(row instanceof Uint8Array) || Buffer.compare(row, object.value) !== 0) newer.push(object)
+        if (!isBytes(row) || Buffer.compare(row, object.value) !== 0) newer.push(object)
       })
       this.placeExcess(store, done, newer)
     })

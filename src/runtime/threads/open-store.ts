@@ -2,6 +2,7 @@
 // reading its meta row, redo log and membership history. An unreadable store is moved aside, and the node
 // starts with an empty one, which its peers fill (storage/missing-store).
 
+import { isBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { decodeHistory, emptyHistory, type History } from '../../core/membership/history.js'
 import { hostsOwner } from '../../core/protocol/hint.js'
@@ -121,7 +122,7 @@ export function readMeta(store: Store): Promise<Meta | undefined> {
 export function readHistory(store: Store): Promise<History> {
   return new Promise((resolve) => {
     store.read([membershipRow], (error, [row]) => {
-      if (error !== undefined || !(row instanceof Uint8Array)) return resolve(emptyHistory)
+      if (error !== undefined || !isBytes(row)) return resolve(emptyHistory)
       try {
         resolve(decodeHistory(row))
       } catch {

@@ -4,6 +4,7 @@
 //
 // MSET is not atomic: after an error, some of its keys may have been written.
 
+import { isBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import type { GetResult, PutOptions, WriteResult } from '../../client/api.js'
 import type { ClusterBucket } from '../../client/bucket/bucket.js'
@@ -34,7 +35,7 @@ export function singleValue(values: readonly Uint8Array[]): Reply {
 /** Returns WRONGTYPE for a hash or a set, whose value is not a byte array. */
 function stringOf(value: Uint8Array | undefined): Reply {
   if (value === undefined) return null
-  return value instanceof Uint8Array ? value : wrongType
+  return isBytes(value) ? value : wrongType
 }
 
 export function previousValue(result: WriteResult<Uint8Array>): Reply {
@@ -227,7 +228,7 @@ function setSeveral({ bucket }: Session, args: Arguments): Promise<Reply> {
 async function length({ server, bucket }: Session, args: Arguments): Promise<Reply> {
   const reply = server.valueReply(await bucket.get(args[1] as Buffer))
   if (reply === null) return 0
-  return reply instanceof Uint8Array ? reply.length : reply
+  return isBytes(reply) ? reply.length : reply
 }
 
 function getRange({ server, bucket }: Session, args: Arguments): Promise<Reply> {
@@ -236,7 +237,7 @@ function getRange({ server, bucket }: Session, args: Arguments): Promise<Reply> 
   return bucket.get(args[1] as Buffer).then((result: GetResult<Uint8Array>) => {
     const value = server.valueReply(result)
     if (value === null) return ''
-    if (!(value instanceof Uint8Array)) return value
+    if (!isBytes(value)) return value
     if (from < 0 && to < 0 && from > to) return ''
     // As in Redis, offsets before the first byte are clamped to it.
     const start = from < 0 ? Math.max(value.length + from, 0) : from

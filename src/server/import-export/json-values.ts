@@ -7,6 +7,7 @@
 // through a program that reads all numbers as 64-bit floats, such as jq.
 
 import { randomBytes } from 'node:crypto'
+import { isBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { describe } from '../../client/keys.js'
@@ -40,7 +41,7 @@ function numberJson(value: number): Json {
 }
 
 function objectJson(value: object): Json {
-  if (value instanceof Uint8Array) return bytesJson(value)
+  if (isBytes(value)) return bytesJson(value)
   if (value instanceof Date) return { $date: value.toISOString() }
   if (Array.isArray(value)) {
     const items = Array.from(value, (item, at) => (at in value ? toJson(item) : { $hole: true }))

@@ -1,6 +1,8 @@
 // Replies as plain data, which writer.ts encodes as RESP2 or RESP3. The common ones are plain JavaScript
 // values: bytes and strings become bulk strings, numbers become integers, and null becomes the null reply.
 
+import { isBytes } from '../../base/bytes.js'
+
 export interface TextReply {
   /** `verbatim` is a bulk string in RESP2. Newlines in `simple` and `error` become spaces. */
   readonly type: 'simple' | 'error' | 'verbatim'
@@ -62,7 +64,7 @@ export function map(entries: readonly (readonly [Reply, Reply])[]): Reply {
 /** Estimates the size of a reply, from its contents without the framing. */
 export function replyBytes(reply: Reply): number {
   if (reply === null || typeof reply === 'number' || typeof reply === 'bigint') return 8
-  if (typeof reply === 'string' || reply instanceof Uint8Array) return reply.length + 8
+  if (typeof reply === 'string' || isBytes(reply)) return reply.length + 8
   if (Array.isArray(reply)) return sumBytes(reply)
   const tagged = reply as Exclude<Reply, readonly Reply[] | null | number | bigint | string | Uint8Array>
   switch (tagged.type) {

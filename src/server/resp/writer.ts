@@ -4,7 +4,7 @@
 //
 // Invariant: no byte of a slab is written twice, because `take` returns views of it.
 
-import { latin1Write } from '../../base/bytes.js'
+import { isBytes, latin1Write } from '../../base/bytes.js'
 import type { Reply } from './reply.js'
 
 export type ProtocolVersion = 2 | 3
@@ -45,7 +45,7 @@ export class ReplyWriter {
   }
 
   write(reply: Reply, protocol: ProtocolVersion): void {
-    if (reply instanceof Uint8Array) this.bulk(reply)
+    if (isBytes(reply)) this.bulk(reply)
     else if (typeof reply === 'number') this.header(colon, reply)
     else if (reply === null) this.raw(protocol === 3 ? '_\r\n' : '$-1\r\n')
     else if (typeof reply === 'string') this.text(dollar, reply)

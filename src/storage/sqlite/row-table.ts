@@ -7,7 +7,7 @@
 // Invariant: a read returns only bytes that were written under that key, or throws. Rows can still disappear
 // unnoticed if the structure of a page is corrupt, such as its count of cells.
 
-import { freshBytes, latin1Slice, latin1Write } from '../../base/bytes.js'
+import { freshBytes, isBytes, latin1Slice, latin1Write } from '../../base/bytes.js'
 import { crc32 } from '../../base/crc.js'
 import type { Range } from '../redo-log/logged-store.js'
 import { type Row, type RowKey, StoreCorruption, type Write } from '../store.js'
@@ -137,8 +137,7 @@ export class RowTable {
   private valueOf({ row, value: stored }: Entry): Uint8Array {
     if (typeof stored !== 'number') return stored
     const { checksum, value } = this.sql.largeValue.get(stored) ?? {}
-    if (value instanceof Uint8Array && checksum === crc32(value, crc32(bytesOf(row), row.length)))
-      return value
+    if (isBytes(value) && checksum === crc32(value, crc32(bytesOf(row), row.length))) return value
     throw corruption('checksum mismatch in a large value')
   }
 }
@@ -158,10 +157,10 @@ function referenceSum(keySum: number, id: number): number {
 }
 
 function verified({ key, checksum, value, large }: Columns): Entry {
-  if (key instanceof Uint8Array) {
+  if (isBytes(key)) {
     const row = latin1Slice(Buffer.from(key.buffer, key.byteOffset, key.length), 0, key.length)
     const keySum = crc32(key, key.length)
-    if (value instanceof Uint8Array && checksum === crc32(value, keySum)) return { row, value }
+    if (isBytes(value) && checksum === crc32(value, keySum)) return { row, value }
     if (typeof large === 'number' && checksum === referenceSum(keySum, large)) return { row, value: large }
   }
   throw corruption('checksum mismatch in a row')
