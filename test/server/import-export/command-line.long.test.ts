@@ -99,16 +99,18 @@ test(
 
     // Earlier versions kept no record of the options.
     rmSync(join(dir, 'options.json'))
-    const unknown = importing(large, '--dir', dir, '--bucket', 'inferred')
+    const unknown = importing(large, '--dir', dir, '--bucket', 'overridden')
     expect(unknown).toMatchObject({ status: 1, stdout: expect.stringContaining('--value-max') })
     // A dry run uses the larger limit, and the directory does not remember it.
-    const dryRun = ['--dir', dir, '--bucket', 'inferred', '--dry-run']
+    const dryRun = ['--dir', dir, '--bucket', 'overridden', '--dry-run']
     expect(importing(large, ...dryRun, '--value-max', '2000000').status).toBe(0)
     expect(importing(large, ...dryRun).status).toBe(1)
-    expect(importing(large, '--dir', dir, '--bucket', 'inferred', '--value-max', '2000000').status).toBe(0)
+    const flags = ['--value-max', '2000000', '--conflicts', 'last-write-wins']
+    expect(importing(large, '--dir', dir, '--bucket', 'overridden', ...flags).status).toBe(0)
+    expect(importing(large, '--dir', dir, '--bucket', 'remembered').status).toBe(0)
 
     const cluster = await openCluster(options)
-    for (const name of ['recorded', 'inferred']) {
+    for (const name of ['recorded', 'overridden', 'remembered']) {
       const bucket = cluster.bucket<string>(name)
       expect([bucket.properties.conflicts, (await bucket.get('k')).value?.length]).toEqual([
         'last-write-wins',
