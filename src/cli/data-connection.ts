@@ -1,17 +1,17 @@
 // Connects the commands that read or write data, either to a running server or to a data directory.
 // The directory may or may not be open in another process.
 
-import { existsSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { RingspunError } from '../base/errors.js'
+import { RingspunError, withRemedy } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
 import type { ClusterOptions } from '../client/api.js'
 import { isDatabaseBucket } from '../client/keys.js'
-import { lastOptionsOf } from '../client/last-options.js'
+import { type LastOptions, lastOptionsOf, type Overrides } from '../client/last-options.js'
 import { backupOf } from '../client/operator/backup.js'
 import { logToStandardError } from '../client/options.js'
-import { aloneFolderOf } from '../processes/holder-folder.js'
+import { aloneFolderOf, checkOwner } from '../processes/holder-folder.js'
 import { openShared } from '../processes/open.js'
 import { connectToOperator } from '../processes/reach-holder.js'
 import type { BucketRules } from '../server/import-export/entries.js'
@@ -24,7 +24,7 @@ import {
 } from '../server/import-export/import-lines.js'
 import { Pipe } from '../server/redis-client/pipe.js'
 import { type Reply, ReplyError } from '../server/resp/reply-reader.js'
-import { ringFile } from '../storage/data-directory.js'
+import { lockFileName, ringFile } from '../storage/data-directory.js'
 import { readJson } from '../storage/json-files.js'
 import { type Arguments, choiceOption, integerOption, type Option, UsageError } from './arguments.js'
 import { parseReport, unexpectedReply } from './reply-shapes.js'
@@ -158,10 +158,15 @@ async function openServer(server: Server): Promise<DataConnection> {
 
 /** `holder` is the address of the process that has the directory open, if there is one. */
 async function openDirectory(holder: Server, dir: string, given: Arguments): Promise<DataConnection> {
+  checkOwner(dir)
   const stored = readJson(join(dir, ringFile)) as { readonly ring?: { readonly copies?: number } } | undefined
   if (stored === undefined) throw new RingspunError('data-dir-invalid', `${dir} has no cluster`, { dir })
   const isClosed = await isUnattended(dir)
   if (!isClosed) refuseClosedOptions(given)
+  const owner = otherOwnerOf(dir)
+  // Starting the nodes or attaching to them would create files that the owner cannot open.
+  if (owner !== undefined && isClosed) throw wrongUser(dir, owner)
+  if (owner !== undefined) return openServer(holder)
   // An application has opened the directory without `shared`.
   if (!isClosed && existsSync(aloneFolderOf(dir))) {
     try {
@@ -170,21 +175,30 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
       if ((error as Partial<RingspunError>).code !== 'server-unreachable') throw error
     }
   }
-  // If this process starts the nodes, they must expect as many copies as the application wrote.
-  const { copies } = stored.ring ?? {}
-  const overrides = overridesOf(given)
-  // The directory remembers the options that it is opened with, so a dry run only assumes them.
+  return attachToDirectory(holder, dir, given, lastOptionsOf(dir, stored.ring?.copies), isClosed)
+}
+
+async function attachToDirectory(
+  holder: Server,
+  dir: string,
+  given: Arguments,
+  last: LastOptions,
+  isClosed: boolean,
+): Promise<DataConnection> {
+  const flags = overridesOf(given)
+  const { conflicts, valueBytesMax } = { ...(isClosed && last.overrides), ...flags }
+  // The directory remembers the flags, so a dry run only assumes them.
   const isDryRun = given['dry-run'] === true
+  const remembered = isDryRun ? {} : flags
   const options = {
     // A running holder may exit at any moment, so the application's options are always passed.
-    ...applicationOptions(dir, copies, isDryRun ? {} : overrides),
+    ...withValueLimit(last.application, { ...last.overrides, ...remembered }),
     dir,
     shared: { lingerMs: 0 },
     log: logToStandardError,
     ...(given['home'] !== undefined && { home: String(given['home']) }),
-    ...(copies !== undefined && { n: copies }),
   }
-  const cluster = await openShared(options, false).catch((error: RingspunError) => {
+  const cluster = await openShared(options, false, remembered).catch((error: RingspunError) => {
     if (error.code !== 'holder-version') throw error
   })
   // A holder of any release accepts commands.
@@ -193,12 +207,26 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
   return {
     frames: (bucket) => backupOf(cluster, bucket),
     prepareImport: async (bucket, isExact) => {
-      const found = isDryRun ? assumedRules(cluster, bucket, overrides) : rulesOf(cluster, bucket)
+      const isNew = isNewBucket(cluster, bucket)
+      const found = {
+        ...rulesOf(cluster, bucket),
+        ...(isDryRun && valueBytesMax && { valueBytesMax }),
+        ...(isNew && conflicts && { conflicts }),
+      }
       const rules = withExact(found, isExact)
-      return { rules, notes: isClosed ? [checkClosedBucket(cluster, bucket, rules)] : [] }
+      if (!isClosed) return { rules, notes: [] }
+      const isAssumed = isNew && !isExact && (conflicts ?? last.application.conflicts) === undefined
+      return {
+        rules,
+        notes: [checkClosedBucket(cluster, bucket, rules), ...(isAssumed ? [unknownMode] : [])],
+      }
     },
     createExact: async (bucket) => cluster.storedBucket(bucket, { exact: true }),
-    importLines: (bucket, lines) => importLines(cluster, bucket, lines),
+    async importLines(bucket, lines) {
+      // The mode is given to this bucket alone, because an application that starts now shares the holder.
+      if (conflicts !== undefined && isNewBucket(cluster, bucket)) cluster.storedBucket(bucket, { conflicts })
+      return importLines(cluster, bucket, lines)
+    },
     async report(command, ...args) {
       operator ??= await openServer(holder)
       return operator.report(command, ...args)
@@ -208,6 +236,22 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
       await cluster.close()
     },
   }
+}
+
+/** Returns the owner of the cluster's files, if root runs the command on another user's cluster. */
+function otherOwnerOf(dir: string): number | undefined {
+  // The directory itself may be a volume that belongs to a third user.
+  if (process.getuid?.() !== 0) return undefined
+  const owner = statSync(join(dir, lockFileName), { throwIfNoEntry: false }) ?? statSync(dir)
+  return owner.uid === 0 ? undefined : owner.uid
+}
+
+function wrongUser(dir: string, owner: number): RingspunError {
+  const reason = `${dir} belongs to user ${owner}, who could not open the files that root would create in it`
+  return withRemedy(
+    new RingspunError('data-dir-invalid', reason, { dir, owner }),
+    `run the command as that user, for example with sudo -u '#${owner}'`,
+  )
 }
 
 /**
@@ -225,8 +269,6 @@ async function isUnattended(dir: string): Promise<boolean> {
   }
 }
 
-type Overrides = Partial<Pick<BucketRules, 'conflicts' | 'valueBytesMax'>>
-
 function overridesOf(given: Arguments): Overrides {
   const conflicts = choiceOption(given, 'conflicts', ['siblings', 'last-write-wins'])
   const valueBytesMax = integerOption(given, 'value-max', 1, limits.valueBytesMaxCeiling)
@@ -236,22 +278,20 @@ function overridesOf(given: Arguments): Overrides {
   }
 }
 
-/** The rules that the bucket would have if the directory had been opened with the overrides. */
-function assumedRules(cluster: ImportTarget, bucket: string, overrides: Overrides): BucketRules {
-  const rules = rulesOf(cluster, bucket)
-  const isFixed = cluster.hasBucket(bucket) || bucket === 'default' || isDatabaseBucket(bucket)
-  return { ...rules, ...overrides, ...(isFixed && { conflicts: rules.conflicts }) }
+/** Whether the bucket's mode is still undecided. */
+function isNewBucket(cluster: ImportTarget, bucket: string): boolean {
+  return !cluster.hasBucket(bucket) && bucket !== 'default' && !isDatabaseBucket(bucket)
 }
 
-function applicationOptions(dir: string, copies: number | undefined, overrides: Overrides): ClusterOptions {
-  const { memory, ...last } = lastOptionsOf(dir, copies)
-  return {
-    ...last,
-    // The default memory is always large enough for the value limit.
-    ...(memory !== undefined && memory >= 16 * (overrides.valueBytesMax ?? 0) && { memory }),
-    ...overrides,
-  }
+function withValueLimit(options: ClusterOptions, { valueBytesMax }: Overrides): ClusterOptions {
+  if (valueBytesMax === undefined) return options
+  const { memory = 0, ...others } = options
+  // The default memory is always large enough for the value limit.
+  return { ...others, valueBytesMax, ...(memory >= 16 * valueBytesMax && { memory }) }
 }
+
+const unknownMode =
+  "The application's conflict mode is unknown until it opens the directory with this version, so the new bucket keeps siblings"
 
 /** Refuses a bucket that would lose the import, and describes the settings in use. */
 function checkClosedBucket(cluster: ImportTarget, bucket: string, rules: BucketRules): string {

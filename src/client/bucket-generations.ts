@@ -25,8 +25,11 @@ export interface GenerationFile {
   isInMemory(bucket: string): boolean
   /** A bucket with a home cannot be cleared by generation, because other hosts must receive each deletion. */
   hasHome(bucket: string): boolean
-  /** Writes the `stored` generations of all buckets, and returns once they are on disk. */
-  write(): void
+  /**
+   * Writes the `stored` generations of all buckets, and returns once they are on disk. `isRoutine` is true for
+   * a clear that the application may repeat at every start: one in memory, or not the bucket's first.
+   */
+  write(isRoutine: boolean): void
 }
 
 export class BucketGenerations {
@@ -100,6 +103,7 @@ export class BucketGenerations {
     const before = new Map(stored)
     let { room } = shared
     let isStored = true
+    let isRoutine = false
     for (const bucket of buckets) {
       if (file.hasHome(bucket)) continue
       const generation = this.following(bucket)
@@ -109,8 +113,9 @@ export class BucketGenerations {
       if (isInMemory && generation <= (stored.get(bucket) ?? 0)) continue
       stored.set(bucket, generation + (isInMemory ? aheadMax : 0))
       isStored = false
+      isRoutine ||= isInMemory || generation > 1
     }
-    if (!isStored) this.write(before)
+    if (!isStored) this.write(before, isRoutine)
     for (const [bucket, generation] of begun) shared.set(bucket, generation)
     return begun
   }
@@ -119,15 +124,15 @@ export class BucketGenerations {
    * Writes the file, and tries to restore `before` if that fails. A failed write may leave either version,
    * and the next open must find the generations that the threads continue to use.
    */
-  private write(before: ReadonlyMap<string, number>): void {
+  private write(before: ReadonlyMap<string, number>, isRoutine: boolean): void {
     const { stored, file } = this
     try {
-      file.write()
+      file.write(isRoutine)
     } catch (error) {
       stored.clear()
       for (const [bucket, generation] of before) stored.set(bucket, generation)
       try {
-        file.write()
+        file.write(false)
       } catch {
         // The first error already describes the problem with the disk.
       }

@@ -1,40 +1,55 @@
-// Records some options of the last `Cluster.open` in the data directory. When a command such as `ringspun
-// import` opens the directory while the application is down, it uses the same limits and defaults.
+// Records the effective options of the application's last `Cluster.open` in the data directory. When a command
+// such as `ringspun import` opens the directory while the application is down, it uses the same options.
 //
-// Invariant: the record is only a hint for the command line. `Cluster.open` never applies it, and does not
-// fail if the record is missing, corrupt or cannot be written.
+// Invariants: a command never changes the application's options, and none is inferred from other files.
+// `Cluster.open` never applies the record, and does not fail if it is missing, corrupt or cannot be written.
 
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { bucketsFile, type DataDirectory } from '../storage/data-directory.js'
+import type { DataDirectory } from '../storage/data-directory.js'
 import { readJson } from '../storage/json-files.js'
 import type { ClusterOptions } from './api.js'
-import { checkClusterOptions } from './options.js'
+import { type ClusterSettings, checkClusterOptions, defaultNames } from './options.js'
 
 const file = 'options.json'
-const names = ['memory', 'valueBytesMax', 'conflicts', 'r', 'w'] as const
+const names = ['memory', 'valueBytesMax', 'reapAfterMs', ...defaultNames] as const
+const overrideNames = ['conflicts', 'valueBytesMax'] as const
 
-type LastOptions = Pick<ClusterOptions, (typeof names)[number]>
+type Recorded = Pick<ClusterOptions, (typeof names)[number]>
 
-function recordOf(options: LastOptions): LastOptions {
-  return Object.fromEntries(
-    names.flatMap((name) => (options[name] === undefined ? [] : [[name, options[name]]])),
-  )
+/** The flags of `ringspun import` that are remembered until the application next opens the directory. */
+export interface Overrides {
+  readonly conflicts?: NonNullable<ClusterOptions['conflicts']>
+  readonly valueBytesMax?: number
 }
 
-function readIfValid(path: string): object | undefined {
+interface OptionsFile extends Recorded {
+  /** Version 0.1.0 records only explicit options, and removes this field. */
+  readonly effective?: true
+  readonly overrides?: Overrides
+}
+
+export interface LastOptions {
+  readonly application: Recorded
+  readonly overrides: Overrides
+}
+
+function pick<T extends object, K extends keyof T>(from: T, keys: readonly K[]): Pick<T, K> {
+  const defined = keys.filter((key) => from[key] !== undefined)
+  return Object.fromEntries(defined.map((key) => [key, from[key]])) as Pick<T, K>
+}
+
+function read(dir: string): OptionsFile {
   try {
-    const json = readJson(path)
-    return typeof json === 'object' && json !== null ? json : undefined
+    const json = readJson(join(dir, file))
+    return typeof json === 'object' && json !== null ? json : {}
   } catch {
-    return undefined
+    return {}
   }
 }
 
-/** Records the options that the application set explicitly, if they have changed. */
-export function recordOptions(directory: DataDirectory, options: ClusterOptions): void {
-  const record = recordOf(options)
-  if (isDeepStrictEqual(readIfValid(join(directory.path, file)) ?? {}, record)) return
+function write(directory: DataDirectory, record: OptionsFile): void {
+  if (isDeepStrictEqual(read(directory.path), record)) return
   try {
     directory.writeJson(file, record)
   } catch {
@@ -42,18 +57,39 @@ export function recordOptions(directory: DataDirectory, options: ClusterOptions)
   }
 }
 
-/** Returns the recorded options, if they are valid for a cluster with `n` replicas. */
-export function lastOptionsOf(dir: string, n: number | undefined): LastOptions {
-  const found = readIfValid(join(dir, file))
-  if (found === undefined) {
-    // Earlier versions kept no record, but they wrote the entry '*' only under this default (buckets.ts).
-    return '*' in (readIfValid(join(dir, bucketsFile)) ?? {}) ? { conflicts: 'last-write-wins' } : {}
-  }
+export function recordOptions(directory: DataDirectory, settings: ClusterSettings): void {
+  write(directory, { effective: true, ...pick({ ...settings, ...settings.defaults }, names) })
+}
+
+export function recordOverrides(directory: DataDirectory, overrides: Overrides): void {
+  if (Object.keys(overrides).length === 0) return
+  const found = read(directory.path)
+  write(directory, { ...found, overrides: { ...found.overrides, ...overrides } })
+}
+
+/**
+ * The commands of version 0.1.0 recorded last-write-wins for applications that used siblings. That guess came
+ * without `memory`, `r` and `w`, or with all three after a change of holder. An application's own choice can
+ * look the same, but assuming siblings loses no write.
+ */
+function mayBeGuessed(record: OptionsFile): boolean {
+  if (record.effective === true || record.conflicts !== 'last-write-wins') return false
+  const others = [record.memory, record.r, record.w]
+  return others.every((value) => value === undefined) || !others.includes(undefined)
+}
+
+/** Returns the recorded options, if they are valid. `copies` is the n of a directory that has recorded none. */
+export function lastOptionsOf(dir: string, copies: number | undefined): LastOptions {
+  const found = read(dir)
+  const fallback = copies === undefined ? {} : { n: copies }
+  const trusted = names.filter((name) => name !== 'conflicts' || !mayBeGuessed(found))
+  const application = { ...fallback, ...pick(found, trusted) }
+  const overrides = pick(found.overrides ?? {}, overrideNames)
   try {
-    const record = recordOf(found)
-    checkClusterOptions({ ...record, dir, ...(n !== undefined && { n, nodes: n }) })
-    return record
+    checkClusterOptions({ ...application, dir })
+    checkClusterOptions(overrides)
+    return { application, overrides }
   } catch {
-    return {}
+    return { application: fallback, overrides: {} }
   }
 }

@@ -47,6 +47,7 @@ export interface Opening {
   readonly http: number | undefined
   /** Whether this process would replace a holder of another release. */
   readonly mayHold: boolean
+  readonly command: HolderOptions['command']
 }
 
 export class HolderLink implements HandleOwner {
@@ -132,7 +133,7 @@ export class HolderLink implements HandleOwner {
       memory,
       http,
       mayHold,
-      holderOptions: () => this.holderOptions(),
+      holderOptions: () => ({ ...this.holderOptions(), command: this.opening.command }),
     }
   }
 

@@ -2,7 +2,7 @@
 // cluster is open, and accepts operator commands. An application with exclusive use of the directory also has
 // a listener, which attaches no processes.
 //
-// Invariant: the socket file exists only while this process has the directory locked, or after it has exited,
+// Invariant: the socket file exists only while this process has the directory locked, or after a crash,
 // when nothing accepts connections on it. A process that cannot connect may therefore spawn a holder.
 
 import { chmodSync, existsSync, renameSync, unlinkSync, writeFileSync } from 'node:fs'
@@ -13,7 +13,15 @@ import type { Cluster } from '../client/api.js'
 import type { AttachPort, LogLevel, Route, ToAttached } from '../client/attach/handle.js'
 import { isDiskFull } from '../storage/store.js'
 import { protocolsInUse } from './client-marks.js'
-import { type Greeting, hasSameLayout, isCompatible, lineOf, readLine } from './greeting.js'
+import {
+  compareReleases,
+  type Greeting,
+  hasSameLayout,
+  isCompatible,
+  lineOf,
+  ownRelease,
+  readLine,
+} from './greeting.js'
 import { newPipe, publishPipe, withSocketPath } from './holder-folder.js'
 import { mappedMemories, type OfferedMemory } from './mapped-memories.js'
 import { Operator } from './operator.js'
@@ -37,6 +45,7 @@ export interface ListenerEvents {
 /** The part of a cluster that the listener uses. */
 export interface HeldCluster extends Cluster {
   attachProcess(port: AttachPort, route: Route): void
+  mayRollBack: () => boolean
 }
 
 /** The maximum number of log lines that are buffered until a process attaches. */
@@ -50,6 +59,8 @@ export class HolderListener {
   /** The ports of the attached processes, in order of arrival. */
   private readonly ports = new Map<SocketPort, Route>()
   private readonly succession = new Succession()
+  /** The connections of earlier releases that may start the next holder. */
+  private readonly earlier = new Set<Socket>()
   private folder = ''
   private memory: OfferedMemory | undefined
   private cluster: HeldCluster | undefined
@@ -106,6 +117,7 @@ export class HolderListener {
   /** Attaches the waiting processes, and all that connect later. */
   open(cluster: HeldCluster, log: (level: LogLevel, text: string) => void): void {
     this.cluster = cluster
+    cluster.mayRollBack = () => this.earlier.size > 0
     this.operator = new Operator(cluster, log)
     for (const socket of this.operators.splice(0)) this.operator.serve(socket)
     if (this.http !== undefined) this.operator.showPage(this.http)
@@ -131,6 +143,7 @@ export class HolderListener {
     socket.on('error', () => {})
     socket.once('close', () => this.sockets.delete(socket))
     const greeting = await readLine<Greeting>(socket)
+    if (greeting !== undefined) this.noteRelease(socket, greeting)
     if (greeting === undefined) socket.destroy()
     else if (greeting.wants === 'answer') socket.end(lineOf({ state: this.isClosing ? 'closing' : 'open' }))
     else if (greeting.wants === 'operate' && !this.isClosing) this.operate(socket)
@@ -147,6 +160,13 @@ export class HolderListener {
     // The clients of the previous holder may not have reconnected yet.
     else if (this.isIdle && protocolsInUse(this.folder).length === 0) this.yieldTo(socket)
     else refuse(socket, `its clients cannot run beside ringspun ${greeting.ringspun}`)
+  }
+
+  private noteRelease(socket: Socket, greeting: Greeting): void {
+    if (!['attach', 'end'].includes(greeting.wants) || compareReleases(greeting, ownRelease) >= 0) return
+    this.earlier.add(socket)
+    // A process that leaves during the shutdown is about to look for the next holder.
+    socket.once('close', () => this.isClosing || this.earlier.delete(socket))
   }
 
   /**

@@ -38,7 +38,7 @@ const standardOutput = 1
  */
 export async function holdDirectory(
   dir: string,
-  options: HolderOptions,
+  { command, ...options }: HolderOptions,
   threads: readonly ReadyThread[],
 ): Promise<void> {
   for (const thread of threads) keepThread(thread)
@@ -60,7 +60,8 @@ export async function holdDirectory(
   let cluster: LocalCluster
   try {
     checkClients(processesDirectory(dir))
-    cluster = await openCluster({ ...options, dir, log }, undefined, (path) => offerCluster(path, listener))
+    const offer = (path: string) => offerCluster(path, listener)
+    cluster = await openCluster({ ...options, dir, log }, undefined, offer, command)
   } catch (error) {
     report(failureOf(error))
     listener.close()

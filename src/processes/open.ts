@@ -9,6 +9,7 @@ import type { AnyCluster, Cluster as ClusterApi, ClusterHandle, ClusterOptions }
 import { attach } from '../client/attach/attached-cluster.js'
 import type { LocalCluster } from '../client/cluster.js'
 import { describe } from '../client/keys.js'
+import type { Overrides } from '../client/last-options.js'
 import { openCluster } from '../client/open-cluster.js'
 import { checkOptions, integer, invalidOption, oneOf, type Shape } from '../client/option-checks.js'
 import { absoluteModule, type ClusterSettings, defaultNames, logToStandardError } from '../client/options.js'
@@ -129,8 +130,15 @@ function isShared(options: ClusterOptions | undefined): options is SharedCluster
   return shared !== undefined && shared !== false
 }
 
-/** A command or a backup passes false for `mayHold`, so that it never changes the holder's release. */
-export async function openShared(options: SharedClusterOptions, mayHold = true): Promise<SharedCluster> {
+/**
+ * A command or a backup passes false for `mayHold`, so that it never changes the holder's release. A command
+ * also passes its overrides, even if it has none.
+ */
+export async function openShared(
+  options: SharedClusterOptions,
+  mayHold = true,
+  command?: Overrides,
+): Promise<SharedCluster> {
   const sharing = sharingOf(options.shared)
   if (options.dir === undefined) {
     const reason = 'a shared cluster requires a data directory: set the dir option'
@@ -142,9 +150,10 @@ export async function openShared(options: SharedClusterOptions, mayHold = true):
   const given = { ...options, dir: resolve(options.dir), ...(home !== undefined && { home }) }
   const folder = openHolderFolder(given.dir)
   keepPrograms(settings.log)
-  const cluster = await openHandle({ given, settings, folder, mayHold, ...sharing })
+  const cluster = await openHandle({ given, settings, folder, mayHold, command, ...sharing })
   const differing = differences(given, cluster.options)
-  if (differing.length > 0) {
+  // The user of a command has not chosen these options.
+  if (differing.length > 0 && command === undefined) {
     const text = `the nodes of ${given.dir} are already running, and keep their options until the holder process exits: ${differing.join(', ')}`
     settings.log('warn', text)
   }

@@ -10,12 +10,16 @@ import { fileURLToPath } from 'node:url'
 import { type ErrorCode, type ErrorDetails, isErrorCode, RingspunError } from '../base/errors.js'
 import { renameWithRetry } from '../base/system/rename.js'
 import type { ClusterOptions } from '../client/api.js'
+import type { Overrides } from '../client/last-options.js'
 import { findProgram } from '../installation.js'
 import { holderProgram } from '../program.js'
 import { resolverFlags } from '../runtime/threads/thread-flags.js'
 
 /** The options that the holder receives as JSON. */
-export type HolderOptions = Omit<ClusterOptions, 'dir' | 'log' | 'routing'>
+export type HolderOptions = Omit<ClusterOptions, 'dir' | 'log' | 'routing'> & {
+  /** Set if a command starts the holder, with the flags that the directory should remember. */
+  readonly command?: Overrides | undefined
+}
 
 /** The line that the holder writes to its standard output. */
 export type StartupReport =

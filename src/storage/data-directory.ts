@@ -10,17 +10,24 @@
 //     DIR/node-N/         node N's store and high-water file; owner.json names the cluster and node
 
 import { randomBytes } from 'node:crypto'
-import { accessSync, constants, existsSync, readdirSync, statSync } from 'node:fs'
+import { accessSync, constants, existsSync, readdirSync, statSync, unlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { assert } from '../base/assert.js'
-import { RingspunError } from '../base/errors.js'
+import { RingspunError, withRemedy } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import { fenceLastHolder } from '../base/system/fence-file.js'
 import type { NodeId } from '../base/units.js'
 import { hasName, makeDirectory, stillHasName } from './directories.js'
 import { lockFile, unlockFile } from './file-lock.js'
 import { createHighWater, highWaterFile } from './high-water.js'
-import { notWritten, readJson as readFile, repairJson, replaceJson, writeJson } from './json-files.js'
+import {
+  notWritten,
+  readJson as readFile,
+  repairJson,
+  replaceJson,
+  unwatchJson,
+  writeJson,
+} from './json-files.js'
 import { hasStores } from './missing-store.js'
 import type { StoreKind } from './store.js'
 
@@ -43,7 +50,7 @@ export const ringFile = 'ring.json'
 const ownerFile = 'owner.json'
 export const bucketsFile = 'buckets.json'
 const processesFolder = 'processes'
-const lockFileName = 'LOCK'
+export const lockFileName = 'LOCK'
 const partitionsDefault = 256
 
 /**
@@ -101,6 +108,8 @@ export interface DataDirectory {
   readJson(file: string): unknown
   /** Replaces the file atomically. The file is on disk when this returns. */
   writeJson(file: string, value: unknown): void
+  /** Moves the file to names that file watchers ignore (json-files.ts). It is read and written as before. */
+  unwatch(file: string): void
   /** Replaces the file without blocking this thread. Resolves when this value, or a later one, is on disk. */
   replaceJson(file: string, value: unknown): Promise<void>
   /**
@@ -230,6 +239,7 @@ function opened(
       raiseFormat()
       write(file, value)
     },
+    unwatch: (file) => place.isOurs() && unwatchJson(join(dir, file)),
     replaceJson: (file, value) => {
       raiseFormat()
       const before = writes.get(file)
@@ -271,9 +281,25 @@ function placeOf(dir: string, lock: number) {
     },
     loss: async () => ((await stillHasName(lock, path)) ? undefined : lostDirectory(dir)),
     close: () => {
+      if (isOpen && hasName(lock, path)) removeSockets(processesDirectory(dir))
       if (isOpen) unlockFile(lock)
       isOpen = false
     },
+  }
+}
+
+/**
+ * Removes the sockets of this process and of crashed ones, because tools such as `fs.cpSync` cannot copy a
+ * socket. The directory must still be locked, or a socket could belong to the next process.
+ */
+function removeSockets(folder: string): void {
+  try {
+    for (const entry of readdirSync(folder, { withFileTypes: true })) {
+      if (entry.isSocket()) unlinkSync(join(folder, entry.name))
+      else if (entry.isDirectory()) removeSockets(join(folder, entry.name))
+    }
+  } catch {
+    // The folder is missing or read-only. A leftover socket does not prevent the next open.
   }
 }
 
@@ -479,6 +505,11 @@ function readJson(dir: string, file: string): unknown {
   try {
     return readFile(join(dir, file))
   } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EACCES')
+      throw withRemedy(
+        invalid(dir, `has a ${file} that this user may not read`, error),
+        'run as the owner of the directory, or restore the ownership of all its files with chown -R',
+      )
     throw corruptFile(dir, file, `: ${(error as Error).message}`, error)
   }
 }

@@ -9,14 +9,32 @@
 //
 //     FILE        {"generation": 2}
 //     FILE.new    a5c9e4b3 {"generation": 2}
+//
+// Watchers such as nodemon restart an application whenever a *.json file changes. A file that changes at
+// every start is therefore *unwatched*: FILE is deleted, and the value lives in the two checksummed copies
+// FILE.new and FILE.spare. They are overwritten one at a time, which needs no free space, and FILE.new wins
+// if both are intact. Version 0.1.0 restores FILE from FILE.new, which makes the spare obsolete.
 
-import { closeSync, existsSync, fsyncSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  constants,
+  existsSync,
+  fsyncSync,
+  ftruncateSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { type FileHandle, open, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { crc32 } from '../base/crc.js'
 import { RingspunError } from '../base/errors.js'
 import { renameWithRetry } from '../base/system/rename.js'
 import { syncDirectory } from './directories.js'
+
+/** Eight hexadecimal digits and a space. */
+const sumLength = 9
 
 interface Found {
   readonly bytes: Buffer
@@ -30,7 +48,7 @@ interface Found {
 function find(path: string): Found | undefined {
   const bytes = readIfThere(path)
   const copy = readIfThere(copyOf(path))
-  const sum = copy && /^[0-9a-f]{8} /.exec(copy.toString('latin1', 0, 9))?.[0]
+  const sum = copy && /^[0-9a-f]{8} /.exec(copy.toString('latin1', 0, sumLength))?.[0]
   if (copy === undefined || sum === undefined) return bytes && { bytes, isCorrupt: false, isCopied: false }
   const copied = copy.subarray(sum.length)
   const isWhole = sumOf(copied) === sum
@@ -38,10 +56,18 @@ function find(path: string): Found | undefined {
   if (bytes !== undefined && (isSame || sumOf(bytes) === sum))
     return { bytes, isCorrupt: false, isCopied: isSame && isWhole }
   if (isWhole) return { bytes: copied, isCorrupt: true, isCopied: false }
-  throw new Error('neither the file nor its second copy matches the checksum')
+  throw new Error(bothCorrupt)
+}
+
+const bothCorrupt = 'neither the file nor its second copy matches the checksum'
+
+function readBytes(path: string): Buffer | undefined {
+  return isUnwatched(path) ? readUnwatched(path) : find(path)?.bytes
 }
 
 const copyOf = (path: string) => `${path}.new`
+const spareOf = (path: string) => `${path}.spare`
+const withSum = (bytes: Buffer) => Buffer.concat([Buffer.from(sumOf(bytes)), bytes])
 const sumOf = (bytes: Buffer) => `${(crc32(bytes) >>> 0).toString(16).padStart(8, '0')} `
 
 function readIfThere(path: string): Buffer | undefined {
@@ -50,12 +76,14 @@ function readIfThere(path: string): Buffer | undefined {
 
 /** Returns undefined if the file is missing. Throws if it is corrupt and no copy can replace it. */
 export function readJson(path: string): unknown {
-  const found = find(path)
-  return found && (JSON.parse(found.bytes.toString('utf8')) as unknown)
+  const bytes = readBytes(path)
+  return bytes && (JSON.parse(bytes.toString('utf8')) as unknown)
 }
 
 /** Restores the file and its copy. Returns true if the file was corrupt or missing. */
 export function repairJson(path: string): boolean {
+  if (isUnwatched(path)) return repairUnwatched(path)
+  if (existsSync(spareOf(path))) discard(spareOf(path))
   const found = find(path)
   if (found === undefined || found.isCopied) return false
   if (found.isCorrupt) replace(path, found.bytes)
@@ -66,8 +94,75 @@ export function repairJson(path: string): boolean {
 /** Writes the file, which is on disk when this returns. */
 export function writeJson(path: string, value: unknown, hasCopy: boolean): void {
   const bytes = Buffer.from(textOf(value))
+  if (isUnwatched(path)) return writeUnwatched(path, bytes)
   replace(path, bytes)
   if (hasCopy) writeCopy(path, bytes)
+}
+
+/** Makes later writes of an existing file invisible to watchers. The value stays the same at every step. */
+export function unwatchJson(path: string): void {
+  if (isUnwatched(path)) return
+  try {
+    const bytes = readBytes(path)
+    if (bytes === undefined) return
+    writeUnwatched(path, bytes)
+    syncDirectory(dirname(path))
+    rmSync(path, { force: true })
+    syncDirectory(dirname(path))
+  } catch {
+    // A full disk has no room for the spare, but may still allow the write that follows.
+  }
+}
+
+function isUnwatched(path: string): boolean {
+  return !existsSync(path) && existsSync(spareOf(path))
+}
+
+/** Returns the contents of a copy, or undefined if it is missing or corrupt. */
+function readCopy(path: string): Buffer | undefined {
+  const copy = readIfThere(path)
+  const bytes = copy?.subarray(sumLength)
+  return bytes !== undefined && copy?.equals(withSum(bytes)) ? bytes : undefined
+}
+
+function readUnwatched(path: string): Buffer {
+  const bytes = readCopy(copyOf(path)) ?? readCopy(spareOf(path))
+  if (bytes === undefined) throw new Error(bothCorrupt)
+  return bytes
+}
+
+/** A copy is overwritten only while the other one is intact. */
+function writeUnwatched(path: string, bytes: Buffer): void {
+  const copies = [spareOf(path), copyOf(path)]
+  if (readCopy(copyOf(path)) === undefined) copies.reverse()
+  for (const copy of copies) overwrite(copy, withSum(bytes))
+}
+
+function overwrite(path: string, bytes: Buffer): void {
+  try {
+    const handle = openSync(path, constants.O_WRONLY | constants.O_CREAT, 0o600)
+    try {
+      writeFileSync(handle, bytes)
+      ftruncateSync(handle, bytes.length)
+      fsyncSync(handle)
+    } finally {
+      closeSync(handle)
+    }
+  } catch (error) {
+    throw notWritten(path, error)
+  }
+}
+
+function repairUnwatched(path: string): boolean {
+  const bytes = readUnwatched(path)
+  const outdated = [copyOf(path), spareOf(path)].find((copy) => !readCopy(copy)?.equals(bytes))
+  try {
+    if (outdated !== undefined) overwrite(outdated, withSum(bytes))
+    return outdated === copyOf(path)
+  } catch {
+    // The cluster must open on a full disk too. The next write or open restores the copy.
+    return false
+  }
 }
 
 function replace(path: string, bytes: Buffer): void {
@@ -90,7 +185,7 @@ function replace(path: string, bytes: Buffer): void {
 
 function writeCopy(path: string, bytes: Buffer): void {
   try {
-    writeFileSync(copyOf(path), Buffer.concat([Buffer.from(sumOf(bytes)), bytes]), { mode: 0o600 })
+    writeFileSync(copyOf(path), withSum(bytes), { mode: 0o600 })
   } catch {
     // The disk is full. The copy is created the next time that the directory is opened.
     discard(copyOf(path))

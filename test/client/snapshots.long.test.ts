@@ -108,7 +108,7 @@ it('a loop that has passed a stuck transaction fails rather than show half of it
 it('a start trusts the list of quiet buckets only if no store has changed since it was written', async () => {
   spyOn(LockSearch.prototype, 'sweep').mockResolvedValue(undefined)
   const dir = temporary()
-  const path = join(dir, 'quiet-buckets.json')
+  const path = join(dir, 'quiet-buckets')
   const first = await openSmall({ dir })
   await bankOf(first)
   await first.close()

@@ -1,10 +1,10 @@
 // Tests the JSON files of a data directory. One corrupt byte in a file or in its second copy does no harm. A
 // later write by an older version of ringspun takes precedence.
 
-import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { readJson, repairJson, writeJson } from '../../src/storage/json-files.js'
+import { readJson, repairJson, unwatchJson, writeJson } from '../../src/storage/json-files.js'
 import { type Place, temporaryPlace } from './store-calls.js'
 
 const value = { '*': { named: true }, carts: { n: 2, generation: 2 } }
@@ -87,4 +87,54 @@ describe('an older version that keeps no second copy', () => {
       expect(bytesOf(copy())).toContain(bytesOf(path))
     },
   )
+})
+
+describe('an unwatched file', () => {
+  const spare = () => `${path}.spare`
+  const later = { carts: { generation: 3 } }
+  beforeEach(() => {
+    unwatchJson(path)
+    writeJson(path, later, true)
+  })
+
+  it('is read and written without a *.json file', () => {
+    expect([repairJson(path), readJson(path), existsSync(path)]).toEqual([false, later, false])
+  })
+
+  it.each([copy, spare])('survives a write that is torn at any byte of copy %#', (file) => {
+    const before = readFileSync(copy())
+    writeJson(path, value, true)
+    const after = readFileSync(copy())
+    for (let at = 0; at <= after.length; at++) {
+      writeFileSync(copy(), before)
+      writeFileSync(spare(), after)
+      writeFileSync(file(), Buffer.concat([after.subarray(0, at), before.subarray(at)]))
+      const wanted = readFileSync(copy()).equals(before) ? later : value
+      expect(readJson(path)).toEqual(wanted)
+      repairJson(path)
+      expect([readJson(path), bytesOf(spare())]).toEqual([wanted, bytesOf(copy())])
+    }
+  })
+
+  it('keeps its value if the spare cannot be written', () => {
+    rmSync(spare())
+    mkdirSync(spare())
+    expect(() => writeJson(path, value, true)).toThrow('cannot be written')
+    expect(readJson(path)).toEqual(later)
+  })
+
+  it('is refused if both copies are corrupt', () => {
+    for (const file of [copy(), spare()]) writeFileSync(file, '{}')
+    expect(() => readJson(path)).toThrow('checksum')
+  })
+
+  it('can be restored without the spare, as version 0.1.0 does', () => {
+    rmSync(spare())
+    expect([repairJson(path), JSON.parse(readFileSync(path, 'utf8'))]).toEqual([true, later])
+  })
+
+  it('yields to a later write by an earlier version', () => {
+    writeAsBefore(JSON.stringify(value))
+    expect([readJson(path), repairJson(path), existsSync(spare())]).toEqual([value, false, false])
+  })
 })

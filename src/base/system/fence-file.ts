@@ -21,6 +21,11 @@ import { join } from 'node:path'
 import { libc } from './libc.js'
 
 const prefix = 'lives-'
+/**
+ * The list of snapshot readers, which is not a fence file. Version 0.1.0 does not keep this list up to date.
+ * The prefix makes that version delete it when it opens the directory.
+ */
+export const readersFile = `${prefix}readers`
 /** A whole number of pages and disk blocks on every system. */
 export const fenceBytes = 64 * 1024
 /** The value of every word until the fence. Any other value means that the holder has a successor. */
@@ -69,7 +74,7 @@ export function removeFenceFile({ descriptor, path }: FenceFile): void {
 export function fenceLastHolder(directory: string): void {
   if (!existsSync(directory)) return
   for (const name of readdirSync(directory)) {
-    if (!name.startsWith(prefix)) continue
+    if (!name.startsWith(prefix) || name === readersFile) continue
     const path = join(directory, name)
     const file = openSync(path, 'r+')
     try {

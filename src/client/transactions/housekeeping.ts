@@ -7,6 +7,7 @@
 import { join } from 'node:path'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
+import { readersFile } from '../../base/system/fence-file.js'
 import type { NodeId } from '../../base/units.js'
 import { LockTable } from '../../runtime/shared/lock-table.js'
 import type { ActivityMemory } from '../../runtime/shared/shared-activity.js'
@@ -25,8 +26,10 @@ import { transactionsOf } from './ports.js'
 const file = 'transactions.json'
 const feature = 'transactions'
 /** The fingerprint of the stores at the last graceful shutdown, and then the buckets that had no locks. */
-const quietFile = 'quiet-buckets.json'
-const readersFile = 'readers.json'
+const quietFile = 'quiet-buckets'
+/** The names in version 0.1.0. These notes change at every start, and file watchers react to *.json. */
+const earlierQuietFile = 'quiet-buckets.json'
+const earlierReadersFile = 'readers.json'
 
 interface HousekeepingParts {
   readonly core: ClusterCore
@@ -34,6 +37,8 @@ interface HousekeepingParts {
   readonly buckets: Buckets
   readonly directory: DataDirectory | undefined
   readonly nodes: () => readonly NodeId[]
+  /** Whether the next holder may run an earlier release. */
+  readonly mayRollBack: () => boolean
 }
 
 export class Housekeeping {
@@ -62,7 +67,10 @@ export class Housekeeping {
     const { directory, nodes } = this.parts
     if (directory === undefined) return []
     const isText = (item: unknown) => typeof item === 'string'
-    const [fingerprint, ...names] = takeNote<string>(join(directory.path, quietFile), isText)
+    const notes = [earlierQuietFile, quietFile].map((name) =>
+      takeNote<string>(join(directory.path, name), isText),
+    )
+    const [fingerprint, ...names] = notes.find((note) => note.length > 0) ?? []
     return names.length > 0 && fingerprint === storesFingerprint(directory.path, nodes()) ? names : []
   }
 
@@ -76,15 +84,26 @@ export class Housekeeping {
 
   private makeKeeper(): SnapshotKeeper {
     const { core, shared, directory } = this.parts
-    const path = directory && join(processesDirectory(directory.path), readersFile)
+    const folder = directory && processesDirectory(directory.path)
     const ports = {
       now,
       newId: () => transactionsOf(core).ports.newId(),
       isRunning,
-      store: (readers: readonly ListedReader[]) => !path || !this.ownsDirectory || writeNote(path, readers),
+      store: (readers: readonly ListedReader[]) =>
+        !folder || !this.ownsDirectory || this.storeReaders(folder, readers),
     }
-    const listed = path === undefined ? [] : readNote<ListedReader>(path, isListedReader)
+    const listed = [readersFile, earlierReadersFile].flatMap((name) =>
+      folder === undefined ? [] : readNote<ListedReader>(join(folder, name), isListedReader),
+    )
     return new SnapshotKeeper(new SnapshotTable(shared.snapshots), ports, listed)
+  }
+
+  /** At most one of the two files exists at any time, so that no release finds an outdated list. */
+  private storeReaders(folder: string, readers: readonly ListedReader[]): boolean {
+    const [used, unused] = this.parts.mayRollBack()
+      ? [earlierReadersFile, readersFile]
+      : [readersFile, earlierReadersFile]
+    return writeNote(join(folder, unused), []) && writeNote(join(folder, used), readers)
   }
 
   private storedNames(): readonly string[] {
@@ -107,7 +126,7 @@ export class Housekeeping {
     if (!this.keeper.expire())
       throw new RingspunError(
         'storage-unavailable',
-        `${readersFile} in ${directory?.path} cannot be replaced`,
+        `the list of snapshot readers in ${directory?.path} cannot be replaced`,
       )
     if (this.locks.has(bucket)) return
     const names = [...this.locks.names(), bucket]

@@ -152,7 +152,7 @@ test('cleared values stay deleted after a restart, and an older version refuses 
 
 test('a memory-only bucket is cleared without disk writes, and keeps its later durable writes', async () => {
   const dir = temporary()
-  const file = () => readFileSync(join(dir, 'buckets.json'), 'utf8')
+  const file = () => readFileSync(join(dir, 'buckets.json.new'), 'utf8')
   let cluster = await openCluster({ dir })
   const cache = cluster.bucket<number>('cache', { durability: 'memory' })
   await cache.clear()
