@@ -9,10 +9,10 @@ import { closeSync, openSync, readdirSync, readSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 
 /** A record never crosses a block. Its header is a checksum (u32), a length (u16) and a type (u8). */
-const blockBytes = 32 * 1024
-const lengthAt = 4
-const typeAt = 6
-const headerBytes = 7
+export const blockBytes = 32 * 1024
+export const lengthAt = 4
+export const typeAt = 6
+export const headerBytes = 7
 const recycledTypes: ReadonlySet<number> = new Set([5, 6, 7, 8, 11, 131])
 const undefinedType = Uint8Array.of(127)
 

@@ -13,6 +13,9 @@ import type { Range } from '../redo-log/logged-store.js'
 import { type Row, type RowKey, StoreCorruption, type Write } from '../store.js'
 import type { Columns, Connection, Statement } from './binding.js'
 
+export const databaseFile = 'rows.sqlite'
+export const pageBytes = 4096
+
 /**
  * A row of a WITHOUT ROWID table overflows at about a quarter of a page, and every search that passes it then
  * reads all of it. Larger values are stored in a table of their own.
@@ -20,7 +23,7 @@ import type { Columns, Connection, Statement } from './binding.js'
 const inlineBytesMax = 960
 
 /** This text is part of the format: an opening compares it with the schema in the file. */
-const schema = [
+export const schema: readonly string[] = [
   'CREATE TABLE entries (key BLOB PRIMARY KEY, checksum INTEGER, value BLOB, large INTEGER) WITHOUT ROWID',
   'CREATE TABLE large_values (id INTEGER PRIMARY KEY, checksum INTEGER, value BLOB)',
   ...['UPDATE', 'DELETE'].map(
@@ -66,7 +69,7 @@ export function createSchema(connection: Connection): void {
 }
 
 /** A row whose checksum was verified. A number stands for a value in `large_values`. */
-interface Entry {
+export interface Entry {
   readonly row: RowKey
   readonly value: Uint8Array | number
 }
@@ -137,7 +140,7 @@ export class RowTable {
   private valueOf({ row, value: stored }: Entry): Uint8Array {
     if (typeof stored !== 'number') return stored
     const { checksum, value } = this.sql.largeValue.get(stored) ?? {}
-    if (isBytes(value) && checksum === crc32(value, crc32(bytesOf(row), row.length))) return value
+    if (isValueOf(row, checksum, value)) return value
     throw corruption('checksum mismatch in a large value')
   }
 }
@@ -156,14 +159,26 @@ function referenceSum(keySum: number, id: number): number {
   return ~(keySum ^ id) >>> 0
 }
 
-function verified({ key, checksum, value, large }: Columns): Entry {
+/** Whether these columns of `large_values` are an intact value of the row. */
+export function isValueOf(row: RowKey, checksum: unknown, value: unknown): value is Uint8Array {
+  return isBytes(value) && checksum === crc32(value, crc32(bytesOf(row), row.length))
+}
+
+/** Returns undefined unless the checksum of these columns of `entries` is correct. */
+export function intactEntry({ key, checksum, value, large }: Record<string, unknown>): Entry | undefined {
   if (isBytes(key)) {
     const row = latin1Slice(Buffer.from(key.buffer, key.byteOffset, key.length), 0, key.length)
     const keySum = crc32(key, key.length)
     if (isBytes(value) && checksum === crc32(value, keySum)) return { row, value }
     if (typeof large === 'number' && checksum === referenceSum(keySum, large)) return { row, value: large }
   }
-  throw corruption('checksum mismatch in a row')
+  return undefined
+}
+
+function verified(columns: Columns): Entry {
+  const entry = intactEntry(columns)
+  if (entry === undefined) throw corruption('checksum mismatch in a row')
+  return entry
 }
 
 /** Returns the key of the row, if there is one. */

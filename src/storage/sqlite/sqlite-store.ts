@@ -24,7 +24,7 @@ import {
 } from '../redo-log/logged-store.js'
 import { type CommitLevel, isDiskFull, type Row, type RowKey, type Store, type Write } from '../store.js'
 import { type Connection, sqlite } from './binding.js'
-import { corruption, createSchema, hasSchema, RowTable } from './row-table.js'
+import { corruption, createSchema, databaseFile, hasSchema, pageBytes, RowTable } from './row-table.js'
 
 export interface SqliteOptions {
   /** The WAL size that triggers a checkpoint. */
@@ -33,7 +33,6 @@ export interface SqliteOptions {
   readonly logFileBytes?: number
 }
 
-const databaseFile = 'rows.sqlite'
 /** A larger WAL writes frequently changed pages to the database less often, but checkpoints take longer. */
 const checkpointBytesDefault = 16 * 1024 * 1024
 /** On a nearly full disk, the WAL may take only this share of the free space, which all nodes need. */
@@ -137,7 +136,7 @@ function openRows(dir: string, options: SqliteOptions, mayCreate: boolean): Sqli
     const connection = new DatabaseSync(path, { readOnly: false })
     try {
       for (const setting of settings) connection.exec(`PRAGMA ${setting}`)
-      if (isNew) connection.exec('PRAGMA page_size = 4096; PRAGMA auto_vacuum = INCREMENTAL')
+      if (isNew) connection.exec(`PRAGMA page_size = ${pageBytes}; PRAGMA auto_vacuum = INCREMENTAL`)
       const mode = connection.prepare('PRAGMA journal_mode = WAL').get()?.['journal_mode']
       if (mode !== 'wal') throw new Error(`SQLite cannot use a write-ahead log here, only the mode ${mode}`)
       if (!hasSchema(connection)) {
