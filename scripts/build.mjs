@@ -6,10 +6,18 @@
 // success. It does nothing if no source has changed since the last build.
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { chmodSync, cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  appendFileSync,
+  chmodSync,
+  cpSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { rolldown } from 'rolldown'
-import { deferBuiltins } from './defer-builtins.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
@@ -19,13 +27,7 @@ function digestOfSources() {
   const sources = readdirSync(`${root}/src`, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map(({ parentPath, name }) => `${parentPath}/${name}`)
-  const others = [
-    'package.json',
-    'package-lock.json',
-    'tsconfig.json',
-    'scripts/build.mjs',
-    'scripts/defer-builtins.mjs',
-  ]
+  const others = ['package.json', 'package-lock.json', 'tsconfig.json', 'scripts/build.mjs']
   for (const path of [...sources.sort(), ...others.map((name) => `${root}/${name}`)])
     hash
       .update(`${path.slice(root.length)}\0`)
@@ -65,13 +67,13 @@ const modulesApart = (file, more) => ({
     const path = new URL(id, pathToFileURL(importer)).href.slice(dist.length)
     if (file === 'ringspun.js' && path === 'index.js') return { id: './library.js', external: true }
     const up = '../'.repeat(file.split('/').length - 1) || './'
-    if (path === 'base/system/import-module.js' && file.endsWith('.cjs'))
+    if (path === 'base/system/import-module.js' && file === 'holder-rest.cjs')
       return { id: `${up}import-module.cjs`, external: true }
     return [...apart, ...more].includes(path) ? { id: `${up}${path}`, external: true } : undefined
   },
 })
 
-async function bundle(input, file, format, more = []) {
+async function bundle(input, file, format, more = [], wrapper = {}) {
   const program = await rolldown({
     input: `${root}/dist/${input}`,
     platform: 'node',
@@ -79,16 +81,20 @@ async function bundle(input, file, format, more = []) {
     plugins: [modulesApart(file, more)],
   })
   const path = `${root}/dist/${file}`
-  await program.write({ file: path, format, comments: false })
+  await program.write({ file: path, format, comments: false, ...wrapper })
   await program.close()
   // Escape non-ASCII characters. A single one would make V8 hold the whole file as a two-byte string.
   const escaped = (each) => `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`
-  writeFileSync(path, deferBuiltins(file, readFileSync(path, 'utf8')).replace(/[^\0-\x7f]/g, escaped))
+  writeFileSync(path, readFileSync(path, 'utf8').replace(/[^\0-\x7f]/g, escaped))
 }
 
 await bundle('entry.js', 'ringspun.js', 'esm', common)
 await bundle('base/system/import-module.js', 'import-module.cjs', 'cjs')
-await bundle('index.js', 'library.cjs', 'cjs', [...common, 'base/system/code-cache.js'])
+// The entry point passes its own `require`, because not every loader can require those two ES modules.
+await bundle('index.js', 'library.cjs', 'cjs', common, {
+  postBanner: 'module.exports = (function (require) { const exports = {};',
+  postFooter: 'return exports })',
+})
 await bundle('index.js', 'library.js', 'esm', common)
 // The entry point for programs that cannot `require` ES modules, such as Jest. Node can (`module-sync`).
 await bundle('index.js', 'ringspun.cjs', 'cjs')
@@ -162,9 +168,8 @@ const modules = (await graph.watchFiles).map((path) => pathToFileURL(path).href.
 await graph.close()
 const files = [
   '../package.json',
-  ...['import-module', 'library', 'node', 'node-rest', 'holder', 'holder-rest', 'operator'].map(
-    (name) => `${name}.cjs`,
-  ),
+  'programs.json',
+  ...['import-module', 'node', 'node-rest', 'holder', 'holder-rest', 'operator'].map((name) => `${name}.cjs`),
   ...['page/index.html', 'page/page.css', 'page/page.js', 'charts/charts.js'].map(
     (name) => `monitor/${name}`,
   ),
@@ -178,5 +183,16 @@ const programs = {
   packages: Object.keys(needed),
 }
 writeFileSync(`${root}/dist/programs.json`, JSON.stringify(programs))
+
+// File tracers, such as the one in Next.js, do not look inside a program that is loaded by path. The entry
+// points therefore name every file and package, in a function that is never called.
+const references = [
+  ...programs.files.map((name) => `new URL('./${name}', import.meta.url)`),
+  ...programs.packages.map((name) => `load('${name}')`),
+]
+const traced = (body) => `\nfunction filesForTracers() {\n${body}\n}\n`
+const loader = 'const load = createRequire(import.meta.url);'
+appendFileSync(`${root}/dist/ringspun.js`, traced(`${loader}\nreturn [${references.join(',\n')}];`))
+appendFileSync(`${root}/dist/ringspun.cjs`, traced("return import('./ringspun.js');"))
 
 writeFileSync(stamp, sources)

@@ -232,6 +232,13 @@ export function withRemedy(error: RingspunError, remedy: string): RingspunError 
   return Object.assign(error, { remedy })
 }
 
+export function packageChanged(): RingspunError {
+  return new RingspunError(
+    'package-changed',
+    'ringspun was replaced or removed after this process had loaded it',
+  )
+}
+
 /** Validates a code that was received over the network. */
 export function isErrorCode(code: string): code is ErrorCode {
   return Object.hasOwn(errorTable, code)

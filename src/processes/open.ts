@@ -149,7 +149,7 @@ export async function openShared(
   // The holder has a different working directory.
   const given = { ...options, dir: resolve(options.dir), ...(home !== undefined && { home }) }
   const folder = openHolderFolder(given.dir)
-  keepPrograms(settings.log)
+  keepPrograms(given.dir, settings.log)
   const cluster = await openHandle({ given, settings, folder, mayHold, command, ...sharing })
   const differing = differences(given, cluster.options)
   // The user of a command has not chosen these options.

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { type ErrorCode, type ErrorDetails, isErrorCode, RingspunError } from '../base/errors.js'
+import { chosenCacheFolder } from '../base/system/private-copy.js'
 import { renameWithRetry } from '../base/system/rename.js'
 import type { ClusterOptions } from '../client/api.js'
 import type { Overrides } from '../client/last-options.js'
@@ -143,6 +144,8 @@ function launch(program: string, args: readonly string[], log: number): Promise<
  */
 function environment(): NodeJS.ProcessEnv {
   const { NODE_OPTIONS: _options, ...others } = process.env
+  // The holder has a different working directory.
+  others['RINGSPUN_CACHE_DIR'] &&= chosenCacheFolder() ?? 'off'
   // All stores share the libuv thread pool (docs/internals/durability.md). ELECTRON_RUN_AS_NODE makes
   // Electron behave as plain Node.js.
   return { UV_THREADPOOL_SIZE: '16', ...others, ELECTRON_RUN_AS_NODE: '1' }

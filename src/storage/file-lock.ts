@@ -9,7 +9,7 @@ import { closeSync, constants, openSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { RingspunError } from '../base/errors.js'
 import { libc } from '../base/system/libc.js'
-import { loadPackage } from '../base/system/load-package.js'
+import { packageLoader } from '../base/system/load-package.js'
 import { runtime } from '../base/system/node-process.js'
 import { lockBinary } from '../program.js'
 
@@ -40,6 +40,7 @@ export function unlockFile(file: number): void {
 }
 
 function load(): TryLock {
+  const loadPackage = packageLoader()
   try {
     // On Deno, the package loads, but its first call crashes the process.
     if (runtime === 'deno') throw new Error('fs-native-extensions needs libuv, which Deno does not provide')

@@ -47,6 +47,8 @@ function loadError(load: () => unknown): RingspunError | undefined {
     load()
     return undefined
   } catch (error) {
+    // An install in progress says nothing about the platform, and must not decide the store for good.
+    if ((error as RingspunError).code === 'package-changed') throw error
     return error as RingspunError
   }
 }

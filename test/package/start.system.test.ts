@@ -1,32 +1,70 @@
-// Checks which built-in modules a start loads (scripts/defer-builtins.mjs). `bench -- start` measures it.
+// What a start loads, and what it leaves in the user's home. `bench -- start` measures its cost.
 
 import { execFileSync } from 'node:child_process'
+import { readdirSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { expect, test } from 'vitest'
+import { install } from '../../scripts/upgrades/releases.mjs'
+import { sharedDirectory } from '../processes/members.js'
+import { temporary } from '../runtime/threads/cluster-helpers.js'
 
 const entry = JSON.stringify(new URL('../../dist/ringspun.js', import.meta.url))
 
-function builtinsLoadedBy(code: string): string[] {
-  const program = `
-    const before = process.moduleLoadList.length
-    ${code}
-    const loaded = process.moduleLoadList.slice(before)
-    console.log(JSON.stringify(loaded))`
-  const output = execFileSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8' })
-  return JSON.parse(output).map((name) => name.replace('NativeModule ', ''))
+/** Runs the code in a folder that is also its home. */
+function run(code: string, home = temporary(), given = {}): string {
+  const { RINGSPUN_CACHE_DIR: _chosen, XDG_CACHE_HOME: _usual, ...inherited } = process.env
+  const env = { ...inherited, HOME: home, TMPDIR: home, ...given }
+  const program = `const small = { nodes: 1, memory: 2 ** 26, log() {} }; (async () => { ${code} })()`
+  return execFileSync(process.execPath, ['-e', program], { encoding: 'utf8', env, cwd: home }).trim()
 }
 
-test('importing the package loads neither streams nor compression', () => {
-  const loaded = builtinsLoadedBy(`await import(${entry})`)
-  expect(loaded).toContain('os')
-  for (const name of ['stream', 'zlib', 'v8', 'crypto']) expect(loaded).not.toContain(name)
+const opening = (options: object) => `const { Cluster } = await import(${entry})
+  await (await Cluster.open({ ...small, ...${JSON.stringify(options)} })).close()`
+
+test('importing the package loads neither the library nor its dependencies', () => {
+  const loaded = run(`await import(${entry}); console.log(JSON.stringify(Object.keys(require.cache)))`)
+  expect(JSON.parse(loaded).map((path) => basename(path))).toEqual(['programs.json'])
 })
 
-test('a cache without threads loads nothing for sockets or child processes', () => {
-  const loaded = builtinsLoadedBy(`
-    const { Cluster } = await import(${entry})
-    const cluster = await Cluster.open({ threads: 0, log: () => {} })
-    await cluster.cache('users').set('ann', 'Oslo')
-    await cluster.close()`)
-  expect(loaded).toContain('zlib')
-  for (const name of ['net', 'child_process']) expect(loaded).not.toContain(name)
+test('a cluster without a directory writes no file, unless RINGSPUN_CACHE_DIR asks for it', () => {
+  const home = temporary()
+  run(opening({}), home)
+  expect(readdirSync(home)).toEqual([])
+  run(opening({ threads: 0 }), home, { RINGSPUN_CACHE_DIR: home })
+  expect(readdirSync(join(home, 'ringspun'))).toHaveLength(1)
+})
+
+test("a holder resolves a relative RINGSPUN_CACHE_DIR in the application's folder", () => {
+  const home = temporary()
+  // The holder's own working directory would turn this path into `wrong`.
+  const wrong = temporary()
+  run(opening({ dir: sharedDirectory(), shared: { lingerMs: 0 } }), home, { RINGSPUN_CACHE_DIR: `.${wrong}` })
+  expect(readdirSync(wrong)).toEqual([])
+  expect(readdirSync(join(home, wrong, 'ringspun'))).toHaveLength(2)
+})
+
+test.each([
+  ['cache', 'rocksdb'],
+  ['off', 'package-changed'],
+])('with RINGSPUN_CACHE_DIR=%s, a directory that is created during an install gets %s', (chosen, result) => {
+  const app = temporary()
+  install(app)
+  const code = `const { Cluster } = await import('ringspun')
+    await (await Cluster.open({ ...small, threads: 0 })).close()
+    const open = () => Cluster.open({ ...small, threads: 0, dir: 'data' }).then(
+      (cluster) => (console.log(cluster.options.store), cluster.close()), (error) => console.log(error.code))
+    fs.renameSync('node_modules', 'aside')
+    await open()
+    fs.renameSync('aside', 'node_modules')
+    await open()`
+  expect(run(code, app, { RINGSPUN_CACHE_DIR: chosen })).toBe(`${result}\nrocksdb`)
+})
+
+test('a library of another version than the imported one is not loaded', () => {
+  const app = temporary()
+  install(app)
+  const code = `const { Cluster } = await import('ringspun')
+    fs.writeFileSync('node_modules/ringspun/dist/programs.json', '{ "version": "9.0.0" }')
+    await Cluster.open(small).catch((error) => console.log(error.code))`
+  expect(run(code, app)).toBe('package-changed')
 })

@@ -1,5 +1,5 @@
 // Loads a program using V8's code cache from earlier processes, and saves that cache for later ones. A
-// process that starts while others are waiting for it then has less to compile.
+// holder, which starts while other processes are waiting for it, then has less to compile.
 //
 //     FOLDER/code-NAME:  fingerprint (4), checksum of the code (4), runs that have added to it (4), code
 //
@@ -54,35 +54,29 @@ export function saveFirstCodeCache(): void {
   if (isFirstRun) saveCodeCaches()
 }
 
-export function saveCodeCaches(): void {
+function saveCodeCaches(): void {
   for (const save of unsaved) save()
   unsaved.clear()
 }
 
 /**
  * Loads a CommonJS program and returns its exports. The program cannot use `import()`, which fails in cached
- * code. `folder` is where the cache is kept, or undefined to disable caching. `provided` has the modules that
- * the program gets from its caller.
+ * code. `folder` is where the cache is kept, or undefined to disable caching.
  */
-export function loadProgram(
-  path: string,
-  folder: string | undefined,
-  provided: Readonly<Record<string, unknown>> = {},
-): unknown {
+export function loadProgram(path: string, folder: string | undefined): unknown {
   const load = createRequire(path)
+  // Windows does not report a file's owner.
+  if (folder === undefined || process.geteuid === undefined) return load(path)
   const program = { exports: {} }
-  const find = (name: string): unknown => provided[name] ?? load(name)
-  compile(path, folder).runInThisContext()(program.exports, find, program, path, dirname(path))
+  compile(path, folder).runInThisContext()(program.exports, load, program, path, dirname(path))
   return program.exports
 }
 
-function compile(path: string, folder: string | undefined): Script {
+function compile(path: string, folder: string): Script {
   const bytes = readFileSync(path)
   // The build escapes all other characters than ASCII.
   const source = `${head}${bytes.toString('latin1')}\n})`
   const origin = { filename: path, columnOffset: -head.length }
-  // Windows does not report a file's owner.
-  if (folder === undefined || process.geteuid === undefined) return new Script(source, origin)
   const fingerprint = crc32(`${process.version} ${process.arch} ${cachedDataVersionTag()}`, crc32(bytes))
   const file = join(folder, `code-${basename(path, '.cjs')}`)
   const kept = readCodeCache(file, fingerprint)

@@ -2,7 +2,7 @@
 // dependency, which each thread loads on first use.
 
 import { getSystemErrorName } from 'node:util'
-import { loadPackage } from './load-package.js'
+import { packageLoader } from './load-package.js'
 
 export interface Libc {
   readonly pageBytes: number
@@ -44,7 +44,7 @@ export function libc(): Libc | undefined {
 }
 
 function load(): Libc {
-  const koffi = loadPackage('koffi') as typeof import('koffi')
+  const koffi = packageLoader()('koffi') as typeof import('koffi')
   const library = koffi.load(null)
   const mmap = library.func(
     'intptr_t mmap(uintptr_t at, size_t bytes, int protection, int flags, int file, int64_t from)',

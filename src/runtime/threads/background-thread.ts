@@ -5,9 +5,9 @@
 //
 // Invariant: the thread is at most one chunk ahead of its caller, and exits when the caller stops.
 
+import { createRequire } from 'node:module'
 import { MessageChannel } from 'node:worker_threads'
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
-import { loadPackage } from '../../base/system/load-package.js'
 import { findProgram } from '../../installation.js'
 import type { MessagePort } from './rendezvous.js'
 import { threadFlags } from './thread-flags.js'
@@ -34,7 +34,7 @@ export async function* receiveChunks<R>(
   input: object,
 ): AsyncGenerator<Buffer, R> {
   const { href: filename } = findProgram(program)
-  const { Piscina: Pool } = loadPackage('piscina', filename) as typeof import('piscina')
+  const { Piscina: Pool } = createRequire(filename)('piscina') as typeof import('piscina')
   const { port1: port, port2 } = new MessageChannel()
   const pool = new Pool({
     filename,

@@ -2,9 +2,9 @@
 // rocksdb-native, installed under the name `rocksdb` (docs/internals/dependencies.md). A thread loads it when
 // it opens its first store.
 
-import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { RingspunError } from '../../base/errors.js'
+import { packageLoader } from '../../base/system/load-package.js'
 import { runtime } from '../../base/system/node-process.js'
 import { guard, type NativeGuard } from '../native-guard.js'
 import { whyNotLoaded } from './load-failure.js'
@@ -98,9 +98,9 @@ function loadBinding(): Binding {
     const reason = `RocksDB needs libuv, which ${runtime} does not provide`
     throw new RingspunError('storage-unavailable', reason)
   }
+  const load = packageLoader()
   guard?.enter()
   try {
-    const load = createRequire(import.meta.url)
     const loaded = load('rocksdb') as Binding
     const folder = dirname(load.resolve('rocksdb'))
     const native = load(join(folder, 'binding.js')) as NativeCalls
