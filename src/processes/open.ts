@@ -13,6 +13,7 @@ import type { Overrides } from '../client/last-options.js'
 import { openCluster } from '../client/open-cluster.js'
 import { checkOptions, integer, invalidOption, oneOf, type Shape } from '../client/option-checks.js'
 import { absoluteModule, type ClusterSettings, defaultNames, logToStandardError } from '../client/options.js'
+import { checkStreams } from '../client/stream-check.js'
 import { keepPrograms } from '../installation.js'
 import type { OpenedCluster, OpenOptions, SharedClusterOptions } from './api.js'
 import { checkOpening, openAloneFolder, openHolderFolder, removeAloneFolder } from './holder-folder.js'
@@ -144,6 +145,7 @@ export async function openShared(
     const reason = 'a shared cluster requires a data directory: set the dir option'
     throw new RingspunError('option-invalid', reason, { option: 'dir' })
   }
+  checkStreams('a shared cluster')
   const home = moduleOfHome(options)
   const settings = checkOpening(options)
   // The holder has a different working directory.

@@ -3,10 +3,11 @@
 // are plain numbers, and keep the process alive.
 
 import * as timers from 'node:timers'
+import { realDate, realTimers, unfaked } from './fake-timers.js'
 
-export const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = timers
-export const { queueMicrotask } = globalThis
-export const { hrtime } = process
-export const systemNow = Date.now
+export const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = realTimers(timers)
+export const queueMicrotask = unfaked(globalThis, 'queueMicrotask')
+export const hrtime = unfaked(process, 'hrtime')
+export const systemNow = realDate().now
 /** When the package was imported. The rest of the library may be loaded much later. */
 export const loadedAt: number = systemNow()

@@ -8,6 +8,7 @@
 import { RingspunError } from '../../base/errors.js'
 import { bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
+import { queueMicrotask } from '../../base/system/real-time.js'
 import type { Key } from '../../base/units.js'
 import { keysIn } from '../../core/protocol/key-list.js'
 import type { KeyWords } from '../../core/ring/hash.js'

@@ -13,6 +13,7 @@ import type { Summary } from '../../storage/backup/frames.js'
 import type { Cluster } from '../api.js'
 import type { BackupReport, ByteStream } from '../api-operator.js'
 import { describe } from '../keys.js'
+import { checkStreams } from '../stream-check.js'
 import type { BackupSource, BackupTask } from './backup-thread.js'
 
 /**
@@ -41,6 +42,7 @@ export async function writeBackup(
     const reason = `backup needs a file name or a stream to write to, got ${describe(target)}`
     throw new RingspunError('option-invalid', reason, { option: 'stream' })
   }
+  checkStreams('a backup')
   const begunAt = now()
   const begun = new Date(wall())
   let made = { keys: 0, buckets: 0, bytes: 0 }

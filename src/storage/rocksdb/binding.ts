@@ -4,6 +4,7 @@
 
 import { dirname, join } from 'node:path'
 import { RingspunError } from '../../base/errors.js'
+import { withRealMicrotasks } from '../../base/system/fake-timers.js'
 import { packageLoader } from '../../base/system/load-package.js'
 import { runtime } from '../../base/system/node-process.js'
 import { guard, type NativeGuard } from '../native-guard.js'
@@ -101,7 +102,7 @@ function loadBinding(): Binding {
   const load = packageLoader()
   guard?.enter()
   try {
-    const loaded = load('rocksdb') as Binding
+    const loaded = withRealMicrotasks(() => load('rocksdb')) as Binding
     const folder = dirname(load.resolve('rocksdb'))
     const native = load(join(folder, 'binding.js')) as NativeCalls
     const { version } = load(join(folder, 'package.json')) as { version: string }
