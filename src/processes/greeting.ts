@@ -44,6 +44,12 @@ export interface Greeting extends PeerInfo {
   readonly http?: number
   /** Set if the process would replace the holder with one of its own release. */
   readonly mayHold?: boolean
+  /** Identifies the process's installed files and Node.js. Version 0.1.0 does not send it. */
+  readonly deployment?: string
+  /** The folder from which the process has loaded ringspun. */
+  readonly installedAt?: string | undefined
+  /** Set if the connection belongs to a worker thread. */
+  readonly isWorker?: boolean
 }
 
 export interface GreetingResponse extends PeerInfo {

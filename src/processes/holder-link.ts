@@ -21,7 +21,7 @@ import { version } from '../version.js'
 import type { SharedClusterOptions } from './api.js'
 import { markClient } from './client-marks.js'
 import { missingMemoryWarning } from './mapped-memories.js'
-import { attachToHolder, type HolderTarget, replaceHolder } from './reach-holder.js'
+import { attachToHolder, type HolderTarget, holderPid, replaceHolder } from './reach-holder.js'
 import { type HandleOwner, SharedCluster } from './shared-cluster.js'
 import type { HolderOptions } from './spawn-holder.js'
 
@@ -137,19 +137,20 @@ export class HolderLink implements HandleOwner {
     }
   }
 
-  private async takeOver(): Promise<void> {
+  private async takeOver(inviter: number): Promise<void> {
     const { target } = this
     if (!target.mayHold || this.handles.size === 0) return
-    await replaceHolder(target).catch(({ message }: Error) => {
+    await replaceHolder(target, inviter).catch(({ message }: Error) => {
       this.hasFailedToHold = true
       this.opening.settings.log('error', `ringspun ${version} could not take over ${target.dir}: ${message}`)
     })
   }
 
-  private attach(): Promise<Attachment> {
-    const { settings } = this.opening
-    return attachToHolder(this.target, {
-      takeOver: () => void this.takeOver(),
+  private async attach(): Promise<Attachment> {
+    const { settings, folder } = this.opening
+    let holder: number | undefined
+    const attached = await attachToHolder(this.target, {
+      takeOver: () => void this.takeOver(holder ?? holderPid(folder)),
       exchange: noPortRouter,
       activity: this.activity,
       log: (level, text) => this.opening.settings.log(level, text),
@@ -161,6 +162,8 @@ export class HolderLink implements HandleOwner {
       },
       closed: (attachment) => this.holderEnded(attachment),
     })
+    holder = holderPid(folder)
+    return attached
   }
 
   /** Returns a new holder's options: those this process gave, with the rest from the previous holder. */

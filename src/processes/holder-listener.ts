@@ -26,7 +26,7 @@ import { newPipe, publishPipe, withSocketPath } from './holder-folder.js'
 import { mappedMemories, type OfferedMemory } from './mapped-memories.js'
 import { Operator } from './operator.js'
 import { SocketPort } from './socket-port.js'
-import { Succession } from './succession.js'
+import type { Succession } from './succession.js'
 
 export interface ListenerEvents {
   /** A process has attached. */
@@ -58,7 +58,7 @@ export class HolderListener {
   private readonly sockets = new Set<Socket>()
   /** The ports of the attached processes, in order of arrival. */
   private readonly ports = new Map<SocketPort, Route>()
-  private readonly succession = new Succession()
+  private readonly succession: Succession | undefined
   /** The connections of earlier releases that may start the next holder. */
   private readonly earlier = new Set<Socket>()
   private folder = ''
@@ -72,7 +72,8 @@ export class HolderListener {
   private isClosing = false
   private readonly pendingLog: { readonly level: LogLevel; readonly text: string }[] = []
 
-  constructor(events?: ListenerEvents) {
+  constructor(events?: ListenerEvents, succession?: Succession) {
+    this.succession = succession
     this.events = events
     this.server = createServer((socket) => void this.greet(socket))
   }
@@ -106,6 +107,8 @@ export class HolderListener {
       // process.
       this.server.on('error', reject)
       this.server.listen(path, resolve)
+      // The event needs `process.nextTick`, which a test may have faked.
+      if (this.server.listening) resolve()
     })
   }
 
@@ -122,7 +125,7 @@ export class HolderListener {
     for (const socket of this.operators.splice(0)) this.operator.serve(socket)
     if (this.http !== undefined) this.operator.showPage(this.http)
     for (const [port, route] of this.ports) cluster.attachProcess(port, route)
-    this.succession.start()
+    this.succession?.start()
     this.flushLog()
   }
 
@@ -202,7 +205,7 @@ export class HolderListener {
       if (this.ports.size === 0) this.events?.onLastDetach(lingerMs)
     })
     const invite = () => this.isClosing || port.postMessage({ type: 'take-over' } satisfies ToAttached)
-    if (this.events?.onTakeover !== undefined) port.once('close', this.succession.add(greeting, invite))
+    if (this.succession !== undefined) port.once('close', this.succession.add(greeting, invite))
     this.events?.onAttach()
     if (http !== undefined) {
       this.http ??= http

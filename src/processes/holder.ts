@@ -16,7 +16,8 @@ import type { LocalCluster } from '../client/cluster.js'
 import { openCluster } from '../client/open-cluster.js'
 import { giveBackup } from '../client/operator/backup-thread.js'
 import { writeError } from '../client/standard-error.js'
-import { clearTimeout, setTimeout } from '../runtime/threads/clock.js'
+import { areProgramsInstalled, deploymentId, installedAt } from '../installation.js'
+import { clearTimeout, setTimeout, threadClock } from '../runtime/threads/clock.js'
 import { keepThread, type ReadyThread } from '../runtime/threads/ready-threads.js'
 import { processesDirectory } from '../storage/data-directory.js'
 import { version } from '../version.js'
@@ -26,6 +27,7 @@ import { HolderListener } from './holder-listener.js'
 import { openShared } from './open.js'
 import { offerCluster } from './serve-directory.js'
 import type { HolderOptions, StartupReport } from './spawn-holder.js'
+import { Succession } from './succession.js'
 
 /** How long a new holder waits for the process that spawned it to connect. */
 const firstClientMsMax: Millis = 10_000
@@ -34,22 +36,31 @@ const standardOutput = 1
 
 /**
  * Runs the holder, and resolves when the cluster has closed. Rejects if the directory was deleted, and the
- * process must then exit immediately. `threads` have already been started for the nodes.
+ * process must then exit immediately. `threads` have already been started for the nodes. `deployment`
+ * comes from the process that spawned this one (spawn-holder.ts).
  */
 export async function holdDirectory(
   dir: string,
   { command, ...options }: HolderOptions,
   threads: readonly ReadyThread[],
+  deployment: string | undefined,
 ): Promise<void> {
   for (const thread of threads) keepThread(thread)
   const shutdown = new Shutdown()
-  const listener = new HolderListener({
-    onAttach: () => shutdown.cancel(),
-    onLastDetach: (lingerMs) =>
-      shutdown.after(Math.min(lingerMs, limits.lingerMsMax), 'the last client process has left'),
-    onTakeover: () => shutdown.now('another process is taking over the directory'),
-    stop: () => shutdown.now('ringspun stop'),
-  })
+  const succession = new Succession(
+    { deployment: () => deployment ?? deploymentId(), installedAt, hasFiles: areProgramsInstalled },
+    threadClock,
+  )
+  const listener = new HolderListener(
+    {
+      onAttach: () => shutdown.cancel(),
+      onLastDetach: (lingerMs) =>
+        shutdown.after(Math.min(lingerMs, limits.lingerMsMax), 'the last client process has left'),
+      onTakeover: () => shutdown.now('another process is taking over the directory'),
+      stop: () => shutdown.now('ringspun stop'),
+    },
+    succession,
+  )
   process.on('SIGTERM', () => shutdown.whenLeft())
   process.on('SIGHUP', () => shutdown.whenLeft())
   process.on('SIGINT', () => shutdown.now('SIGINT'))

@@ -4,16 +4,17 @@
 // Invariant: a process spawns a holder only if no process has the directory open. It never waits indefinitely
 // for a hung process.
 
-import { readFileSync } from 'node:fs'
+import { accessSync, readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { dirname, join } from 'node:path'
 import { RingspunError } from '../base/errors.js'
 import { sleep } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
 import { type Attachment, type AttachmentOptions, attachOver } from '../client/attach/attachment.js'
-import { findProgram } from '../installation.js'
+import { deploymentId, findProgram, installedAt } from '../installation.js'
 import { holderProgram } from '../program.js'
 import { clearInterval, now, setInterval, setTimeout, threadClock } from '../runtime/threads/clock.js'
+import { ownThreadId } from '../runtime/threads/rendezvous.js'
 import { isDataDirectoryFree, processesDirectory } from '../storage/data-directory.js'
 import { lockFile, unlockFile } from '../storage/file-lock.js'
 import { checkClients } from './client-marks.js'
@@ -32,6 +33,11 @@ const startupMsMax: Millis = 30_000
  */
 const startupPollMs: Millis = 50
 const startupTriesMax = startupMsMax / startupPollMs
+/**
+ * When to ignore a spawn lock whose owner starts no holder, such as a worker that its pool has blocked. The
+ * directory's own lock still admits only one holder.
+ */
+const abandonedAfterTries = 4_000 / startupPollMs
 /**
  * How long to tolerate a locked directory without a listener. The process with the lock may be about to
  * listen, or may have just died.
@@ -82,33 +88,40 @@ export async function attachToHolder(target: HolderTarget, options: AttachmentOp
 async function reachHolder(target: HolderTarget): Promise<SocketPort> {
   const { dir, folder, lingerMs, memory, http, mayHold, holderOptions } = target
   const more = { ...(memory !== undefined && { memory }), ...(http !== undefined && { http }) }
-  const wants = { wants: 'attach', lingerMs, mayHold, ...more } as const
+  const own = { deployment: deploymentId(), installedAt, isWorker: ownThreadId !== 0 }
+  const wants = { wants: 'attach', lingerMs, mayHold, ...own, ...more } as const
   const find = () => findHolder(dir, folder, wants)
   let silentExits = 0
+  const spawn = async () => {
+    const other = await whenFree(dir, find)
+    if (other !== undefined) return other
+    checkClients(folder)
+    const opening = spawnHolder(folder, dir, holderOptions())
+    const hasOpened = await unlessHolderHangs(folder, opening).catch(unlessLocked)
+    if (!hasOpened && ++silentExits === silentExitsMax) throw holderFailed(folder)
+    return undefined
+  }
   for (let tries = 1; ; tries++) {
-    const port =
-      (await find()) ??
-      (await withSpawnLock(folder, tries, async () => {
-        const other = await whenFree(dir, find)
-        if (other !== undefined) return other
-        checkClients(folder)
-        const opening = spawnHolder(folder, dir, holderOptions())
-        const hasOpened = await unlessHolderHangs(folder, opening).catch(unlessLocked)
-        if (!hasOpened && ++silentExits === silentExitsMax) throw holderFailed(folder)
-        return undefined
-      }))
+    const isAbandoned = tries % abandonedAfterTries === 0 && isDataDirectoryFree(dir)
+    const port = (await find()) ?? (await (isAbandoned ? spawn() : withSpawnLock(folder, tries, spawn)))
     if (port !== undefined) return port
   }
 }
 
 /**
  * Shuts the holder down gracefully, and spawns one of this release. The spawn lock keeps processes of other
- * releases from being faster.
+ * releases from being faster. It does nothing if `inviter` has been replaced in the meantime.
  */
-export async function replaceHolder({ dir, folder, holderOptions }: HolderTarget): Promise<void> {
-  // A release whose files are gone leaves the running holder alone.
+export async function replaceHolder(
+  { dir, folder, holderOptions }: HolderTarget,
+  inviter: number,
+): Promise<void> {
+  // A release whose files or Node.js are gone leaves the running holder alone.
   findProgram(holderProgram)
-  await inPlaceOfHolder(dir, folder, async () => {
+  accessSync(process.execPath)
+  await awaitSpawnLock(folder, async () => {
+    if (holderPid(folder) !== inviter) return
+    await endHolder(dir, folder)
     await whenFree(dir, async () => undefined)
     if (!(await unlessHolderHangs(folder, spawnHolder(folder, dir, holderOptions()))))
       throw holderFailed(folder)
@@ -116,13 +129,18 @@ export async function replaceHolder({ dir, folder, holderOptions }: HolderTarget
 }
 
 /** Runs the callback while holding the spawn lock, after shutting down any holder. */
-export async function inPlaceOfHolder<R>(dir: string, folder: string, run: () => Promise<R>): Promise<R> {
+export function inPlaceOfHolder<R>(dir: string, folder: string, run: () => Promise<R>): Promise<R> {
+  return awaitSpawnLock(folder, () => endHolder(dir, folder).then(run))
+}
+
+async function endHolder(dir: string, folder: string): Promise<void> {
+  checkClients(folder)
+  await findHolder(dir, folder, { wants: 'end' })
+}
+
+async function awaitSpawnLock<R>(folder: string, run: () => Promise<R>): Promise<R> {
   for (let tries = 1; ; tries++) {
-    const done = await withSpawnLock(folder, tries, async () => {
-      checkClients(folder)
-      await findHolder(dir, folder, { wants: 'end' })
-      return { result: await run() }
-    })
+    const done = await withSpawnLock(folder, tries, async () => ({ result: await run() }))
     if (done !== undefined) return done.result
   }
 }
@@ -307,7 +325,10 @@ const roundMs: Millis = 1_000
 /** A holder responds immediately, even while it is opening or closing the cluster. */
 const silentRoundsMax = 10
 
-export type Wants = Pick<Greeting, 'wants' | 'lingerMs' | 'memory' | 'http' | 'mayHold'>
+export type Wants = Pick<
+  Greeting,
+  'wants' | 'lingerMs' | 'memory' | 'http' | 'mayHold' | 'deployment' | 'installedAt' | 'isWorker'
+>
 
 /** Greets the holder and returns its response, or undefined if it has exited. Fails if it is unresponsive. */
 async function greet(folder: string, socket: Socket, wants: Wants): Promise<GreetingResponse | undefined> {
@@ -367,7 +388,7 @@ function holderUnresponsive(folder: string): RingspunError {
 }
 
 /** Returns 0 if the holder has not written its `pid` file. */
-function holderPid(folder: string): number {
+export function holderPid(folder: string): number {
   try {
     return Number(readFileSync(join(folder, 'pid'), 'latin1'))
   } catch {

@@ -12,7 +12,7 @@ import { chosenCacheFolder } from '../base/system/private-copy.js'
 import { renameWithRetry } from '../base/system/rename.js'
 import type { ClusterOptions } from '../client/api.js'
 import type { Overrides } from '../client/last-options.js'
-import { findProgram } from '../installation.js'
+import { deploymentId, findProgram } from '../installation.js'
 import { holderProgram } from '../program.js'
 import { resolverFlags } from '../runtime/threads/thread-flags.js'
 
@@ -43,8 +43,10 @@ const crashBytesMax = 4_000
  * cannot. Resolves to false if the holder exits without a report, for example because it was killed.
  */
 export async function spawnHolder(folder: string, dir: string, options: HolderOptions): Promise<boolean> {
-  const program = fileURLToPath(findHolderProgram())
-  const output = await start(logOf(folder), [...resolverFlags(), program, dir, JSON.stringify(options)])
+  const output = await start(logOf(folder), [
+    ...resolverFlags(),
+    ...holderArguments(dir, JSON.stringify(options)),
+  ])
   const line = await firstLine(output)
   output.destroy()
   const report = line === '' ? undefined : (JSON.parse(line) as StartupReport)
@@ -54,13 +56,17 @@ export async function spawnHolder(folder: string, dir: string, options: HolderOp
   throw holderFailed(folder, reason)
 }
 
-/** A holder is a process of its own, so it may belong to the release that has replaced this one. */
-function findHolderProgram(): URL {
+/**
+ * The holder is told its deployment. If it found another one, because Node.js was upgraded in place, it would
+ * invite this process to replace it again and again.
+ */
+function holderArguments(dir: string, options: string): string[] {
   try {
-    return findProgram(holderProgram)
+    return [fileURLToPath(findProgram(holderProgram)), dir, options, deploymentId()]
   } catch (error) {
     if ((error as RingspunError).code !== 'package-changed' || !existsSync(holderProgram())) throw error
-    return holderProgram()
+    // A holder is a process of its own, so it may belong to the release that has replaced this one.
+    return [fileURLToPath(holderProgram()), dir, options]
   }
 }
 

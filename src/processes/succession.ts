@@ -1,18 +1,29 @@
-// Decides when a holder passes the nodes to another release. After an upgrade or a rollback, it does so once
-// the last process of its own release has left. It also yields to a newer process that has stayed a while.
-// The holder only invites a process, which then replaces it (reach-holder.ts).
+// Decides when a holder passes the nodes to another deployment: a different release, patch or Node.js, or
+// another folder if its own is gone. It does so once the last process of its own deployment has left, and
+// also yields to a newer release that has stayed a while. The holder only invites a process, which then
+// replaces it (reach-holder.ts).
 //
 // Invariant: each connection is invited at most once, and a process whose holder has failed to start does not
 // volunteer again. A broken release therefore cannot cause an endless series of handovers.
 
+import type { Clock } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
-import { clearTimeout, now, setTimeout } from '../runtime/threads/clock.js'
 import { compareReleases, type Greeting, ownRelease } from './greeting.js'
 
 /** A rolling restart is taken to be over when no process has come or gone for this long. */
 const settledMs: Millis = 2_000
 /** How long a newer process waits beside older ones. A script or a release that crashes is gone by then. */
 const provenMs: Millis = 10_000
+/** How long an invited process has to act, before the next one is invited. */
+const invitedMs: Millis = 10_000
+/** How often a holder checks its files while only processes from other folders need it. */
+const checkFilesEveryMs: Millis = 2_000
+
+interface OwnInstallation {
+  readonly deployment: () => string
+  readonly installedAt: string | undefined
+  readonly hasFiles: () => boolean
+}
 
 interface Candidate {
   readonly greeting: Greeting
@@ -20,10 +31,23 @@ interface Candidate {
   invite: (() => void) | undefined
 }
 
+/** The newest release comes first. A worker comes last, because a pool may block it between tasks. */
+function byPreference({ greeting: a }: Candidate, { greeting: b }: Candidate): number {
+  return compareReleases(b, a) || Number(a.isWorker === true) - Number(b.isWorker === true)
+}
+
 export class Succession {
   private readonly candidates = new Set<Candidate>()
-  private timer: NodeJS.Timeout | undefined
+  private readonly own: OwnInstallation
+  private readonly clock: Clock
+  private cancel: unknown
   private isStarted = false
+  private nextInvitationAt: Millis = 0
+
+  constructor(own: OwnInstallation, clock: Clock) {
+    this.own = own
+    this.clock = clock
+  }
 
   /** Call this once the nodes are up. */
   start(): void {
@@ -33,7 +57,11 @@ export class Succession {
 
   /** Returns the function to call when the process has left. */
   add(greeting: Greeting, invite: () => void): () => void {
-    const candidate = { greeting, attachedAt: now(), invite: greeting.mayHold ? invite : undefined }
+    const candidate = {
+      greeting,
+      attachedAt: this.clock.now(),
+      invite: greeting.mayHold ? invite : undefined,
+    }
     this.candidates.add(candidate)
     this.review()
     return () => {
@@ -43,17 +71,29 @@ export class Succession {
   }
 
   private review(): void {
-    clearTimeout(this.timer)
-    const all = [...this.candidates]
-    const [best] = all.filter(({ invite }) => invite).sort((a, b) => compareReleases(b.greeting, a.greeting))
+    if (typeof this.cancel === 'function') this.cancel()
+    const { own, clock } = this
+    // Among equal releases, the process that came last has the latest deployment.
+    const all = [...this.candidates].reverse()
+    const [best] = all.filter(({ invite }) => invite).sort(byPreference)
     if (best === undefined || !this.isStarted) return
-    const isNeeded = all.some(({ greeting }) => compareReleases(greeting, ownRelease) === 0)
-    if (isNeeded && compareReleases(best.greeting, ownRelease) <= 0) return
-    const provenInMs = Math.max(0, best.attachedAt + provenMs - now())
-    const invite = () => {
-      best.invite?.()
-      best.invite = undefined
-    }
-    this.timer = setTimeout(invite, isNeeded ? provenInMs : settledMs).unref()
+    const deployment = own.deployment()
+    const alike = all.filter(({ greeting }) => greeting.deployment === deployment)
+    // Files that are missing from a folder in use are being installed again, and a handover would not help.
+    const isFolderUsed = alike.some(({ greeting }) => greeting.installedAt === own.installedAt)
+    const isNeeded = isFolderUsed || (alike.length > 0 && own.hasFiles())
+    if (!isNeeded) this.inviteAt(clock.now() + settledMs, best)
+    else if (compareReleases(best.greeting, ownRelease) > 0) this.inviteAt(best.attachedAt + provenMs, best)
+    else if (!isFolderUsed) this.cancel = clock.after(checkFilesEveryMs, () => this.review())
+  }
+
+  private inviteAt(at: Millis, candidate: Candidate): void {
+    const { clock } = this
+    this.cancel = clock.after(Math.max(0, Math.max(at, this.nextInvitationAt) - clock.now()), () => {
+      candidate.invite?.()
+      candidate.invite = undefined
+      this.nextInvitationAt = clock.now() + invitedMs
+      this.review()
+    })
   }
 }

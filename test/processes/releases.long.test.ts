@@ -2,12 +2,14 @@
 // scripts/upgrades/check-upgrades.mjs does the same under load.
 
 import { execFile } from 'node:child_process'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { beforeEach, expect, test, vi } from 'vitest'
 import { install, nextVersion, releases, uninstall } from '../../scripts/upgrades/releases.mjs'
+import { replaceHolder } from '../../src/processes/reach-holder.js'
+import { lockFile, unlockFile } from '../../src/storage/file-lock.js'
 import { version } from '../../src/version.js'
 import { temporary } from '../runtime/threads/cluster-helpers.js'
 import { holderOf, isRunning, killHolder, Member, openMembers, options, sharedDirectory } from './members.js'
@@ -109,6 +111,37 @@ test('another client protocol is refused, also between two holders, but its comm
   await expect.poll(() => isRunning(last), patient).toBe(false)
   expect((await open()).code).toBeUndefined()
   await expectValue(stranger, 2)
+})
+
+test('the holder follows a patch, and then a release folder whose predecessor is deleted', async () => {
+  vi.stubEnv('RINGSPUN_CACHE_DIR', 'off')
+  const [apps, dir] = [[temporary(), temporary()], sharedDirectory()]
+  const folders = apps.map((app) => install(app))
+  const unpatched = await openFrom(folders[0], dir)
+  await put(unpatched, 1)
+  for (const folder of folders)
+    appendFileSync(join(folder, 'dist/holder.cjs'), "\nconsole.error('patched in', __dirname)")
+  const holderLog = () => readFileSync(join(dir, 'processes/log'), 'utf8')
+  const patched = await openFrom(folders[0], dir)
+  await unpatched.do('close')
+  await expect.poll(holderLog, patient).toContain(`patched in ${folders[0]}`)
+  const moved = await openFrom(folders[1], dir)
+  await patched.do('close')
+  uninstall(apps[0])
+  await expect.poll(holderLog, patient).toContain(`patched in ${folders[1]}`)
+  await expectValue(moved, 1)
+  await expect.poll(() => holderVersions(dir)).toHaveLength(3)
+})
+
+test('a thread that is blocked during a handover neither prevents the next holder nor replaces it', async () => {
+  const { dir, members } = await openMembers(1)
+  const folder = join(dir, 'processes')
+  const lock = lockFile(join(folder, 'begin'))
+  const inviter = await killHolder(dir)
+  await put(members[0], 1)
+  unlockFile(lock)
+  await replaceHolder({ dir, folder }, inviter)
+  expect(holderVersions(dir)).toHaveLength(2)
 })
 
 const changes = { replaced: (app) => install(app, releases.incompatible), removed: uninstall }
