@@ -108,7 +108,9 @@ async function dispatch(name: string | undefined, rest: readonly string[]): Prom
       `there is no command ${JSON.stringify(name)}${near === undefined ? '' : `; did you mean ${near}?`}`,
     )
   const command = await load()
-  if (rest.includes('--help') || rest.includes('-h')) {
+  // Everything after `--` is an operand, such as a key.
+  const flags = rest.includes('--') ? rest.slice(0, rest.indexOf('--')) : rest
+  if (flags.includes('--help') || flags.includes('-h')) {
     print(command.help.split('\n'))
     return 0
   }
