@@ -6,6 +6,7 @@
 import type { Command } from './commands/command.js'
 import type { Lane, Ticket } from './key-order.js'
 import type { Reply } from './resp/reply.js'
+import type { WriteGroup } from './write-barrier.js'
 
 export class Slot implements Ticket<Slot> {
   next: Slot | undefined
@@ -24,6 +25,8 @@ export class Slot implements Ticket<Slot> {
   blockedOn = 0
   lane: Lane<Slot> | undefined
   moreLanes: Lane<Slot>[] | undefined
+  /** Set while the command is an unfinished write. */
+  group: WriteGroup<Slot> | undefined
   readonly resolve: (reply: Reply) => void
   readonly reject: (failure: unknown) => void
 

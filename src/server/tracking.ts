@@ -264,6 +264,7 @@ export class Tracking implements ServerTracking {
     const redirect = session.tracking?.options.redirect ?? 0
     const target = redirect === 0 ? session : this.sessions.get(redirect)
     if (target === undefined || target.closing) {
+      if (session.tracking !== undefined) session.tracking.isRedirectBroken = true
       if (session.protocol === 3) session.push({ type: 'push', items: ['tracking-redir-broken', redirect] })
       return
     }

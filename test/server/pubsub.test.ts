@@ -2,6 +2,7 @@
 // cluster implements both in one process.
 
 import { expect, test } from 'vitest'
+import { RingspunError } from '../../src/base/errors.js'
 import { Client, request, startServer } from './harness.js'
 
 const bulk = (text: string) => `$${text.length}\r\n${text}\r\n`
@@ -162,4 +163,49 @@ test('BCAST reports all keys with a prefix, and REDIRECT notifies a RESP2 subscr
   await writer.command('SET', 'cart:1', 'x')
   const heard = `*3\r\n${bulk('message')}${bulk('__redis__:invalidate')}*1\r\n${bulk('cart:1')}`
   expect(await told.receive(heard.length)).toBe(heard)
+})
+
+test('PUBLISH waits for all earlier writes of its connection, even failed ones, and delays no later write', async () => {
+  const { server, cluster } = await startServer()
+  const [subscriber, publisher] = [await Client.open(server), await Client.open(server)]
+  subscriber.send(request('SUBSCRIBE', 'news'))
+  await subscriber.receive(push('*', 'subscribe', 'news', 1).length)
+  const held = new Map<string, () => void>()
+  cluster.before = async (_operation, key) => {
+    await new Promise<void>((resolve) => held.set(key, resolve))
+    if (key === 'c') throw new RingspunError('unavailable', 'the replicas are down')
+  }
+  const expectMessages = async (...texts: string[]) => {
+    const wanted = texts.map((text) => push('*', 'message', 'news', text)).join('')
+    expect(await subscriber.receive(wanted.length)).toBe(wanted)
+  }
+  publisher.send(
+    Buffer.concat(
+      ['a', 'b', 'c'].flatMap((key) => [request('SET', key, '1'), request('PUBLISH', 'news', key)]),
+    ),
+  )
+  await expect.poll(() => held.size, { timeout: 30_000 }).toBe(3)
+  held.get('b')?.()
+  await (await Client.open(server)).command('PUBLISH', 'news', 'other')
+  await expectMessages('other')
+  held.get('a')?.()
+  await expectMessages('a', 'b')
+  held.get('c')?.()
+  await expectMessages('c')
+})
+
+test('CLIENT TRACKINGINFO reports a pending CACHING, the empty prefix and a broken redirection', async () => {
+  const { server } = await startServer()
+  const [client, target] = [await Client.open(server), await Client.open(server)]
+  const after = (...calls: string[]) =>
+    client.ask(Buffer.concat([...calls, 'TRACKINGINFO'].map((call) => request('CLIENT', ...call.split(' ')))))
+  expect(await after('TRACKING ON OPTIN', 'CACHING YES')).toContain(bulk('caching-yes'))
+  expect(await after('TRACKING OFF', 'TRACKING ON OPTOUT', 'CACHING NO')).toContain(bulk('caching-no'))
+  const id = (await target.command('CLIENT', 'ID')).slice(1).trim()
+  expect(await after('TRACKING OFF', `TRACKING ON BCAST REDIRECT ${id}`)).toContain(
+    bulk('prefixes') + push('*', ''),
+  )
+  await client.command('CLIENT', 'KILL', 'ID', id)
+  const afterWrite = () => client.command('SET', 'k', 'v').then(() => after())
+  await expect.poll(afterWrite, { timeout: 30_000 }).toContain(bulk('broken_redirect'))
 })

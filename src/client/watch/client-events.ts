@@ -16,7 +16,7 @@ import type { Requests } from '../requests/requests.js'
 import { type BucketWatch, BucketWatches, sweepEveryMs } from './bucket-watches.js'
 import { type Timing, threadTiming } from './event-clock.js'
 import { Follower } from './follower.js'
-import { type ChannelListener, Channels, nodeOfChannel } from './subscriptions.js'
+import { type ChannelListener, Channels } from './subscriptions.js'
 
 /** The longest time that a subscription waits for an unresponsive node. */
 const subscribeMsMax: Millis = 1_000
@@ -164,7 +164,7 @@ export class ClientEvents {
 
   /** Publishes a message, delivered at most once. Returns how many subscribers in all threads it went to. */
   async publish(channel: string, message: Uint8Array, options: RequestOptions = {}): Promise<number> {
-    const host = this.hostOf(channel)
+    const host = this.relayHost()
     const { requests } = this.ports
     const sent = requests.sendTo(
       host,
@@ -179,14 +179,15 @@ export class ClientEvents {
   async countSubscribers(channels: readonly string[] | undefined): Promise<SubscribersCounted> {
     const { requests } = this.ports
     const message = { type: 'count-subscribers', channels } as const
-    return (await requests.sendTo(this.hostOf(''), message, timeoutOf({}), undefined)) as SubscribersCounted
+    return (await requests.sendTo(this.relayHost(), message, timeoutOf({}), undefined)) as SubscribersCounted
   }
 
-  private hostOf(channel: string) {
+  /** The first running node relays the messages of all channels, which keeps them in order. */
+  private relayHost() {
     this.ports.requests.check(undefined)
     // The announcement that nodes have started arrives a moment after they have.
     const known = this.follower.runningNodes
-    const node = nodeOfChannel(channel, known.length > 0 ? known : (this.ports.aliveNodes?.() ?? known))
+    const [node] = known.length > 0 ? known : (this.ports.aliveNodes?.() ?? known)
     if (node === undefined)
       throw new RingspunError('unavailable', 'no node is running that could accept the message')
     return singleAddress('host', node)

@@ -1,8 +1,6 @@
 // Routes the messages that one thread receives to its subscribers. Names are binary strings.
 
-import { crc32 } from '../../base/crc.js'
 import { globMatches } from '../../base/glob.js'
-import type { NodeId } from '../../base/units.js'
 import type { SubscriberCount, SubscriptionKind } from '../../core/protocol/watch.js'
 
 /** `pattern` is the pattern that matched, or undefined for a subscription to the channel itself. */
@@ -53,12 +51,4 @@ export class Channels {
       for (const listener of [...listeners]) listener(channel, message, pattern)
     }
   }
-}
-
-/**
- * Returns the node that handles a channel. All publishers that see the same nodes pick the same one, so
- * messages stay in order.
- */
-export function nodeOfChannel(channel: string, nodes: readonly NodeId[]): NodeId | undefined {
-  return nodes[(crc32(Buffer.from(channel, 'latin1'), 0) >>> 0) % nodes.length]
 }

@@ -70,7 +70,7 @@ export interface ChangesDue {
   readonly type: 'changes-due'
 }
 
-/** Client to the dispatcher of the node that handles the channel. */
+/** Client to the dispatcher of the node that relays all channels. */
 export interface Publish {
   readonly type: 'publish'
   /** A binary string. */

@@ -277,8 +277,11 @@ function information(session: Session): Reply {
   const flags = [known === undefined ? 'off' : 'on']
   if (known?.broadcast !== undefined) flags.push('bcast')
   if (known?.opts !== undefined) flags.push(`opt${known.opts}`)
+  const pending = session.tracking?.caching
+  if (pending !== undefined) flags.push(pending ? 'caching-yes' : 'caching-no')
   if (known?.skipsOwn === true) flags.push('noloop')
-  const prefixes = (known?.broadcast ?? []).filter((prefix) => prefix !== '')
+  if (session.tracking?.isRedirectBroken === true) flags.push('broken_redirect')
+  const prefixes = (known?.broadcast ?? []).toSorted()
   return map([
     ['flags', { type: 'set', items: flags }],
     ['redirect', redirection(session)],

@@ -104,6 +104,8 @@ export interface SessionTracking {
   readonly options: TrackingOptions
   /** The CLIENT CACHING setting for the next command. */
   caching: boolean | undefined
+  /** True once an invalidation was lost because the connection named by REDIRECT had closed. */
+  isRedirectBroken?: boolean
   /**
    * Returns the bucket that the connection should use instead of `bucket`. With NOLOOP, that is a wrapper
    * that records the connection's writes.
@@ -221,9 +223,10 @@ export interface Command {
    * - 'read' and 'write' run in order with other commands on the same key, but reads of a key run
    *   concurrently.
    * - 'free' runs immediately.
+   * - 'after-writes' runs once all earlier writes have finished, in order with others of its kind.
    * - 'alone' runs after all earlier commands and before all later ones.
    */
-  readonly order: 'free' | 'read' | 'write' | 'alone'
+  readonly order: 'free' | 'read' | 'write' | 'after-writes' | 'alone'
   /** Throws a `CommandError` for arguments that Redis rejects as early as when the command is queued. */
   readonly check?: (args: Arguments) => void
   readonly run: (session: Session, args: Arguments) => Reply | Promise<Reply>

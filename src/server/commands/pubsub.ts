@@ -116,7 +116,7 @@ export const pubsubCommands: readonly Command[] = [
   { name: 'psubscribe', arity: -2, ...rest, run: subscribe('pattern', 'psubscribe') },
   { name: 'unsubscribe', arity: -1, ...rest, run: unsubscribe('channel', 'unsubscribe') },
   { name: 'punsubscribe', arity: -1, ...rest, run: unsubscribe('pattern', 'punsubscribe') },
-  { name: 'publish', arity: 3, flags: [...flags, 'fast'], order: 'free', run: publish },
+  { name: 'publish', arity: 3, flags: [...flags, 'fast'], order: 'after-writes', run: publish },
   family(
     'pubsub',
     {

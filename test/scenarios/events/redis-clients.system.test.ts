@@ -37,6 +37,24 @@ test('ioredis receives messages published on another server and through the libr
   expect(heard).toEqual(['news a', 'n* news a', 'news b', 'n* news b'])
 })
 
+test('the messages of a connection keep their order across channels and sizes', async () => {
+  const subscriber = new Redis(server.port, server.host)
+  const publisher = new Redis(other.port, other.host)
+  onTestFinished(() => {
+    subscriber.disconnect()
+    publisher.disconnect()
+  })
+  const received: string[] = []
+  subscriber.on('pmessage', (_pattern, channel) => received.push(channel))
+  await subscriber.psubscribe('room-*')
+  const channels = Array.from({ length: 300 }, (_, index) => `room-${index}`)
+  await Promise.all(
+    channels.map((channel, index) => publisher.publish(channel, 'x'.repeat(index % 100 === 1 ? 500_000 : 1))),
+  )
+  await expect.poll(() => received.length, { timeout: 30_000 }).toBe(channels.length)
+  expect(received).toEqual(channels)
+})
+
 test('the client-side cache of node-redis is invalidated by writes, expiry and FLUSHDB', async () => {
   const reader = createClient({
     RESP: 3,
