@@ -13,12 +13,20 @@ import type { Lease } from '../../runtime/threads/leases.js'
 import { within } from '../../runtime/threads/within.js'
 import { loadEnded } from '../diagnostics.js'
 import { checkOptions } from '../option-checks.js'
-import { encodeValue } from '../values/codec.js'
+import { type EncodedValue, encodeValue } from '../values/codec.js'
 import type { KeepOptions, Load } from './api.js'
 import { Entry, headBytes, isInFuture, kinds } from './entry.js'
 import { tagNames } from './key-space.js'
 import { checkTags, keepShape } from './options.js'
-import { type LoadContext, type LoadRequest, type Outcome, outcomeOf, storeOutcome } from './outcome.js'
+import {
+  isUncacheable,
+  type LoadContext,
+  type LoadRequest,
+  type Outcome,
+  outcomeOf,
+  storeOutcome,
+  withCacheRemedy,
+} from './outcome.js'
 import type { LoadInFlight } from './tables.js'
 import { tierWrite } from './tier-link.js'
 
@@ -145,8 +153,18 @@ export class KeyLoad<T> implements LoadInFlight {
       const entry = await entries.read(request.key)
       if (entry !== undefined && isNew(entry)) return { type: 'entry', entry }
       const outcome = await entries.readOutcome(request.text)
-      if (outcome !== undefined && isNew(outcome)) return outcomeOf(outcome)
+      if (outcome !== undefined && isNew(outcome)) return this.adopt(outcome) ?? this.lead(undefined)
     }
+  }
+
+  /** Returns another load's outcome, or undefined if this thread must load an uncacheable value itself. */
+  private adopt(entry: Entry): Outcome<T> | undefined {
+    const outcome = outcomeOf<T>(entry)
+    return outcome.type === 'failed' && this.tolerates(outcome.error) ? undefined : outcome
+  }
+
+  private tolerates(error: unknown): boolean {
+    return this.context.settings.uncacheable === 'return' && isUncacheable(error)
   }
 
   private classify(how: CallKind): void {
@@ -210,7 +228,7 @@ export class KeyLoad<T> implements LoadInFlight {
     if (outcome?.isFailure !== true) return undefined
     this.hasFailedBefore = true
     const isRecent = outcome.stateAt(cacheWall(), invalidations, scopeSlots) === 'fresh'
-    return isRecent && options.mode !== 'load' ? outcomeOf(outcome) : undefined
+    return isRecent && options.mode !== 'load' ? this.adopt(outcome) : undefined
   }
 
   private async load(): Promise<Outcome<T>> {
@@ -306,11 +324,22 @@ export class KeyLoad<T> implements LoadInFlight {
       number,
       slots,
     }
-    if (kept.store === false) return { type: 'value', value, entry: Entry.of(head, noValue) }
-    const encoded = encodeValue(value, settings.codec, valueBytesMax - headBytes(slots.length))
+    const encoded =
+      kept.store === false ? undefined : this.encode(value, valueBytesMax - headBytes(slots.length))
+    if (encoded === undefined) return { type: 'value', value, entry: Entry.of(head, noValue) }
     // A tier needs the names of all tags, and tags inherited from `previous` are known only by their slots.
     const forTier = unnamed.length > 0 ? undefined : tierWrite(value, head, [...tags, ...prefixes], true)
     return { type: 'entry', entry: Entry.of(head, encoded), forTier }
+  }
+
+  /** Returns undefined if the value is to be returned uncached. */
+  private encode(value: T, bytesMax: number): EncodedValue | undefined {
+    try {
+      return encodeValue(value, this.context.settings.codec, bytesMax)
+    } catch (error) {
+      if (this.tolerates(error)) return undefined
+      throw withCacheRemedy(error)
+    }
   }
 
   /**

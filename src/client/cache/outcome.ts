@@ -3,7 +3,7 @@
 //
 // Invariant: a load stores nothing if its key was deleted or set in the meantime.
 
-import { RingspunError } from '../../base/errors.js'
+import { RingspunError, withRemedy } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { cacheWall } from '../../runtime/threads/clock.js'
 import type { Lease } from '../../runtime/threads/leases.js'
@@ -68,10 +68,26 @@ export type Outcome<T> =
 /** How long the outcome of a load is kept for waiting calls. */
 const outcomeMs: Millis = 3_000
 
+/** Whether the error says that a value is too large or cannot be encoded. */
+export function isUncacheable(error: unknown): error is RingspunError {
+  return (
+    error instanceof RingspunError && (error.code === 'value-too-large' || error.code === 'value-invalid')
+  )
+}
+
+/** Names the option `uncacheable` in the remedy of an error that the option would prevent. */
+export function withCacheRemedy(error: unknown): unknown {
+  if (!isUncacheable(error)) return error
+  return withRemedy(
+    error,
+    `${error.remedy}. To get such a result uncached, open the cache with \`uncacheable: 'return'\``,
+  )
+}
+
 /** Converts an entry that another load has stored to an outcome. */
 export function outcomeOf<T>(entry: Entry): Outcome<T> {
   return entry.isFailure
-    ? { type: 'failed', error: decodeFailure(entry.value as string) }
+    ? { type: 'failed', error: withCacheRemedy(decodeFailure(entry.value as string)) }
     : { type: 'entry', entry }
 }
 

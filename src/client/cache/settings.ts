@@ -1,5 +1,5 @@
 // The effective options of a cache: for each option, the value most recently given by any thread, or its
-// default. Only `codec` and `values` are specific to the object that `cluster.cache` returned.
+// default. Only `codec`, `values` and `uncacheable` belong to the object that `cluster.cache` returned.
 
 import type { Millis } from '../../base/units.js'
 import type { CacheField, CacheOptionsTable } from '../../runtime/shared/cache-options.js'
@@ -9,13 +9,19 @@ const timeFields = ['ttl', 'stale', 'grace', 'jitter', 'patience', 'timeout', 'r
 
 export class CacheSettings {
   readonly codec: 'auto' | 'bytes'
+  readonly uncacheable: 'throw' | 'return'
   private readonly table: CacheOptionsTable
   private readonly row: number
 
-  constructor(table: CacheOptionsTable, name: string, codec: 'auto' | 'bytes' = 'auto') {
+  constructor(
+    table: CacheOptionsTable,
+    name: string,
+    { codec = 'auto', uncacheable = 'throw' }: Pick<CacheOptions<never>, 'codec' | 'uncacheable'>,
+  ) {
     this.table = table
     this.row = table.entryOf(name)
     this.codec = codec
+    this.uncacheable = uncacheable
   }
 
   /** Applies the given options for all threads. They must already have been validated. */
