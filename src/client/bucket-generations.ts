@@ -26,8 +26,8 @@ export interface GenerationFile {
   /** A bucket with a home cannot be cleared by generation, because other hosts must receive each deletion. */
   hasHome(bucket: string): boolean
   /**
-   * Writes the `stored` generations of all buckets, and returns once they are on disk. `isRoutine` is true for
-   * a clear that the application may repeat at every start: one in memory, or not the bucket's first.
+   * Writes the `stored` generations of all buckets, and returns once they are on disk. `isRoutine` is true
+   * for a clear that the application may repeat at every start: one in memory, or not the bucket's first.
    */
   write(isRoutine: boolean): void
 }

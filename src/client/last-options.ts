@@ -1,5 +1,5 @@
-// Records the effective options of the application's last `Cluster.open` in the data directory. When a command
-// such as `ringspun import` opens the directory while the application is down, it uses the same options.
+// Records the effective options of the application's last `Cluster.open` in the data directory. A command
+// such as `ringspun import` that opens the directory while the application is down uses the same options.
 //
 // Invariants: a command never changes the application's options, and none is inferred from other files.
 // `Cluster.open` never applies the record, and does not fail if it is missing, corrupt or cannot be written.
@@ -78,7 +78,7 @@ function mayBeGuessed(record: OptionsFile): boolean {
   return others.every((value) => value === undefined) || !others.includes(undefined)
 }
 
-/** Returns the recorded options, if they are valid. `copies` is the n of a directory that has recorded none. */
+/** Returns the recorded options, if they are valid. `copies` is the n to use if none is recorded. */
 export function lastOptionsOf(dir: string, copies: number | undefined): LastOptions {
   const found = read(dir)
   const fallback = copies === undefined ? {} : { n: copies }

@@ -88,7 +88,7 @@ test.skipIf(process.platform === 'win32')(
 test('a command that reads records no options, and an import assumes no last-write-wins', async () => {
   const dir = await closedDirectory()
   rmSync(join(dir, 'options.json'))
-  expect(run(dir, 'get', 'users', '--', '-h').stdout.trim()).toMatch(/^"?stored"?$/)
+  expect(run(dir, 'get', 'users', '--', '-h').stdout).toBe("'stored'\nExpires: never\n")
   expect(run(dir, 'import', '--bucket', 'carts').stdout).toMatch(/conflicts 'siblings'.*mode is unknown/s)
   expect(existsSync(join(dir, 'options.json'))).toBe(false)
 })
