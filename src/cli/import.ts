@@ -8,6 +8,8 @@ import { existsSync } from 'node:fs'
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import { type BucketRules, entryOf, liveVersions } from '../server/import-export/entries.js'
+import { dateTypes } from '../server/import-export/field-dates.js'
+import { numberTypes } from '../server/import-export/field-numbers.js'
 import { type FieldTypes, fieldTypes } from '../server/import-export/field-types.js'
 import { type FileOptions, FileSource } from '../server/import-export/file-source.js'
 import { checkStoredBucket, concernsLine } from '../server/import-export/import-lines.js'
@@ -47,7 +49,7 @@ const fileOptions: readonly Option[] = [
   {
     name: 'types',
     value: 'A=TYPE,...',
-    help: fieldTypes.join(', '),
+    help: 'convert columns or properties to the types listed below',
     isRepeatable: true,
   },
   { name: 'columns', value: 'A,B,C', help: 'column names, for a CSV file without a header' },
@@ -89,6 +91,10 @@ everything was imported.
 
 Options:
 ${optionLines(options)}
+
+Types:
+  string, boolean, ${numberTypes.join(', ')},
+  ${dateTypes.join(', ')}
 
 Examples:
   ringspun import --bucket users users.jsonl

@@ -13,7 +13,7 @@ import { type BucketRules, jsonTextOf, notUtf8 } from './entries.js'
 import { convert, IndexedStrings } from './field-types.js'
 import { type JsonRecord, JsonSplitter } from './json-records.js'
 import { parsePlainJson, refuse, toJson } from './json-values.js'
-import { findField, joinKey, keyIn } from './record-keys.js'
+import { EmptyKeyParts, findField, joinKey, keyPartsIn } from './record-keys.js'
 import { peekSample, type Row, sampleOf, utf8Of } from './rows.js'
 import type { ImportSource, SourceLine } from './source.js'
 import { type Fault, readText, type Source } from './text.js'
@@ -24,7 +24,7 @@ export interface FileOptions extends CsvOptions {
 }
 
 interface KeyedValue {
-  readonly key: string
+  readonly keyParts: readonly string[]
   readonly value: unknown
 }
 
@@ -39,6 +39,7 @@ export class FileSource implements ImportSource {
   private readonly options: FileOptions
   private csv: Csv | undefined
   private indexed: IndexedStrings | undefined
+  private emptyParts = new EmptyKeyParts()
 
   constructor(source: Source, options: FileOptions) {
     this.source = source
@@ -48,6 +49,7 @@ export class FileSource implements ImportSource {
 
   async *lines(rules: BucketRules): AsyncGenerator<SourceLine> {
     const { source, options } = this
+    this.emptyParts = new EmptyKeyParts()
     const name = typeof source === 'string' ? source : 'standard input'
     const fault: Fault = (line, reason) => {
       const place = line === undefined ? name : `${name}, line ${line}`
@@ -77,7 +79,11 @@ export class FileSource implements ImportSource {
   }
 
   get notes(): readonly string[] {
-    return [...(this.csv === undefined ? [] : csvNotes(this.csv)), ...(this.indexed?.warnings ?? [])]
+    return [
+      ...(this.csv === undefined ? [] : csvNotes(this.csv)),
+      ...(this.indexed?.warnings ?? []),
+      ...this.emptyParts.warnings,
+    ]
   }
 
   private async *jsonLines(
@@ -95,7 +101,7 @@ export class FileSource implements ImportSource {
     let converted = 0
     const read = (json: Buffer): KeyedValue => {
       const value = parsePlainJson(jsonTextOf(json, rules))
-      const name = key === undefined ? String(number) : keyIn(value, key)
+      const keyParts = key === undefined ? [String(number)] : keyPartsIn(value, key)
       for (const [path, type] of types ?? []) {
         const field = findField(value, path)
         if (field === undefined) continue
@@ -105,7 +111,7 @@ export class FileSource implements ImportSource {
       converted++
       // Type markers can make the entry much larger than the record, so the value is validated first.
       encodeValue(value, 'auto', rules.valueBytesMax)
-      return { key: name, value }
+      return { keyParts, value }
     }
     for await (const records of batches) {
       for (const record of records) {
@@ -122,7 +128,9 @@ export class FileSource implements ImportSource {
 
   private lineOf(place: string, read: () => KeyedValue): SourceLine {
     try {
-      const { key, value } = read()
+      const { keyParts, value } = read()
+      const key = joinKey(keyParts)
+      this.emptyParts.add(keyParts, place)
       this.indexed?.add(value)
       return { place, entry: Buffer.from(JSON.stringify({ key, value: toJson(value) })) }
     } catch (error) {
@@ -171,12 +179,12 @@ async function* jsonRecords(
 /** The key and the cells without a type keep their text, so `0017` keeps its zeros. */
 function rowRecord(row: Row, number: number, { names, keys, value, types }: Csv): KeyedValue {
   const cells = names.map((_, at) => utf8Of(row.cells[at] as string) ?? refuse(notUtf8))
-  const key = keys.length === 0 ? String(number) : joinKey(keys.map((at) => cells[at] as string))
+  const keyParts = keys.length === 0 ? [String(number)] : keys.map((at) => cells[at] as string)
   const fields: unknown[] = cells
   for (const [at, type] of types) fields[at] = convert(cells[at], type, names[at] as string)
-  if (value !== undefined) return { key, value: fields[value] }
+  if (value !== undefined) return { keyParts, value: fields[value] }
   return {
-    key,
+    keyParts,
     value: Object.fromEntries(names.flatMap((name, at) => (name === '' ? [] : [[name, fields[at]]]))),
   }
 }

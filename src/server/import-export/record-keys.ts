@@ -51,10 +51,10 @@ export function unwrapped(value: unknown): unknown {
     : content
 }
 
-/** Returns the key of a JSON record. Throws `import-invalid`. */
-export function keyIn(record: unknown, key: string): string {
+/** Returns the parts of the key of a JSON record. Throws `import-invalid`. */
+export function keyPartsIn(record: unknown, key: string): readonly string[] {
   if (!isObject(record as Json)) return refuse(`expected an object, got ${describe(record)}`)
-  return joinKey(keyFields(key, Object.hasOwn(record as Fields, key)).map((path) => keyPart(record, path)))
+  return keyFields(key, Object.hasOwn(record as Fields, key)).map((path) => keyPart(record, path))
 }
 
 function keyPart(record: unknown, path: string): string {
@@ -65,4 +65,25 @@ function keyPart(record: unknown, path: string): string {
   const remedy =
     inner === undefined ? '' : `: name a nested property, such as ${describe(`${path}.${inner}`)}`
   return refuse(`the key ${describe(path)} must be a string or an integer, got ${describe(part)}${remedy}`)
+}
+
+const examplesMax = 5
+
+/** Finds composite keys with an empty part. They are valid, but usually come from the layout of a sheet. */
+export class EmptyKeyParts {
+  private count = 0
+  private readonly examples: string[] = []
+
+  add(parts: readonly string[], place: string): void {
+    if (parts.length === 1 || parts.every((part) => part.trim() !== '')) return
+    if (++this.count <= examplesMax) this.examples.push(`${describe(joinKey(parts))} on ${place}`)
+  }
+
+  get warnings(): string[] {
+    const { count, examples } = this
+    if (count === 0) return []
+    const keys = count === 1 ? '1 key has' : `${count.toLocaleString('en-US')} keys have`
+    const list = `${examples.join(', ')}${count > examplesMax ? ', ...' : ''}`
+    return [`Warning: ${keys} an empty part, perhaps from merged cells or a row of totals: ${list}`]
+  }
 }

@@ -34,6 +34,15 @@ describe('the key of a record', () => {
     expect(new Set(tuples.map(joinKey)).size).toBe(new Set(tuples.map(String)).size)
   })
 
+  it.each(['a,b\n,x\ny,z', '{"a":"y","b":"z"}\n{"a":"","b":"x"}'])(
+    'is reported if a part is empty in %j',
+    async (text) => {
+      const source = sourceOf(text, { key: 'a,b' })
+      expect(await readAll(source)).toHaveLength(2)
+      expect(source.notes.at(-1)).toMatch(/1 key has an empty part.*":x" on line 2$/)
+    },
+  )
+
   it('keeps its row number if an earlier record is invalid', async () => {
     expect((await read('a,b\nx\ny,z\nv,w', numbered))[1]).toEqual({ key: '2', value: { a: 'y', b: 'z' } })
   })
@@ -57,6 +66,17 @@ describe('a declared type', () => {
     ['number', '9007199254740993', { $bigint: '9007199254740993' }],
     ['number', '', null],
     ['number', 'NA', null],
+    ['number', '#N/A', null],
+    ['number', '-$1,263.50', -1263.5],
+    ['number', '$ (1,234,567)', -1_234_567],
+    ['number', '12,34,567.5', 1_234_567.5],
+    ['number', '1.1%', 0.011],
+    ['number-grouped', '1,234', 1234],
+    ['number-comma', '−1\u202f263,50 €', -1263.5],
+    ['number-comma-grouped', '1.234', 1234],
+    ['date', '2026/1/31', { $date: '2026-01-31T00:00:00.000Z' }],
+    ['date-mdy', '1/31/2026 12:05 AM', { $date: '2026-01-31T00:05:00.000Z' }],
+    ['date-ms', '-1000', { $date: '1969-12-31T23:59:59.000Z' }],
     ['number-comma', '1,234', 1.234],
     ['boolean', 'FALSE', false],
     ['string', 'NA', 'NA'],
@@ -72,6 +92,17 @@ describe('a declared type', () => {
   it.each<[FieldType, string, string]>([
     ['number', '1,234', 'number-comma'],
     ['number', '0x10', 'must be a number'],
+    ['number', '.', 'must be a number'],
+    ['number', '(-5)', 'must be a number'],
+    ['number', '1$2', 'must be a number'],
+    ['number', '#DIV/0!', 'must be a number'],
+    ['number-grouped', '0,123', 'number-comma'],
+    ['number-grouped', '1.263,50', 'number-comma'],
+    ['date-mdy', '1/31/26', 'no century'],
+    ['date-utc', '2026-01-31 14:30 CST', 'unknown time zone'],
+    ['date-utc', '2026-01-31 14:30 PM', 'must be a date'],
+    ['date-utc', '2026-01-31 25:30', 'must be a time'],
+    ['date', '46053', 'date-excel'],
     ['number', '1e999', 'must be a number'],
     ['number-comma', '1.234', 'such as 1234,5'],
     ['boolean', '2', 'must be true, false'],
@@ -82,6 +113,29 @@ describe('a declared type', () => {
   ])('%s refuses %j', async (type, cell, reason) => {
     expect(await cellAs(type, cell)).toMatch(new RegExp(`^line 2: "value" .*${reason}`))
   })
+
+  it.each<[FieldType, string]>([
+    ['date', '2026-01-31 14:30:00 UTC'],
+    ['date', '2026-01-31 15:30:00.0000000 +01:00'],
+    ['date', '2026-01-31T09:00-0530'],
+    ['date', 'Sat, 31 Jan 2026 14:30:00 GMT'],
+    ['date-utc', 'Jan 31 2026  2:30PM'],
+    ['date-utc', '31-JAN-2026 02.30.00.000000 PM'],
+    ['date-mdy', '1/31/2026, 2:30:00\u202fPM'],
+    ['date-dmy', '31.01.2026 14:30'],
+    ['date-seconds', '1769869800'],
+    ['date-excel', '46053.6041666667'],
+  ])('%s reads the timestamp %j', async (type, cell) => {
+    expect(await cellAs(type, cell)).toEqual({ key: 'k', value: { $date: '2026-01-31T14:30:00.000Z' } })
+  })
+
+  it.each(['1968-05-04T08:15:00.000Z', '1970-01-01T00:00:00.000Z', '1970-02-01T00:00:00.000Z'])(
+    'date reads %s in milliseconds',
+    async ($date) => {
+      const [record] = await read(`{"at":${Date.parse($date)}}`, { ...numbered, ...typed({ at: 'date' }) })
+      expect(record).toEqual({ key: '1', value: { at: { $date } } })
+    },
+  )
 
   it('does not change the key', async () => {
     expect(await read('key\n007', typed({ key: 'number' }))).toEqual([{ key: '007', value: { key: 7 } }])
