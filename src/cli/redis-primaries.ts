@@ -3,7 +3,7 @@
 // Invariant: one node of a cluster is never mistaken for a standalone server.
 
 import { RingspunError } from '../base/errors.js'
-import { nameOf, type RedisAddress } from '../server/redis-client/address.js'
+import { memberAddress, nameOf, type RedisAddress } from '../server/redis-client/address.js'
 import type { Pipe } from '../server/redis-client/pipe.js'
 import { type Reply, ReplyError } from '../server/resp/reply-reader.js'
 
@@ -46,7 +46,7 @@ export async function topologyOf(pipe: Pipe, seed: RedisAddress): Promise<Topolo
   let assigned = 0
   for (const [first, last, [host, port]] of slots as [number, number, [Buffer | null, number]][]) {
     // An empty host stands for the host that was asked.
-    const address = { ...seed, host: String(host ?? '') || seed.host, port }
+    const address = memberAddress(seed, String(host ?? '') || seed.host, port)
     primaries.set(nameOf(address), address)
     owners.push(`${first}-${last} ${nameOf(address)}`)
     assigned += last - first + 1

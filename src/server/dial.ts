@@ -1,8 +1,8 @@
-// Connects to a Redis protocol server via TCP, TLS, or the data directory that the server has open. It is
-// used by the command line and the load generator.
+// Connects to a Redis protocol server via TCP, TLS, a Unix socket, or the data directory that the server has
+// open. It is used by the command line and the load generator.
 
 import { connect, isIP, type Socket } from 'node:net'
-import { connect as connectByTls } from 'node:tls'
+import { checkServerIdentity, connect as connectByTls, type PeerCertificate } from 'node:tls'
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 
@@ -13,11 +13,15 @@ export interface ClientTls {
   /** The client's certificate and key, for a server that requires one. */
   readonly cert?: string | undefined
   readonly key?: string | undefined
+  /** A name for which the server's certificate may be issued instead of the host. */
+  readonly servername?: string | undefined
 }
 
 export interface Destination {
   readonly host: string
   readonly port: number
+  /** An alternative to the host and port: the path of a Unix socket. */
+  readonly path?: string | undefined
   /** Undefined for an unencrypted connection. */
   readonly tls?: ClientTls | undefined
   /**
@@ -57,12 +61,19 @@ export async function dial(destination: Destination): Promise<Socket> {
   })
 }
 
-function open({ host, port, tls }: Destination, connected: () => void): Socket {
+function open({ host, port, path, tls }: Destination, connected: () => void): Socket {
+  if (path !== undefined) return connect({ path }, connected)
   if (tls === undefined) return connect({ host, port, noDelay: true }, connected)
-  // SNI allows only host names, not addresses. The certificate is checked against the host in either case.
-  const servername = isIP(host) === 0 ? host : ''
+  // SNI allows only host names, not addresses. The certificate is checked in either case.
+  const name = tls.servername ?? host
+  const servername = isIP(name) === 0 ? name : ''
+  const findMismatch = (_: string, certificate: PeerCertificate) =>
+    checkServerIdentity(host, certificate) && checkServerIdentity(name, certificate)
   try {
-    const socket = connectByTls({ host, port, servername, ...tls }, connected)
+    const socket = connectByTls(
+      { host, port, ...tls, servername, checkServerIdentity: findMismatch },
+      connected,
+    )
     return socket.setNoDelay(true)
   } catch (error) {
     const reason = `cannot use the TLS files: ${(error as Error).message}`

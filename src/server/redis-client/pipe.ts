@@ -6,8 +6,16 @@
 import type { Socket } from 'node:net'
 import { Malformed } from '../../base/bytes.js'
 import { type Outcome, RingspunError } from '../../base/errors.js'
+import { sleep } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
-import { clearInterval, clearTimeout, now, setInterval, setTimeout } from '../../runtime/threads/clock.js'
+import {
+  clearInterval,
+  clearTimeout,
+  now,
+  setInterval,
+  setTimeout,
+  threadClock,
+} from '../../runtime/threads/clock.js'
 import { dial, failureOf } from '../dial.js'
 import { type Reply, ReplyError, ReplyReader } from '../resp/reply-reader.js'
 import { nameOf, type RedisAddress } from './address.js'
@@ -55,7 +63,7 @@ const batchRequestsMin = 16
 
 export class Pipe {
   /** Where to reconnect. Undefined for a pipe that ends with its socket. */
-  private readonly address: RedisAddress | undefined
+  readonly address: RedisAddress | undefined
   private readonly silentMsMax: Millis
   private readonly itemsMax: number | undefined
   private socket: Socket | undefined
@@ -67,7 +75,10 @@ export class Pipe {
   private answered = 0
   private readonly writer = new RequestWriter()
   private unsent = 0
-  private receivedAt: Millis = 0
+  /** When the last bytes arrived, or when the wait for a reply started if that is later. */
+  receivedAt: Millis = 0
+  /** False until the server has answered the greeting. A frozen server still accepts connections. */
+  isReady = false
   private readonly watch: NodeJS.Timeout
   private retry: NodeJS.Timeout | undefined
   private isClosed = false
@@ -97,6 +108,7 @@ export class Pipe {
   static over(socket: Socket, silentMsMax: Millis): Pipe {
     const pipe = new Pipe(undefined, silentMsMax, undefined)
     pipe.use(socket)
+    pipe.isReady = true
     return pipe
   }
 
@@ -105,12 +117,28 @@ export class Pipe {
     return new Promise((resolve, reject) => this.request(words, { resolve, reject }))
   }
 
+  /**
+   * Sends a command that the server may not support, and resolves with the reply or the error. Some proxies
+   * close the connection instead of replying, so this also waits until it is open again.
+   */
+  async probe(words: readonly Word[]): Promise<Reply | Error> {
+    const reply = await this.send(words).catch((error: Error) => error)
+    const deadline = now() + this.silentMsMax
+    while (!this.isReady && !this.isClosed && now() < deadline) await sleep(threadClock, reconnectMs / 4)
+    return reply
+  }
+
+  get inFlight(): number {
+    return this.waiting.length - this.answered
+  }
+
   /** Like `send`, with a receiver that must not throw. The words are copied before the call returns. */
   request(words: readonly Word[], receiver: Receiver<Reply>): void {
-    if (this.socket === undefined) {
-      refuseLater(receiver)
-      return
-    }
+    if (this.isReady) this.enqueue(words, receiver)
+    else refuseLater(receiver)
+  }
+
+  private enqueue(words: readonly Word[], receiver: Receiver<Reply>): void {
     const inFlight = this.waiting.push(receiver) - this.answered
     if (inFlight === 1) this.receivedAt = now()
     this.writer.add(words)
@@ -138,12 +166,14 @@ export class Pipe {
     })
     if (this.isClosed) return void socket.destroy()
     this.use(socket)
-    // Send these together, so that no other request gets in before the database is selected.
+    const greet = (words: string[]) =>
+      new Promise((resolve, reject) => this.enqueue(words, { resolve, reject }))
     const greeting = [['PING']]
     if (database !== 0) greeting.unshift(['SELECT', String(database)])
     if (password !== '') greeting.unshift(username === '' ? ['AUTH', password] : ['AUTH', username, password])
     try {
-      await Promise.all(greeting.map((words) => this.send(words).catch(unlessPingIsForbidden)))
+      await Promise.all(greeting.map((words) => greet(words).catch(unlessPingIsForbidden)))
+      this.isReady = this.socket === socket
     } catch (error) {
       socket.destroy()
       const reason =
@@ -180,6 +210,7 @@ export class Pipe {
 
   private broken(cause: Error | undefined): void {
     this.socket = undefined
+    this.isReady = false
     this.writer.length = 0
     this.unsent = 0
     const lost = this.waiting.slice(this.answered)
@@ -200,7 +231,7 @@ export class Pipe {
 
   /** Drops the connection if the server has stopped replying, so that the caller does not wait forever. */
   private endIfSilent(): void {
-    if (this.waiting.length > this.answered && now() - this.receivedAt > this.silentMsMax)
+    if (this.inFlight > 0 && now() - this.receivedAt > this.silentMsMax)
       this.socket?.destroy(new Error('the server did not respond'))
   }
 

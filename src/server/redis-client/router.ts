@@ -7,25 +7,31 @@
 import type { Millis } from '../../base/units.js'
 import { now } from '../../runtime/threads/clock.js'
 import { type Reply, ReplyError } from '../resp/reply-reader.js'
-import type { RedisAddress } from './address.js'
+import { memberAddress, type RedisAddress } from './address.js'
 import { Pipe, type Receiver, refuseLater } from './pipe.js'
 import type { Word } from './request-writer.js'
 
 export interface Router {
+  /** The latest slot map, which is empty for a single server. */
+  readonly ranges: readonly SlotRange[]
   /** Sends a request to the server that has `key`. The words are copied before the call returns. */
   request(key: Word, words: readonly Word[], receiver: Receiver<Reply>): void
   /** Returns one connection to each primary. Rejects if one of them was never reachable. */
   primaries(): Promise<readonly Pipe[]>
+  /** Whether a primary is disconnected, or has had requests but sent nothing since `time`. */
+  isUnresponsiveSince(time: Millis): boolean
   close(): void
 }
 
+const slotsCommand = ['CLUSTER', 'SLOTS']
+
 export async function openRouter(address: RedisAddress): Promise<Router> {
   const seed = await Server.open(address)
-  const ranges = await seed.slotRanges()
+  const ranges = seed.rangesIn(await seed.nextPipe().probe(slotsCommand))
   return ranges.length === 0 ? seed : ClusterRouter.open(seed, ranges)
 }
 
-interface SlotRange {
+export interface SlotRange {
   readonly first: number
   readonly last: number
   readonly host: string
@@ -34,6 +40,7 @@ interface SlotRange {
 
 /** The connections to one server, which take turns. */
 class Server implements Router {
+  readonly ranges = []
   readonly address: RedisAddress
   private readonly pipes: readonly Pipe[]
   private turn = 0
@@ -54,8 +61,19 @@ class Server implements Router {
   }
 
   nextPipe(): Pipe {
-    this.turn = this.turn + 1 < this.pipes.length ? this.turn + 1 : 0
-    return this.pipes[this.turn] as Pipe
+    const { pipes } = this
+    const depth = this.address.pipeline ?? Number.POSITIVE_INFINITY
+    for (let tries = 0; ; tries++) {
+      this.turn = this.turn + 1 < pipes.length ? this.turn + 1 : 0
+      const pipe = pipes[this.turn] as Pipe
+      if (pipe.inFlight < depth || tries === pipes.length) return pipe
+    }
+  }
+
+  isUnresponsiveSince(time: Millis): boolean {
+    const ready = this.pipes.filter(({ isReady }) => isReady)
+    if (ready.length === 0) return true
+    return ready.some(({ inFlight }) => inFlight > 0) && ready.every(({ receivedAt }) => receivedAt < time)
   }
 
   request(_key: Word, words: readonly Word[], receiver: Receiver<Reply>): void {
@@ -66,11 +84,8 @@ class Server implements Router {
     return this.pipes.slice(0, 1)
   }
 
-  /** Returns no ranges if the server is unreachable or not part of a cluster. */
-  async slotRanges(): Promise<readonly SlotRange[]> {
-    const reply = await this.nextPipe()
-      .send(['CLUSTER', 'SLOTS'])
-      .catch(() => [])
+  /** Interprets this server's reply to CLUSTER SLOTS. An error gives no ranges. */
+  rangesIn(reply: Reply | Error): readonly SlotRange[] {
     return itemsOf(reply).flatMap((range) => {
       const [first, last, primary] = itemsOf(range)
       const [host, port] = itemsOf(primary)
@@ -85,7 +100,7 @@ class Server implements Router {
   }
 }
 
-function itemsOf(reply: Reply | undefined): readonly Reply[] {
+function itemsOf(reply: Reply | Error | undefined): readonly Reply[] {
   return Array.isArray(reply) ? reply : []
 }
 
@@ -98,7 +113,7 @@ class ClusterRouter implements Router {
   private readonly seed: Server
   private readonly servers = new Map<string, Promise<Server>>()
   private readonly owners: Server[]
-  private ranges: readonly SlotRange[] = []
+  ranges: readonly SlotRange[] = []
   private refreshing: Promise<void> | undefined
   private refreshedAt: Millis = 0
   private isClosed = false
@@ -151,6 +166,10 @@ class ClusterRouter implements Router {
     return (await Promise.all([...new Set(servers)].map((server) => server.primaries()))).flat()
   }
 
+  isUnresponsiveSince(time: Millis): boolean {
+    return this.ranges.some(({ first }) => this.owners[first]?.isUnresponsiveSince(time))
+  }
+
   close(): void {
     this.isClosed = true
     void Promise.allSettled([...this.servers.values()].map(async (server) => (await server).close()))
@@ -158,8 +177,9 @@ class ClusterRouter implements Router {
 
   /** Adopts the slot map of the first server that responds. If none does, the next failure tries again. */
   private refresh(): Promise<void> {
-    const ask = async (server: Promise<Server>) => {
-      const ranges = await (await server).slotRanges()
+    const ask = async (opening: Promise<Server>) => {
+      const server = await opening
+      const ranges = server.rangesIn(await server.nextPipe().send(slotsCommand))
       if (ranges.length === 0) throw new Error('the server has no slot map')
       return ranges
     }
@@ -187,7 +207,7 @@ class ClusterRouter implements Router {
     const name = `${host}:${port}`
     let server = this.servers.get(name)
     if (server === undefined) {
-      server = Server.open({ ...this.seed.address, host, port })
+      server = Server.open(memberAddress(this.seed.address, host, port))
       this.servers.set(name, server)
       server.catch(() => this.servers.delete(name))
     }

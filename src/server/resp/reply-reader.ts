@@ -7,6 +7,13 @@
 import { type ErrorCode, errorTable, isErrorCode, type Outcome } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 
+/**
+ * The errors with which Redis rejects a command before executing it. Any other error may follow a write that
+ * took effect, such as the timeout of a proxy.
+ */
+const rejection =
+  /^(OOM|NOPERM|NOAUTH|READONLY|WRONGTYPE|LOADING|BUSY|MISCONF|NOREPLICAS|MASTERDOWN|MOVED|ASK|TRYAGAIN|CLUSTERDOWN|CROSSSLOT)$/
+
 /** An error reply from the server. */
 export class ReplyError extends Error {
   /** A ringspun error code, or the first word of another server's error, such as OOM. */
@@ -18,7 +25,9 @@ export class ReplyError extends Error {
     const [, prefix = 'ERR', code = ''] = /^([A-Z]+) (?:([a-z-]+): )?/.exec(text) ?? []
     this.code = isErrorCode(code) ? code : prefix
     // A read may fail with a code that would be indeterminate for a write, so the prefix must say so too.
-    const isOpen = prefix === 'INDETERMINATE' && (!isErrorCode(code) || outcomeOf(code) === 'indeterminate')
+    const isOpen = isErrorCode(code)
+      ? prefix === 'INDETERMINATE' && outcomeOf(code) === 'indeterminate'
+      : !rejection.test(prefix)
     this.outcome = isOpen ? 'indeterminate' : 'refused'
   }
 }
