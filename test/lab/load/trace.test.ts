@@ -200,8 +200,8 @@ describe('TTL and count columns', () => {
       { key: 'a', size: 80, operation: 'put' },
       { key: 'a', size: 80, operation: 'get' },
     ])
-    const { requests } = await read(text, { client: 1, clients: 2 })
-    expect(requests.map(({ ttl }) => ttl)).toEqual([30_000, 30_000, undefined])
+    const shares = await Promise.all([0, 1].map((client) => read(text, { client, clients: 2 })))
+    expect(shares.flatMap(({ requests }) => requests)).toEqual((await read(text)).requests)
   })
 
   it('obey the limit on requests, and must hold numbers', async () => {
@@ -260,10 +260,12 @@ describe('an invalid trace is refused with its line number', () => {
 describe('a large file', () => {
   const keys = Array.from({ length: 100_000 }, (_, i) => `key${i % 777}`)
 
-  it('is distributed to the clients round-robin, in order', async () => {
+  it('is distributed to the clients by key, in order', async () => {
     const [first, second] = [0, 1].map((client) => keysOf(keys.join('\n'), { client, clients: 2 }))
-    expect(await first).toEqual(keys.filter((_, i) => i % 2 === 0))
-    expect(await second).toEqual(keys.filter((_, i) => i % 2 === 1))
+    const own = new Set(await first)
+    expect(own.size / 777).toBeCloseTo(0.5, 1)
+    expect(await first).toEqual(keys.filter((key) => own.has(key)))
+    expect(await second).toEqual(keys.filter((key) => !own.has(key)))
   })
 
   it('is read only up to the limit, with a note', async () => {
