@@ -1,9 +1,10 @@
-// How much CPU time does the load generator need per operation, compared with redis-benchmark? Both use one
-// thread and one connection to the same Redis, and send as many GETs as SETs to 10,000 uniformly chosen keys.
-// The generator runs with and without verification, and its figure covers all threads of its process.
+// How do the load generator's throughput, median latency and CPU time compare with redis-benchmark's? Both
+// use one thread, and the same connections and pipeline depth to the same Redis. They send as many GETs as
+// SETs to 10,000 uniformly chosen keys. The generator runs with and without verification, and its CPU time
+// covers all threads of its process.
 //
-// Options: `--in-flight N` is the pipeline depth (default 64), and `--rounds N` defaults to 3. It needs
-// Linux.
+// Options: `--shapes 1x1,50x1,1x64` lists connections and pipeline depths, `--size N` is the value size in
+// bytes (default 100), and `--rounds N` defaults to 3. It needs Linux.
 
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -13,7 +14,6 @@ import { openRedis } from '../stores/redis.mjs'
 import { alternate, ratio, ratioText, table, temporaryDirectory } from '../tools.mjs'
 
 const keys = 10_000
-const requestsPerCommand = 400_000
 
 /** Returns the time, and the CPU time of the main thread of Redis, in microseconds. */
 function sample({ pids: [pid] }) {
@@ -32,54 +32,70 @@ function childMicros() {
   return (Number(fields[13]) + Number(fields[14])) * 10_000
 }
 
-async function runRedisBenchmark(redis, size, inFlight) {
+async function runRedisBenchmark(redis, { size, connections, pipeline }) {
+  const requestsPerCommand = Math.round(30_000 * Math.sqrt(pipeline))
   const { host, port } = redis.client.options
-  const args = `-h ${host} -p ${port} -c 1 -P ${inFlight} -n ${requestsPerCommand} -d ${size} -r ${keys} -t set,get -q`
+  const args = `-h ${host} -p ${port} -c ${connections} -P ${pipeline} -n ${requestsPerCommand} -d ${size} -r ${keys} -t set,get --csv`
   const [before, microsBefore] = [sample(redis), childMicros()]
-  await promisify(execFile)('redis-benchmark', args.split(' '))
+  const { stdout } = await promisify(execFile)('redis-benchmark', args.split(' '))
   const after = sample(redis)
+  const [titles, ...lines] = stdout
+    .trim()
+    .split('\n')
+    .map((line) => line.replaceAll('"', '').split(','))
+  const [rates, medians] = ['rps', 'p50_latency_ms'].map((title) =>
+    lines.map((cells) => Number(cells[titles.indexOf(title)])),
+  )
   const count = 2 * requestsPerCommand
   await redis.client.flushall()
   return {
+    p50: (medians[0] + medians[1]) / 2,
     cpu: (childMicros() - microsBefore) / count,
-    ...serverCosts(before, after, (count * 1e6) / (after.at - before.at)),
+    ...serverCosts(before, after, 2 / (1 / rates[0] + 1 / rates[1])),
   }
 }
 
-async function runGenerator(redis, size, inFlight, verify) {
+async function runGenerator(redis, { size, connections, pipeline }, verify) {
   const { host, port } = redis.client.options
   const samples = []
   const report = await runLoad({
     target: `redis://${host}:${port}`,
     workload: `ycsb-a:keys=uniform,size=${size}`,
-    ...{ keys, inFlight, verify, seconds: 2, warmUpSeconds: 1 },
+    ...{ keys, connections, pipeline, verify, seconds: 1, warmUpSeconds: 0.5 },
     onRow: () => samples.push(sample(redis)),
   })
   if (report.verdict === 'failed') throw new Error(report.problems.join('; '))
-  return { cpu: report.processor.process, ...serverCosts(samples[0], samples.at(-1), report.perSecond) }
+  return {
+    p50: report.latencies.all.p50,
+    cpu: report.processor.process,
+    ...serverCosts(samples[0], samples.at(-1), report.perSecond),
+  }
 }
 
 export async function run({ options }) {
-  const inFlight = Number(options['in-flight'] ?? 64)
+  const size = Number(options.size ?? 100)
   const { dir, remove } = temporaryDirectory()
   const redis = await openRedis(dir)
   const rows = []
   try {
     if (redis === undefined) throw new Error('this benchmark needs redis-server and redis-benchmark')
-    for (const size of [100, 1000]) {
+    for (const name of (options.shapes ?? '1x1,50x1,1x64').split(',')) {
+      const [connections, pipeline] = name.split('x').map(Number)
+      const shape = { size, connections, pipeline }
       const contestants = [
-        { name: 'redis-benchmark', run: () => runRedisBenchmark(redis, size, inFlight) },
-        { name: 'ringspun load', run: () => runGenerator(redis, size, inFlight, true) },
-        { name: 'ringspun load --no-verify', run: () => runGenerator(redis, size, inFlight, false) },
+        { name: 'redis-benchmark', run: () => runRedisBenchmark(redis, shape) },
+        { name: 'ringspun load', run: () => runGenerator(redis, shape, true) },
+        { name: 'ringspun load --no-verify', run: () => runGenerator(redis, shape, false) },
       ]
       const results = await alternate(contestants, Number(options.rounds ?? 3))
       for (const result of results) {
         rows.push({
           client: result.name,
-          value: `${size} B`,
+          shape: name,
           'per second': result.perSecond,
+          ratio: ratioText(ratio(result, results[0])),
+          'p50 µs': 1000 * result.p50,
           'client µs': result.cpu,
-          ratio: ratioText(ratio(result, results[0], 'cpu')),
           'Redis µs': result.serverCpu,
           'Redis % of a core': 100 * result.serverShare,
         })
