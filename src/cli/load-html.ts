@@ -10,7 +10,7 @@ import { escaped, htmlPage, htmlTable, picture } from '../monitor/charts/html.js
 import { UsageError } from './arguments.js'
 import { eventsOf, letterOf, plotsOf } from './load-plots.js'
 import { milliseconds, percent, perSecond } from './load-progress.js'
-import { notesOf, operationTable, stepTable, verdictLines } from './load-report.js'
+import { notesOf, operationTable, payloadTable, stepTable, targetLines, verdictLines } from './load-report.js'
 
 const text = (data: string) => escaped(printable(data))
 
@@ -50,6 +50,7 @@ const metrics: readonly Metric[] = [
   ['p99.9 latency (ms)', ({ latencies }) => latencies.all.p999, milliseconds],
   ['Maximum latency (ms)', ({ latencies }) => latencies.all.max, milliseconds],
   ['Failed operations', ({ failed }) => failed, perSecond],
+  ['Longest outage (ms)', ({ outages }) => outages?.longestMs, perSecond],
   ['Hit ratio', ({ hitRatio }) => hitRatio, (share) => percent(share, 2)],
   ['Generator busy', ({ generator }) => generator.busy, (share) => percent(share, 0)],
 ]
@@ -87,13 +88,15 @@ function details(report: LoadReport): string {
     )
     return items.length === 0 ? [] : [`<p class="quiet">${title}: ${text(items.join(' · '))}</p>`]
   }
+  const target = targetLines(report).map(text).join('<br>')
   const examples =
     report.verdict === 'passed' ? [] : [...(report.check?.examples ?? []), ...report.wrongExamples]
   return [
+    ...(target === '' ? [] : [`<p class="quiet">${target}</p>`]),
     ...listOf('Run', settings),
     ...listOf('Workload', report.parameters),
     ...listOf('Bucket', bucket),
-    ...[operationTable(report), stepTable(report)].flatMap(({ titles, rows }) =>
+    ...[operationTable(report), payloadTable(report), stepTable(report)].flatMap(({ titles, rows }) =>
       rows.length === 0 ? [] : htmlTable(titles, rows),
     ),
     `<ul>${[...notesOf(report), ...examples].map((line) => `<li>${text(line)}</li>`).join('')}</ul>`,

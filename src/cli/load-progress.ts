@@ -57,9 +57,12 @@ export class LoadProgress {
 
   /** Shows a phase that has no per-second rows. A workload may write fewer initial keys than `keys`, or 0. */
   showPhase(target: number, phase: Phase): void {
-    const { keys } = this.settings
+    const { keys, reuse } = this.settings
     if (phase === 'measure') return
-    const shown = phase === 'write' ? `writing up to ${perSecond(keys)} keys` : 'verifying the written keys'
+    const shown =
+      phase === 'write'
+        ? `${reuse ? 'reusing' : 'writing'} up to ${perSecond(keys)} keys`
+        : 'verifying the written keys'
     this.say(this.targets.length === 1 ? shown : `${this.targets[target]}  ${shown}`)
   }
 

@@ -2,9 +2,9 @@
 // file with one row per second.
 
 import type { Latencies } from '../lab/load/measured.js'
-import type { Check, LoadReport, Step, Verdict } from '../lab/load/report.js'
+import type { Check, LoadReport, ServerReport, Step, Verdict } from '../lab/load/report.js'
 import { milliseconds, percent, perSecond } from './load-progress.js'
-import { table } from './table.js'
+import { bytes, table } from './table.js'
 
 const targetWidth = 26
 const lineWidth = 100
@@ -25,11 +25,12 @@ export function render(reports: readonly LoadReport[]): string[] {
     return operationTable(report).rows.map((row) => (isAlone ? row : [shown, ...row]))
   })
   const sections = reports.flatMap((report) => {
-    const steps = stepTable(report)
+    const tables = [payloadTable(report), stepTable(report)].filter((each) => each.rows.length > 0)
     return [
       '',
       ...(isAlone ? [] : [`on ${report.target}`]),
-      ...(steps.rows.length === 0 ? [] : [...table(steps.titles, steps.rows), '']),
+      ...tables.flatMap((each) => [...table(each.titles, each.rows), '']),
+      ...targetLines(report),
       ...notesOf(report),
       ...verdictLines(report).flatMap(foldWarning),
     ]
@@ -104,6 +105,47 @@ export function operationTable({ latencies, failedByType, seconds, perSecond: ra
   }
 }
 
+/** Shows the means per operation. A report that an earlier version saved has no payloads. */
+export function payloadTable({ payloads = {}, latencies, perSecond: rate }: LoadReport): Table {
+  const rows = Object.entries(latencies).flatMap(([type, { count }]) => {
+    if (payloads[type] === undefined) return []
+    const { hits, misses, records, bytesRead, bytesWritten } = payloads[type]
+    const found =
+      hits + misses === 0 ? ['-', '-'] : [percent(hits / (hits + misses), 1), (records / count).toFixed(2)]
+    const throughput = ((bytesRead + bytesWritten) * rate) / latencies.all.count
+    return [[type, ...found, ...[bytesRead / count, bytesWritten / count, throughput].map(perSecond)]]
+  })
+  return {
+    titles: ['PER OPERATION', 'HITS', 'RECORDS', 'BYTES READ', 'BYTES WRITTEN', 'BYTES PER SECOND'],
+    rows,
+  }
+}
+
+function serverLines(server: ServerReport): string[] {
+  const { address, product = 'an unknown server', version, runId, memoryBytes, memoryBytesMax } = server
+  const { evictionPolicy, keys, deniedCommands } = server
+  const state = [
+    keys !== undefined && `${perSecond(keys)} keys`,
+    memoryBytes !== undefined && `${bytes(memoryBytes)} used`,
+    memoryBytesMax !== undefined &&
+      (memoryBytesMax === 0 ? 'no memory limit' : `limit ${bytes(memoryBytesMax)}`),
+    evictionPolicy && `policy ${evictionPolicy}`,
+    deniedCommands.length > 0 && `no access to ${deniedCommands.join(' or ')}`,
+  ].filter(Boolean)
+  return [
+    `${address} is ${product}${version ? ` ${version}` : ''}${runId ? `, run ID ${runId}` : ''}`,
+    ...(state.length === 0 ? [] : [`  before the run: ${state.join(', ')}`]),
+  ]
+}
+
+export function targetLines({ servers = [], connections, pipeline, keysKept, prefix }: LoadReport): string[] {
+  const lines = servers.flatMap(serverLines)
+  const depth = pipeline === undefined ? '' : `; pipeline depth: ${pipeline}`
+  if (connections !== undefined) lines.push(`connections per thread and server: ${connections}${depth}`)
+  if (keysKept) lines.push(`the keys that start with ${prefix} stay on the target`)
+  return lines
+}
+
 export function notesOf(report: LoadReport): string[] {
   const { note, operations, failed, errors, unsent, lateness, check, versions, events, sla } = report
   const { processor, generator, hitRatio, search, errorExamples } = report
@@ -165,10 +207,19 @@ function outcomeOf(event: string, ms: number): string {
   return /\b(stall|isolate)\b/i.test(event) ? 'started' : `done in ${milliseconds(ms)} ms`
 }
 
-function checkLine({ writes, keys, lost, uncertain, unreadable, evictions, examples }: Check): string {
+function checkLine({
+  writes,
+  keys,
+  lost,
+  uncertain,
+  unreadable,
+  unverifiable,
+  evictions,
+  examples,
+}: Check): string {
   const written = `${writes.toLocaleString('en-US')} acknowledged writes (incl. setup and warm-up)`
   const all = `${written}, ${keys.toLocaleString('en-US')} keys read back`
-  if (lost > 0 || unreadable > 0) return all
+  if (lost > 0 || unreadable > 0 || unverifiable > 0) return all
   if (uncertain === 0) return `${all}: none is missing`
   const reason = evictions > 0 ? `the target evicted ${evictions} values` : (examples[0] ?? '')
   return `${all}: ${uncertain} uncertain (${reason})`

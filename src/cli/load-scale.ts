@@ -41,8 +41,10 @@ export async function showScale(
   const measured = [await measure(target, options, cores, undefined, isJson)]
   const [{ costs, copies }] = measured as [Measurement]
   for (const size of sizes) {
-    if (size < cores) measured.push(await measure(target, options, size, divide(size, costs), isJson))
+    if (size < cores && !options.signal?.aborted)
+      measured.push(await measure(target, options, size, divide(size, costs), isJson))
   }
+  if (options.signal?.aborted) return 130
   // This machine's core count is included, so that the estimate can be compared with a measurement.
   const calculated = [...new Set([cores, ...sizes])]
     .sort((a, b) => a - b)

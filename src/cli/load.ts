@@ -3,6 +3,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { extname } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 import type { LoadOptions } from '../lab/load/options.js'
 import type { LoadReport } from '../lab/load/report.js'
 import { version } from '../version.js'
@@ -19,7 +20,7 @@ import { type Http, httpOptions, readHttp } from './http.js'
 import { LoadPage } from './load-page.js'
 import { LoadProgress } from './load-progress.js'
 import { csvOf, exitCodeOf, render, verdictOf } from './load-report.js'
-import { print, printJson } from './output.js'
+import { canShowProgress, clearProgress, print, printError, printJson, showProgress } from './output.js'
 import { checkWritable, describeMachine } from './report-file.js'
 import { onStopSignal } from './signals.js'
 
@@ -50,8 +51,18 @@ const options: readonly Option[] = [
   { name: 'warm-up', value: 'S', help: 'warm-up time before measuring starts', default: '1' },
   { name: 'threads', value: 'T', help: 'client threads', default: '1' },
   { name: 'in-flight', value: 'N', help: 'operations in flight per thread', default: '64' },
+  { name: 'connections', value: 'N', help: 'connections from each thread to each server', default: '1' },
+  { name: 'pipeline', value: 'N', help: 'operations in flight per connection, instead of --in-flight' },
   { name: 'rate', value: 'R', help: 'operations per second, regardless of response times (open loop)' },
   { name: 'keys', value: 'K', help: 'keys that exist before the run', default: '10000' },
+  {
+    name: 'prefix',
+    value: 'TEXT',
+    help: 'start all keys with TEXT, followed by ringspun-load:',
+    default: 'random',
+  },
+  { name: 'keep', help: 'leave the keys under --prefix on the target' },
+  { name: 'reuse', help: 'use the keys that an earlier run kept under --prefix, and keep them' },
   { name: 'seed', value: 'N', help: 'the same seed gives the same random numbers', default: '1' },
   {
     name: 'event',
@@ -83,6 +94,7 @@ Measures throughput and latency, and checks every read against the acknowledged 
   cluster:                 a new cluster in this process; cluster:?nodes=4&dir=./data&w=3 sets options of Cluster.open
   redis://HOST:PORT        ringspun serve, Redis, Valkey or a Redis Cluster. The run uses its own keys and deletes them
   rediss://default@HOST    a server with TLS (&ca=FILE names the CA), with the password in RINGSPUN_PASSWORD
+  unix:///PATH             a server on a Unix socket
   empty:                   responds immediately, to measure the generator itself
 
 Options:
@@ -133,6 +145,11 @@ function loadOptions(given: Arguments): CommonOptions {
     seed: integerOption(given, 'seed', 0, 2 ** 32 - 1),
     threads: integerOption(given, 'threads', 1, 64),
     inFlight: integerOption(given, 'in-flight', 1, 65_536),
+    connections: integerOption(given, 'connections', 1, 256),
+    pipeline: integerOption(given, 'pipeline', 1, 65_536),
+    prefix: given['prefix']?.toString(),
+    keep: given['keep'] === true,
+    reuse: given['reuse'] === true,
     arrivals: given['rate']?.toString() ?? rateOfLevels(sla),
     keys: integerOption(given, 'keys', 1, 100_000_000),
     events: listOption(given, 'event'),
@@ -143,7 +160,7 @@ function loadOptions(given: Arguments): CommonOptions {
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined))
 }
 
-const conflicts = { scale: ['http', 'search', 'html', 'hdr-log', 'one-pass'], search: ['http'] }
+const conflicts = { scale: ['http', 'search', 'html', 'hdr-log', 'one-pass', 'prefix'], search: ['http'] }
 
 function checkConflicts(given: Arguments): void {
   for (const [name, others] of Object.entries(conflicts)) {
@@ -164,7 +181,9 @@ async function run(args: readonly string[]): Promise<number> {
   const http = readHttp(given)
   if (given['scale'] === true) {
     const { showScale } = await import('./load-scale.js')
-    return showScale(targets, common, isJson)
+    const interruption = new AbortController()
+    const removeHandler = onStopSignal(() => interruption.abort())
+    return showScale(targets, { ...common, signal: interruption.signal }, isJson).finally(removeHandler)
   }
   const [csv, html, compare] = ['csv', 'html', 'compare'].map((name) => given[name]?.toString())
   for (const path of [csv, html]) if (path !== undefined) checkWritable(path)
@@ -189,6 +208,17 @@ function numbered(path: string, target: number): string {
   return target === 0 ? path : `${path.slice(0, path.length - extension.length)}-${target + 1}${extension}`
 }
 
+const cancelSeconds = 5
+
+/** On a terminal, the user gets time to cancel the run before it writes. */
+async function warn(warning: string, signal: AbortSignal): Promise<void> {
+  clearProgress()
+  printError([`WARNING: ${warning}`])
+  if (!canShowProgress()) return
+  showProgress(`starting in ${cancelSeconds} seconds; press Ctrl+C to cancel`)
+  await pause(cancelSeconds * 1000, undefined, { signal }).catch(() => {})
+}
+
 /** Runs the load. The first Ctrl+C stops it and still produces a report. The second exits immediately. */
 async function measure(
   targets: readonly string[],
@@ -201,7 +231,10 @@ async function measure(
   const progress = new LoadProgress(targets, client, isQuiet)
   const interruption = new AbortController()
   const removeHandler = onStopSignal(() => {
-    progress.say('stopping early: verifying and deleting the written keys (press Ctrl+C again to leave them)')
+    const rest = client.keep
+      ? 'the written keys'
+      : 'and deleting the written keys (press Ctrl+C again to leave them)'
+    progress.say(`stopping early: verifying ${rest}`)
     interruption.abort()
   })
   const page = new LoadPage(http)
@@ -212,6 +245,7 @@ async function measure(
       target,
       signal: interruption.signal,
       onPhase: (phase) => progress.showPhase(at, phase),
+      onWarning: (warning) => warn(warning, interruption.signal),
       onRow: (row) => {
         progress.show(at, row)
         page.show(at, row)

@@ -4,6 +4,7 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { atEndOfFile, endProcess, folderOfFile } from '../support/end-of-file.js'
 
@@ -56,28 +57,37 @@ function freePort(): Promise<number> {
 
 /** Starts a cluster of two primaries, each with half of the slots, and returns their ports. */
 export async function startRedisCluster(): Promise<readonly number[]> {
-  const ports: number[] = []
+  return (await startClusterNodes()).map(({ port }) => port)
+}
+
+/** Like `startRedisCluster`, but returns the servers, which also listen on Unix sockets. */
+export async function startClusterNodes(
+  ...more: readonly string[]
+): Promise<readonly (TestRedis & { readonly port: number })[]> {
+  const nodes: (TestRedis & { readonly port: number })[] = []
   const clients: Redis[] = []
   const buses: number[] = []
   for (const slots of [
     [0, 8191],
     [8192, 16383],
   ]) {
-    const folder = folderOfFile('ringspun-redis-')
     const [port, bus] = [await freePort(), await freePort()]
     const bound = ['--port', String(port), '--bind', '127.0.0.1', '--cluster-port', String(bus)]
-    await start([...bound, '--cluster-enabled', 'yes'], folder)
+    nodes.push({ ...(await startRedis(...bound, '--cluster-enabled', 'yes', ...more)), port })
     const client = new Redis({ host: '127.0.0.1', port })
     await client.call('CLUSTER', 'ADDSLOTSRANGE', ...slots)
-    ports.push(port)
     buses.push(bus)
     clients.push(client)
   }
-  await clients[0]?.call('CLUSTER', 'MEET', '127.0.0.1', String(ports[1]), String(buses[1]))
+  await clients[0]?.call('CLUSTER', 'MEET', '127.0.0.1', String(nodes[1]?.port), String(buses[1]))
   for (const client of clients) {
-    for (let text = ''; !text.includes('cluster_state:ok') || !text.includes('cluster_known_nodes:2'); )
+    for (
+      let text = '';
+      !text.includes('cluster_state:ok') || !text.includes('cluster_known_nodes:2');
+      await pause(20)
+    )
       text = String(await client.call('CLUSTER', 'INFO'))
     client.disconnect()
   }
-  return ports
+  return nodes
 }

@@ -12,10 +12,19 @@ import type { RecordableHistogram } from 'node:perf_hooks'
 import type { Random } from '../../base/random.js'
 import { sleep } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
-import { clearTimeout, now, setImmediate, setTimeout, threadClock } from '../../runtime/threads/clock.js'
+import {
+  clearInterval,
+  clearTimeout,
+  now,
+  setImmediate,
+  setInterval,
+  setTimeout,
+  threadClock,
+} from '../../runtime/threads/clock.js'
 import type { Schedule } from './arrivals.js'
 import { threadMicros, utilizationMeter } from './cpu-time.js'
 import type { IntervalRecorder } from './histogram-log.js'
+import { KeyOrder } from './key-order.js'
 import {
   type Measured,
   newHistogram,
@@ -26,7 +35,10 @@ import {
 } from './measured.js'
 import type { WakeUps } from './metronome.js'
 import type { Part } from './options.js'
+import { outageSampleMs } from './outages.js'
+import { addPayload } from './payload.js'
 import { type Session, Slot, type SlotOwner } from './perform.js'
+import type { Outages } from './report.js'
 import type { StepCounts, Steps } from './steps.js'
 import { failureOf } from './targets/connection.js'
 import { type AnyWorkload, isWorkloadFailure, type Moment, type Operation } from './workload.js'
@@ -77,6 +89,8 @@ export interface PartResult {
   readonly queued: number
   readonly steps: readonly StepCounts[]
   readonly lastSecond: number
+  /** The outages that the client has seen in all parts so far. */
+  readonly outages: Outages
   /** Whether the client has used up its quota. */
   readonly isFinished: boolean
 }
@@ -88,6 +102,7 @@ function typeOf({ operation }: Slot): string {
 export class ClientLoop implements SlotOwner {
   private readonly settings: LoopSettings
   private readonly free: Slot[] = []
+  private readonly order: KeyOrder | undefined
   private readonly moment: { elapsedMs: Millis; durationMs: Millis }
   private measured = newMeasured()
   private readonly spares: Measured[] = []
@@ -119,6 +134,7 @@ export class ClientLoop implements SlotOwner {
   constructor(settings: LoopSettings) {
     const { startAt, fromMs, untilMs, warmUpMs } = settings.part
     this.settings = settings
+    this.order = settings.workload.isOrdered ? new KeyOrder() : undefined
     this.moment = { elapsedMs: fromMs, durationMs: settings.durationMs }
     this.startAt = startAt
     this.endAt = startAt + untilMs
@@ -135,12 +151,17 @@ export class ClientLoop implements SlotOwner {
     while (now() < this.secondBegan) await sleep(threadClock, this.secondBegan - now())
     this.takeUtilization = utilizationMeter()
     this.microsBefore = threadMicros()
+    const { meter } = this.settings.session
+    const sampler = setInterval(() => {
+      if (this.second >= 0) meter.sample(now(), now() < this.endAt)
+    }, outageSampleMs)
     await new Promise<void>((resolve) => {
       this.onDone = resolve
       this.armSecond()
       this.armEnd()
       this.pump(now())
     })
+    clearInterval(sampler)
     clearTimeout(this.timer)
     clearTimeout(this.endTimer)
     if (this.failure !== undefined) throw this.failure.error
@@ -155,6 +176,7 @@ export class ClientLoop implements SlotOwner {
       queued,
       steps: this.settings.steps?.counts ?? [],
       lastSecond: this.second - 1,
+      outages: meter.outages,
       isFinished,
     }
   }
@@ -191,6 +213,7 @@ export class ClientLoop implements SlotOwner {
     const type = typeOf(slot)
     recordMillis(this.histogramOf(type), ended - slot.intended)
     recorder?.record(type, ended - slot.intended)
+    addPayload(this.measured.payloads, type, slot.payload)
     if (schedule !== undefined) this.noteArrival(slot)
     try {
       if (found !== undefined) this.noteRead(operation as Operation, found.values)
@@ -198,6 +221,7 @@ export class ClientLoop implements SlotOwner {
     } catch (error) {
       this.fail(error)
     }
+    this.order?.leave(slot, ended >= this.lateEndAt)
     this.release(slot)
   }
 
@@ -210,6 +234,8 @@ export class ClientLoop implements SlotOwner {
     } catch (thrown) {
       this.fail(thrown)
     }
+    // Against a target that is down, the waiting operations would otherwise time out one after another.
+    this.order?.leave(slot, true)
     this.release(slot)
   }
 
@@ -260,6 +286,7 @@ export class ClientLoop implements SlotOwner {
   private sendAll(): void {
     const { free } = this
     const { schedule, inFlight, wakeUps, workload, quota, hasDuration } = this.settings
+    this.sendReady()
     while (free.length > 0) {
       const { time } = this
       if (this.isFinished || (time >= this.endAt && this.isOver(time))) {
@@ -284,7 +311,16 @@ export class ClientLoop implements SlotOwner {
       slot.began = time
       quota.used++
       if (intended < this.fullUntil && this.second >= 0) this.queued++
-      slot.perform(operation)
+      slot.operation = operation
+      if (this.order?.enter(slot) !== false) slot.perform(operation)
+    }
+  }
+
+  /** Sends the operations that have waited for their key. Only an open loop counts that wait as latency. */
+  private sendReady(): void {
+    for (let slot = this.order?.ready.shift(); slot !== undefined; slot = this.order?.ready.shift()) {
+      if (this.settings.schedule === undefined) slot.intended = this.time
+      slot.perform(slot.operation)
     }
   }
 

@@ -66,6 +66,8 @@ function controlOf(remote: Remote<ClientControl>, died: Promise<never>): ClientC
   const notify = (response: Promise<void>) => void response.catch(() => {})
   return {
     prepare: () => call(remote.prepare()),
+    preload: () => call(remote.preload()),
+    confirm: () => call(remote.confirm()),
     run: (part, reportSecond) => call(remote.run(part, proxy(reportSecond))),
     end: () => notify(remote.end()),
     check: (hasEvicted) => call(remote.check(hasEvicted)),

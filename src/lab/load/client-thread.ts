@@ -44,6 +44,8 @@ export function runClient({
   return new Promise((resolve) => {
     const control: ClientControl = {
       prepare: () => own.prepare(),
+      preload: () => own.preload(),
+      confirm: () => own.confirm(),
       run: (part, reportSecond) => own.run(part, reportSecond),
       end: () => own.end(),
       check: (hasEvicted) => own.check(hasEvicted),

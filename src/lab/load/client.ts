@@ -4,31 +4,24 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Random } from '../../base/random.js'
-import { retry } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import type { BucketProperties } from '../../client/api.js'
-import { threadClock } from '../../runtime/threads/clock.js'
 import type { Schedule } from './arrivals.js'
 import { ClientLoop, type PartResult, type Quota, type ReportSecond } from './client-loop.js'
 import type { IntervalRecorder } from './histogram-log.js'
-import { type Findings, readBack } from './ledger/check.js'
+import { InitialKeys, initialInFlight } from './initial-keys.js'
+import { confirmKeys, type Findings, readBack } from './ledger/check.js'
 import { KeyTable, type LedgerMemory } from './ledger/key-table.js'
 import { Ledger } from './ledger/ledger.js'
 import { Marker } from './ledger/marks.js'
 import { WriteSample } from './ledger/write-sample.js'
 import { WakeUps } from './metronome.js'
 import { type ClientSettings, type Part, randomOf, scheduleOf, shareRandomOf } from './options.js'
-import { performOnce, type Session } from './perform.js'
+import { OutageMeter } from './outages.js'
+import type { Session } from './perform.js'
 import { Steps } from './steps.js'
-import { type Connection, failureOf, type Guarantees } from './targets/connection.js'
-import {
-  type AnyWorkload,
-  asWorkloadError,
-  isWorkloadFailure,
-  type Operation,
-  type WorkloadSettings,
-  workloadError,
-} from './workload.js'
+import type { Connection, Guarantees } from './targets/connection.js'
+import { type AnyWorkload, asWorkloadError, type WorkloadSettings, workloadError } from './workload.js'
 
 /** The properties of the target that the client found during preparation. */
 export interface Prepared {
@@ -41,6 +34,10 @@ export interface Prepared {
   readonly bucket: Partial<BucketProperties>
   /** The workload's note to the user. */
   readonly note: string | undefined
+  /** The types of the operations that the client will draw, if the workload declares them. */
+  readonly types: readonly string[] | undefined
+  /** The mean size of a key with its value. Undefined if the run adds an unknown number of keys. */
+  readonly entryBytes: number | undefined
 }
 
 /** Which keys a client deletes on closing: all the run's keys, only those no other client knows, or none. */
@@ -48,8 +45,12 @@ type CleanupScope = 'all' | 'own' | 'none'
 
 /** Drives a client through the phases of a run, in the order listed. Calls may come from another thread. */
 export interface ClientControl {
-  /** Connects to the target and writes the initial entries. */
+  /** Creates the workload and connects to the target, but writes no key. */
   prepare(): Promise<Prepared>
+  /** Writes the initial entries, or reads those of an earlier run. */
+  preload(): Promise<void>
+  /** Reads the written keys once. Call it only for a verified run. */
+  confirm(): Promise<void>
   run(part: Part, reportSecond: ReportSecond): Promise<PartResult>
   /** Stops the preparation or the run early. */
   end(): void
@@ -62,12 +63,10 @@ interface ClientParts {
   readonly client: number
   readonly settings: ClientSettings
   readonly makeWorkload: (settings: WorkloadSettings) => AnyWorkload | Promise<AnyWorkload>
-  /** Undefined if the run is not verified. */
+  /** Undefined if values need neither verification nor marks. */
   readonly memory: LedgerMemory | undefined
   readonly connect: (bucket: Partial<BucketProperties>) => Promise<Connection>
 }
-
-const initialWritesInFlight = 64
 
 export class Client implements ClientControl {
   private readonly parts: ClientParts
@@ -75,6 +74,7 @@ export class Client implements ClientControl {
   private connection!: Connection
   private session!: Session
   private quota!: Quota
+  private initial!: InitialKeys
   private recorder: IntervalRecorder | undefined
   private schedule: Schedule | undefined
   private shareRandom!: Random
@@ -87,14 +87,14 @@ export class Client implements ClientControl {
   }
 
   prepare(): Promise<Prepared> {
-    return withWorkloadErrors(() => this.prepareKeys())
+    return withWorkloadErrors(() => this.open())
   }
 
-  private async prepareKeys(): Promise<Prepared> {
+  private async open(): Promise<Prepared> {
     const { client, settings, makeWorkload, connect } = this.parts
-    const { keys, clients, parameters } = settings
+    const { keys, clients, parameters, requests } = settings
     const random = randomOf(settings, client)
-    this.workload = await makeWorkload({ random, keys, client, clients, parameters })
+    this.workload = await makeWorkload({ random, keys, client, clients, parameters, requests })
     if (typeof this.workload?.draw !== 'function') {
       throw workloadError('make must return an object with a draw function')
     }
@@ -110,66 +110,48 @@ export class Client implements ClientControl {
     this.schedule = scheduleOf(settings, client)
     if (settings.latenciesFrom === 'release') this.wakeUps = new WakeUps()
     this.shareRandom = shareRandomOf(settings, client)
-    if (this.workload.initial !== undefined) {
-      await allOrStop(
-        Array.from({ length: initialWritesInFlight }, (_, at) => this.writeInitial(at)),
-        () => this.end(),
-      )
-    }
+    this.initial = new InitialKeys(this.workload, settings, client, this.session)
     const { stores, guarantees, properties } = this.connection
-    const { note, isCache = false } = this.workload
-    return { stores, guarantees, properties, isCache, bucket, note }
+    const { note, types, grows, isCache = false } = this.workload
+    const entryBytes = grows ? undefined : this.initial.entryBytes
+    return { stores, guarantees, properties, isCache, bucket, note, types, entryBytes }
+  }
+
+  async preload(): Promise<void> {
+    const loads = Array.from({ length: initialInFlight }, () => this.initial.load(() => this.isEnding))
+    await withWorkloadErrors(() => allOrStop(loads, () => this.end()))
+  }
+
+  confirm(): Promise<void> {
+    return confirmKeys(this.connection, this.session.ledger as Ledger)
   }
 
   private newSession(): Session {
     const { connection } = this
     const { client, settings, memory } = this.parts
+    const meter = new OutageMeter(connection)
     if (memory === undefined || !connection.stores)
-      return { connection, ledger: undefined, sample: undefined }
+      return { connection, meter, ledger: undefined, sample: undefined }
     const isMerging = this.workload.contains !== undefined
-    const marker = new Marker(client, settings.clients, this.workload.marks === true && !isMerging)
-    const ledger = new Ledger(new KeyTable(memory, settings.clients > 1), marker, connection.guarantees)
-    return { connection, ledger, sample: isMerging ? new WriteSample() : undefined }
+    const marker = new Marker(
+      settings.firstMark + client,
+      settings.clients,
+      this.workload.marks === true && !isMerging,
+    )
+    const table = new KeyTable(memory, settings.clients > 1)
+    const ledger = new Ledger(table, marker, connection.guarantees, settings.hasOwnPrefix)
+    return { connection, meter, ledger, sample: isMerging ? new WriteSample() : undefined }
   }
 
   /** Returns this client's share of the requests. A trace may be too short to give every client one. */
   private operationsMax(): number {
     const { requests = Number.POSITIVE_INFINITY, isOnePass, clients } = this.parts.settings
     const { length } = this.workload
-    const share = Math.max(0, Math.ceil((requests - this.parts.client) / clients))
+    const share = this.workload.share ?? Math.max(0, Math.ceil((requests - this.parts.client) / clients))
     if (!isOnePass) return length === 0 ? 0 : share
     if (length !== undefined) return Math.min(length, share)
     const reason = 'one pass needs a workload with a trace, such as cache:trace=requests.csv'
     throw new RingspunError('option-invalid', reason, { option: 'onePass' })
-  }
-
-  /** Writes every 64th entry of this client's share, starting with entry `first`. */
-  private async writeInitial(first: number): Promise<void> {
-    const { client, settings } = this.parts
-    const step = settings.clients * initialWritesInFlight
-    for (let index = first * settings.clients + client; index < settings.keys; index += step) {
-      if (this.isEnding) return
-      const entry = this.workload.initial?.(index)
-      if (entry === undefined) return
-      await this.put({ type: 'put', ...entry })
-    }
-  }
-
-  /** Writes one initial entry, with retries: a busy target may refuse some writes of a large initial load. */
-  private async put(operation: Operation): Promise<void> {
-    let tries = 0
-    // The target may be any store, so its errors do not say whether they are temporary.
-    const isRetryable = (error: unknown) =>
-      !this.isEnding && !isWorkloadFailure(failureOf(error).code) && ++tries < triesMax
-    const attempt = () => performOnce(this.session, operation)
-    try {
-      await retry(threadClock, { deadline: Number.POSITIVE_INFINITY, pauseMsMax: 125, isRetryable }, attempt)
-    } catch (error) {
-      if (this.isEnding) return
-      if (error instanceof RingspunError) throw error
-      const reason = `cannot write the initial keys to the target: ${(error as Error).message}`
-      throw new RingspunError('load-failed', reason, {}, error)
-    }
   }
 
   async run(part: Part, reportSecond: ReportSecond): Promise<PartResult> {
@@ -192,7 +174,9 @@ export class Client implements ClientControl {
       reportSecond,
     })
     const { loop } = this
-    if (this.isEnding) return { micros: 0, unsent: 0, queued: 0, steps: [], lastSecond: -1, isFinished: true }
+    const { outages } = session.meter
+    if (this.isEnding)
+      return { outages, micros: 0, unsent: 0, queued: 0, steps: [], lastSecond: -1, isFinished: true }
     return withWorkloadErrors(() => loop.run())
   }
 
@@ -227,8 +211,6 @@ export class Client implements ClientControl {
     }
   }
 }
-
-const triesMax = 20
 
 /** Runs `work`, and attributes any error that is not a RingspunError to the workload's code. */
 async function withWorkloadErrors<T>(work: () => Promise<T>): Promise<T> {

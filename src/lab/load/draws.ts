@@ -10,8 +10,12 @@ const draws = {
   uniform,
   'hot-spot': (random: Random, items: number) => hotSpot(random, items),
   exponential: (random: Random, items: number) => exponential(random, items),
-  sequential: (_random: Random, items: number) => sequential(items),
-} as const satisfies Record<string, (random: Random, items: number, exponent: number) => Draw>
+  sequential: (_random: Random, items: number, _exponent: number, client: number, clients: number) =>
+    sequential(items, client, clients),
+} as const satisfies Record<
+  string,
+  (random: Random, items: number, exponent: number, client: number, clients: number) => Draw
+>
 
 export type Popularity = keyof typeof draws
 
@@ -22,8 +26,9 @@ export function popularityDraw(
   random: Random,
   items: number,
   exponent: number,
+  { client, clients } = { client: 0, clients: 1 },
 ): Draw {
-  return draws[popularity](random, items, exponent)
+  return draws[popularity](random, items, exponent, client, clients)
 }
 
 // A Draw returns the next random number on each call: the index of a key, or a size.
@@ -37,13 +42,13 @@ export function uniform(random: Random, items: number): Draw {
   return () => Math.floor(random() * items)
 }
 
-// Cycles through all indexes in order.
+// Cycles through all indexes in order. Several clients share one sequence by taking its indexes in turn.
 
-export function sequential(items: number): Draw {
-  let next = 0
+export function sequential(items: number, client = 0, clients = 1): Draw {
+  let next = client % items
   return () => {
     const index = next
-    next = index + 1 === items ? 0 : index + 1
+    next = (index + clients) % items
     return index
   }
 }
@@ -153,13 +158,22 @@ export function hotSpot(random: Random, items: number, hotKeys = 0.2, hotDraws =
 
 // The exponential distribution: popularity falls by a constant factor from each index to the next.
 
-/** The first `keys` fraction of the items gets the fraction `draws` of all draws, as in YCSB. */
-export function exponential(random: Random, items: number, keys = 0.8571428571, draws = 0.95): Draw {
+/**
+ * The first `keys` fraction of the items gets the fraction `draws` of all draws, as in YCSB. `count` returns
+ * the current number of items, if that grows.
+ */
+export function exponential(
+  random: Random,
+  items: number,
+  keys = 0.8571428571,
+  draws = 0.95,
+  count = () => items,
+): Draw {
   const mean = (-items * keys) / Math.log(1 - draws)
   return () => {
     for (;;) {
       const index = Math.floor(-Math.log(1 - random()) * mean)
-      if (index < items) return index
+      if (index < count()) return index
     }
   }
 }

@@ -4,7 +4,19 @@ export type { Arrivals, Rate } from './arrivals.js'
 export { runByTurns, runLoad } from './load.js'
 export type { Kind, Latencies, Percentile, Versions } from './measured.js'
 export type { LoadOptions, OnRow, Phase } from './options.js'
-export type { Check, EventReport, LoadReport, ProcessorTime, Row, Step, Trial, Verdict } from './report.js'
+export type { Payload } from './payload.js'
+export type {
+  Check,
+  EventReport,
+  LoadReport,
+  Outages,
+  ProcessorTime,
+  Row,
+  ServerReport,
+  Step,
+  Trial,
+  Verdict,
+} from './report.js'
 export { searchRate } from './search.js'
 export type { ServiceLevelResult } from './service-level.js'
 export type { Moment, Operation, Workload, WorkloadKind, WorkloadSettings } from './workload.js'

@@ -5,6 +5,7 @@
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 import type { Millis } from '../../base/units.js'
 import { now, wall } from '../../runtime/threads/clock.js'
+import { addPayload, type Payload } from './payload.js'
 import type { Operation } from './workload.js'
 
 export type Kind = Operation['type']
@@ -106,6 +107,7 @@ export interface Measured {
   /** The number of failed requests per error code. */
   errors: Record<string, number>
   readonly versions: Versions
+  payloads: Record<string, Payload>
   /** The number of results that failed the workload's check. `wrongExamples` has the first few reasons. */
   wrong: number
   wrongExamples: string[]
@@ -124,6 +126,7 @@ export function newMeasured(): Measured {
     lateness: undefined,
     failed: {},
     errors: {},
+    payloads: {},
     versions: { none: 0, one: 0, two: 0, more: 0 },
     wrong: 0,
     wrongExamples: [],
@@ -140,6 +143,7 @@ export function resetMeasured(measured: Measured): void {
   measured.lateness?.reset()
   measured.failed = {}
   measured.errors = {}
+  measured.payloads = {}
   measured.errorExamples = {}
   Object.assign(measured.versions, { none: 0, one: 0, two: 0, more: 0 })
   measured.wrong = 0
@@ -168,6 +172,7 @@ export function addMeasured(sum: Measured, more: Measured): void {
   for (const [kind, count] of Object.entries(more.failed)) sum.failed[kind] = (sum.failed[kind] ?? 0) + count
   for (const [code, count] of Object.entries(more.errors)) sum.errors[code] = (sum.errors[code] ?? 0) + count
   for (const name of ['none', 'one', 'two', 'more'] as const) sum.versions[name] += more.versions[name]
+  for (const [type, payload] of Object.entries(more.payloads)) addPayload(sum.payloads, type, payload)
   sum.errorExamples = { ...more.errorExamples, ...sum.errorExamples }
   sum.busy = Math.max(sum.busy, more.busy)
   sum.wrong += more.wrong

@@ -1,5 +1,6 @@
 // Validates the options of `runLoad`, and fills in the defaults.
 
+import { randomInt } from 'node:crypto'
 import type { RecordableHistogram } from 'node:perf_hooks'
 import { RingspunError } from '../../base/errors.js'
 import { type Random, seededRandom } from '../../base/random.js'
@@ -7,6 +8,7 @@ import type { Millis } from '../../base/units.js'
 import type { BucketProperties } from '../../client/api.js'
 import type { Shape } from '../../client/option-checks.js'
 import {
+  callable,
   checkFlag,
   checkOptions,
   integer,
@@ -18,11 +20,12 @@ import {
   orNull,
   satisfying,
 } from '../../client/option-checks.js'
+import { isRedisUrl, parseRedisUrl } from '../../server/redis-client/address.js'
 import { type Arrivals, checkArrivals, Schedule } from './arrivals.js'
 import { type LoadEvent, parseEvent } from './events.js'
 import type { Row } from './report.js'
-import { parseServiceLevel, type ServiceLevel } from './service-level.js'
-import type { TargetInput } from './targets/connection.js'
+import { levelTypeOf, parseServiceLevel, type ServiceLevel } from './service-level.js'
+import { prefixFor, type TargetInput, type TargetSettings } from './targets/connection.js'
 import type { Workload, WorkloadKind } from './workload.js'
 import { findYcsbFile, parseWorkload, workloadDefault } from './workload-source.js'
 import { commandsWorkload, parseTemplate, type Template } from './workloads/commands.js'
@@ -84,6 +87,13 @@ export interface LoadOptions {
    */
   readonly inFlight?: number
   /**
+   * The connections from each thread to each Redis server, from 1 to 256.
+   * @defaultValue the URL's `connections`, or 1
+   */
+  readonly connections?: number
+  /** The operations in flight per connection. It replaces `inFlight` with `connections` times this depth. */
+  readonly pipeline?: number
+  /**
    * The request schedule for an open loop: a rate per second at random intervals, or a string in the format
    * of `ringspun load --rate`. By default, each operation starts when another one completes.
    */
@@ -100,6 +110,12 @@ export interface LoadOptions {
    * @defaultValue 10000
    */
   readonly keys?: number
+  /** Names the keys with this prefix followed by `ringspun-load:`, instead of with a random prefix. */
+  readonly prefix?: string
+  /** Leaves the keys on the target after the run. It requires `prefix`. */
+  readonly keep?: boolean
+  /** Uses the keys that an earlier run kept under `prefix` instead of writing them, and keeps them again. */
+  readonly reuse?: boolean
   /** Faults and membership changes during the run, such as `['10s kill node 2']`. Only for clusters. */
   readonly events?: readonly string[]
   /** Latency targets, such as `['p99.9=20ms@5000rps']`. Missed targets appear in the report's `problems`. */
@@ -117,6 +133,8 @@ export interface LoadOptions {
   readonly onPhase?: (phase: Phase) => void
   /** Called once per second with that second's metrics. */
   readonly onRow?: OnRow
+  /** Called before any write if the run may evict other data or fail. The run waits for a returned promise. */
+  readonly onWarning?: (warning: string) => unknown
   /** Stops the run early. The report is still returned. */
   readonly signal?: AbortSignal
 }
@@ -124,6 +142,7 @@ export interface LoadOptions {
 export type Phase = 'write' | 'measure' | 'read-back'
 
 const secondsMax = 86_400
+const inFlightMax = 65_536
 
 export const loadShape: Shape<LoadOptions> = {
   target: satisfying(
@@ -142,17 +161,26 @@ export const loadShape: Shape<LoadOptions> = {
   warmUpSeconds: numberIn(0, 3600),
   seed: integer(0, 2 ** 32 - 1),
   threads: integer(1, 64),
-  inFlight: orNull(integer(1, 65_536)),
+  inFlight: orNull(integer(1, inFlightMax)),
+  connections: integer(1, 256),
+  pipeline: integer(1, inFlightMax),
   arrivals: onUse,
   latenciesFrom: orNull(oneOf('due', 'release')),
   keys: integer(1, 100_000_000),
   events: onUse,
   sla: onUse,
+  prefix: satisfying(
+    'a string of 1 to 200 characters',
+    (text) => typeof text === 'string' && /^\P{Cs}{1,200}$/u.test(text),
+  ),
+  keep: checkFlag,
+  reuse: checkFlag,
   bucket: onUse,
   verify: checkFlag,
   histogramLog: nonEmptyString('the path of a file'),
   onPhase: onUse,
   onRow: onUse,
+  onWarning: callable(),
   signal: onUse,
 }
 
@@ -188,11 +216,13 @@ function checkWorkload(
 
 export interface RunSettings {
   readonly client: ClientSettings
+  readonly target: TargetSettings
   readonly workload: string | Workload | WorkloadKind
   readonly events: readonly LoadEvent[]
   readonly sla: readonly ServiceLevel[]
   readonly onPhase: (phase: Phase) => void
   readonly onRow: OnRow
+  readonly onWarning: (warning: string) => unknown
 }
 
 /** Fills in the options that a YCSB workload file sets and the caller does not. */
@@ -217,8 +247,28 @@ function withFileDefaults(
   }
 }
 
+function refuse(option: string, reason: string): RingspunError {
+  return new RingspunError('option-invalid', reason, { option })
+}
+
+function targetSettingsOf({ target, prefix, connections, pipeline, inFlight }: LoadOptions): TargetSettings {
+  if (pipeline !== undefined && typeof inFlight === 'number')
+    throw refuse('pipeline', 'the pipeline depth determines the operations in flight: set only one of them')
+  const server = typeof target === 'string' && isRedisUrl(target) ? parseRedisUrl(target) : undefined
+  return { prefix: prefixFor(prefix), connections: server && (connections ?? server.connections), pipeline }
+}
+
+/** `connections` also counts for a target that has none, so that compared targets get the same load. */
+function inFlightOf(options: LoadOptions, target: TargetSettings): number {
+  const { pipeline, inFlight, arrivals, connections = target.connections ?? 1 } = options
+  return pipeline === undefined ? (inFlight ?? (arrivals === undefined ? 64 : 4096)) : connections * pipeline
+}
+
 function checkCombination(client: ClientSettings, workload: RunSettings['workload']): void {
-  const refuse = (option: string, reason: string) => new RingspunError('option-invalid', reason, { option })
+  if (client.keep && !client.hasOwnPrefix)
+    throw refuse('prefix', 'keep and reuse need a prefix, by which a later run finds the keys')
+  if (client.inFlight > inFlightMax)
+    throw refuse('pipeline', `connections times pipeline must be at most ${inFlightMax}`)
   if (client.templates.length > 0 && workload !== commandsWorkload.name)
     throw refuse(
       'commands',
@@ -245,7 +295,12 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
   const { seed = 1, threads = 1, keys = 10_000, arrivals, requests, onePass = false } = options
   const isCounted = requests !== undefined || onePass
   const { seconds = isCounted ? secondsMax : 10, warmUpSeconds = isCounted ? 0 : 1 } = options
+  const target = targetSettingsOf(given)
   const client: ClientSettings = {
+    hasOwnPrefix: options.prefix !== undefined,
+    keep: options.keep === true || options.reuse === true,
+    reuse: options.reuse === true,
+    firstMark: options.prefix === undefined ? 0 : randomInt(2 ** 31),
     templates,
     requests,
     isOnePass: onePass,
@@ -256,7 +311,7 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
     warmUpMs: warmUpSeconds * 1000,
     seed,
     clients: threads,
-    inFlight: options.inFlight ?? (arrivals === undefined ? 64 : 4096),
+    inFlight: inFlightOf(options, target),
     arrivals: arrivals === undefined ? undefined : checkArrivals(arrivals),
     latenciesFrom: options.latenciesFrom ?? 'due',
     keys,
@@ -264,14 +319,16 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
     bucket: options.bucket ?? {},
   }
   checkCombination(client, workload)
-  const { sla = [], onPhase = () => {}, onRow = () => {} } = options
+  const { sla = [], onPhase = () => {}, onRow = () => {}, onWarning = () => {} } = options
   const events = (options.events ?? []).map(parseEvent)
   const late = events.find(({ atMs }) => atMs >= client.durationMs)
   if (late !== undefined) {
     const reason = `event ${JSON.stringify(late.text)}: the run ends after ${seconds} seconds`
     throw new RingspunError('option-invalid', reason, { option: 'events' })
   }
-  return { client, workload, events, sla: sla.map(parseServiceLevel), onPhase, onRow }
+  const types = templates.length === 0 ? undefined : templates.map(({ name }) => levelTypeOf(name))
+  const levels = sla.map((text) => parseServiceLevel(text, types))
+  return { client, target, workload, events, sla: levels, onPhase, onRow, onWarning }
 }
 
 // The settings that all clients of a run share, as plain data, and the random streams derived from the seed.
@@ -292,6 +349,12 @@ export interface ClientSettings {
   readonly isOnePass: boolean
   readonly templates: readonly Template[]
   readonly isVerified: boolean
+  /** Whether the user chose the prefix, so that an earlier run may have left keys under it. */
+  readonly hasOwnPrefix: boolean
+  readonly keep: boolean
+  readonly reuse: boolean
+  /** The first write number. Without a new one, a run would repeat the values of an earlier run. */
+  readonly firstMark: number
   readonly logsHistograms: boolean
   /** Bucket properties that override those of the workload. */
   readonly bucket: Partial<BucketProperties>

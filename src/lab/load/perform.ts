@@ -9,12 +9,15 @@ import { now, setTimeout } from '../../runtime/threads/clock.js'
 import type { Receiver } from '../../server/redis-client/pipe.js'
 import { type Ledger, Ticket } from './ledger/ledger.js'
 import type { WriteSample } from './ledger/write-sample.js'
+import type { OutageMeter } from './outages.js'
+import { countLookup, countRecord, countReply, newPayload, resetPayload } from './payload.js'
 import { type Connection, type Found, failureOf, type Scanned } from './targets/connection.js'
 import { asWorkloadError, Command, type Operation, workloadError } from './workload.js'
 
 /** The parts that all slots of a client share. */
 export interface Session {
   readonly connection: Connection
+  readonly meter: OutageMeter
   /** Undefined if the run is not verified. */
   readonly ledger: Ledger | undefined
   /** Defined if the run is verified and the workload merges values. */
@@ -28,7 +31,7 @@ export interface SlotOwner {
 }
 
 /** Performs one operation outside the measured loop. */
-export function performOnce(session: Session, operation: Operation): Promise<unknown> {
+export function performOnce(session: Session, operation: Operation): Promise<Slot> {
   return new Promise((resolve, reject) => {
     const slot = new Slot(session, { succeeded: resolve, failed: (_, error) => reject(error) })
     slot.began = now()
@@ -44,6 +47,7 @@ export class Slot implements Receiver<unknown> {
   ended: Millis = Number.NaN
   /** The versions that the operation has read, if it reads a key. */
   found: Found | undefined
+  readonly payload = newPayload()
   private readonly session: Session
   private readonly owner: SlotOwner
   private readonly ticket = new Ticket()
@@ -59,8 +63,10 @@ export class Slot implements Receiver<unknown> {
     this.operation = operation
     this.found = undefined
     this.request = 'other'
+    resetPayload(this.payload)
+    this.session.meter.sent++
     try {
-      if (operation instanceof Command) this.session.connection.command?.(operation, this)
+      if (operation instanceof Command) this.command(operation)
       else this.start(operation)
     } catch (error) {
       this.reject(error)
@@ -69,13 +75,16 @@ export class Slot implements Receiver<unknown> {
 
   resolve(result: unknown): void {
     const { request, ticket, key } = this
-    const { ledger, sample } = this.session
+    const { ledger, sample, meter } = this.session
     const operation = this.operation as Operation
     this.ended = now()
     this.request = 'other'
+    meter.succeeded++
     if (request === 'read') {
       const found = result as Found
       this.found = found
+      countRecord(this.payload, found.values)
+      countLookup(this.payload)
       ledger?.endRead(ticket, key, found.values, this.ended)
       if (operation.type === 'update') {
         this.writeAfterRead(operation, found)
@@ -88,16 +97,23 @@ export class Slot implements Receiver<unknown> {
     } else if (request === 'write') {
       ledger?.endWrite(ticket, 'acknowledged', this.ended)
       sample?.add({ key, operation, began: this.began })
-    }
+    } else countReply(this.payload, result)
     this.owner.succeeded(this)
   }
 
   reject(error: unknown): void {
-    const { ledger } = this.session
+    const { ledger, meter } = this.session
+    meter.failed++
     this.ended = now()
     if (this.request === 'read') ledger?.cancelRead(this.ticket)
     if (this.request === 'write') ledger?.endWrite(this.ticket, failureOf(error).outcome, this.ended)
     this.owner.failed(this, error)
+  }
+
+  private command(command: Command): void {
+    const { words } = command
+    for (let at = 1; at < words.length; at++) this.payload.bytesWritten += words[at]?.length ?? 0
+    this.session.connection.command?.(command, this)
   }
 
   private start(operation: Operation): void {
@@ -127,6 +143,7 @@ export class Slot implements Receiver<unknown> {
     const expiry = ttl ?? (connection.properties?.ttl || undefined)
     const marked = ledger?.startPut(this.ticket, this.key, value, expiry, now()) ?? value
     this.request = 'write'
+    this.payload.bytesWritten = value.length
     connection.put(this.key, marked, ttl, context, this)
   }
 
@@ -135,6 +152,7 @@ export class Slot implements Receiver<unknown> {
   }
 
   private writeAfterRead(operation: Update | Fill, { values, context }: Found): void {
+    this.session.meter.sent++
     try {
       if (operation.type === 'fill') this.put(operation.value, operation.ttl, undefined)
       else this.put(applyChange(operation, values), undefined, context)
@@ -148,20 +166,25 @@ export class Slot implements Receiver<unknown> {
     if (page === undefined) this.resolve(undefined)
     else
       page
-        .then((scanned) => this.readAll(scanned))
+        .then((scanned) => this.readAll(scanned, entries))
         .then(
           () => this.resolve(undefined),
           (error) => this.reject(error),
         )
   }
 
-  private readAll(scanned: readonly Scanned[]): Promise<unknown> {
-    const reads: Promise<unknown>[] = []
+  private async readAll(scanned: readonly Scanned[], entries: number): Promise<void> {
+    const reads: Promise<Slot>[] = []
     for (const { key, values } of scanned) {
       if (values === undefined) reads.push(performOnce(this.session, { type: 'get', key }))
-      else this.session.ledger?.inspect(key, values)
+      else {
+        this.session.ledger?.inspect(key, values)
+        countRecord(this.payload, values)
+      }
     }
-    return Promise.all(reads)
+    for (const { found } of await Promise.all(reads)) countRecord(this.payload, (found as Found).values)
+    this.payload.recordsRequested = entries
+    countLookup(this.payload)
   }
 }
 

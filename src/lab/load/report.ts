@@ -4,6 +4,7 @@ import type { Millis } from '../../base/units.js'
 import type { BucketProperties } from '../../client/api.js'
 import type { Arrivals } from './arrivals.js'
 import type { Kind, Latencies, Percentile, Versions } from './measured.js'
+import type { Payload } from './payload.js'
 import type { ServiceLevelResult } from './service-level.js'
 
 /** The measurements of one second of the run. */
@@ -67,6 +68,8 @@ export interface Check {
   readonly overwritten: number
   /** How many of the `uncertain` keys could not be read. */
   readonly unreadable: number
+  /** How many of the `uncertain` keys are missing for a reason that the generator cannot determine. */
+  readonly unverifiable: number
   /** Descriptions of the first few lost or uncertain keys. */
   readonly examples: readonly string[]
   /** The number of values that the target evicted during the run. */
@@ -106,8 +109,42 @@ export interface ProcessorTime {
   readonly process: number
 }
 
+/** One server of a Redis target, as it was before the run. A field that it does not report is undefined. */
+export interface ServerReport {
+  readonly address: string
+  /** The product's name in lowercase, such as `valkey`. */
+  readonly product: string | undefined
+  readonly version: string | undefined
+  readonly runId: string | undefined
+  readonly memoryBytes: number | undefined
+  /** The server's `maxmemory`, where 0 means no limit. */
+  readonly memoryBytesMax: number | undefined
+  readonly evictionPolicy: string | undefined
+  /** The number of keys in all databases, and how many of them have an expiry. */
+  readonly keys: number | undefined
+  readonly expiringKeys: number | undefined
+  /** Which of INFO, SCAN, DEL and CLUSTER SLOTS the server forbids or does not support. */
+  readonly deniedCommands: readonly string[]
+  /** The number of keys that the server evicted during the run. */
+  readonly evictions: number | undefined
+  /** How often the run ID changed during the run. */
+  readonly restarts: number
+  /** How often any database was flushed or swapped during the run. */
+  readonly flushes: number
+}
+
+/** An outage is at least a second in which no request succeeded, or one server did not respond. */
+export interface Outages {
+  /** The length of the longest outage in milliseconds, or 0 if there was none. */
+  readonly longestMs: Millis
+  /** The part of the measured time that all outages took, in milliseconds. */
+  readonly totalMs: Millis
+}
+
 export interface LoadReport {
   readonly target: string
+  /** The primaries of a Redis target. Other targets have none. */
+  readonly servers: readonly ServerReport[]
   readonly workload: string
   /** The workload parameters that the user set. */
   readonly parameters: Readonly<Record<string, string | number>>
@@ -116,6 +153,17 @@ export interface LoadReport {
   readonly seed: number
   readonly threads: number
   readonly inFlight: number
+  /** The connections from each thread to each server. Undefined for a target without connections. */
+  readonly connections: number | undefined
+  /** The pipeline depth, if the user set one. */
+  readonly pipeline: number | undefined
+  /** The prefix of all keys of the run. */
+  readonly prefix: string
+  /** Whether the keys were left on the target for a later run. */
+  readonly keysKept: boolean
+  /** Whether the run was stopped before its end. */
+  readonly unfinished: boolean
+  readonly outages: Outages
   /** The request schedule of an open loop. Undefined for a closed loop. */
   readonly arrivals: Arrivals | undefined
   readonly keys: number
@@ -141,6 +189,8 @@ export interface LoadReport {
     readonly all: Latencies
     readonly [template: string]: Latencies
   }
+  /** The total hits, records and bytes per operation type or command template. */
+  readonly payloads: Readonly<Record<string, Readonly<Payload>>>
   /** The latency distribution of all successful operations. */
   readonly distribution: readonly Percentile[]
   /** The latencies of the failed operations. */

@@ -2,26 +2,29 @@
 // on the machine affects all of them alike.
 //
 //     open:    opens the target and starts the clients
-//     prepare: each client connects and writes its share of the keys
+//     prepare: the clients connect, the run is checked against the target, and the keys are written
 //     measure: the clients report every second, in one or more parts
 //     finish:  each client reads back a share of the keys, and the run gets its verdict
-//     close:   deletes the run's keys
+//     close:   deletes the run's keys, unless they are kept
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import { now } from '../../runtime/threads/clock.js'
+import { clearInterval, now, setInterval } from '../../runtime/threads/clock.js'
 import { allOrStop, Client, type ClientControl, type Prepared } from './client.js'
 import { startClientThreads } from './client-pool.js'
 import { EventTimers } from './event-timers.js'
 import type { HistogramLog } from './histogram-log.js'
+import type { Findings } from './ledger/check.js'
 import { combineFindings } from './ledger/check-all.js'
-import { createLedgerMemory } from './ledger/key-table.js'
+import { createLedgerMemory, type LedgerMemory } from './ledger/key-table.js'
 import { wallOffset } from './measured.js'
 import { type Metronome, startMetronome } from './metronome.js'
-import { checkLoadOptions, type LoadOptions, type RunSettings } from './options.js'
-import type { Check, EventReport, LoadReport } from './report.js'
+import { type ClientSettings, checkLoadOptions, type LoadOptions, type RunSettings } from './options.js'
+import { refuseUnfitRun, warningsBeforeRun } from './preflight.js'
+import type { Check, EventReport, LoadReport, Outages } from './report.js'
+import { type ServiceLevel, type ServiceLevelResult, withOutage } from './service-level.js'
 import { Steps } from './steps.js'
-import type { Target } from './targets/connection.js'
+import type { Observations, Target } from './targets/connection.js'
 import { openTarget } from './targets/open.js'
 import { Totals } from './totals.js'
 import { judgeRun } from './verdict.js'
@@ -29,6 +32,7 @@ import { findWorkload, makeWorkload, workloadNameOf } from './workload-source.js
 
 /** A part starts after this delay, so that all clients can start at the same moment. */
 const leadMs: Millis = 20
+const pollMs: Millis = 1_000
 
 export class LoadRun {
   readonly settings: RunSettings
@@ -42,6 +46,11 @@ export class LoadRun {
   private readonly log: HistogramLog | undefined
   private offsetBefore = 0
   private isEnded = false
+  private isComplete = false
+  /** A run that is refused or canceled before it writes must not delete the keys that an earlier run kept. */
+  private hasStarted = false
+  private outages: Outages = { longestMs: 0, totalMs: 0 }
+  private readonly poller: NodeJS.Timeout
 
   private constructor(
     settings: RunSettings,
@@ -57,12 +66,9 @@ export class LoadRun {
     this.clients = clients
     this.endClients = end
     this.events = new EventTimers(settings.events, (action) => target.act(action))
-    const onRow: RunSettings['onRow'] = (row, latencies) => {
-      target.observe().catch(() => {})
-      settings.onRow(row, latencies)
-    }
+    this.poller = setInterval(() => target.observe().catch(() => {}), pollMs)
     const { arrivals, durationMs } = settings.client
-    this.totals = new Totals(clients.length, onRow, Steps.of(arrivals, durationMs), log)
+    this.totals = new Totals(clients.length, settings.onRow, Steps.of(arrivals, durationMs), log)
   }
 
   static async open(options: LoadOptions): Promise<LoadRun> {
@@ -72,9 +78,13 @@ export class LoadRun {
       await findWorkload(settings.workload, settings.client.parameters)
     const { histogramLog: path } = options
     const log = path === undefined ? undefined : new (await import('./histogram-log.js')).HistogramLog(path)
-    const target = await openTarget(options.target)
+    const target = await openTarget(options.target, settings.target)
     let metronome: Metronome | undefined
     try {
+      if (settings.client.keep && target.isTemporary) {
+        const reason = `keep and reuse need a target that outlives the run, but ${target.name} is temporary`
+        throw new RingspunError('option-invalid', reason, { option: 'target' })
+      }
       await target.checkEvents(settings.events)
       metronome = settings.client.arrivals && (await startMetronome(settings.client))
       return new LoadRun(settings, target, metronome, log)
@@ -86,12 +96,42 @@ export class LoadRun {
   }
 
   async prepare(): Promise<void> {
-    this.settings.onPhase('write')
+    const { settings, target } = this
     this.offsetBefore = wallOffset()
     this.prepared = await allOrStop(
       this.clients.map((client) => client.prepare()),
       () => this.end(),
     )
+    const { servers = [] } = await target.observe()
+    refuseUnfitRun(settings, this.prepared, servers)
+    const warnings = warningsBeforeRun(settings, this.prepared[0] as Prepared, servers)
+    await Promise.all(warnings.map((warning) => settings.onWarning(warning)))
+    if (!this.isEnded) await this.preload()
+  }
+
+  private async preload(): Promise<void> {
+    const { hasOwnPrefix, reuse, isVerified } = this.settings.client
+    this.hasStarted = true
+    this.settings.onPhase('write')
+    if (hasOwnPrefix && !reuse) {
+      await this.cleanUpHere().catch((cause: Error) => {
+        throw new RingspunError(
+          'load-failed',
+          `cannot delete the keys of an earlier run: ${cause.message}`,
+          {},
+          cause,
+        )
+      })
+    }
+    await allOrStop(
+      this.clients.map((client) => client.preload()),
+      () => this.end(),
+    )
+    // On a full server, the evictions that made room for the keys would otherwise excuse losing them all.
+    const { records = [] } = await this.target.observe()
+    const hasEvicted = records.some(({ evictsAnyKey, evictions }) => evictsAnyKey && evictions.length > 0)
+    if (isVerified && hasEvicted && !this.isEnded)
+      await Promise.all(this.clients.map((client) => client.confirm()))
   }
 
   /**
@@ -117,7 +157,12 @@ export class LoadRun {
         }),
         () => this.end(),
       )
-      if (results.every(({ isFinished }) => isFinished)) this.isEnded = true
+      const worst = (name: keyof Outages) => Math.max(...results.map(({ outages }) => outages[name]))
+      this.outages = { longestMs: worst('longestMs'), totalMs: worst('totalMs') }
+      const isLast =
+        untilMs >= this.settings.client.durationMs || results.every(({ isFinished }) => isFinished)
+      this.isComplete = isLast && !this.isEnded
+      this.isEnded ||= isLast
     } finally {
       this.totals.closeAll()
       await this.events.stop()
@@ -135,7 +180,10 @@ export class LoadRun {
     const events = await this.events.finish()
     const { client, workload, sla } = this.settings
     const prepared = this.prepared[0] as Prepared
-    const check = prepared.stores && client.isVerified ? await this.check(prepared, events) : undefined
+    const findings = prepared.stores && client.isVerified ? await this.readBack(prepared) : undefined
+    // The target may also evict while the keys are read back.
+    const observed = await this.target.observe()
+    const check = findings && this.check(findings, prepared, observed, events)
     const measured = this.totals.report(sla)
     const { none, one, two, more } = measured.versions
     const hits = one + two + more
@@ -143,16 +191,22 @@ export class LoadRun {
     const { seed, clients, inFlight, arrivals, keys } = client
     const report = {
       target: this.target.name,
+      servers: observed.servers ?? [],
       workload: workloadNameOf(workload),
       parameters: client.parameters,
       note: prepared.note,
       seed,
       threads: clients,
       inFlight,
+      ...this.settings.target,
+      keysKept: client.keep,
+      unfinished: !this.isComplete,
+      outages: this.outages,
       arrivals,
       keys,
       bucket: prepared.properties,
       ...measured,
+      sla: measured.sla.map((result, at) => this.qualify(result, sla[at] as ServiceLevel, measured.seconds)),
       hitRatio: isCache && hits + none > 0 ? hits / (hits + none) : undefined,
       events,
       check,
@@ -165,16 +219,30 @@ export class LoadRun {
     return { ...report, verdict, problems, warnings: [...warnings, ...this.unusedOptions(prepared, events)] }
   }
 
-  private async check({ guarantees }: Prepared, events: readonly EventReport[]): Promise<Check> {
+  /** Adds the facts that the latencies do not show to the result of a service level. */
+  private qualify(result: ServiceLevelResult, level: ServiceLevel, seconds: number): ServiceLevelResult {
+    if (!this.isComplete) return { ...result, holds: false, undecided: 'the run was stopped early' }
+    const isClosedLoop = this.settings.client.arrivals === undefined
+    return isClosedLoop ? withOutage(result, level, this.outages.longestMs, seconds) : result
+  }
+
+  private async readBack({ guarantees }: Prepared): Promise<Findings[]> {
     const hasEvicted = guarantees.evicts && (await this.target.observe()).evictions > 0
-    const findings = await Promise.all(this.clients.map((client) => client.check(hasEvicted)))
-    // The target may also evict while the keys are read back.
-    const { evictions, wasDegraded } = await this.target.observe()
+    return Promise.all(this.clients.map((client) => client.check(hasEvicted)))
+  }
+
+  private check(
+    findings: readonly Findings[],
+    { guarantees }: Prepared,
+    { evictions, wasDegraded, records }: Observations,
+    events: readonly EventReport[],
+  ): Check {
     const faults = this.settings.events.filter(
       ({ action }) => !['join', 'leave', 'heal'].includes(action.type),
     )
     return combineFindings(findings, guarantees, {
       evictions,
+      records,
       wasDegraded: wasDegraded || faults.some(({ text }) => events.some((event) => event.text === text)),
       wallShiftMs: Math.abs(wallOffset() - this.offsetBefore),
     })
@@ -197,8 +265,10 @@ export class LoadRun {
 
   /** Closes the clients and the target. Returns a description of any cleanup problem, or undefined. */
   async close(): Promise<string | undefined> {
+    clearInterval(this.poller)
+    const deletes = this.hasStarted && !this.target.isTemporary && !this.settings.client.keep
     try {
-      return this.target.isTemporary ? await this.closeClients() : await this.cleanUp()
+      return deletes ? await this.cleanUp() : await this.closeClients()
     } finally {
       await this.endClients()
       await this.metronome?.end()
@@ -240,13 +310,19 @@ export class LoadRun {
   }
 }
 
+/** A later run may verify kept values, so they are marked even without verification, but not tracked. */
+function ledgerMemoryFor({ isVerified, keep, keys }: ClientSettings): LedgerMemory | undefined {
+  if (isVerified) return createLedgerMemory(keys)
+  return keep ? { ...createLedgerMemory(1, 1), share: 0 } : undefined
+}
+
 function startClients(
   { client: settings, workload }: RunSettings,
   target: Target,
   metronome: Metronome | undefined,
 ): { clients: readonly ClientControl[]; end(): Promise<void> } {
   const ports = metronome?.ports ?? []
-  const memory = settings.isVerified ? createLedgerMemory(settings.keys) : undefined
+  const memory = ledgerMemoryFor(settings)
   if (typeof workload === 'string' && target.address !== undefined) {
     return startClientThreads(settings, workload, target.address, memory, ports)
   }

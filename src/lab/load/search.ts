@@ -35,10 +35,12 @@ export async function searchWith(run: typeof runLoad, given: LoadOptions): Promi
   let last = start === undefined ? await run(options) : undefined
   let best: LoadReport | undefined
   let limiting: LoadReport | undefined
+  let doubtful = last?.check?.unverifiable ? last : undefined
   let [low, high] = [0, Number.POSITIVE_INFINITY]
   let rate = start ?? Math.min(perSecondMax, Math.ceil(last?.perSecond ?? 0))
   while (last === undefined || (rate > low && rate < high && !isBroken(last) && !options.signal?.aborted)) {
     last = await run({ ...options, arrivals: { rate, spacing } })
+    if (last.check?.unverifiable) doubtful = last
     if (options.signal?.aborted) break
     const trial = trialOf(rate, last)
     trials.push(trial)
@@ -48,15 +50,23 @@ export async function searchWith(run: typeof runLoad, given: LoadOptions): Promi
     if (high <= low * precision || (low === 0 && rate * options.seconds < operationsMin)) break
   }
   trials.sort((a, b) => a.rate - b.rate)
+  const unfinished = options.signal?.aborted === true
   if (best === undefined || isBroken(last)) {
     const problems = [...last.problems, 'the search found no rate that meets the service level']
-    return { ...last, search: { rate: undefined, trials }, verdict: 'failed', problems }
+    const verdict = unfinished && !isBroken(last) ? 'not-verified' : 'failed'
+    return { ...last, search: { rate: undefined, trials }, unfinished, verdict, problems }
   }
   const warnings = [...best.warnings]
-  if (options.signal?.aborted) warnings.push('the search was stopped early, so a higher rate may also hold')
+  if (unfinished) warnings.push('the search was stopped early, so a higher rate may also hold')
   if (limiting?.generator.isBottleneck)
     warnings.push(`the generator limited the trial at ${high} per second, so the target may sustain more`)
-  return { ...best, search: { rate: low, trials }, warnings }
+  const report = { ...best, search: { rate: low, trials }, unfinished, warnings }
+  if (doubtful === undefined || best.verdict !== 'passed') return report
+  return {
+    ...report,
+    verdict: 'not-verified',
+    problems: [`in another trial, ${doubtful.check?.examples[0]}`],
+  }
 }
 
 function nextRate(low: number, high: number): number {

@@ -6,11 +6,11 @@ import { closest } from '../../base/closest.js'
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { parseDuration } from './events.js'
-import { type Kind, kinds, millisAt } from './measured.js'
+import { kinds, millisAt } from './measured.js'
 
 export interface ServiceLevel {
   /** The operation type. Undefined means all types together. */
-  readonly kind: Kind | undefined
+  readonly kind: string | undefined
   /** The percentile, with 0 < percentile <= 100. */
   readonly percentile: number
   readonly msMax: Millis
@@ -21,28 +21,39 @@ export interface ServiceLevel {
 
 const form = 'p99.9=20ms, p99.9=20ms@5000rps or get:p99=5ms'
 
-export function parseServiceLevel(text: string): ServiceLevel {
+/** Returns the type by which a service level selects a row of results: `hget` for `HGET __key__ name`. */
+export function levelTypeOf(row: string): string {
+  return row.replace(/\s.*/s, '').toLowerCase()
+}
+
+export function parseServiceLevel(text: string, types: readonly string[] = kinds): ServiceLevel {
   const refuse = (reason: string): never => {
     const all = `service level ${JSON.stringify(text)}: ${reason}; write it like ${form}`
     throw new RingspunError('option-invalid', all, { option: 'sla' })
   }
-  const shape = /^(?:([a-z]+):)?(p\d+(?:\.\d+)?|max)(?:=|<=|<)([\d.]+\w*)(?:@(\d+(?:\.\d+)?)(?:rps|\/s)?)?$/
-  const [, kind, point = '', most = '', rate] =
+  const shape =
+    /^(?:([a-zA-Z][\w.-]*):)?(p\d+(?:\.\d+)?|max)(?:=|<=|<)([\d.]+\w*)(?:@(\d+(?:\.\d+)?)(?:rps|\/s)?)?$/
+  const [, type, point = '', most = '', rate] =
     shape.exec(text.replaceAll(' ', '')) ?? refuse('the format is invalid')
-  if (kind !== undefined && !kinds.includes(kind as Kind)) {
-    const near = closest(kind, kinds)
-    refuse(`there is no operation ${kind}${near === undefined ? '' : `, did you mean ${near}?`}`)
+  const kind = type?.toLowerCase()
+  if (kind !== undefined && !types.includes(kind)) {
+    const near = closest(kind, types)
+    refuse(
+      `there is no operation ${kind}${near === undefined ? `, only ${types.join(', ')}` : `, did you mean ${near}?`}`,
+    )
   }
   const percentile = point === 'max' ? 100 : Number(point.slice(1))
   if (!(percentile > 0 && percentile <= 100)) refuse('a percentile must be above 0 and at most 100')
   const msMax = parseDuration(most) ?? refuse(`${most} is not a valid latency`)
   const perSecondMin = rate === undefined ? undefined : Number(rate)
-  return { kind: kind as Kind | undefined, percentile, msMax, perSecondMin, text }
+  return { kind, percentile, msMax, perSecondMin, text }
 }
 
 export interface ServiceLevelResult {
   readonly text: string
   readonly holds: boolean
+  /** Why the level is neither met nor missed, if so. `holds` is then false. */
+  readonly undecided?: string
   /** The measured latency at the percentile, or Infinity if too many requests failed. */
   readonly ms: Millis
   readonly perSecond: number
@@ -67,4 +78,18 @@ export function judgeServiceLevel(
   const tolerance = Math.max(rateTolerance, 4 / Math.sqrt(Math.max(1, perSecondMin * seconds)))
   const holds = ms <= msMax && perSecond >= perSecondMin * (1 - tolerance)
   return { text, holds, ms, perSecond }
+}
+
+/**
+ * A closed loop stops sending during an outage, so its percentiles omit the users who would have waited. This
+ * raises the result to the latency that evenly arriving requests would have had from the outage alone.
+ */
+export function withOutage(
+  result: ServiceLevelResult,
+  { percentile, msMax }: ServiceLevel,
+  outageMs: Millis,
+  seconds: number,
+): ServiceLevelResult {
+  const ms = Math.max(result.ms, outageMs - (1 - percentile / 100) * seconds * 1000)
+  return { ...result, ms, holds: result.holds && ms <= msMax }
 }

@@ -11,11 +11,17 @@ import {
   histogramOfAll,
   latenciesOf,
   type Measured,
+  newHistogram,
   newMeasured,
 } from './measured.js'
 import type { OnRow, Part } from './options.js'
 import type { LoadReport, Row } from './report.js'
-import { judgeServiceLevel, type ServiceLevel, type ServiceLevelResult } from './service-level.js'
+import {
+  judgeServiceLevel,
+  levelTypeOf,
+  type ServiceLevel,
+  type ServiceLevelResult,
+} from './service-level.js'
 import type { Steps } from './steps.js'
 import { busyMax, isLate } from './verdict.js'
 
@@ -28,6 +34,13 @@ type MeasuredReport = Omit<
   | 'seed'
   | 'threads'
   | 'inFlight'
+  | 'connections'
+  | 'pipeline'
+  | 'prefix'
+  | 'keysKept'
+  | 'servers'
+  | 'outages'
+  | 'unfinished'
   | 'arrivals'
   | 'keys'
   | 'events'
@@ -140,6 +153,7 @@ export class Totals {
       unsent: this.unsent,
       queued: this.queued,
       versions: sum.versions,
+      payloads: sum.payloads,
       wrong: sum.wrong,
       wrongExamples: sum.wrongExamples,
       processor: {
@@ -167,12 +181,18 @@ export class Totals {
     const { sum, unsent } = this
     const { kind } = level
     const failedOfAll = sum.failures?.count ?? 0
-    const own = kind === undefined ? all : sum.latencies[kind]
-    const failed = kind === undefined ? failedOfAll : (sum.failed[kind] ?? 0)
-    const succeeded = own?.count ?? 0
+    const covers = ([row]: [string, unknown]) => kind === undefined || levelTypeOf(row) === kind
+    const own = newHistogram()
+    for (const [, histogram] of Object.entries(sum.latencies).filter(covers)) own.add(histogram)
+    const failedOfKind = Object.entries(sum.failed)
+      .filter(covers)
+      .reduce((total, [, count]) => total + count, 0)
+    const failed = kind === undefined ? failedOfAll : failedOfKind
+    const succeeded = own.count
     const share = (succeeded + failed) / Math.max(1, all.count + failedOfAll)
     const rate = (perSecond * succeeded) / Math.max(1, all.count)
-    return judgeServiceLevel(level, own, failed + Math.round(unsent * share), rate, seconds)
+    const result = judgeServiceLevel(level, own, failed + Math.round(unsent * share), rate, seconds)
+    return share > 0 ? result : { ...result, undecided: 'the run had no such operation' }
   }
 
   private close(second: number, { measured, encoded, ms }: OpenSecond): void {

@@ -4,32 +4,48 @@
 // Invariant: a run passes only if a read has confirmed a write, and nothing contradicts the target's
 // guarantees.
 
-import type { Check, LoadReport } from './report.js'
+import { type Kind, kinds } from './measured.js'
+import { evictableKeys } from './preflight.js'
+import type { Check, LoadReport, ServerReport } from './report.js'
 
 type Judgement = Pick<LoadReport, 'verdict' | 'problems' | 'warnings'>
 type Evidence = Omit<LoadReport, keyof Judgement>
 
-/** A run fails if this share of the operations of one type fails. */
+/** A run fails if this share of one type's operations fails, or if outages take this share of its time. */
 const failedShareMax = 0.25
+/** A very short run does not fail for one hiccup. */
+const toleratedOutageMs = 2_000
 /** Above this utilization, responses queue up in a client thread. */
 export const busyMax = 0.8
 /** Shorter delays are normal for waking a thread. */
 const latenessMsMin = 1
 
 const count = (value: number) => Math.round(value).toLocaleString('en-US')
+const inSeconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`
 
 /** `unchecked` says why a run has no `check`. It is undefined for `empty:`, which never has one. */
 export function judgeRun(report: Evidence, unchecked: string | undefined): Judgement {
-  const warnings = warningsOf(report)
+  const warnings = [
+    ...timeWarnings(report),
+    ...report.servers.flatMap(serverWarnings),
+    ...payloadWarnings(report),
+    ...warningsOf(report),
+  ]
   const problems = failuresOf(report)
   if (problems.length > 0) return { verdict: 'failed', problems, warnings }
   const doubt = report.check === undefined ? unchecked : doubtAbout(report.check)
-  if (doubt !== undefined) return { verdict: 'not-verified', problems: [doubt], warnings }
+  const doubts = report.sla.flatMap(({ text, undecided }) =>
+    undecided === undefined ? [] : `${text} was not judged, because ${undecided}`,
+  )
+  if (report.operations === 0) doubts.push('the run was stopped before it measured anything')
+  else if (doubt !== undefined) doubts.push(doubt)
+  if (doubts.length > 0) return { verdict: 'not-verified', problems: doubts, warnings }
   return { verdict: report.check === undefined ? 'not-verified' : 'passed', problems, warnings }
 }
 
 function failuresOf(report: Evidence): string[] {
-  const { check, wrong, wrongExamples, events, sla, operations, failed } = report
+  const { check, wrong, wrongExamples, events, sla, operations, failed, outages, seconds, unfinished } =
+    report
   const problems: string[] = []
   if (check !== undefined && check.lost > 0) {
     const { lost, examples, disappearances, evictions } = check
@@ -43,12 +59,18 @@ function failuresOf(report: Evidence): string[] {
   }
   if (wrong > 0) problems.push(`${wrong} results were wrong: ${wrongExamples[0]}`)
   for (const { text, error } of events) if (error !== undefined) problems.push(`event "${text}": ${error}`)
-  for (const { text, holds, ms, perSecond } of sla) {
-    if (holds) continue
+  const scope = outages.longestMs > 0 ? ', counting the outage,' : ''
+  for (const { text, holds, ms, perSecond, undecided } of sla) {
+    if (holds || undecided !== undefined) continue
     const latency =
-      ms === Number.POSITIVE_INFINITY ? 'too many requests failed' : `the latency was ${ms.toFixed(3)} ms`
+      ms === Number.POSITIVE_INFINITY
+        ? 'too many requests failed'
+        : `the latency was ${ms.toFixed(3)} ms${scope}`
     problems.push(`${text} is not met: ${latency} at ${Math.round(perSecond)} operations per second`)
   }
+  if (outages.totalMs > Math.max(toleratedOutageMs, failedShareMax * seconds * 1000))
+    problems.push(`outages of the target took ${inSeconds(outages.totalMs)} of ${inSeconds(seconds * 1000)}`)
+  if (unfinished && operations === 0) return problems
   if (operations === failed) return [...problems, 'no operation succeeded']
   for (const [type, failures] of Object.entries(report.failedByType)) {
     const all = failures + (report.latencies[type]?.count ?? 0)
@@ -57,8 +79,15 @@ function failuresOf(report: Evidence): string[] {
   return problems
 }
 
-function doubtAbout({ writes, confirmedReads, reordered }: Check): string | undefined {
-  if (writes === 0) return 'no write was acknowledged, so there was nothing to check'
+function doubtAbout({
+  writes,
+  confirmedReads,
+  reordered,
+  unverifiable,
+  examples,
+}: Check): string | undefined {
+  if (unverifiable > 0) return `${unverifiable} keys are missing for an unknown reason: ${examples[0]}`
+  if (writes + confirmedReads === 0) return 'no write was acknowledged, so there was nothing to check'
   if (confirmedReads === 0) return 'no read returned a written value: all had expired or were evicted'
   if (reordered === 0) return undefined
   return `${reordered} keys showed an older value, but the clock that orders writes was adjusted during the run`
@@ -73,6 +102,45 @@ export function isLate({
   return (
     queued === 0 && lateness !== undefined && lateness.p99 > Math.max(latenessMsMin, latencies.all.p99 / 2)
   )
+}
+
+function timeWarnings({ unfinished, seconds, outages, sla, arrivals }: Evidence): string[] {
+  const warnings: string[] = []
+  if (unfinished)
+    warnings.push(`the run is unfinished: it was stopped early, after ${inSeconds(seconds * 1000)}`)
+  if (outages.longestMs > 0)
+    warnings.push(`the target's longest outage lasted ${inSeconds(outages.longestMs)}`)
+  if (sla.length > 0 && arrivals === undefined)
+    warnings.push(
+      'a closed loop sends less while the target is slow, which makes an SLA easier to meet: set --rate',
+    )
+  return warnings
+}
+
+function serverWarnings(server: ServerReport): string[] {
+  const { address, evictions, restarts, flushes } = server
+  const others = evictableKeys(server)
+  const warnings: string[] = []
+  if (evictions === undefined)
+    warnings.push(`${address} does not report its evictions via INFO: the run may have displaced other data`)
+  else if (evictions > 0 && others > 0)
+    warnings.push(
+      `${address} evicted ${count(evictions)} keys during the run: up to ${count(Math.min(evictions, others))} of the ${count(server.keys ?? others)} keys that it had before are gone`,
+    )
+  if (restarts > 0) warnings.push(`${address} restarted or failed over during the run`)
+  if (flushes > 0) warnings.push(`a database of ${address} was flushed during the run`)
+  return warnings
+}
+
+function payloadWarnings({ payloads }: Evidence): string[] {
+  return Object.entries(payloads).flatMap(([type, { hits, misses, records, recordsRequested }]) => {
+    const mean = (total: number) => (total / (hits + misses)).toFixed(1)
+    if (2 * records < recordsRequested)
+      return `scans read ${mean(records)} records on average instead of ${mean(recordsRequested)}: the target has too many other keys, or the run too few`
+    // Misses are a normal part of several workloads, but rarely what a template is meant to measure.
+    if (misses <= hits || kinds.includes(type as Kind)) return []
+    return `${count(misses)} of ${count(hits + misses)} replies to ${type} were misses: write the keys with --prefix and --keep, and then --reuse them`
+  })
 }
 
 function warningsOf(report: Evidence): string[] {

@@ -69,6 +69,8 @@ export interface WorkloadSettings {
   /** The number of this client thread, from 0. `clients` is the number of client threads. */
   readonly client: number
   readonly clients: number
+  /** The number of operations after which the run ends, summed over all threads, if there is such a limit. */
+  readonly requests?: number | undefined
   /** The workload parameters set with `--workload cart:robots=0.1` or `runLoad`'s `parameters` option. */
   readonly parameters: Readonly<Record<string, string | number>>
 }
@@ -99,6 +101,14 @@ export interface Workload {
   readonly isCache?: boolean
   /** The number of operations in this client's share of a trace, after which `onePass` ends the run. */
   readonly length?: number
+  /** This client's part of the run's `requests`. By default, the clients have equal parts. */
+  readonly share?: number | undefined
+  /** Makes an operation wait for the thread's earlier ones on its key. Its value must not change meanwhile. */
+  readonly isOrdered?: boolean
+  /** Set this if the workload adds keys beyond the initial ones, so that its size is not known in advance. */
+  readonly grows?: boolean
+  /** The types that `draw` can return. A service level for any other type is then refused before the run. */
+  readonly types?: readonly Operation['type'][]
   /** The bucket properties for a cluster target. Other targets ignore them. */
   readonly bucket?: Partial<BucketProperties>
   /**

@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../src/base/random.js'
 import { Client } from '../../../src/lab/load/client.js'
 import { combineFindings } from '../../../src/lab/load/ledger/check-all.js'
+import { matchEvictions } from '../../../src/lab/load/ledger/evictions.js'
 import { createLedgerMemory, KeyTable } from '../../../src/lab/load/ledger/key-table.js'
 import { Ledger, Tally, Ticket } from '../../../src/lab/load/ledger/ledger.js'
 import { Marker } from '../../../src/lab/load/ledger/marks.js'
@@ -39,6 +40,15 @@ function read(ledger, values, at, key = 'key') {
   const ticket = new Ticket()
   ledger.startRead(ticket, key, at)
   return ledger.endRead(ticket, key, values, at + 1)
+}
+
+/** Counts the keys whose disappearance the record of their server does not excuse. */
+function lostIn(ledgers, record) {
+  const server = { mayHold: () => true, evictsAnyKey: true, incidents: [], ...record }
+  return matchEvictions(
+    ledgers.flatMap(({ disappearances }) => disappearances.all),
+    [server],
+  ).lost.size
 }
 
 describe('marks', () => {
@@ -94,6 +104,7 @@ function checkHistory(seed, most, isFaulty) {
   const [steps, writes] = [[], []]
   let stored: Write | undefined
   let evictions = 0
+  const periods = []
   const addRead = (ledger, ticket, began, happens, ended) => {
     let found: Write | undefined
     steps.push([began, () => ledger.startRead(ticket, 'key', began)])
@@ -136,8 +147,8 @@ function checkHistory(seed, most, isFaulty) {
       [ended, () => ledger.endWrite(ticket, outcome, ended)],
     )
   }
-  const evict = () => {
-    if (stored?.value) evictions++
+  const evict = (time) => {
+    if (stored?.value) evictions = periods.push({ from: time, until: time, count: 1 })
     stored = undefined
   }
   for (let left = 1 + randomBelow(random, most); left > 0; left--) {
@@ -145,10 +156,11 @@ function checkHistory(seed, most, isFaulty) {
     const ms = 0.01 + random() ** 3 * 100
     const add = random() < 0.5 ? addRead : addWrite
     add(ledgers[randomBelow(random, 3)], new Ticket(), began, began + random() * ms, began + ms)
-    if (seed % 2 === 0 && random() < 0.1) steps.push([began, evict])
+    if (seed % 2 === 0 && random() < 0.1) steps.push([began, () => evict(began)])
   }
   for (const [, step] of steps.sort(([a], [b]) => a - b)) step()
   assert(ledgers.reduce((sum, { tally }) => sum + tally.disappearances, 0) <= evictions, `seed ${seed}`)
+  assert.equal(lostIn(ledgers, { evictions: periods }), 0, `seed ${seed}`)
 }
 
 describe('the record of a key', () => {
@@ -199,6 +211,22 @@ describe('the record of a key', () => {
     expect(read(ledger, [], 100)).toBe('missing')
     expect(read(ledger, [], 600)).toBeUndefined()
   })
+})
+
+it.each([
+  ['after the last hits', {}, 0],
+  ['before the last hits', { evictions: [{ from: 0, until: 90, count: 99 }] }, 2],
+  ['after the misses', { evictions: [{ from: 300, until: 400, count: 99 }] }, 2],
+  ['that are too few', { evictions: [{ from: 110, until: 190, count: 1 }] }, 1],
+  ['on another server', { mayHold: () => false }, 2],
+  ['of expiring keys only', { evictsAnyKey: false }, 1],
+])('evictions %s (%j) leave %i of two missing keys unexcused', (_, record, lost) => {
+  const [ledger] = ledgersOf()
+  for (const write of [{ key: 'lasting' }, { key: 'expiring', ttl: 9000 }]) {
+    read(ledger, [put(ledger, 1, 2, write)], 100, write.key)
+    read(ledger, [], 200, write.key)
+  }
+  expect(lostIn([ledger], { evictions: [{ from: 110, until: 190, count: 2 }], ...record })).toBe(lost)
 })
 
 describe('the ledger', () => {
@@ -309,7 +337,7 @@ async function lostBy(drops, connect = connectionTo) {
         connect: async () => connect(store, drops),
       }),
   )
-  for (const client of clients) await client.prepare()
+  for (const client of clients) await client.prepare().then(() => client.preload())
   await Promise.all(clients.map((client, at) => runUntil(client, () => drawn[at] >= 10_000)))
   const findings = await Promise.all(clients.map((client) => client.check(false)))
   return combineFindings(findings, connect(store).guarantees, calm)

@@ -61,5 +61,5 @@ export async function startMock(behavior: Behavior = {}, evictEvery = Number.POS
     for (const socket of sockets) socket.destroy()
   }
   onTestFinished(end)
-  return { target: `redis://127.0.0.1:${(server.address() as AddressInfo).port}`, requests, end }
+  return { target: `redis://127.0.0.1:${(server.address() as AddressInfo).port}`, data, requests, end }
 }

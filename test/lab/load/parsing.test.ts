@@ -134,7 +134,7 @@ describe('service levels', () => {
       'put:p40=5ms@900',
       'p50=5ms@1000',
     ]
-    const { sla } = totals.report(levels.map(parseServiceLevel))
+    const { sla } = totals.report(levels.map((level) => parseServiceLevel(level)))
     expect(sla.map(({ holds }) => holds)).toEqual([true, false, false, true, false, true])
     expect(sla.map(({ perSecond }) => perSecond)).toEqual([900, 100, 1000, 900, 100, 1000])
   })

@@ -5,6 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { HistogramLogReader } from 'hdr-histogram-js'
 import { expect, test } from 'vitest'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
 import { renderHtml } from '../../../dist/cli/load-html.js'
 import { render } from '../../../dist/cli/load-report.js'
 import { runLoad } from '../../../dist/lab/load/index.js'
@@ -45,6 +46,32 @@ test('one pass sends each request of a trace once, and reports the hit ratio', a
   writeFileSync(trace, 'a\n')
   expect(await runLoad({ ...options, threads: 2, arrivals: 100 })).toMatchObject({ operations: 1, unsent: 0 })
   await expect(runLoad({ target, onePass: true })).rejects.toThrow(/needs a workload with a trace/)
+})
+
+test.each([1, 2])('a trace has the hit ratio of a sequential model with %i threads', async (threads) => {
+  const random = seededRandom(threads)
+  const cached = new Set<number>()
+  const lines = ['key,op,size,op_count']
+  let [reads, hits] = [0, 0]
+  for (let row = 0; row < 1000; row++) {
+    const key = Math.floor(200 * random() ** 2)
+    const operation = ['SET', 'DELETE'][randomBelow(random, 10)] ?? 'GET'
+    const size = operation === 'GET' && random() < 0.2 ? 0 : 50
+    const count = 1 + randomBelow(random, 4)
+    lines.push(`k${key},${operation},${size},${count}`)
+    for (let left = count; left > 0; left--) {
+      if (operation === 'GET') reads++
+      if (operation === 'GET' && cached.has(key)) hits++
+      if (operation === 'DELETE') cached.delete(key)
+      else if (size > 0) cached.add(key)
+    }
+  }
+  const trace = join(temporary(), 'trace.csv')
+  writeFileSync(trace, lines.join('\n'))
+  const { target } = await startMock()
+  const report = await runLoad({ target, threads, workload: 'cache', parameters: { trace }, onePass: true })
+  expect(report).toMatchObject({ verdict: 'passed', hitRatio: hits / reads })
+  expect(report.payloads.get.bytesRead + report.payloads.fill.bytesRead).toBe(50 * hits)
 })
 
 test('a number of requests excludes the warm-up, and the histogram log has all of them', async () => {

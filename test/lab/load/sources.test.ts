@@ -33,6 +33,11 @@ describe('a YCSB file', () => {
     expect(settingsOf({ workload: `${workload}:exponential.frac=0.5,recordcount=8` }).keys).toBe(8)
   })
 
+  it('accepts a value that ends in a backslash, and writeallfields as a parameter', () => {
+    const workload = `${fileOf('folder=C:\\\\\nrecordcount=7')}:writeallfields=true`
+    expect(settingsOf({ workload }).keys).toBe(7)
+  })
+
   it('sets the mix, the keys and the sizes, and names the properties that have no effect', async () => {
     const lines =
       'readproportion=0 updateproportion=3 scanproportion=1 minscanlength=4 maxscanlength=5 fieldcount=3 requestdistribution=hotspot hotspotdatafraction=0.02 hotspotopnfraction=1 table=t readallfields=true'
@@ -66,6 +71,10 @@ it.each([
   [{ commands: ['subscribe news'] }, /would change the connection/],
   [{ commands: ['flushall'] }, /never flushes/],
   [{ commands: ['PING'], workload: 'cart' }, /commands replace the workload/],
+  [{ commands: ['HGET __key__ a'], sla: ['put:p99=1s'] }, /no operation put/],
+  [{ reuse: true }, /need a prefix/],
+  [{ pipeline: 2, inFlight: 2 }, /only one of them/],
+  [{ target: 'unix://socket' }, /must be absolute/],
   [{ workload: 'commands' }, /needs templates/],
   [{ onePass: true, warmUpSeconds: 1 }, /has no warm-up/],
   [{ requests: 10, arrivals: '1,2' }, /needs a duration/],

@@ -157,3 +157,59 @@ test.each([
     problems: [expect.stringMatching(reason)],
   })
 })
+
+test('a write that a proxy reports as timed out may take effect', async () => {
+  const timeout = new Error('ERR Connection timed out')
+  const { target } = await startMock({
+    SET: ({ data, key, value, count }) => data.set(key, value) && count % 60 === 0 && timeout,
+  })
+  const report = await runLoad({ ...short, target, workload: mixed(true) })
+  expect(report).toMatchObject({ verdict: 'passed', errors: { ERR: expect.any(Number) } })
+})
+
+describe('a run that reuses the keys of an earlier run', () => {
+  const kept = { keys: 20, requests: 200, inFlight: 1, prefix: 'app:', workload: workloads['ycsb-a'] }
+  const key = 'app:ringspun-load:user3'
+
+  test.each([
+    ['intact', 'passed', () => {}],
+    ['corrupt', 'failed', (data) => data.set(key, data.get(key).slice(1))],
+    ['missing', 'not-verified', (data) => data.delete(key)],
+  ])('finds that a value is %s, and has the verdict %s', async (_, verdict, change) => {
+    const { target, data } = await startMock()
+    await runLoad({ ...kept, target, keep: true, verify: false })
+    change(data)
+    expect(await runLoad({ ...kept, target, reuse: true })).toMatchObject({ verdict })
+  })
+
+  test('fails if the server drops a write that repeats one of the earlier run', async () => {
+    const behavior = {}
+    const { target } = await startMock(behavior)
+    const workload = { marks: true, draw: () => ({ type: 'put', key: 'a', value: Buffer.alloc(20) }) }
+    const options = { ...kept, target, workload, requests: 1, reuse: true }
+    expect((await runLoad(options)).verdict).toBe('passed')
+    behavior.SET = () => {}
+    expect((await runLoad(options)).problems).toEqual([expect.stringMatching(older)])
+  })
+})
+
+test('a service level is applied to its type, refused without one, and undecided after a stop', async () => {
+  const { target, data } = await startMock()
+  const options = { ...short, target, requests: 100, sla: ['get:p99=10m'] }
+  await expect(runLoad({ ...options, workload: workloads['cache'] })).rejects.toThrow(
+    /no get operations, only fill/,
+  )
+  expect(data.size).toBe(0)
+  const templates = await runLoad({ ...options, commands: ['GET __key__'] })
+  expect(templates).toMatchObject({ unfinished: false, sla: [{ holds: true }] })
+  expect(templates.warnings.join()).toContain('100 of 100 replies to GET __key__ were misses')
+
+  const stop = new AbortController()
+  const workload = {
+    initial: () => ({ key: 'a', value: Buffer.from('1') }),
+    draw: () => ({ type: 'get', key: 'a' }),
+    ended: () => stop.abort(),
+  }
+  const stopped = await runLoad({ ...options, workload, signal: stop.signal })
+  expect(stopped).toMatchObject({ verdict: 'not-verified', unfinished: true, sla: [{ holds: false }] })
+})

@@ -126,6 +126,26 @@ describe('YCSB', () => {
     expect(newReads).toBeGreaterThan(10_000)
   })
 
+  it('threads share one sequential order', async () => {
+    const threads = await Promise.all([0, 1].map((client) => make('ycsb-c', { keys: 'sequential' }, client)))
+    expect(new Set(threads.flatMap((each) => drawn(each, keys / 2)).map(keyOf)).size).toBe(keys)
+  })
+
+  it.each(['scrambled-zipf', 'exponential'])(
+    '%s reads inserted keys, once they exist',
+    async (distribution) => {
+      const inserted = new Set<string>()
+      let newReads = 0
+      for (const operation of drawn(await make('ycsb-d', { keys: distribution, reads: 0.5 }), 2000)) {
+        const key = keyOf(operation)
+        if (operation.type === 'put') inserted.add(key)
+        else if (inserted.has(key)) newReads++
+        else assert(Number(key.slice(4)) < keys, key)
+      }
+      expect(newReads).toBeGreaterThan(200)
+    },
+  )
+
   it('F replaces what it has read', async () => {
     const operations = drawn(await make('ycsb-f', { size: 64 }), 10_000)
     expect(shareOf(operations, ({ type }) => type === 'update')).toBeCloseTo(0.5, 1)

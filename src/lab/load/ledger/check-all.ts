@@ -6,6 +6,7 @@ import type { Millis } from '../../../base/units.js'
 import type { Check } from '../report.js'
 import type { Guarantees, Observations } from '../targets/connection.js'
 import type { Fault, Findings } from './check.js'
+import { matchEvictions } from './evictions.js'
 import { describeAnomaly, type Tally } from './ledger.js'
 
 interface Circumstances extends Observations {
@@ -19,13 +20,13 @@ const examplesMax = 10
 export function combineFindings(
   findings: readonly Findings[],
   { consistency, keepsSiblings, clockToleranceMs, evicts }: Guarantees,
-  { evictions, wasDegraded, wallShiftMs }: Circumstances,
+  { evictions, wasDegraded, wallShiftMs, records }: Circumstances,
 ): Check {
   const sum = (name: keyof Tally) => findings.reduce((total, { tally }) => total + tally[name], 0)
   const allowsStaleReads = consistency === 'eventual' || (consistency === 'quorum' && wasDegraded)
   const faults = findings.flatMap(({ seen, persistent }) => [
     ...persistent,
-    ...seen.filter(({ kind }) => kind === 'corrupt' || !allowsStaleReads),
+    ...seen.filter(({ kind }) => kind === 'corrupt' || kind === 'absent' || !allowsStaleReads),
   ])
   // Each key counts once, under the first heading that takes it.
   const taken = new Set<string>()
@@ -39,10 +40,16 @@ export function combineFindings(
   const missing = take('missing')
   const disappearances = allowsStaleReads ? missing.length : Math.max(missing.length, sum('disappearances'))
   const explained = evicts ? evictions : 0
-  const unexplained = missing.splice(0, Math.max(0, disappearances - explained))
+  const { unexplained, doubtful, evicted } = judgeMissing(
+    missing,
+    disappearances - explained,
+    findings,
+    records,
+  )
   const lost = [...broken, ...(isClockAtFault ? [] : outdated), ...unexplained]
   const unreadable = take('unreadable')
-  const uncertain = [...unreadable, ...reordered, ...missing]
+  const unverifiable = [...doubtful, ...take('absent')]
+  const uncertain = [...unreadable, ...unverifiable, ...reordered, ...evicted]
   return {
     writes: sum('writes'),
     keys: findings.reduce((total, { keys }) => total + keys, 0),
@@ -50,6 +57,7 @@ export function combineFindings(
     lost: lost.length,
     uncertain: uncertain.length,
     unreadable: unreadable.length,
+    unverifiable: unverifiable.length,
     overwritten: take('uncontained').length,
     examples: [...lost, ...uncertain].slice(0, examplesMax).map(describeFault),
     evictions: explained,
@@ -59,9 +67,38 @@ export function combineFindings(
     confirmedReads: sum('confirmed'),
     untrackedReads: sum('untracked'),
     corruptReads: sum('corrupt'),
-    staleReads: sum('stale') + (explained === 0 ? sum('misses') : 0),
+    staleReads: sum('stale') + (explained === 0 && doubtful.length === 0 ? sum('misses') : 0),
     allowsStaleReads,
   }
+}
+
+/** Divides the missing keys by their cause. `excess` is the number of disappearances beyond all evictions. */
+function judgeMissing(
+  missing: readonly Fault[],
+  excess: number,
+  findings: readonly Findings[],
+  records: Observations['records'],
+) {
+  const matched =
+    records &&
+    matchEvictions(
+      findings.flatMap(({ disappearances }) => disappearances),
+      records,
+    )
+  const isCountComplete = !records?.some(({ incidents }) => incidents.some((each) => each.hidesEvictions))
+  const unexplained = missing.filter(({ key }) => matched?.lost.has(key))
+  // The totals also cover a target without records, and the disappearances that the ledger did not keep.
+  const lostMin = isCountComplete && unexplained.length === 0 ? excess : 0
+  const doubtful: Fault[] = []
+  const evicted: Fault[] = []
+  for (const fault of missing.filter(({ key }) => !matched?.lost.has(key))) {
+    const doubt = matched?.doubtful.get(fault.key)
+    if (unexplained.length < lostMin) unexplained.push(fault)
+    else if (doubt === undefined) evicted.push(fault)
+    else
+      doubtful.push({ key: fault.key, kind: 'missing', reason: `was either evicted or lost, and ${doubt}` })
+  }
+  return { unexplained, doubtful, evicted }
 }
 
 function describeFault(fault: Fault): string {

@@ -8,6 +8,7 @@ import type { Millis } from '../../../base/units.js'
 import { now, threadClock } from '../../../runtime/threads/clock.js'
 import type { Connection, Found } from '../targets/connection.js'
 import type { Operation, Workload } from '../workload.js'
+import type { Disappearance } from './evictions.js'
 import { type Anomaly, type Ledger, type Tally, Ticket } from './ledger.js'
 import type { SampledWrite } from './write-sample.js'
 
@@ -17,7 +18,7 @@ import type { SampledWrite } from './write-sample.js'
  */
 export type Fault =
   | { readonly key: string; readonly kind: Anomaly }
-  | { readonly key: string; readonly kind: 'unreadable' | 'uncontained'; readonly reason: string }
+  | { readonly key: string; readonly kind: 'unreadable' | 'uncontained' | 'missing'; readonly reason: string }
 
 /** The result of one client's verification. It can be sent between threads. */
 export interface Findings {
@@ -29,6 +30,7 @@ export interface Findings {
   readonly seen: readonly Fault[]
   /** The faults that remained at the end. */
   readonly persistent: readonly Fault[]
+  readonly disappearances: readonly Disappearance[]
 }
 
 interface ReadBack {
@@ -53,20 +55,43 @@ export async function readBack(parts: ReadBack): Promise<Findings> {
     if (history?.isCrowded) crowded++
     return history?.isWritten && !history.isCrowded
   })
-  const faults = await findPersistent(parts, keys, async (key, read) => {
-    const ticket = new Ticket()
-    ledger.startRead(ticket, key, now())
-    const { values } = await read(key)
-    const kind = ledger.endRead(ticket, key, values, now())
-    return kind && { key, kind }
-  })
+  const faults = await findPersistent(parts, keys, judgeOf(ledger))
   const seen: Fault[] = ledger.ownKeys.flatMap(
     (key) => ledger.historyOf(key)?.anomalies.map((kind) => ({ key, kind })) ?? [],
   )
   if (ledger.corruptKey !== undefined) seen.push({ key: ledger.corruptKey, kind: 'corrupt' })
   const unreadable = faults.filter(({ kind }) => kind === 'unreadable').length
   const persistent = [...faults, ...(await findUncontained(parts))]
-  return { tally: ledger.tally, keys: keys.length - unreadable, crowded, seen, persistent }
+  return {
+    tally: ledger.tally,
+    keys: keys.length - unreadable,
+    crowded,
+    seen,
+    persistent,
+    disappearances: ledger.disappearances.all,
+  }
+}
+
+/** Reads the client's keys once, so that no earlier eviction can excuse the loss of those that are found. */
+export async function confirmKeys(connection: Connection, ledger: Ledger): Promise<void> {
+  await findOnce(readOf(connection), ledger.ownKeys, judgeOf(ledger))
+}
+
+function readOf(connection: Connection): Read {
+  return (key) => new Promise((resolve, reject) => connection.get(key, { resolve, reject }))
+}
+
+function judgeOf(ledger: Ledger): Judge {
+  return async (key, read) => {
+    const ticket = new Ticket()
+    ledger.startRead(ticket, key, now())
+    const { values } = await read(key).catch((error: unknown) => {
+      ledger.cancelRead(ticket)
+      throw error
+    })
+    const kind = ledger.endRead(ticket, key, values, now())
+    return kind && { key, kind }
+  }
 }
 
 /** Each sampled write must be contained in its key's value, unless a later delete may have removed it. */
@@ -96,7 +121,7 @@ type Judge = (key: string, read: Read) => Promise<Fault | undefined>
 
 async function findPersistent(parts: ReadBack, keys: readonly string[], judge: Judge): Promise<Fault[]> {
   const { connection } = parts
-  const get: Read = (key) => new Promise((resolve, reject) => connection.get(key, { resolve, reject }))
+  const get = readOf(connection)
   const getFromAll: Read = (key) => connection.getFromAll?.(key) ?? get(key)
   let faults = await findOnce(get, keys, judge)
   for (const until = now() + connection.guarantees.settleMs; now() < until; ) {
@@ -111,7 +136,7 @@ async function findPersistent(parts: ReadBack, keys: readonly string[], judge: J
 
 function maySettle({ connection: { guarantees }, hasEvicted }: ReadBack, { kind }: Fault): boolean {
   if (kind === 'unreadable') return true
-  if (kind === 'corrupt' || guarantees.consistency === 'linearizable') return false
+  if (kind === 'corrupt' || kind === 'absent' || guarantees.consistency === 'linearizable') return false
   if (kind === 'uncontained') return guarantees.keepsSiblings
   return kind !== 'missing' || !hasEvicted
 }

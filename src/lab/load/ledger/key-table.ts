@@ -20,8 +20,15 @@ export const keyWord = {
   readers: 6,
 } as const
 /** The 64-bit fields, which follow the 32-bit fields. `readers` has two words. */
-export const keyTime = { floor: 4, epochFloor: 5, missBegan: 6, missEnded: 7, removedAt: 8 } as const
-const keyCells = 9
+export const keyTime = {
+  floor: 4,
+  epochFloor: 5,
+  missBegan: 6,
+  missEnded: 7,
+  removedAt: 8,
+  hitBegan: 9,
+} as const
+const keyCells = 10
 
 /** The fields of a write's entry. */
 export const writeWord = { older: 0, fingerprint: 1 } as const

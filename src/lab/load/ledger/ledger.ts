@@ -8,11 +8,15 @@
 // read may still return it. Reads are therefore counted in two alternating epochs: once the previous epoch
 // has no reads left, no read has a floor below the one at which the current epoch started.
 //
+// If an earlier run may have left data, the first intact value that is read before any acknowledged write is
+// inherited: it is recorded as a write that ended before all others.
+//
 // Invariant: a linearizable target produces no anomaly, except for at most one disappearance per eviction.
 
 import type { Outcome } from '../../../base/errors.js'
 import type { Millis } from '../../../base/units.js'
 import type { Guarantees } from '../targets/connection.js'
+import { Disappearances } from './evictions.js'
 import { type KeyTable, keyTime, keyWord, none, writeTime, writeWord } from './key-table.js'
 import type { Marker } from './marks.js'
 
@@ -22,6 +26,7 @@ const reasons = {
   unexpected: 'has a value that is older than the last acknowledged write, or corrupt',
   reappeared: 'was missing, and then reappeared without being written',
   missing: 'is missing',
+  absent: 'should have a value from an earlier run, which may have expired, or been evicted or lost',
 } as const
 
 /** What is wrong with a read. Without a mark, an old value and a corrupt one are both 'unexpected'. */
@@ -40,6 +45,8 @@ const flag = {
   unexpected: 16,
   reappeared: 32,
   missing: 64,
+  absent: 128,
+  inherited: 256,
 } as const
 /** The anomalies, most serious first. */
 const anomalies = Object.keys(reasons) as Anomaly[]
@@ -47,6 +54,8 @@ const anomalies = Object.keys(reasons) as Anomaly[]
 const never = Number.POSITIVE_INFINITY
 /** The `goneFrom` of a delete. For a put, `goneFrom` is the earliest time at which its value may expire. */
 const deleted = 0
+/** When an inherited value was written: before every real time, but after the floor of an unwritten key. */
+const beforeRun: Millis = Number.EPSILON
 /** Targets round expiry times to milliseconds, and their clocks may run slightly faster than ours. */
 const expiryToleranceMs: Millis = 5
 const clockRateMin = 0.999
@@ -61,6 +70,8 @@ export class Ticket {
   floor: Millis = Number.NaN
   /** The start of the latest miss that had completed when this read started. */
   missBegan: Millis = Number.NaN
+  /** The same for the latest read that found a value. */
+  hitBegan: Millis = Number.NaN
 }
 
 /** The counts of one client thread. */
@@ -84,6 +95,7 @@ export class Tally {
 
 export class Ledger {
   readonly tally = new Tally()
+  readonly disappearances = new Disappearances()
   /** The first corrupt key that was untracked or in a listing. The records remember all others. */
   corruptKey: string | undefined
   private readonly table: KeyTable
@@ -91,9 +103,11 @@ export class Ledger {
   private readonly times: Float64Array
   private readonly marker: Marker
   private readonly guarantees: Guarantees
+  private readonly inherits: boolean
   private readonly fingerprints: number[] = []
 
-  constructor(table: KeyTable, marker: Marker, guarantees: Guarantees) {
+  constructor(table: KeyTable, marker: Marker, guarantees: Guarantees, inherits = false) {
+    this.inherits = inherits
     this.table = table
     this.words = table.words
     this.times = table.times
@@ -149,6 +163,7 @@ export class Ledger {
     ticket.epoch = this.flagsOf(record) & flag.epoch
     ticket.floor = times[record + keyTime.floor] as Millis
     ticket.missBegan = times[record + keyTime.missBegan] as Millis
+    ticket.hitBegan = times[record + keyTime.hitBegan] as Millis
     this.countReader(ticket, 1)
     table.unlock(record)
   }
@@ -173,7 +188,8 @@ export class Ledger {
     if ((this.flagsOf(record) & flag.crowded) !== 0) this.tally.untracked++
     else {
       this.tally.reads++
-      anomaly ??= values.length === 0 ? this.checkMiss(ticket, time) : this.checkValues(ticket, values, time)
+      anomaly ??=
+        values.length === 0 ? this.checkMiss(ticket, key, time) : this.checkValues(ticket, values, time)
     }
     if (anomaly !== undefined) this.setFlag(record, flag[anomaly])
     this.countReader(ticket, -1)
@@ -185,6 +201,16 @@ export class Ledger {
   inspect(key: string, values: readonly Uint8Array[]): void {
     this.table.find(key)
     if (!this.areIntact(this.table.hash, values)) this.corruptKey ??= key
+  }
+
+  /** Notes that an earlier run has written the key, so that a read must find it. False if it is untracked. */
+  expectInherited(key: string): boolean {
+    const record = this.table.find(key)
+    if (record === none) return false
+    this.table.lock(record)
+    this.raise(record + keyTime.floor, beforeRun)
+    this.table.unlock(record)
+    return true
   }
 
   /** This thread's share of the keys. */
@@ -226,6 +252,14 @@ export class Ledger {
     for (let at = 0; at < values.length; at++) {
       if (!this.hasPut(record, this.fingerprints[at] as number, from)) continue
       this.tally.confirmed++
+      this.raise(record + keyTime.hitBegan, ticket.began)
+      return undefined
+    }
+    if (this.inherits && floor <= beforeRun && (this.flagsOf(record) & flag.inherited) === 0) {
+      for (const fingerprint of this.fingerprints.slice(0, values.length))
+        this.link(record, fingerprint, beforeRun, never)
+      this.setFlag(record, flag.inherited)
+      this.raise(record + keyTime.floor, beforeRun)
       return undefined
     }
     // The latest sibling may have expired or been deleted, while an older one remains.
@@ -235,17 +269,21 @@ export class Ledger {
     return this.marker.hasMark(values[0] as Uint8Array) ? 'older' : 'unexpected'
   }
 
-  private checkMiss(ticket: Ticket, time: Millis): Anomaly | undefined {
+  private checkMiss(ticket: Ticket, key: string, time: Millis): Anomaly | undefined {
     const { record, floor, began } = ticket
     if (floor === 0) return undefined
     const goneFrom = this.goneFrom(ticket)
     if (goneFrom === deleted) this.tally.confirmed++
     if (goneFrom <= time + expiryToleranceMs) return undefined
+    // The expiry of an inherited value is unknown.
+    if (floor === beforeRun) return 'absent'
     this.tally.misses++
     this.raise(record + keyTime.missBegan, began)
     // One eviction explains all misses until the key has certainly been written again.
     if (floor > (this.times[record + keyTime.missEnded] as Millis)) {
       this.tally.disappearances++
+      const from = Math.max(floor, ticket.hitBegan)
+      this.disappearances.add({ key, from, until: time, hasExpiry: goneFrom !== never })
       this.times[record + keyTime.missEnded] = time
     }
     return 'missing'
@@ -274,24 +312,30 @@ export class Ledger {
   }
 
   private addWrite(ticket: Ticket, fingerprint: number, goneFrom: Millis): void {
-    const { table, words, times } = this
+    const { table, words } = this
     const { record } = ticket
     ticket.write = none
     if (record === none) return
     table.lock(record)
     const untilPrune = words[2 * record + keyWord.untilPrune] as number
     words[2 * record + keyWord.untilPrune] = untilPrune > 1 ? untilPrune - 1 : this.prune(record)
+    ticket.write = this.link(record, fingerprint, never, goneFrom)
+    table.unlock(record)
+  }
+
+  /** Adds an entry to the list of a locked record, and returns it. */
+  private link(record: number, fingerprint: number, ended: Millis, goneFrom: Millis): number {
+    const { table, words, times } = this
     const write = table.newWrite()
     if (write === none) this.setFlag(record, flag.crowded)
     else {
       words[2 * write + writeWord.older] = this.newestOf(record)
       words[2 * write + writeWord.fingerprint] = fingerprint
-      times[write + writeTime.ended] = never
+      times[write + writeTime.ended] = ended
       times[write + writeTime.goneFrom] = goneFrom
       words[2 * record + keyWord.newest] = write
-      ticket.write = write
     }
-    table.unlock(record)
+    return write
   }
 
   /**

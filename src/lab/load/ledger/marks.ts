@@ -35,8 +35,9 @@ export class Marker {
   private bytes = new Uint8Array(this.words.buffer)
   private readonly views = new Array<Uint8Array | undefined>(viewBytesMax + 1)
 
-  constructor(client: number, clients: number, isMarking: boolean) {
-    this.number = client
+  /** The clients of a run start at consecutive write numbers. */
+  constructor(firstNumber: number, clients: number, isMarking: boolean) {
+    this.number = firstNumber
     this.clients = clients
     this.isMarking = isMarking
   }

@@ -14,6 +14,7 @@ import type {
 import type { RedisAddress } from '../../../server/redis-client/address.js'
 import type { Receiver } from '../../../server/redis-client/pipe.js'
 import type { Action, LoadEvent } from '../events.js'
+import type { ServerReport } from '../report.js'
 import type { Command } from '../workload.js'
 
 /** The result of a read: the key's versions, and the context for a write that replaces them. */
@@ -78,6 +79,8 @@ export interface Connection {
   command?(command: Command, receiver: Receiver<unknown>): void
   /** Reads a page of approximately `entries` entries. */
   scan(entries: number): undefined | Promise<readonly Scanned[]>
+  /** Whether any one of the target's servers has been unresponsive since `time`. */
+  isUnresponsiveSince?(time: Millis): boolean
   /**
    * Deletes the run's keys that only this connection knows. With `scans`, it also deletes all the run's keys
    * that a scan finds.
@@ -106,14 +109,49 @@ export function failureOf(error: unknown): Failure {
 /** A client thread's target address. All keys of a run start with `prefix`, so cleanup deletes no others. */
 export type Address =
   | { readonly type: 'cluster'; readonly handle: ClusterHandle; readonly prefix: string }
-  | { readonly type: 'redis'; readonly server: RedisAddress; readonly prefix: string }
+  | RedisTargetAddress
   | { readonly type: 'empty' }
+
+export interface RedisTargetAddress {
+  readonly type: 'redis'
+  readonly server: RedisAddress
+  readonly prefix: string
+  readonly isRingspun: boolean
+  readonly canScan: boolean
+}
+
+/** A period on the clock that all threads share. */
+export interface Period {
+  readonly from: Millis
+  readonly until: Millis
+}
+
+/** A period in which a server may have lost keys without counting them as evicted. */
+export interface Incident extends Period {
+  readonly reason: string
+  /** Whether the server may have evicted more keys in this period than the generator knows. */
+  readonly hidesEvictions: boolean
+}
+
+/** The record of one server, against which the disappearances of its keys are judged. */
+export interface EvictionRecord {
+  /** Whether the server may have held this key of the run at any time. */
+  mayHold(key: string): boolean
+  /** False if the server's policy spares the keys that have no expiry. */
+  readonly evictsAnyKey: boolean
+  /** The periods with evictions, in order. */
+  readonly evictions: readonly (Period & { readonly count: number })[]
+  readonly incidents: readonly Incident[]
+}
 
 /** The events on the target since it was opened that can explain an anomaly. */
 export interface Observations {
   readonly evictions: number
   /** Whether a ringspun node was seen to be down or slow, or to hold hints. */
   readonly wasDegraded: boolean
+  readonly servers?: readonly ServerReport[]
+  /** Undefined for ringspun, whose replicas of a key are evicted at different times. */
+  readonly records?: readonly EvictionRecord[] | undefined
 }
 
 /** Sums the growth of one counter per node, allowing for counters that are reset when a node restarts. */
@@ -151,8 +189,18 @@ export interface Target {
 
 export type TargetInput = string | Cluster | AttachedCluster | ClusterOptions
 
-// Creates a random prefix for the keys of a run.
+export interface TargetSettings {
+  /** The prefix of all keys of the run. */
+  readonly prefix: string
+  /** The connections per client thread and server. Undefined for a target without connections. */
+  readonly connections: number | undefined
+  readonly pipeline: number | undefined
+}
 
-export function newPrefix(): string {
-  return `load:${randomBytes(5).toString('hex')}:`
+/**
+ * Returns the prefix for the keys of a run. The user's choice is extended, because cleanup deletes every key
+ * under the prefix, and an application may have keys under the same one.
+ */
+export function prefixFor(chosen: string | undefined): string {
+  return chosen === undefined ? `load:${randomBytes(5).toString('hex')}:` : `${chosen}ringspun-load:`
 }

@@ -23,7 +23,6 @@ import {
   type Found,
   type Guarantees,
   guaranteesOf,
-  newPrefix,
   type Observations,
   type Scanned,
   type Target,
@@ -165,15 +164,14 @@ export function parseClusterUrl(text: string): ClusterOptions {
   return Object.fromEntries(given.map(([name, value]) => [name, /^\d+$/.test(value) ? Number(value) : value]))
 }
 
-export async function openCluster(options: ClusterOptions, name: string): Promise<Target> {
+export async function openCluster(options: ClusterOptions, name: string, prefix: string): Promise<Target> {
   const { Cluster } = await import('../../../processes/open.js')
   const cluster = await Cluster.open(options)
   const isTemporary = options.dir === undefined
-  return { ...targetOfCluster(cluster, name), isTemporary, close: () => cluster.close() }
+  return { ...targetOfCluster(cluster, name, prefix), isTemporary, close: () => cluster.close() }
 }
 
-export function targetOfCluster(cluster: Cluster | AttachedCluster, name: string): Target {
-  const prefix = newPrefix()
+export function targetOfCluster(cluster: Cluster | AttachedCluster, name: string, prefix: string): Target {
   const own = 'faults' in cluster ? cluster : undefined
   const observe = observerOf(cluster)
   return {

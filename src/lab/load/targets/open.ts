@@ -4,24 +4,26 @@
 import { RingspunError } from '../../../base/errors.js'
 import type { BucketProperties, Cluster, ClusterOptions } from '../../../client/api.js'
 import { withoutCredentials } from '../../../server/redis-client/address.js'
-import type { Address, Connection, Target, TargetInput } from './connection.js'
+import type { Address, Connection, Target, TargetInput, TargetSettings } from './connection.js'
 
-export async function openTarget(input: TargetInput): Promise<Target> {
+export async function openTarget(input: TargetInput, settings: TargetSettings): Promise<Target> {
+  const { prefix } = settings
   if (typeof input !== 'string') {
     const { openCluster, targetOfCluster } = await import('./in-process.js')
     const isOpen = 'bucket' in input && typeof input.bucket === 'function'
     return isOpen
-      ? targetOfCluster(input as Cluster, 'cluster')
-      : openCluster(input as ClusterOptions, 'cluster')
+      ? targetOfCluster(input as Cluster, 'cluster', prefix)
+      : openCluster(input as ClusterOptions, 'cluster', prefix)
   }
   if (/^cluster:/.test(input)) {
     const { openCluster, parseClusterUrl } = await import('./in-process.js')
-    return openCluster(parseClusterUrl(input), input)
+    return openCluster(parseClusterUrl(input), input, prefix)
   }
-  if (/^(redis|valkey)s?:/.test(input)) return (await import('./redis/open-redis.js')).openRedis(input)
+  if (/^((redis|valkey)s?|unix):/.test(input))
+    return (await import('./redis/open-redis.js')).openRedis(input, settings)
   if (input === 'empty:') return (await import('./empty.js')).emptyTarget
   const known =
-    'redis://HOST:PORT, rediss://HOST:PORT, cluster: (a new cluster in this process) and empty: (responds immediately)'
+    'redis://HOST:PORT, rediss://HOST:PORT, unix:///PATH, cluster: (a new cluster in this process) and empty: (responds immediately)'
   const reason = `there is no target ${JSON.stringify(withoutCredentials(input))}; targets are ${known}`
   throw new RingspunError('option-invalid', reason, { option: 'target' })
 }
@@ -30,7 +32,7 @@ export async function openTarget(input: TargetInput): Promise<Target> {
 export async function connectTo(address: Address, bucket: Partial<BucketProperties>): Promise<Connection> {
   if (address.type === 'empty') return (await import('./empty.js')).connectToEmpty()
   if (address.type === 'redis') {
-    return (await import('./redis/redis.js')).connectToRedis(address.server, address.prefix, bucket)
+    return (await import('./redis/redis.js')).connectToRedis(address, bucket)
   }
   const { Cluster } = await import('../../../processes/open.js')
   const { connectToCluster } = await import('./in-process.js')

@@ -4,6 +4,7 @@
 // A file may be larger than memory, so only a limited number of requests is read. The user is notified if
 // there are more.
 
+import { crc32 } from 'node:zlib'
 import { RingspunError } from '../../../base/errors.js'
 import type { Millis } from '../../../base/units.js'
 import { peekSample, sampleOf } from '../../../server/import-export/rows.js'
@@ -19,7 +20,7 @@ export interface TraceOptions extends LayoutOptions {
   readonly encoding?: string | undefined
   /** The maximum number of requests to read, over all clients. */
   readonly requestsMax: number
-  /** This client takes the requests whose position modulo `clients` equals `client`. */
+  /** The keys are divided among the clients by hash, so that the requests for one key stay in order. */
   readonly client: number
   readonly clients: number
 }
@@ -31,6 +32,10 @@ export class Trace {
   readonly notes: string[] = []
   /** The number of requests for this client. */
   length = 0
+  /** The number of requests for all clients. */
+  total = 0
+  /** The position of each request among those of all clients. */
+  private positions = new Uint32Array(1024)
   private readonly keys: string[] = []
   private readonly numbers = new Map<string, number>()
   private keyOfRequest = new Uint32Array(1024)
@@ -40,7 +45,7 @@ export class Trace {
   private ttls = new Float64Array(1024)
   private operations = new Uint8Array(1024)
 
-  add({ key, size, operation, ttl }: TraceRequest): void {
+  add({ key, size, operation, ttl }: TraceRequest, position: number): void {
     if (this.length === this.operations.length) this.grow()
     let number = this.numbers.get(key)
     if (number === undefined) {
@@ -53,6 +58,7 @@ export class Trace {
     this.sizes[this.length] = size === undefined ? 0 : size + 1
     this.operations[this.length] = operations.indexOf(operation)
     this.ttls[this.length] = ttl ?? 0
+    this.positions[this.length] = position
     this.length++
   }
 
@@ -67,6 +73,13 @@ export class Trace {
     }
   }
 
+  /** Returns how many of the first `requests` requests are this client's, if the trace keeps repeating. */
+  shareOf(requests: number): number {
+    const rest = requests % this.total
+    const last = this.positions.subarray(0, this.length).findLastIndex((position) => position < rest)
+    return Math.floor(requests / this.total) * this.length + last + 1
+  }
+
   private grow(): void {
     const length = this.length * 2
     const grown = <A extends Uint32Array | Float64Array | Uint8Array>(array: A, larger: A): A => {
@@ -74,6 +87,7 @@ export class Trace {
       return larger
     }
     this.keyOfRequest = grown(this.keyOfRequest, new Uint32Array(length))
+    this.positions = grown(this.positions, new Uint32Array(length))
     this.sizes = grown(this.sizes, new Float64Array(length))
     this.ttls = grown(this.ttls, new Float64Array(length))
     this.operations = grown(this.operations, new Uint8Array(length))
@@ -110,20 +124,21 @@ async function addRequests(
   fault: Fault,
 ): Promise<boolean> {
   const ttls = new Map<string, Millis>()
-  let requests = 0
   for await (const rows of reader.rows(chunks)) {
     for (const row of rows) {
-      if (requests === requestsMax) return false
+      if (trace.total === requestsMax) return false
       if (row.error !== undefined) throw fault(row.line, row.error)
       const read = readRequest(columns, row, fault)
       const request = columns.ttl === undefined ? read : withLastTtl(read, ttls)
+      const isOwn = clients === 1 || crc32(request.key) % clients === client
       for (let left = readCount(columns, row, fault); left > 0; left--) {
-        if (requests === requestsMax) return false
-        if (requests++ % clients === client) trace.add(request)
+        if (trace.total === requestsMax) return false
+        if (isOwn) trace.add(request, trace.total)
+        trace.total++
       }
     }
   }
-  if (requests === 0) throw fault(undefined, 'has no requests')
+  if (trace.total === 0) throw fault(undefined, 'has no requests')
   return true
 }
 

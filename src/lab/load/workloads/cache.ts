@@ -5,9 +5,10 @@ import { limits } from '../../../base/limits.js'
 import { seededRandom } from '../../../base/random.js'
 import { type Draw, discrete, extremeValueAt, pareto, popularityDraw } from '../draws.js'
 import { formatOf, formatParameters } from '../trace/parameters.js'
+import type { TraceRequest } from '../trace/requests.js'
 import { loadTrace, type Trace } from '../trace/trace.js'
 import type { Moment, Operation, Workload, WorkloadSettings } from '../workload.js'
-import { keyParameters, readShare, sizeDraw, sizes, valueDraw, writeShare } from './common.js'
+import { keyParameters, readShare, sizeDraw, sizes, typesOf, valueDraw, writeShare } from './common.js'
 import {
   cachedNames,
   decimal,
@@ -41,16 +42,18 @@ export const cache = workloadKind(
 
 const bucket = { conflicts: 'last-write-wins', durability: 'memory' } as const
 
-function formulaCache({ random, keys }: WorkloadSettings, parameters: CacheParameters): Workload {
+function formulaCache(run: WorkloadSettings, parameters: CacheParameters): Workload {
+  const { random, keys } = run
   const { origin: originMs, reads, ttl, size, exponent } = parameters
   const nextValue = valueDraw(random, size)
   const nameOf = keyNames('page', keys)
-  const page = popularityDraw(parameters.keys, random, keys, exponent)
+  const page = popularityDraw(parameters.keys, random, keys, exponent, run)
   const expiry = ttl === 0 ? undefined : { ttl }
   return {
     marks: true,
     isCache: true,
     bucket,
+    types: typesOf({ fill: reads, put: 1 - reads }),
     draw: () =>
       reads < 1 && random() >= reads
         ? { type: 'put', key: nameOf(page()), value: nextValue(), ...expiry }
@@ -69,24 +72,36 @@ async function traceCache(run: WorkloadSettings, parameters: CacheParameters): P
   })
   const values = new Values(random)
   const drawSize = sizeDraw(random, parameters.size)
+  const types = new Set<Operation['type']>()
+  for (let at = 0; at < trace.length; at++) types.add(typeOf(trace.at(at)))
   let next = 0
   return {
     marks: true,
     isCache: true,
     bucket,
     length: trace.length,
+    share: run.requests === undefined ? undefined : trace.shareOf(run.requests),
+    isOrdered: true,
+    types: [...types],
     note: [...trace.notes, ...noteOnSizes(trace)].join('\n'),
     draw(): Operation {
-      const { key, size = drawSize(), ttl = parameters.ttl, operation } = trace.at(next)
+      const request = trace.at(next)
+      const { key, size = drawSize(), ttl = parameters.ttl } = request
+      const type = typeOf(request)
       const expiry = ttl === 0 ? undefined : { ttl }
       next = next + 1 === trace.length ? 0 : next + 1
-      if (operation === 'delete') return { type: 'delete', key }
+      if (type === 'delete' || type === 'get') return { type, key }
       const value = values.next(Math.min(size, limits.valueBytesMaxDefault))
-      return operation === 'put'
+      return type === 'put'
         ? { type: 'put', key, value, ...expiry }
         : { type: 'fill', key, value, originMs, ...expiry }
     },
   }
+}
+
+/** A read of size 0 records a miss, so there is no value with which to fill its key. */
+function typeOf({ operation, size }: TraceRequest): TraceRequest['operation'] | 'fill' {
+  return operation === 'get' && size !== 0 ? 'fill' : operation
 }
 
 function noteOnSizes(trace: Trace): string[] {
@@ -160,18 +175,20 @@ function etcCache({ random }: WorkloadSettings): Cache {
 }
 
 function make(
-  { random, keys }: WorkloadSettings,
+  run: WorkloadSettings,
   { reads, hits, keys: popularity, exponent, size }: ValuesOf<typeof facebookParameters>,
   { keySize, valueSize }: Cache,
 ): Workload {
+  const { random, keys } = run
   const nextValue = valueDraw(random, size || valueSize)
-  const popular = popularityDraw(popularity, random, keys, exponent)
+  const popular = popularityDraw(popularity, random, keys, exponent, run)
   const nameOf = cachedNames(keys, (index) => `${index}:`.padEnd(keySize(index), 'k'))
   const missingNameOf = cachedNames(keys, (index) => `${index}-`.padEnd(keySize(index), 'k'))
   return {
     marks: true,
     isCache: true,
     bucket: { conflicts: 'last-write-wins', durability: 'memory' },
+    types: typesOf({ get: reads, put: 1 - reads }),
     initial: (index) => ({ key: nameOf(index), value: nextValue() }),
     draw() {
       const index = popular()
@@ -232,6 +249,7 @@ export const diurnal = workloadKind(
     return {
       marks: true,
       bucket: { conflicts: 'last-write-wins' },
+      types: typesOf({ get: 1 - writes, put: writes }),
       initial: (index) => ({ key: nameOf(index), value: nextValue() }),
       load: (moment) => loadAt(moment, trough),
       draw({ elapsedMs, durationMs }) {
@@ -266,10 +284,11 @@ export const hotKey = workloadKind(
     const writes = writeShare(run, reads, given)
     const nextValue = valueDraw(random, size)
     const nameOf = keyNames('key', keys)
-    const any = popularityDraw(popularity, random, keys, exponent)
+    const any = popularityDraw(popularity, random, keys, exponent, run)
     return {
       marks: true,
       bucket: { conflicts: 'last-write-wins' },
+      types: typesOf({ get: 1 - writes, put: writes }),
       initial: (index) => ({ key: nameOf(index), value: nextValue() }),
       draw({ elapsedMs, durationMs }) {
         const isStorm = elapsedMs >= begin * durationMs && elapsedMs < end * durationMs

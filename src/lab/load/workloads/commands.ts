@@ -29,7 +29,7 @@ export interface Template {
   readonly words: readonly Uint8Array[]
 }
 
-const placeholder = /(\{__key__\}|__key__|__rand_int__)/
+const placeholder = /(__key__|__rand_int__)/
 const changesConnection =
   /^([PS]?(UN)?SUBSCRIBE|MONITOR|P?SYNC|MULTI|EXEC|DISCARD|WATCH|SELECT|HELLO|AUTH|RESET|QUIT|CLIENT REPLY)( |$)/i
 
@@ -68,16 +68,17 @@ export function makeCommands(run: WorkloadSettings, templates: readonly Template
   const { keys, exponent, size } = readParameters(commandsWorkload.name, parameters, run.parameters)
   const nextValue = valueDraw(random, size)
   const nameOf = keyNames('key', run.keys)
-  const drawKey = popularityDraw(keys, random, run.keys, exponent)
+  const drawKey = popularityDraw(keys, random, run.keys, exponent, run)
   const drawInteger = uniform(random, run.keys)
   /** All hash tags of one command are equal, so that its keys are in the same slot of a Redis Cluster. */
   let tag: string | undefined
 
-  function expand(part: string): string {
-    if (part === '__key__') return nameOf(drawKey())
+  function expand(part: string, before: string): string {
     if (part === '__rand_int__') return String(drawInteger())
-    if (part !== '{__key__}') return part
-    tag ??= `{${nameOf(drawKey())}}`
+    if (part !== '__key__') return part
+    const isInTag = before.lastIndexOf('{') > before.lastIndexOf('}')
+    if (!isInTag) return nameOf(drawKey())
+    tag ??= nameOf(drawKey())
     return tag
   }
 
@@ -86,7 +87,7 @@ export function makeCommands(run: WorkloadSettings, templates: readonly Template
     if (text === '__data__') return nextValue
     if (!placeholder.test(text)) return () => word
     const parts = text.split(placeholder).filter((part) => part !== '')
-    return () => parts.reduce((all, part) => all + expand(part), '')
+    return () => parts.reduce((all, part) => all + expand(part, all), '')
   }
 
   const commands = templates.map((template) => {

@@ -5,7 +5,7 @@ import { RingspunError } from '../../../base/errors.js'
 import { limits } from '../../../base/limits.js'
 import type { Random } from '../../../base/random.js'
 import { type Draw, discrete, type Popularity, popularities } from '../draws.js'
-import type { WorkloadSettings } from '../workload.js'
+import type { Operation, WorkloadSettings } from '../workload.js'
 import { choice, decimal, type Parameter, Values } from './parameters.js'
 
 interface SizeRange {
@@ -76,4 +76,9 @@ export function writeShare({ parameters }: WorkloadSettings, reads: number, writ
   if (parameters['writes'] === undefined) return 1 - reads
   const reason = 'the workload parameters reads and writes set the same ratio: give only one of them'
   throw new RingspunError('option-invalid', reason, { option: 'reads' })
+}
+
+/** Returns the operation types whose weight is above 0. */
+export function typesOf(weights: Partial<Record<Operation['type'], number>>): Operation['type'][] {
+  return Object.entries(weights).flatMap(([type, weight]) => (weight > 0 ? (type as Operation['type']) : []))
 }

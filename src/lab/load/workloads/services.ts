@@ -8,7 +8,7 @@ import { limits } from '../../../base/limits.js'
 import type { Random } from '../../../base/random.js'
 import { type Draw, discrete, popularityDraw } from '../draws.js'
 import type { Workload, WorkloadSettings } from '../workload.js'
-import { keyParameters, readShare, sizeDraw, sizes, valueDraw, writeShare } from './common.js'
+import { keyParameters, readShare, sizeDraw, sizes, typesOf, valueDraw, writeShare } from './common.js'
 import { decimal, integer, keyNames, type ValuesOf, workloadKind } from './parameters.js'
 
 const parameters = {
@@ -50,7 +50,7 @@ function mergedItems(cart: number, values: readonly Uint8Array[]): readonly Item
 function containsItem(values: readonly Uint8Array[], { cart, item }: AddItem): boolean {
   if (item === undefined) return true
   const items = mergedItems(cart, values)
-  if (items.some(({ client, number }) => client === item.client && number === item.number)) return true
+  if (items.some((each) => compareItems(each, item) === 0)) return true
   return items.length === itemsMax && compareItems(items[itemsMax - 1] as Item, item) < 0
 }
 
@@ -90,6 +90,7 @@ function makeCart(
 
   return {
     bucket: { conflicts: 'siblings' },
+    types: typesOf({ get: reads, update: 1 - reads }),
     draw() {
       if (reads > 0 && random() < reads) {
         const number = drawUser() * clients + client
@@ -127,7 +128,7 @@ function makeCart(
 export interface Item {
   /** One more than the highest order that the writer had seen in the cart. */
   readonly order: number
-  /** `client` and `number` together identify the item. */
+  /** `client` and `number` identify the item within a run. */
   readonly client: number
   readonly number: number
 }
@@ -204,10 +205,11 @@ export const session = workloadKind(
     const writes = writeShare(run, reads, given)
     const nextValue = valueDraw(random, size)
     const nameOf = keyNames('session', users)
-    const user = popularityDraw(keys, random, users, exponent)
+    const user = popularityDraw(keys, random, users, exponent, run)
     return {
       marks: true,
       bucket: { conflicts: 'last-write-wins' },
+      types: typesOf({ get: 1 - writes, put: writes }),
       initial: (index) => ({ key: nameOf(index), value: nextValue() }),
       draw() {
         const key = nameOf(user())
@@ -235,13 +237,14 @@ export const catalogue = workloadKind(
   ({ random, keys: products, client, clients }, { reads, refreshes, writes, size, keys, exponent }) => {
     const nextValue = valueDraw(random, size)
     const nameOf = keyNames('product', products)
-    const product = popularityDraw(keys, random, products, exponent)
+    const product = popularityDraw(keys, random, products, exponent, { client, clients })
     let begun = 0
     /** The next entry that this client rewrites. Each client rewrites its own share of the entries. */
     let next = products
     return {
       marks: true,
       bucket: { conflicts: 'last-write-wins', n: 3, r: 1, w: 3 },
+      types: typesOf({ get: reads, put: 1 - reads + refreshes }),
       initial: (index) => ({ key: nameOf(index), value: nextValue() }),
       draw({ elapsedMs, durationMs }) {
         if (begun < refreshes && elapsedMs * refreshes >= (begun + 0.5) * durationMs) {

@@ -8,7 +8,7 @@ import { RingspunError } from '../../../base/errors.js'
 import { limits } from '../../../base/limits.js'
 import type { Random } from '../../../base/random.js'
 import { perSecondMax } from '../arrivals.js'
-import { type Draw, exponential, hotSpot, uniform, zipf } from '../draws.js'
+import { type Draw, uniform, zipf } from '../draws.js'
 import type { Workload, WorkloadKind, WorkloadSettings } from '../workload.js'
 import { choice, decimal, integer, parameterLines, readParameters, type ValuesOf } from './parameters.js'
 import { makeYcsb, ycsbParameters } from './ycsb.js'
@@ -76,10 +76,16 @@ export function readYcsbFile(path: string, parameters: WorkloadSettings['paramet
     new RingspunError('option-invalid', `${path}: ${reason}`, { option: 'workload' })
   if (workload !== undefined && !/(^|\.)CoreWorkload$/.test(workload))
     throw refuse(`only YCSB's CoreWorkload is supported, got ${workload}`)
-  const settings = readParameters(path, table, { ...Object.fromEntries(known), ...parameters })
+  const given = Object.entries(parameters)
+  const isFixed = ([name]: readonly [string, unknown]) => alwaysTrue.includes(name)
+  const settings = readParameters(
+    path,
+    table,
+    Object.fromEntries([...known, ...given.filter((each) => !isFixed(each))]),
+  )
   const contradiction = contradictionIn(settings)
   if (contradiction !== undefined) throw refuse(contradiction)
-  const ignored = entries
+  const ignored = [...new Map([...entries, ...given.filter(isFixed)])]
     .filter(
       ([name, value]) => !Object.hasOwn(properties, name) && !(alwaysTrue.includes(name) && value === 'true'),
     )
@@ -111,7 +117,7 @@ function parseProperties(text: string): Record<string, string> {
     .filter((line) => !/^[#!]/.test(line))
   const pairs = lines
     .join('\n')
-    .replaceAll('\\\n', '')
+    .replace(/\\[\\\n]/g, (pair) => (pair === '\\\n' ? '' : pair))
     .matchAll(/^([^\s=:]+)[ \t]*[=:]?[ \t]*(.*)$/gm)
   return Object.fromEntries([...pairs].map(([, name, value]) => [name, value]))
 }
@@ -154,18 +160,13 @@ function recordSizeDraw(random: Random, settings: Settings): Draw {
 function makeWorkload(run: WorkloadSettings, settings: Settings): Workload {
   const { random, parameters } = run
   const keys = parameters['keys'] === undefined ? distributions[settings.requestdistribution] : settings.keys
-  const tuned: Partial<Record<typeof keys, Draw>> = {
-    'hot-spot': hotSpot(random, run.keys, settings.hotspotdatafraction, settings.hotspotopnfraction),
-    exponential: exponential(
-      random,
-      run.keys,
-      settings['exponential.frac'],
-      settings['exponential.percentile'] / 100,
-    ),
-  }
   return makeYcsb(run, mixOf(settings), {
     ...settings,
-    keys: tuned[keys] ?? keys,
+    keys,
+    skew:
+      keys === 'hot-spot'
+        ? [settings.hotspotdatafraction, settings.hotspotopnfraction]
+        : [settings['exponential.frac'], settings['exponential.percentile'] / 100],
     size: parameters['size'] === undefined ? recordSizeDraw(random, settings) : settings.size,
     scanLength: lengthDraw(
       random,

@@ -6,6 +6,8 @@ import { limits } from '../../../base/limits.js'
 import {
   type Draw,
   discrete,
+  exponential,
+  hotSpot,
   latest,
   type Popularity,
   popularities,
@@ -13,7 +15,7 @@ import {
   uniform,
 } from '../draws.js'
 import type { Operation, Workload, WorkloadKind, WorkloadSettings } from '../workload.js'
-import { keyParameters, readShare, sizes, valueDraw } from './common.js'
+import { keyParameters, readShare, sizes, typesOf, valueDraw } from './common.js'
 import { choice, integer, keyNames, type ValuesOf, workloadKind } from './parameters.js'
 
 /** The weight of each operation type. */
@@ -76,17 +78,47 @@ function withReadShare({ read = 0, scan = 0, update = 0, insert = 0, modify = 0 
 interface YcsbSettings {
   /** Replaces the mix's share of reads, if the user has set this parameter. */
   readonly reads: number
-  readonly keys: Popularity | 'latest' | Draw
+  readonly keys: Popularity | 'latest'
+  /** For `hot-spot` and `exponential`: the fraction of the keys that are popular, and their share of draws. */
+  readonly skew?: readonly [keys: number, draws: number]
   readonly exponent: number
   readonly size: string | Draw
   readonly scanLength: Draw
 }
 
-export function makeYcsb(
+/** Ranks beyond the existing keys are drawn again, so the room for inserts must be bounded. */
+const growthMax = 1000
+
+/** Draws the index of an existing key. As in YCSB, only latest, exponential and zipfian choose inserts. */
+function keyDraw(
   run: WorkloadSettings,
-  standard: Mix,
-  { reads, keys, exponent, size, scanLength }: YcsbSettings,
-): Workload {
+  mix: Mix,
+  { keys, exponent, skew }: YcsbSettings,
+  inserts: Inserts,
+): Draw {
+  const { random, requests } = run
+  if (keys === 'latest') return latest(random, () => inserts.count, exponent)
+  if (keys === 'hot-spot') return hotSpot(random, run.keys, skew?.[0], skew?.[1])
+  if (keys === 'exponential') {
+    const age = exponential(random, run.keys, skew?.[0], skew?.[1], () => inserts.count)
+    return () => inserts.count - 1 - age()
+  }
+  if (keys !== 'scrambled-zipf' || !mix.insert) return popularityDraw(keys, random, run.keys, exponent, run)
+  // Like YCSB, leave room for twice the expected inserts, so that the popular keys stay the same.
+  const share = mix.insert / Object.values(mix).reduce((sum, weight) => sum + weight)
+  const room =
+    requests === undefined ? run.keys : Math.min(Math.floor(2 * requests * share), growthMax * run.keys)
+  const draw = popularityDraw(keys, random, run.keys + room, exponent)
+  return () => {
+    let index = draw()
+    // With a steep distribution, hardly any rank may belong to an existing key.
+    for (let tries = 0; index >= inserts.count && tries < 10 * growthMax; tries++) index = draw()
+    return index % inserts.count
+  }
+}
+
+export function makeYcsb(run: WorkloadSettings, standard: Mix, settings: YcsbSettings): Workload {
+  const { reads, size, scanLength } = settings
   const { random } = run
   const mix = run.parameters['reads'] === undefined ? standard : withReadShare(standard, reads)
   const nextValue = valueDraw(random, size)
@@ -98,13 +130,9 @@ export function makeYcsb(
     random,
     types.map((type) => mix[type] ?? 0),
   )
-  const existing: Draw =
-    typeof keys === 'function'
-      ? keys
-      : keys === 'latest'
-        ? latest(random, () => inserts.count, exponent)
-        : popularityDraw(keys, random, run.keys, exponent)
-  const drawKey = () => nameOf(inserts.indexAt(existing()))
+  const existing = keyDraw(run, mix, settings, inserts)
+  const drawKey = () => nameOf(inserts.nearestKnown(existing()))
+  const { read = 0, update = 0, insert: inserted = 0, scan = 0, modify = 0 } = mix
 
   function insert(): Operation {
     const index = inserts.begin()
@@ -116,6 +144,8 @@ export function makeYcsb(
   return {
     marks: true,
     bucket: { conflicts: 'last-write-wins' },
+    types: typesOf({ get: read, put: update + inserted, scan, update: modify }),
+    grows: inserted > 0,
     initial: (index) => ({ key: nameOf(index), value: nextValue() }),
     draw() {
       switch (types[drawType()]) {
@@ -131,7 +161,7 @@ export function makeYcsb(
           return { type: 'get', key: drawKey() }
       }
     },
-    ...((mix.insert ?? 0) > 0 && { ended }),
+    ...(inserted > 0 && { ended }),
   }
 
   function ended(operation: Operation): void {
@@ -160,7 +190,8 @@ class Inserts {
 
   /** Starts an insert, and returns the index of the new key. */
   begin(): number {
-    return this.indexAt(this.run.keys + this.begun++)
+    const { keys, client, clients } = this.run
+    return keys + this.begun++ * clients + client
   }
 
   end(index: number): void {
@@ -169,14 +200,14 @@ class Inserts {
     while (this.early.delete(this.written)) this.written++
   }
 
-  /** The number of keys that exist for this client: all initial keys, and the keys that it inserted. */
+  /** The number of keys, assuming that the other clients have inserted as many as this one. */
   get count(): number {
-    return this.run.keys + this.written
+    return this.run.keys + this.written * this.run.clients
   }
 
-  /** Returns the index of the key at this position in the client's insertion order. */
-  indexAt(place: number): number {
+  /** Replaces another client's insert, which may not be written yet, with this client's of the same round. */
+  nearestKnown(index: number): number {
     const { keys, client, clients } = this.run
-    return place < keys ? place : keys + (place - keys) * clients + client
+    return index < keys ? index : index - ((index - keys) % clients) + client
   }
 }

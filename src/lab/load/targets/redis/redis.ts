@@ -5,16 +5,22 @@
 
 import type { Millis } from '../../../../base/units.js'
 import type { BucketProperties } from '../../../../client/api.js'
-import type { RedisAddress } from '../../../../server/redis-client/address.js'
 import type { Pipe, Receiver } from '../../../../server/redis-client/pipe.js'
 import type { Word } from '../../../../server/redis-client/request-writer.js'
 import { openRouter, type Router } from '../../../../server/redis-client/router.js'
-import { type Reply, ReplyError } from '../../../../server/resp/reply-reader.js'
+import type { Reply } from '../../../../server/resp/reply-reader.js'
 import type { Command } from '../../workload.js'
-import { type Connection, type Found, type Guarantees, guaranteesOf, type Scanned } from '../connection.js'
+import {
+  type Connection,
+  type Found,
+  type Guarantees,
+  guaranteesOf,
+  type RedisTargetAddress,
+  type Scanned,
+} from '../connection.js'
+import { deleteByPrefix, scanPage, WrittenKeys } from './cleanup.js'
 
 const none: Found = { values: [] }
-const deletesAtOnce = 512
 
 /** The bucket for workloads that need siblings. Its other properties are the server's defaults. */
 const siblingsBucket = 'load:siblings'
@@ -28,24 +34,25 @@ const redisGuarantees: Guarantees = {
   settleMs: 1_000,
 }
 
-export async function isRingspun(pipe: Pipe): Promise<boolean> {
-  // Redis supports HELLO only since version 6.
-  const reply = await pipe.send(['HELLO']).catch(() => [])
-  return Array.isArray(reply) && reply.some((each) => String(each) === 'ringspun')
-}
-
 export async function connectToRedis(
-  address: RedisAddress,
-  prefix: string,
+  { server: address, prefix, isRingspun, canScan }: RedisTargetAddress,
   bucket: Partial<BucketProperties>,
 ): Promise<Connection> {
   const router = await openRouter(address)
   try {
+    if (!isRingspun)
+      return new RedisConnection(
+        router,
+        prefix,
+        redisGuarantees,
+        canScan ? undefined : new WrittenKeys(['DEL']),
+      )
     const [pipe] = (await router.primaries()) as [Pipe]
-    if (!(await isRingspun(pipe))) return new RedisConnection(router, prefix, redisGuarantees)
     if (bucket.conflicts === 'siblings') {
       const reply = await pipe.send(['RS.BUCKET', siblingsBucket, 'CONFLICTS', 'siblings'])
-      return new SiblingsConnection(router, prefix, guaranteesIn(reply))
+      // The protocol cannot list the keys of this bucket.
+      const written = new WrittenKeys(['RS.DEL', siblingsBucket])
+      return new SiblingsConnection(router, prefix, guaranteesIn(reply), written)
     }
     const reply = await pipe.send(['RS.BUCKET', address.database === 0 ? 'default' : `@${address.database}`])
     return new RedisConnection(router, prefix, guaranteesIn(reply))
@@ -96,10 +103,13 @@ class RedisConnection implements Connection {
   readonly guarantees: Guarantees
   protected readonly prefix: string
   protected readonly router: Router
+  /** Undefined if cleanup can find the keys with SCAN. */
+  protected readonly written: WrittenKeys | undefined
   private readonly cursors = new Map<Pipe, string>()
   private scans = 0
 
-  constructor(router: Router, prefix: string, guarantees: Guarantees) {
+  constructor(router: Router, prefix: string, guarantees: Guarantees, written?: WrittenKeys) {
+    this.written = written
     this.router = router
     this.prefix = prefix
     this.guarantees = guarantees
@@ -118,6 +128,7 @@ class RedisConnection implements Connection {
     receiver: Receiver<unknown>,
   ): void {
     const name: Word = [this.prefix, key]
+    this.written?.add(key)
     const words =
       ttl === undefined ? ['SET', name, value] : ['SET', name, value, 'PX', String(Math.ceil(ttl))]
     this.router.request(name, words, receiver)
@@ -130,51 +141,37 @@ class RedisConnection implements Connection {
 
   command({ words, keysAt }: Command, receiver: Receiver<unknown>): void {
     const sent: Word[] = [...words]
-    for (const at of keysAt) sent[at] = [this.prefix, words[at] as string]
+    for (const at of keysAt) {
+      sent[at] = [this.prefix, words[at] as string]
+      this.written?.add(words[at] as string)
+    }
     // A literal key usually follows the command's name. If it does not, a cluster redirects the request.
     this.router.request(sent[keysAt[0] ?? 1] ?? '', sent, receiver)
   }
 
   async scan(entries: number): Promise<readonly Scanned[]> {
     const pipes = await this.router.primaries()
-    const keys = await this.scanPage(pipes[this.scans++ % pipes.length] as Pipe, entries)
+    const pipe = pipes[this.scans++ % pipes.length] as Pipe
+    const { next, keys } = await scanPage(pipe, this.prefix, this.cursors.get(pipe) ?? '0', entries)
+    this.cursors.set(pipe, next)
     return keys.map((key) => ({ key: key.toString().slice(this.prefix.length) }))
   }
 
   async cleanUp(scans: boolean): Promise<void> {
-    if (!scans) return
-    this.cursors.clear()
-    for (const pipe of await this.router.primaries()) {
-      do {
-        const keys = await this.scanPage(pipe, deletesAtOnce)
-        // Each key gets its own command, because a cluster refuses commands that span hash slots.
-        await Promise.all(keys.map((key) => this.send(key, ['DEL', key])))
-      } while (this.cursors.get(pipe) !== '0')
-    }
+    if (this.written !== undefined) await this.written.delete(this.router, this.prefix)
+    else if (scans) await deleteByPrefix(this.router, this.prefix)
+  }
+
+  isUnresponsiveSince(time: Millis): boolean {
+    return this.router.isUnresponsiveSince(time)
   }
 
   async close(): Promise<void> {
     this.router.close()
   }
-
-  protected send(key: Word, words: readonly Word[]): Promise<Reply> {
-    return new Promise((resolve, reject) => this.router.request(key, words, { resolve, reject }))
-  }
-
-  private async scanPage(pipe: Pipe, entries: number): Promise<readonly Buffer[]> {
-    const cursor = this.cursors.get(pipe) ?? '0'
-    const reply = await pipe.send(['SCAN', cursor, 'MATCH', `${this.prefix}*`, 'COUNT', String(entries)])
-    const [next, keys] = Array.isArray(reply) ? reply : []
-    if (!Array.isArray(keys)) throw new ReplyError('ERR the reply to SCAN is malformed')
-    this.cursors.set(pipe, String(next))
-    return keys
-  }
 }
 
 class SiblingsConnection extends RedisConnection {
-  /** The protocol cannot list the keys of this bucket, so the written keys are remembered for cleanup. */
-  private readonly written = new Set<string>()
-
   override get(key: string, receiver: Receiver<Found>): void {
     const name = this.prefix + key
     this.router.request(name, ['RS.GET', siblingsBucket, name], new ReadReceiver(receiver))
@@ -189,7 +186,7 @@ class SiblingsConnection extends RedisConnection {
     receiver: Receiver<unknown>,
   ): void {
     const name = this.prefix + key
-    this.written.add(name)
+    this.written?.add(key)
     const words = ['RS.PUT', siblingsBucket, name, value]
     this.router.request(name, context ? [...words, 'CONTEXT', context] : words, receiver)
   }
@@ -197,13 +194,5 @@ class SiblingsConnection extends RedisConnection {
   override delete(key: string, receiver: Receiver<unknown>): void {
     const name = this.prefix + key
     this.router.request(name, ['RS.DEL', siblingsBucket, name], receiver)
-  }
-
-  override async cleanUp(_scans: boolean): Promise<void> {
-    const names = [...this.written]
-    for (let at = 0; at < names.length; at += deletesAtOnce) {
-      const some = names.slice(at, at + deletesAtOnce)
-      await Promise.all(some.map((name) => this.send(name, ['RS.DEL', siblingsBucket, name])))
-    }
   }
 }

@@ -1,0 +1,48 @@
+// Measures for how long the target served no requests. Counts cannot show this, because a closed loop sends
+// few requests while the target is down, and none while it is frozen.
+//
+// Invariant: time in which the client had nothing to ask, or was itself not running, is not an outage.
+
+import type { Millis } from '../../base/units.js'
+import type { Outages } from './report.js'
+import type { Connection } from './targets/connection.js'
+
+export const outageSampleMs: Millis = 100
+/** A shorter interruption counts only as latency. */
+const outageMsMin: Millis = 1_000
+
+export class OutageMeter {
+  /** The numbers of requests so far, which the slots maintain. */
+  sent = 0
+  succeeded = 0
+  failed = 0
+  private readonly connection: Pick<Connection, 'isUnresponsiveSince'>
+  private previous = { time: 0, sent: 0, succeeded: 0, failed: 0 }
+  private current = { from: 0, ms: 0, measuredMs: 0 }
+  private ended: Outages = { longestMs: 0, totalMs: 0 }
+
+  constructor(connection: Pick<Connection, 'isUnresponsiveSince'>) {
+    this.connection = connection
+  }
+
+  /** Judges the time since the previous sample. `isMeasured` is false while the last requests drain. */
+  sample(time: Millis, isMeasured: boolean): void {
+    const { previous, current, sent, succeeded, failed } = this
+    this.previous = { time, sent, succeeded, failed }
+    const isServerDown = this.connection.isUnresponsiveSince?.(current.from) === true
+    if (!isServerDown && succeeded > previous.succeeded) {
+      this.ended = this.outages
+      this.current = { from: time, ms: 0, measuredMs: 0 }
+    } else if (isServerDown || sent > previous.succeeded + previous.failed) {
+      const ms = Math.min(time - previous.time, 2 * outageSampleMs)
+      current.ms += ms
+      if (isMeasured) current.measuredMs += ms
+    }
+  }
+
+  get outages(): Outages {
+    const { ended, current } = this
+    if (current.ms < outageMsMin) return ended
+    return { longestMs: Math.max(ended.longestMs, current.ms), totalMs: ended.totalMs + current.measuredMs }
+  }
+}

@@ -1,0 +1,64 @@
+// Compares a workload with its target before anything is written. It refuses a run that cannot do what was
+// asked, and warns about one that may displace other data.
+
+import { RingspunError } from '../../base/errors.js'
+import type { Prepared } from './client.js'
+import type { RunSettings } from './options.js'
+import type { ServerReport } from './report.js'
+
+/** Rough allowances for the bookkeeping of a key in Redis, and for the size classes of its allocator. */
+const keyOverheadBytes = 100
+const allocationFactor = 1.25
+
+export function refuseUnfitRun(
+  { sla, client, target }: RunSettings,
+  prepared: readonly Prepared[],
+  servers: readonly ServerReport[],
+): void {
+  const refuse = (option: string, reason: string) => new RingspunError('option-invalid', reason, { option })
+  const types = [...new Set(prepared.flatMap((each) => each.types ?? []))]
+  for (const { kind, text } of sla) {
+    if (kind === undefined || types.length === 0 || types.includes(kind)) continue
+    const reason = `the workload has no ${kind} operations, only ${types.join(' and ')}`
+    throw refuse('sla', `service level ${JSON.stringify(text)}: ${reason}`)
+  }
+  for (const { address, deniedCommands } of servers) {
+    if (deniedCommands.includes('SCAN') && types.includes('scan'))
+      throw refuse('workload', `the workload has scans, but ${address} does not allow SCAN`)
+    // Templates may only read.
+    if (deniedCommands.includes('DEL') && !client.keep && client.templates.length === 0) {
+      const remedy = 'allow DEL, or choose a --prefix that this user may write'
+      throw refuse(
+        'target',
+        `${address} does not allow deleting keys that start with ${target.prefix}, so they would stay behind: ${remedy}`,
+      )
+    }
+  }
+}
+
+/** Returns how many of the keys that a server had before the run its policy allows it to evict. */
+export function evictableKeys({ evictionPolicy = '', keys = 0, expiringKeys = 0 }: ServerReport): number {
+  if (evictionPolicy === 'noeviction') return 0
+  return evictionPolicy.startsWith('volatile-') ? expiringKeys : keys
+}
+
+export function warningsBeforeRun(
+  { client }: RunSettings,
+  { entryBytes }: Prepared,
+  servers: readonly ServerReport[],
+): string[] {
+  const newKeys = client.reuse ? 0 : client.keys / servers.length
+  const needed =
+    entryBytes === undefined ? undefined : newKeys * (entryBytes * allocationFactor + keyOverheadBytes)
+  const size = (bytes: number) => `${(bytes / 2 ** 20).toFixed(1)} MiB`
+  return servers.flatMap((server) => {
+    const { address, memoryBytes = 0, memoryBytesMax = 0, deniedCommands } = server
+    if (deniedCommands.includes('CLUSTER SLOTS'))
+      return `${address} is a node of a Redis Cluster: allow CLUSTER SLOTS, so that the other primaries can be found`
+    const free = Math.max(0, memoryBytesMax - memoryBytes)
+    const others = evictableKeys(server)
+    if (memoryBytesMax === 0 || others === 0 || (needed !== undefined && needed <= free)) return []
+    const demand = needed === undefined ? 'keeps adding keys' : `needs about ${size(needed)}`
+    return `${address} may evict up to ${others.toLocaleString('en-US')} existing keys: it has ${size(free)} free, and the run ${demand}`
+  })
+}
