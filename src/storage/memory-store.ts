@@ -1,6 +1,6 @@
-// An in-memory store, used for clusters without a directory and as the simulator's disk, which can be
-// crashed. It distinguishes between what was applied, what is in the log, and what is fsynced. State changes
-// immediately, and callbacks run through `schedule`. Callers must not modify values that they have read.
+// The simulator's disk: an in-memory store that can be crashed. It distinguishes between what was applied,
+// what is in the log, and what is fsynced. State changes immediately, and callbacks run through `schedule`.
+// Callers must not modify values that they have read.
 //
 // Invariant: `rows` with the values from `before` restored is the minimum that survives a power failure.
 // Applying `unsynced` to that in order yields `rows` again.

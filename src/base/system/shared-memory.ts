@@ -50,6 +50,7 @@ export type SharedMemoryName =
   | 'options of caches'
   | 'mailbox'
   | 'object buffer'
+  | 'rows'
   | 'native gate'
   | 'put times'
   | 'acknowledged writes'
@@ -57,6 +58,7 @@ export type SharedMemoryName =
 
 /** The regions that are never offered to other processes, because only their creator uses them. */
 const privateNames: ReadonlySet<SharedMemoryName> = new Set([
+  'rows',
   'native gate',
   'put times',
   'acknowledged writes',

@@ -163,7 +163,7 @@ function startIncarnation(sources: RecoverySources, done: Recovery): void {
 function lossesOf(sources: RecoverySources): Verdict {
   const { adopted, newborn, corruption, highWater } = sources
   if (!sources.isMemoryAlone) return assess({ ...sources, highWater, corruption: corruption?.message })
-  // Without a store, the node either has all of the previous incarnation's memory, or must catch up on
+  // Without a disk, the node either has all of the previous incarnation's memory, or must catch up on
   // everything.
   const isWhole = adopted === undefined ? newborn : adopted.wasComplete && adopted.dropped === 0
   return { lacksSince: isWhole ? undefined : 0, amnesia: false, reason: 'kept in memory only' }

@@ -32,8 +32,6 @@ export interface TreeSources {
    *   them.
    */
   readonly rescan: 'unsound' | 'all' | 'none'
-  /** True if there is no store, so the trees cover all objects in memory. */
-  readonly isMemoryAlone: boolean
   /**
    * Nothing may be put into the buffer until the trees are restored, so that objects do not move. For each
    * object whose row is missing or outdated, the buffer is given the signature of what the store holds.
@@ -123,13 +121,13 @@ function rescan(trees: Trees, sources: TreeSources, ranges: readonly Bounds[], d
 
 /** Adds the unflushed and volatile objects in memory, possibly many millions, a few index slots at a time. */
 function restoreMemory(trees: Trees, sources: TreeSources, done: Done): void {
-  const { memory, store, isMemoryAlone } = sources
+  const { memory, store } = sources
   let cursor = 0
   const next = (): void => {
     const page: { key: Key; hash: number; value: Uint8Array }[] = []
     const visit: VisitEntry = ({ bytes, hash, keyAt, valueAt, end }, isUnflushed) => {
       if (bytes[keyAt] === hintByte) return
-      if (!isMemoryAlone && !isUnflushed && !modeAt(bytes, valueAt, end).volatile) return
+      if (!isUnflushed && !modeAt(bytes, valueAt, end).volatile) return
       page.push({ key: latin1Slice(bytes, keyAt, valueAt) as Key, hash, value: viewOf(bytes, valueAt, end) })
     }
     do cursor = memory.eachEntry(visit, cursor, pageRows)

@@ -10,21 +10,19 @@ import { seededRandom } from '../../base/random.js'
 import type { Incarnation, Millis, NodeId } from '../../base/units.js'
 import { decodeHistory, emptyHistory, type History, mergeHistories } from '../../core/membership/history.js'
 import { type Ring, ringFromJson } from '../../core/ring/ring.js'
-import { modeOf } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import { ownerOf, setOwner } from '../../storage/buffer/layout.js'
 import { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { createFaultyStore, type Fault } from '../../storage/faulty-store.js'
 import { type HighWaterFile, highWaterFile, openHighWater } from '../../storage/high-water.js'
-import { createMemoryStore } from '../../storage/memory-store.js'
 import type { Meta } from '../../storage/meta.js'
 import type { Adopted, Verdict } from '../../storage/recovery.js'
 import { isCorruption, isDiskFull, type Store } from '../../storage/store.js'
 import type { BucketMode } from '../background/bucket-modes.js'
 import type { DispatcherStorage, IncarnationInfo } from '../ports.js'
 import { adoptMemory, type NotRecovered, type Recovered, recover } from '../restart/recover.js'
-import { setImmediate, setTimeout, nodeWall as wall } from './clock.js'
+import { setTimeout, nodeWall as wall } from './clock.js'
 import type { OpenReport } from './control.js'
 import { newIncarnation } from './incarnation.js'
 import type { NodeTask } from './node-task.js'
@@ -42,6 +40,7 @@ import {
   smallFootprint,
   storeOptions,
 } from './open-store.js'
+import { type LentRows, openLentRows } from './retained-rows.js'
 
 type HighWater = Omit<HighWaterFile, 'last' | 'isUnused'>
 const noHighWater: HighWater = {
@@ -140,7 +139,7 @@ export class NodeData {
   async open(): Promise<OpenReport> {
     const { dir } = this.task
     let store: Store
-    if (dir === undefined) store = createMemoryStore((task) => setImmediate(task))
+    if (dir === undefined) store = openLentRows(this.task.rows as LentRows)
     else {
       const opened = await openStore(dir, this.storeOptions).catch((error) => this.openToRead(dir, error))
       store = opened.store
@@ -194,7 +193,6 @@ export class NodeData {
     currentPeers: readonly NodeId[],
   ): Promise<RecoveredNode> {
     const { task, ring, memory } = this
-    const hadAllRows = memory.hasAllRows
     for (;;) {
       if (task.hasPredecessor) this.adopted ??= adoptMemory(memory)
       const { meta, corruption, full, adopted, highWaterFound: highWater } = this
@@ -216,10 +214,7 @@ export class NodeData {
           this.highWater.note(incarnation, sequence, true)
           setOwner(this.objects, { node: task.node, incarnation })
         }
-        // Without a directory, the store dies with its thread. That matters only if exact buckets have used
-        // it, and the node then recovers as if its disk had been wiped.
-        const hasLostRows = () => adopted !== undefined && (!hadAllRows || holdsStoredObjects(memory))
-        const isMemoryAlone = task.dir === undefined && !hasLostRows()
+        const isMemoryAlone = task.dir === undefined
         recover(
           { store, isMemoryAlone, memory, ring, currentPeers, ...found, ...incarnationInfo, begun },
           resolve,
@@ -307,17 +302,6 @@ export class NodeData {
       highWater.close()
     }
   }
-}
-
-function holdsStoredObjects(memory: ObjectBuffer): boolean {
-  let isFound = false
-  let cursor = 0
-  do {
-    cursor = memory.walk(cursor, 1024, (_key, _hash, value) => {
-      isFound ||= !modeOf(value).volatile
-    })
-  } while (cursor !== 0 && !isFound)
-  return isFound
 }
 
 function withFaults(store: Store, faults: readonly Fault[] | undefined): Store {

@@ -13,6 +13,7 @@ import { createNativeGate, NativeGate } from './native-gate.js'
 import type { NodeTask } from './node-task.js'
 import { live } from './node-thread.js'
 import { type ReadyThread, takeThread } from './ready-threads.js'
+import { RetainedRows } from './retained-rows.js'
 
 /** If a guest has not stopped after this time, its thread hangs and is terminated with all its nodes. */
 const stopMsMax: Millis = 10_000
@@ -52,7 +53,7 @@ class GatedThread {
 
   run(task: UnplacedTask): Place['result'] {
     const placed: NodeTask = { ...task, gate: this.word, isGuest: this.hasGuests }
-    return this.thread.pool.run(placed, { transferList: [task.port] })
+    return this.thread.pool.run(placed, { transferList: [task.port, ...(task.rows ? [task.rows.port] : [])] })
   }
 
   readonly end = (): Promise<void> => {
@@ -71,6 +72,8 @@ class GatedThread {
 export class Placement {
   private readonly threads: number | undefined
   private readonly shared = new Map<number, GatedThread>()
+  /** The rows that belong to each object buffer. A node that gets a new buffer also starts without rows. */
+  private readonly rows = new WeakMap<SharedArrayBuffer, RetainedRows>()
 
   /** `threads` is the number of worker threads that the nodes share. Undefined gives each node its own. */
   constructor(threads: number | undefined) {
@@ -79,6 +82,15 @@ export class Placement {
 
   /** `channel` is the machine's end of the task's port. */
   start(task: UnplacedTask, channel: MessagePort): Place {
+    if (task.dir !== undefined) return this.place(task, channel)
+    const objects = task.shared.memories[task.node] as SharedArrayBuffer
+    const rows = this.rows.get(objects) ?? new RetainedRows()
+    this.rows.set(objects, rows)
+    const place = this.place({ ...task, rows: rows.lend() }, channel)
+    return { ...place, exited: place.exited.then(() => rows.takeBack()) }
+  }
+
+  private place(task: UnplacedTask, channel: MessagePort): Place {
     if (this.threads === 0)
       return guest(live({ ...task, gate: undefined, isGuest: true }), channel, undefined)
     if (this.threads !== undefined) {

@@ -164,7 +164,6 @@ class Story {
       store: this.disk,
       hashOf: hashOfKey,
       rescan: 'unsound',
-      isMemoryAlone: false,
       memory,
     } as const
     restoreTrees(this.trees, sources, () => {})
@@ -233,7 +232,6 @@ test('memory-only objects are restored a page at a time, because there may be mi
     store,
     hashOf: hashOfKey,
     rescan: 'unsound',
-    isMemoryAlone: true,
     memory: noting,
   } as const
   restoreTrees(new Trees(partitions), sources, () => {
