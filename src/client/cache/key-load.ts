@@ -1,6 +1,6 @@
 // A single-flight load of one key, shared by all calls in this thread that want the value. It either takes
 // the key's lease and calls the loader, or waits for the thread that holds the lease and reads its result. If
-// there is no result because that thread has exited, it tries again.
+// there is no result because that thread has exited or stalled, it tries again.
 //
 // Invariant: the number of the last invalidation is read before the loader starts. A value whose origin
 // changed during the load is therefore invalid from the start.
@@ -17,6 +17,7 @@ import { type EncodedValue, encodeValue } from '../values/codec.js'
 import type { KeepOptions, Load } from './api.js'
 import { Entry, headBytes, isInFuture, kinds } from './entry.js'
 import { tagNames } from './key-space.js'
+import { backgroundStallMs, foregroundStallMs, holdLease, outwaitLease } from './lease-heartbeat.js'
 import { checkTags, keepShape } from './options.js'
 import {
   isUncacheable,
@@ -49,6 +50,9 @@ export class KeyLoad<T> implements LoadInFlight {
   private calls = 0
   private isBackground: boolean
   private lease: Lease | undefined
+  private hasWaited = false
+  /** When the loader times out. An idle thread runs its next calls before the overdue timer. */
+  private dueAt: Millis = Number.POSITIVE_INFINITY
   private previous: Entry | undefined
   /** The decoded value of `previous`, once the loader has accessed it. */
   private decodedPrevious: { readonly value: unknown } | undefined
@@ -74,7 +78,7 @@ export class KeyLoad<T> implements LoadInFlight {
    * not join this load.
    */
   get isCurrent(): boolean {
-    if (this.controller.signal.aborted) return false
+    if (this.controller.signal.aborted || now() > this.dueAt + overdueMs) return false
     return this.lease === undefined || this.context.tables.leases.isValid(this.lease)
   }
 
@@ -95,6 +99,8 @@ export class KeyLoad<T> implements LoadInFlight {
     return new Promise((resolve, reject) => {
       const late = () => {
         this.isBackground = true
+        this.calls--
+        if (this.lease?.isOwn) this.context.tables.leases.renew(this.lease, this.stallMs())
         end()
         resolve(undefined)
       }
@@ -142,13 +148,14 @@ export class KeyLoad<T> implements LoadInFlight {
     for (;;) {
       // The result of the other load will be newer than this. Anything older may predate a `delete`.
       const since = cacheWall()
-      const taken = leases.take(request.leaseKey, settings.timeout + overdueMs)
+      const taken = leases.take(request.leaseKey, settings.timeout + overdueMs, this.stallMs())
       const lease = taken instanceof Promise ? await taken : taken
       this.lease = lease
       if (lease === undefined || lease.isOwn) return this.lead(lease)
       this.classify('joined')
-      await leases.wait(lease, controller.signal)
-      controller.signal.throwIfAborted()
+      this.hasWaited = true
+      const hasEnded = await outwaitLease(leases, lease, controller.signal, () => this.calls > 0)
+      if (!hasEnded) return this.lead(undefined)
       const isNew = ({ createdAt }: Entry) => createdAt >= since && !isInFuture(createdAt, cacheWall())
       const entry = await entries.read(request.key)
       if (entry !== undefined && isNew(entry)) return { type: 'entry', entry }
@@ -167,20 +174,24 @@ export class KeyLoad<T> implements LoadInFlight {
     return this.context.settings.uncacheable === 'return' && isUncacheable(error)
   }
 
+  /** How long this thread's event loop may stop before other threads revoke its lease. */
+  private stallMs(): Millis {
+    if (this.isBackground && this.calls === 0) return backgroundStallMs
+    return this.hasWaited ? this.context.settings.timeout + overdueMs : foregroundStallMs
+  }
+
   private classify(how: CallKind): void {
     this.onClassified?.(how)
     this.onClassified = undefined
   }
 
   /**
-   * Loads the key as the holder of its lease. `lease` is undefined if the lease table is full, and the value
-   * then goes only to the calls in this thread.
+   * Loads the key as the holder of its lease. `lease` is undefined if the lease table is full or the lease
+   * is stuck in another thread, and the value then goes only to the calls in this thread.
    */
   private async lead(lease: Lease | undefined): Promise<Outcome<T>> {
     const { leases } = this.context.tables
-    const release = () => {
-      if (lease !== undefined) leases.release(lease)
-    }
+    const release = lease === undefined ? () => {} : holdLease(leases, lease, () => this.stallMs())
     try {
       const known = await this.findKnown()
       if (known !== undefined) {
@@ -266,6 +277,7 @@ export class KeyLoad<T> implements LoadInFlight {
     }
     const { signal } = controller
     const { timeout } = context.settings
+    this.dueAt = now() + timeout
     const { loaderKey: key, text, loader, options } = request
     const { mode = 'normal' } = options
     const tier = mode === 'bypass' ? undefined : context.tier()

@@ -45,7 +45,7 @@ interface HolderRelayOptions {
 const headsEveryMs: Millis = 2
 /** How often a client's copy of the counters, which include the heartbeats, is updated. */
 export const countersEveryMs: Millis = 1_000
-/** A client whose event loop is blocked for longer than this is disconnected when a bucket is cleared. */
+/** A client whose event loop is blocked for this long is disconnected when it must confirm a change. */
 const confirmMsMax: Millis = 5_000
 
 export class HolderRelay {
@@ -234,7 +234,7 @@ export class HolderRelay {
     const { leases } = this
     switch (ask.type) {
       case 'take': {
-        const lease = leases.take(ask.key, ask.msMax)
+        const lease = leases.take(ask.key, ask.msMax, ask.stallMs)
         reply(lease)
         if (lease !== undefined) this.watch.watchLease(lease)
         return
@@ -244,6 +244,11 @@ export class HolderRelay {
         return
       case 'begin-storing':
         return reply(leases.beginStoring(ask.lease, ask.msMax))
+      case 'renew':
+        leases.renew(ask.lease, ask.stallMs)
+        return reply()
+      case 'revoke-if-stalled':
+        return reply(leases.revokeIfStalled(ask.lease))
       case 'is-awaited':
         return reply(leases.isAwaited(ask.lease))
       case 'forbid-storing': {

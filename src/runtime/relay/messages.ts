@@ -80,7 +80,9 @@ export type MemoryUses = readonly (readonly [bucket: string, use: PoolUse])[]
 
 /** A client's request to the tables that it cannot access directly. */
 export type Ask =
-  | { readonly type: 'take'; readonly key: LeaseKey; readonly msMax: Millis }
+  | { readonly type: 'take'; readonly key: LeaseKey; readonly msMax: Millis; readonly stallMs?: Millis }
+  | { readonly type: 'renew'; readonly lease: Lease; readonly stallMs: Millis }
+  | { readonly type: 'revoke-if-stalled'; readonly lease: Lease }
   | { readonly type: 'wait'; readonly lease: Lease }
   | { readonly type: 'begin-storing'; readonly lease: Lease; readonly msMax: Millis }
   | { readonly type: 'is-awaited'; readonly lease: Lease }

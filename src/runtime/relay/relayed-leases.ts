@@ -22,8 +22,8 @@ export class RelayedLeases {
     this.sendRelease = release
   }
 
-  async take(key: LeaseKey, msMax: Millis): Promise<Lease | undefined> {
-    return (await this.ask({ type: 'take', key, msMax })) as Lease | undefined
+  async take(key: LeaseKey, msMax: Millis, stallMs = msMax): Promise<Lease | undefined> {
+    return (await this.ask({ type: 'take', key, msMax, stallMs })) as Lease | undefined
   }
 
   /** Called when the holder process's response to `take` arrives. */
@@ -41,6 +41,14 @@ export class RelayedLeases {
 
   async isAwaited(lease: Lease): Promise<boolean> {
     return (await this.ask({ type: 'is-awaited', lease })) === true
+  }
+
+  renew(lease: Lease, stallMs: Millis): void {
+    void this.ask({ type: 'renew', lease, stallMs })
+  }
+
+  async revokeIfStalled(lease: Lease): Promise<boolean> {
+    return (await this.ask({ type: 'revoke-if-stalled', lease })) === true
   }
 
   async beginStoring(lease: Lease, msMax: Millis): Promise<boolean> {

@@ -23,7 +23,7 @@ import { clearTimeout, now, setTimeout } from './clock.js'
 
 const slotsPerSet = 16
 const sets = limits.loadsMax / slotsPerSet
-const wordsPerSlot = 8
+const wordsPerSlot = 10
 /** Layout: one lock per set of slots, then the waiting threads, then the slots. */
 const waitsAt = sets
 const slotsAt = Math.ceil((waitsAt + waitWords(threadsMax)) / wordsPerSlot) * wordsPerSlot
@@ -42,6 +42,8 @@ const awaitedWord = 5
 const arrivalWord = awaitedWord
 /** A double, in words 6 and 7. */
 const deadlineWord = 6
+/** A double, in words 8 and 9: the time from which the lease is stalled, unless it is renewed. */
+const stalledWord = 8
 
 /** The places of one waitlist are spread over this many adjacent sets, which have room for 128 threads. */
 const setsPerWaitlist = 8
@@ -109,20 +111,25 @@ export class Leases {
 
   /**
    * Takes the key's lease for `msMax`, or returns the lease of another load. Returns undefined if other keys
-   * occupy all the slots that this key can use.
+   * occupy all the slots that this key can use. `stallMs` is the time allowed until the first `renew`.
    */
-  take(key: LeaseKey, msMax: Millis): Lease | undefined {
+  take(key: LeaseKey, msMax: Millis, stallMs = msMax): Lease | undefined {
     if (key.isLine === true) return this.takePlace(key, msMax)
     const set = (key.low >>> 0) % sets
     this.lock(set)
     try {
-      return this.takeLocked(set, key, msMax)
+      return this.takeLocked(set, key, msMax, stallMs)
     } finally {
       Atomics.store(this.words, set, 0)
     }
   }
 
-  private takeLocked(set: number, { low, high }: LeaseKey, msMax: Millis): Lease | undefined {
+  private takeLocked(
+    set: number,
+    { low, high }: LeaseKey,
+    msMax: Millis,
+    stallMs: Millis,
+  ): Lease | undefined {
     const { words } = this
     const first = slotsAt + set * slotsPerSet * wordsPerSlot
     const end = first + slotsPerSet * wordsPerSlot
@@ -149,6 +156,7 @@ export class Leases {
     words[vacant + startCountWord] = this.startCount
     words[vacant + awaitedWord] = 0
     this.doubles[(vacant + deadlineWord) / 2] = now() + msMax
+    this.doubles[(vacant + stalledWord) / 2] = now() + stallMs
     Atomics.store(words, vacant, (turn << 2) | loading)
     // Threads that were waiting for the previous holder check again.
     this.waits.wake(vacant)
@@ -231,6 +239,24 @@ export class Leases {
   /** True if another thread is waiting for this lease. */
   isAwaited({ at, turn }: Lease): boolean {
     return Atomics.load(this.words, at) >>> 2 === turn && this.words[at + awaitedWord] === 1
+  }
+
+  /** Shows that the holder's event loop is running, and promises the next renewal within `stallMs`. */
+  renew({ at, turn }: Lease, stallMs: Millis): void {
+    if (Atomics.load(this.words, at) >>> 2 === turn) this.doubles[(at + stalledWord) / 2] = now() + stallMs
+  }
+
+  /**
+   * Frees a lease that has missed its renewal. Returns true if the lease is stalled but must stay: its holder
+   * is storing a value, which a `delete` or `set` must not overtake.
+   */
+  revokeIfStalled({ at, turn }: Lease): boolean {
+    const word = Atomics.load(this.words, at)
+    if (word >>> 2 !== turn || now() <= (this.doubles[(at + stalledWord) / 2] as number)) return false
+    if ((word & phaseMask) === storing) return true
+    Atomics.compareExchange(this.words, at, word, turn << 2)
+    this.waits.wake(at)
+    return false
   }
 
   /** Call this before storing the value, and finish within `msMax`. If it returns false, do not store. */

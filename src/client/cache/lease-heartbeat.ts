@@ -1,0 +1,54 @@
+// Keeps a thread whose event loop has stopped, such as a pool's worker between tasks, from delaying the loads
+// of other threads. The holder of a lease renews it, and a thread with waiting calls revokes a stalled one.
+//
+// Invariant: a load that has waited for another one is not revoked while calls wait for it. Loaders that
+// block their threads therefore cannot take a lease from each other forever.
+
+import { onAbort } from '../../base/abort.js'
+import type { Millis } from '../../base/units.js'
+import { clearInterval, setInterval } from '../../runtime/threads/clock.js'
+import type { Lease } from '../../runtime/threads/leases.js'
+import type { CacheTables } from './tables.js'
+
+const heartbeatMs: Millis = 250
+/** A lease is stalled after this long without a renewal, if no call in its own thread waits for the load. */
+export const backgroundStallMs: Millis = 1_000
+/** A thread with a waiting call is more likely to be computing than idle. */
+export const foregroundStallMs: Millis = 5_000
+
+type AnyLeases = CacheTables['leases']
+
+/** Renews a lease until the returned function is called, which releases it. */
+export function holdLease(leases: AnyLeases, lease: Lease, stallMs: () => Millis): () => void {
+  const timer = setInterval(() => leases.renew(lease, stallMs()), heartbeatMs).unref()
+  return () => {
+    clearInterval(timer)
+    leases.release(lease)
+  }
+}
+
+/**
+ * Waits for the lease of another thread, and revokes it if it stalls while `isNeeded` is true. Resolves to
+ * false if it has stalled but cannot be revoked.
+ */
+export async function outwaitLease(
+  leases: AnyLeases,
+  lease: Lease,
+  signal: AbortSignal,
+  isNeeded: () => boolean,
+): Promise<boolean> {
+  signal.throwIfAborted()
+  const wait = new AbortController()
+  const check = async () => {
+    if (isNeeded() && (await leases.revokeIfStalled(lease))) wait.abort()
+  }
+  const unsubscribe = onAbort(signal, () => wait.abort())
+  const timer = setInterval(check, heartbeatMs)
+  // The call that has started the load has not joined it yet.
+  void Promise.resolve().then(check)
+  await leases.wait(lease, wait.signal)
+  clearInterval(timer)
+  unsubscribe()
+  signal.throwIfAborted()
+  return !wait.signal.aborted
+}
