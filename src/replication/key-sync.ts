@@ -111,13 +111,18 @@ export class KeySync {
       unsent.markUnsent(key, now, { stamp, due: now + this.othersFirst() })
   }
 
-  /** Merges an entry that the watch has delivered. */
-  async receive(name: HomeKey, revision: Revision, { key, object }: KeyedObject): Promise<void> {
+  /** Merges an entry that the watch has delivered. With `isForced`, it merges a known entry too. */
+  async receive(
+    name: HomeKey,
+    revision: Revision,
+    { key, object }: KeyedObject,
+    isForced = false,
+  ): Promise<void> {
     const { clock, unsent, known } = this.parts
     const versions = versionsOf(object)
     const before = known.get(key)
     // This entry was delivered before.
-    if (before?.revision === revision && before.versions === versions) return
+    if (!isForced && before?.revision === revision && before.versions === versions) return
     // The nodes report the merge as a local write, possibly before it is durable. Postpone the upload,
     // because the home would refuse a put until then.
     known.postpone(key, clock.now() + mergeMsMax)

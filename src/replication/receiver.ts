@@ -52,7 +52,7 @@ export class Receiver {
   receive(name: HomeKey, entry: HomeEntry): Promise<void> | undefined {
     const merged = this.position.begin(entry.revision)
     const own = this.parts.sync.ownPuts.match(name, entry)
-    if (own === undefined) void this.merge(name, entry, merged)
+    if (own === undefined || this.reconciliation?.mergesAll) void this.merge(name, entry, merged)
     else {
       this.note(name, entry.revision, own.key, own.diesAt)
       merged()
@@ -84,11 +84,12 @@ export class Receiver {
       return merged()
     }
     this.note(name, entry.revision, remote.key, deathOf(remote.object))
+    const isForced = this.reconciliation?.mergesAll === true
     this.merging++
     this.mergingBytes += entry.bytes.length
     for (let failures = 0; !pauses.isOver; failures++) {
       try {
-        await sync.receive(name, entry.revision, remote)
+        await sync.receive(name, entry.revision, remote, isForced)
         merged()
         break
       } catch (error) {

@@ -25,8 +25,14 @@ export class Reconciliation {
    * must be delivered again.
    */
   isOutdated = false
+  /**
+   * True if even the entries that this host has received or uploaded before must be merged. A bucket that is
+   * given a home may have had one earlier, and been cleared or dropped since.
+   */
+  mergesAll: boolean
 
-  constructor(since: Timestamp) {
+  constructor(since: Timestamp, mergesAll = false) {
+    this.mergesAll = mergesAll
     this.since = since
   }
 

@@ -184,10 +184,11 @@ export class Replicator {
     // deleted them.
     sync.renewSince = undefined
     if (reconciliation === undefined || reconciliation.stage === 'scanning') {
-      receiver.reconciliation = new Reconciliation(0)
+      receiver.reconciliation = new Reconciliation(0, true)
       session.restart()
     } else {
       reconciliation.since = 0
+      reconciliation.mergesAll = true
       reconciliation.isOutdated = reconciliation.stage === 'receiving'
     }
     void progress.save()

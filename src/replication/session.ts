@@ -377,7 +377,7 @@ export class Session {
       return unsent.markUnsent(key, clock.now(), { stamp: 0, due: clock.now() })
     })
     if (receiver.reconciliation !== reconciliation || pauses.isOver) return
-    receiver.reconciliation = reconciliation.isOutdated ? new Reconciliation(0) : undefined
+    receiver.reconciliation = reconciliation.isOutdated ? new Reconciliation(0, true) : undefined
     if (reconciliation.isOutdated) this.restart()
     sync.renewSince = undefined
     progress.comparedAt = progress.beatAt
