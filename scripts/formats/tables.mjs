@@ -98,6 +98,22 @@ async function bucketTables() {
   )
 }
 
+async function attachmentTables() {
+  const { BucketLog } = await load('runtime/shared/bucket-log')
+  const { RequestTable, otherSlot, slotOf } = await load('runtime/shared/request-table')
+  const log = new BucketLog(tables.bucketLog)
+  record(
+    'bucketLog',
+    stepsFor(['first', 'second'], (name) => log.append({ type: 'bucket', bucket: [name, {}] })),
+  )
+  const requests = new RequestTable(tables.requests)
+  record('requests', {
+    write: () => requests.extend(2, slotOf('orders'), 7_000),
+    read: () => requests.extend(2, otherSlot, 7_000),
+    closing: () => requests.markClosing(),
+  })
+}
+
 async function cacheTables() {
   const { CacheOptionsTable } = await load('runtime/shared/cache-options')
   const { Invalidations, keySlot, tagSlot } = await load('runtime/shared/invalidations')
@@ -120,6 +136,7 @@ async function cacheTables() {
   record('leases', {
     take,
     join: take,
+    renew: () => leases.renew(take(), 700),
     store: () => leases.beginStoring(take(), 900),
     release: () => leases.release(take()),
     forbid: () => take() && leases.forbidStoring(key),
@@ -190,6 +207,7 @@ export async function sharedTables() {
     statusAndCounters,
     partitionTables,
     bucketTables,
+    attachmentTables,
     cacheTables,
     threadTables,
     mailbox,

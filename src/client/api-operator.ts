@@ -128,8 +128,9 @@ export interface Admin {
   /**
    * Removes a bucket with its keys, properties and indexes in one atomic step. Returns false if it did not
    * exist. Writes through existing `Bucket` objects fail with `bucket-dropped` until the name is opened
-   * again. A bucket with a home, `default` and `ringspun.locks` cannot be dropped. A drop is also refused
-   * once 4,096 other buckets have been cleared or dropped.
+   * again, with options that keep the guarantees of the dropped bucket. A bucket with a home, `default` and
+   * `ringspun.locks` cannot be dropped. A drop is also refused once 4,096 other buckets have been cleared or
+   * dropped.
    */
   dropBucket(bucket: string): Promise<boolean>
   /** Lists the writes that nodes are holding for other nodes that are down or slow. */

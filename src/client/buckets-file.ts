@@ -18,6 +18,8 @@ export interface FileSummary {
   readonly recorded?: true
   /** The names whose entry only keeps a generation. Earlier releases take them for empty buckets. */
   readonly dropped?: readonly string[]
+  /** The creation number of each name that was ever dropped. Version 0.1.0 ignores and removes this field. */
+  readonly creations?: Readonly<Record<string, number>>
 }
 
 interface StoredBucket extends Partial<BucketProperties> {

@@ -78,8 +78,9 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
     return this.buckets_.has(name)
   }
 
-  wasDropped(name: string): boolean {
-    return this.buckets_.dropped.has(name)
+  /** Tells the buckets of one name apart. Returns undefined while the name is dropped. */
+  creationOf(name: string): number | undefined {
+    return this.buckets_.creationOf(name)
   }
 
   /** Returns the properties that a bucket has or would get, without creating it. */

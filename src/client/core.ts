@@ -60,6 +60,8 @@ export interface ClusterCore {
   /** Packs and hashes a key (`packAndHash` in core/ring/ring.ts). */
   hashKey(words: KeyWords, key: string): number
   propertiesOf(bucket: string): BucketProperties
+  /** The bucket's creation number (buckets.ts) as of the last `propertiesOf`. Undefined if it is dropped. */
+  creationOf(bucket: string): number | undefined
   /**
    * Returns the memory that a bucket with a budget uses across all nodes, counting every replica. Returns
    * undefined for other buckets.

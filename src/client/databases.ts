@@ -13,7 +13,7 @@ export interface WithDatabases {
   storedBucket<T>(name: string, options: BucketOptions<T>): Bucket<T>
   /** Returns the properties that a bucket has or would get, without creating it. */
   inspectBucket(name: string): BucketProperties
-  wasDropped(name: string): boolean
+  creationOf(name: string): number | undefined
   /** Returns the names of all buckets, including databases. */
   storedNames(): readonly string[]
   /** Counts the keys of a bucket, and how many of them expire. */

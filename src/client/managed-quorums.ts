@@ -72,6 +72,12 @@ export class ManagedQuorums {
     if (quorums !== undefined) this.reviewLater()
   }
 
+  /** Called after a drop. The next bucket of that name may have other quorums. */
+  forget(name: string): void {
+    this.transactional.delete(name)
+    this.publish(name)
+  }
+
   /** Ensures that from now on, commit records and receipts are at least as replicated as this bucket. */
   cover(bucket: string): void {
     const { buckets } = this.ports

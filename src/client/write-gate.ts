@@ -5,6 +5,7 @@
 
 import type { ErrorCode, RingspunError } from '../base/errors.js'
 import { bucketOf } from '../base/internal-key.js'
+import type { Key } from '../base/units.js'
 import { type Envelope, PlainEnvelope } from '../core/protocol/envelope.js'
 import type { Put } from '../core/protocol/write.js'
 import type { Buckets } from './buckets.js'
@@ -33,10 +34,14 @@ export function refusedPut({ from, to, request }: Envelope, code: ErrorCode, bec
 /** Most writes go to the bucket of the previous one, and a new string would be hashed for each lookup. */
 let last = { prefix: '\0', name: '' }
 
-function refusalOf({ buckets, record }: GatePorts, { key, change, exact }: Put): Refusal | undefined {
+export function writtenBucket(key: Key): string {
   if (!key.startsWith(last.prefix))
     last = { prefix: key.slice(0, key.indexOf('\0') + 1), name: bucketOf(key) }
-  const { name } = last
+  return last.name
+}
+
+function refusalOf({ buckets, record }: GatePorts, { key, change, exact }: Put): Refusal | undefined {
+  const name = writtenBucket(key)
   if (buckets.dropped.has(name)) return ['bucket-dropped', 'the bucket was dropped']
   // A merge creates no version, and the conversion itself consists of merges.
   if (change !== 'merge') {

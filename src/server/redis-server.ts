@@ -237,11 +237,12 @@ function makeState(
     },
     reads,
     bucketNamed(name) {
-      let handle = handles.get(name)
-      if (handle === undefined || (cluster as Cluster & WithDatabases).wasDropped(name)) {
+      const identity = () => `${(cluster as Cluster & WithDatabases).creationOf(name)} ${name}`
+      let handle = handles.get(identity())
+      if (handle === undefined) {
         handle = unordered(openNamed<Uint8Array>(cluster, name, { codec: 'bytes' }))
         if (handles.size >= bucketHandlesMax) handles.clear()
-        handles.set(name, handle)
+        handles.set(identity(), handle)
       }
       return handle
     },

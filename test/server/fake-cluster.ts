@@ -111,7 +111,7 @@ export function fakeCluster({ valueBytesMax = 1024 * 1024 }: FakeOptions = {}): 
       return new FakeBucket(cluster, name, bucket, dots) as unknown as Bucket<T>
     },
     inspectBucket,
-    wasDropped: () => false,
+    creationOf: () => 0,
     storedNames: () => [...buckets.keys()],
     countStored: async (name) => countKeys(stored(name)),
     buckets: () =>

@@ -39,6 +39,8 @@ export type SharedMemoryName =
   | 'decider table'
   | 'decisions'
   | 'bucket generations'
+  | 'bucket log'
+  | 'request table'
   | 'buckets with a home'
   | 'transactional buckets'
   | 'snapshots'

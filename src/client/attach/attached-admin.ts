@@ -56,7 +56,7 @@ export class ForwardingAdmin implements AttachedAdmin {
   }
 
   repair(options: CompareOptions = {}): Promise<Comparison> {
-    return repairReplicas(this.ports.core(), this.ports.attachment().buckets.replicasMax(), options)
+    return repairReplicas(this.ports.core(), this.ports.attachment().currentBuckets().replicasMax(), options)
   }
 
   async makeExact(bucket: string): Promise<void> {

@@ -60,7 +60,7 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
   }
 
   protected get buckets_(): Buckets {
-    return this.attachment.buckets
+    return this.attachment.currentBuckets()
   }
 
   protected get client(): ClientThread {
@@ -68,7 +68,7 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
   }
 
   protected useBucket(name: string, properties: Partial<BucketProperties>): void {
-    this.attachment.unstored.use(name, properties)
+    this.attachment.useProperties(name, properties)
   }
 
   async setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties> {

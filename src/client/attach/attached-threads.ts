@@ -12,6 +12,9 @@ import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
 import { type Ring, ringToJson } from '../../core/ring/ring.js'
 import { HolderRelay } from '../../runtime/relay/holder-relay.js'
 import { isForRelay } from '../../runtime/relay/messages.js'
+import { BucketLog } from '../../runtime/shared/bucket-log.js'
+import { RequestTable, slotOf } from '../../runtime/shared/request-table.js'
+import { now } from '../../runtime/threads/clock.js'
 import { Ringer } from '../../runtime/threads/doorbell.js'
 import type { Leases } from '../../runtime/threads/leases.js'
 import type { Machine } from '../../runtime/threads/machine.js'
@@ -31,6 +34,7 @@ import { bucketShape } from '../options.js'
 import type { Housekeeping } from '../transactions/housekeeping.js'
 import {
   type AttachPort,
+  type BucketChange,
   type Failure,
   type FromAttached,
   type GivenBucket,
@@ -69,6 +73,8 @@ export interface AttachedThreadsOptions {
 }
 
 const firstThread = 1 + limits.nodesMax
+/** A thread without requests that has not reacted to a shutdown after this time is taken to be idle. */
+const idleAfterMs: Millis = 1_000
 
 export class AttachedThreads {
   private readonly options: AttachedThreadsOptions
@@ -79,9 +85,13 @@ export class AttachedThreads {
   /** Rings the nodes' doorbells on behalf of all relays. */
   private ringer: Ringer | undefined
   private lastAnnouncement = 0
+  private readonly log: BucketLog<BucketChange>
+  private readonly requests: RequestTable
 
   constructor(options: AttachedThreadsOptions) {
     this.options = options
+    this.log = new BucketLog(options.shared.bucketLog)
+    this.requests = new RequestTable(options.shared.requests)
   }
 
   get size(): number {
@@ -129,6 +139,7 @@ export class AttachedThreads {
       else if (message.type === 'bucket-confirmed') client.unconfirmed.delete(message.call)
     })
     addClient(shared, thread)
+    this.requests.reset(thread)
     if (route !== 'memory') client.relay = this.relayTo(thread, client, route === 'portable')
     void Promise.all(machine.introduce(thread))
     this.welcome(thread, client)
@@ -197,6 +208,9 @@ export class AttachedThreads {
       buckets: buckets.allGiven().map(([name, given]) => [name, withMode(buckets, name, given)]),
       frozen: [...buckets.frozen],
       dropped: [...buckets.dropped],
+      reopened: [...buckets.reopened],
+      creations: [...buckets.creations],
+      logEnd: this.log.end,
       wires: relay === undefined ? wires.filter(({ other }) => other !== 0) : [],
       memories: relay === undefined ? memories : [],
       shared: relay === undefined ? tables : undefined,
@@ -243,6 +257,8 @@ export class AttachedThreads {
     try {
       const unknown = Object.keys(given).find((option) => !(option in bucketShape))
       if (unknown !== undefined) throw unknownFeature(`the bucket option ${unknown}`)
+      // A write that a drop has overtaken must not create the bucket again.
+      if (isWritten && buckets.dropped.has(name)) return undefined
       buckets.set(name, given)
       if (isWritten) buckets.record(name)
       return undefined
@@ -294,21 +310,38 @@ export class AttachedThreads {
   }
 
   broadcastBucket(bucket: GivenBucket): void {
-    for (const { port } of this.attached.values()) send(port, { type: 'bucket', bucket })
+    this.publish({ type: 'bucket', bucket })
   }
 
-  /** Resolves to whether every thread has confirmed the state of the bucket, or has detached, in time. */
-  announceBucket(bucket: string): Promise<boolean> {
-    const { frozen, dropped } = this.options.buckets
-    const state = frozen.has(bucket) ? 'frozen' : dropped.has(bucket) ? 'dropped' : 'open'
+  broadcastDrop(bucket: string): void {
+    const creation = this.options.buckets.creations.get(bucket)
+    for (const { relay } of this.attached.values()) relay?.sendChanges()
+    this.publish({ type: 'bucket-state', bucket, state: 'dropped', call: 0, creation })
+  }
+
+  private publish(change: BucketChange): void {
+    if (this.attached.size === 0) return
+    const logEnd = this.log.append(change)
+    for (const { port } of this.attached.values()) send(port, { ...change, logEnd })
+  }
+
+  /**
+   * Resolves when every thread knows whether the bucket is frozen, or will know before it uses the bucket.
+   * With `drains`, it also waits for their writes in flight, and resolves to whether those ended in time.
+   */
+  async announceBucket(bucket: string, drains: boolean): Promise<boolean> {
+    const state = this.options.buckets.frozen.has(bucket) ? 'frozen' : 'open'
     const call = ++this.lastAnnouncement
-    for (const { port, relay, unconfirmed } of this.attached.values()) {
-      unconfirmed.add(call)
-      relay?.sendChanges()
-      send(port, { type: 'bucket-state', bucket, state, call })
-    }
-    const isConfirmed = () => ![...this.attached.values()].some(({ unconfirmed }) => unconfirmed.has(call))
-    return pollUntil(isConfirmed, settleMsMax)
+    if (drains) for (const { unconfirmed } of this.attached.values()) unconfirmed.add(call)
+    this.publish({ type: 'bucket-state', bucket, state, call })
+    const slot = slotOf(bucket)
+    const isDrained = () =>
+      [...this.attached].every(
+        ([thread, { relay, unconfirmed }]) =>
+          !unconfirmed.has(call) || (relay === undefined && !this.requests.isBusy(thread, slot, now())),
+      )
+    const [isInTime] = await Promise.all([pollUntil(isDrained, settleMsMax), this.confirm()])
+    return isInTime
   }
 
   broadcastHome(news: HomeState): void {
@@ -316,13 +349,17 @@ export class AttachedThreads {
   }
 
   /**
-   * Asks all attached threads to finish their requests and detach, and fences those that remain after
-   * `msMax`. `lost` is the reason if the data directory is gone.
+   * Asks all attached threads to finish their requests and detach, and fences those that are idle or remain
+   * after `msMax`. `lost` is the reason if the data directory is gone.
    */
   async close(msMax: Millis, lost?: string): Promise<void> {
     this.withdraw?.()
     for (const { port } of this.attached.values()) send(port, { type: 'closing', lost })
-    await pollUntil(() => this.attached.size === 0, msMax)
+    await pollUntil(() => this.attached.size === 0, Math.min(msMax, idleAfterMs))
+    this.requests.markClosing()
+    const areIdle = () =>
+      [...this.attached].every(([thread, { relay }]) => !relay && this.requests.isIdle(thread, now()))
+    await pollUntil(areIdle, msMax - idleAfterMs)
     for (const [thread, client] of [...this.attached]) {
       this.detach(thread, client)
       client.port.close()

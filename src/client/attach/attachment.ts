@@ -6,12 +6,14 @@ import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/err
 import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
 import type { Key } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
-import type { Message } from '../../core/protocol/envelope.js'
+import type { Envelope, Message } from '../../core/protocol/envelope.js'
 import type { NodesChanged } from '../../core/protocol/nodes.js'
 import { type Ring, ringFromJson } from '../../core/ring/ring.js'
 import { ClientRelay } from '../../runtime/relay/client-relay.js'
 import { isFromRelay } from '../../runtime/relay/messages.js'
+import { BucketLog } from '../../runtime/shared/bucket-log.js'
 import type { Generations } from '../../runtime/shared/generations.js'
+import { RequestTable } from '../../runtime/shared/request-table.js'
 import { now } from '../../runtime/threads/clock.js'
 import { pollUntil } from '../../runtime/threads/poll-until.js'
 import type { PortRouter } from '../../runtime/threads/port-router.js'
@@ -25,7 +27,17 @@ import type { HomeLink, HomeState } from '../home/home-link.js'
 import { writesEnded } from '../operator/bucket-changes.js'
 import { type ClusterSettings, publicOptions } from '../options.js'
 import { type GatePorts, refusesWrite } from '../write-gate.js'
-import type { AttachPort, BucketState, FromAttached, OwnerRequest, ToAttached, Welcome } from './handle.js'
+import { BucketFollower } from './bucket-follower.js'
+import type {
+  AttachPort,
+  BucketChange,
+  BucketState,
+  FromAttached,
+  OwnerRequest,
+  ToAttached,
+  Welcome,
+} from './handle.js'
+import { PublishedRequests } from './published-requests.js'
 import { type NotStored, UnstoredBuckets } from './unstored-buckets.js'
 
 /** How long `close` waits for requests in flight. */
@@ -93,8 +105,10 @@ export class Attachment {
   readonly options: AttachedCluster['options']
   readonly welcome: Welcome
   readonly settings: ClusterSettings
-  readonly buckets: Buckets
-  readonly unstored: UnstoredBuckets
+  private readonly buckets: Buckets
+  private readonly unstored: UnstoredBuckets
+  private readonly follower: BucketFollower
+  private readonly published: PublishedRequests | undefined
   readonly client: ClientThread
   private readonly port: AttachPort
   private readonly shared: SharedState
@@ -134,10 +148,9 @@ export class Attachment {
     }
     this.settings = settings
     this.options = publicOptions(settings, ring)
-    this.buckets = new Buckets(settings, undefined)
-    for (const [name, given] of welcome.buckets) this.buckets.set(name, given, true)
-    for (const name of welcome.frozen) this.buckets.frozen.add(name)
-    for (const name of welcome.dropped) this.buckets.forget(name)
+    this.buckets = bucketsOf(settings, welcome)
+    const bucketLog = welcome.shared && new BucketLog<BucketChange>(welcome.shared.bucketLog)
+    this.follower = new BucketFollower(bucketLog, welcome.logEnd ?? 0, (change) => this.applyChange(change))
     const gate: GatePorts = {
       buckets: this.buckets,
       record: (name) => this.unstored.record(name),
@@ -155,7 +168,8 @@ export class Attachment {
       ring,
       settings,
       isSupervisor: false,
-      propertiesOf: (bucket) => this.buckets.get(bucket),
+      propertiesOf: (bucket) => this.currentBuckets().get(bucket),
+      creationOf: (bucket) => this.buckets.creationOf(bucket),
       beginGeneration: (bucket) =>
         unlessOwnerHangs(
           'clear',
@@ -166,9 +180,10 @@ export class Attachment {
       declareTransactional: (bucket) => this.declareTransactional(bucket),
       activity: options.activity,
       home: this.homeOf(welcome),
-      intercept: (envelope) => refusesWrite(gate, envelope) || this.unstored.intercept(envelope),
+      intercept: (envelope) => this.intercept(gate, envelope),
       relay,
     })
+    this.published = welcome.shared && this.publishRequests(options.activity !== undefined)
     if (welcome.nodes !== undefined) this.client.notifyActors(welcome.nodes)
     // The first request may come before the first turn, and needs the ring and the nodes to find a gateway.
     this.client.dispatcher.step()
@@ -176,6 +191,34 @@ export class Attachment {
     void options.activity?.resume((request) =>
       this.askOwningThread({ type: 'resume-snapshots', pid: process.pid, request }),
     )
+  }
+
+  private publishRequests(outlivesOwner: boolean): PublishedRequests {
+    const { thread, generation } = this.welcome
+    const published = new PublishedRequests({
+      table: new RequestTable(this.shared.requests),
+      thread,
+      isAttached: () => this.client.status.isAlive(thread, generation),
+      closing: () => outlivesOwner && this.hold(),
+    })
+    this.client.core.requests.observer = published
+    return published
+  }
+
+  /** Tells the owning thread that this one is reacting to its shutdown, and will detach by itself. */
+  acknowledgeClosing(): void {
+    this.published?.stayBusy(now() + closeMsMax)
+  }
+
+  currentBuckets(): Buckets {
+    this.follower.catchUp()
+    return this.buckets
+  }
+
+  private intercept(gate: GatePorts, envelope: Envelope): boolean {
+    if (this.follower.catchUp()) return refusesWrite(gate, envelope) || this.unstored.intercept(envelope)
+    this.follower.whenCaughtUp(() => this.intercept(gate, envelope) || this.client.deliver(envelope))
+    return true
   }
 
   private makeUnstored(gate: GatePorts): UnstoredBuckets {
@@ -220,7 +263,7 @@ export class Attachment {
       this.client.notifyActors({ type: 'ring-changed', ring: ringFromJson(message.ring) })
     } else if (message.type === 'wire') {
       this.client.transport.connect(message.wire)
-    } else if (message.type === 'bucket') this.buckets.set(...message.bucket, true)
+    } else if (message.type === 'bucket') this.follower.receive(message)
     else if (message.type === 'bucket-state') void this.confirmBucket(message)
     else if (message.type === 'answered') {
       const call = this.calls.get(message.call)
@@ -244,12 +287,22 @@ export class Attachment {
     else if (isFromRelay(message)) this.relay?.receive(message)
   }
 
-  private async confirmBucket({ bucket, state, call }: BucketState): Promise<void> {
+  private applyChange(change: BucketChange): void {
+    if (change.type === 'bucket') return this.unstored.decided(...change.bucket)
+    const { bucket, state, creation } = change
     const { buckets, client } = this
     if (state === 'frozen') buckets.frozen.add(bucket)
     else buckets.frozen.delete(bucket)
-    if (state === 'dropped') buckets.forget(bucket)
-    if (state !== 'frozen' || (await writesEnded(client.core, bucket)))
+    if (state !== 'dropped') return
+    buckets.forget(bucket)
+    buckets.creations.set(bucket, creation ?? client.core.generations.of(bucket))
+    this.transactionalBuckets.delete(bucket)
+  }
+
+  private async confirmBucket(message: BucketState): Promise<void> {
+    const { bucket, state, call } = message
+    this.follower.receive(message)
+    if (state !== 'frozen' || (await writesEnded(this.client.core, bucket)))
       this.port.postMessage({ type: 'bucket-confirmed', call } satisfies FromAttached)
   }
 
@@ -335,9 +388,16 @@ export class Attachment {
     this.relay?.retire('replaced')
   }
 
+  /** Applies the properties of a new `Bucket` object. */
+  useProperties(name: string, properties: Partial<BucketProperties>): void {
+    this.follower.catchUp()
+    this.unstored.use(name, properties)
+  }
+
   /** Applies the properties at once, and resolves when the owning thread has stored them. */
   async setProperties(name: string, properties: Partial<BucketProperties>): Promise<void> {
     if (this.isEnded) throw new RingspunError('closed', 'the cluster is closed', { bucket: name })
+    this.follower.catchUp()
     await unlessOwnerHangs('setBucket', name, this.unstored.set(name, properties))
   }
 
@@ -426,6 +486,16 @@ function renewedMessage(message: Message, generations: Generations): Message {
   return Object.keys(changed).length === 0 ? message : ({ ...message, ...changed } as Message)
 }
 
+function bucketsOf(settings: ClusterSettings, welcome: Welcome): Buckets {
+  const buckets = new Buckets(settings, undefined)
+  for (const [name, given] of welcome.buckets) buckets.set(name, given, true)
+  for (const name of welcome.frozen) buckets.frozen.add(name)
+  for (const name of welcome.dropped) buckets.forget(name)
+  for (const name of welcome.reopened ?? []) buckets.reopened.add(name)
+  for (const [name, creation] of welcome.creations ?? []) buckets.creations.set(name, creation)
+  return buckets
+}
+
 function relayOf(port: AttachPort, { relay: start, thread, ring }: Welcome): ClientRelay | undefined {
   if (start === undefined) return undefined
   const { partitions } = ring
@@ -454,8 +524,10 @@ export function attachOver(port: AttachPort, options: AttachmentOptions): Promis
   return new Promise((resolve, reject) => {
     let attachment: Attachment | undefined
     port.on('message', (message: ToAttached) => {
-      if (message.type === 'closing' && attachment !== undefined) options.closing(attachment, message.lost)
-      else if (message.type === 'take-over') options.takeOver?.()
+      if (message.type === 'closing' && attachment !== undefined) {
+        attachment.acknowledgeClosing()
+        options.closing(attachment, message.lost)
+      } else if (message.type === 'take-over') options.takeOver?.()
       else if (attachment !== undefined) attachment.receive(message)
       else if (message.type === 'welcome') {
         try {

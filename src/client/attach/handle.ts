@@ -77,6 +77,10 @@ export interface Welcome {
   /** The buckets that accept no writes (client/write-gate.ts). */
   readonly frozen: readonly string[]
   readonly dropped: readonly string[]
+  /** These three are missing if the holder process runs version 0.1.0. */
+  readonly reopened?: readonly string[]
+  readonly creations?: readonly (readonly [bucket: string, creation: number])[]
+  readonly logEnd?: number
   readonly wires: readonly Wire[]
   readonly memories: readonly (SharedArrayBuffer | undefined)[]
   readonly shared: Omit<SharedState, 'mailboxes' | 'memories' | 'partitions'> | undefined
@@ -111,6 +115,13 @@ export interface BucketState {
   readonly bucket: string
   readonly state: 'frozen' | 'open' | 'dropped'
   readonly call: number
+  /** The creation number of the name's next bucket, if the state is 'dropped'. */
+  readonly creation?: number | undefined
+}
+
+/** `logEnd` is where the same change ends in the bucket log (runtime/shared/bucket-log.ts). */
+export type BucketChange = (BucketState | { readonly type: 'bucket'; readonly bucket: GivenBucket }) & {
+  readonly logEnd?: number
 }
 
 /** Messages from the owning thread to an attached thread. */
@@ -125,8 +136,7 @@ export type ToAttached =
     }
   | { readonly type: 'ring'; readonly ring: RingJson }
   | { readonly type: 'wire'; readonly wire: Wire }
-  | { readonly type: 'bucket'; readonly bucket: GivenBucket }
-  | BucketState
+  | BucketChange
   /** The response to `ask`. `failure` is set if the call failed. */
   | {
       readonly type: 'answered'

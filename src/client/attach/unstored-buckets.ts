@@ -40,7 +40,7 @@ interface Unstored {
 
 export interface UnstoredPorts {
   readonly buckets: Buckets
-  /** Without a data directory nothing is stored, and writes wait only for managed quorums. */
+  /** Without a data directory nothing is stored, and writes wait only for `record` and managed quorums. */
   readonly hasDirectory: boolean
   /** Asks the owning thread to store the properties. Never calls back once that thread is gone. */
   readonly store: (name: string, change: Change, done: (failure: NotStored | undefined) => void) => void
@@ -76,6 +76,12 @@ export class UnstoredBuckets {
     })
   }
 
+  /** Applies properties that the owning thread has accepted. Unsent changes stay on top of them. */
+  decided(name: string, properties: Given): void {
+    this.ports.buckets.set(name, properties, true)
+    for (const change of this.unstored.get(name)?.changes.slice(1) ?? []) this.reapply(name, change)
+  }
+
   /** Makes the bucket's writes wait until the owning thread has recorded it. */
   record(name: string): void {
     this.ports.buckets.record(name)
@@ -88,10 +94,11 @@ export class UnstoredBuckets {
     const { message } = envelope
     if (message.type !== 'put' && message.type !== 'get') return false
     const name = bucketOf(message.key)
-    if (!this.ports.hasDirectory && !this.ports.buckets.isManaged(name)) return false
     const bucket = this.unstored.get(name)
     if (bucket === undefined || bucket.changes.every(({ properties }) => isPlainCache(name, properties)))
       return false
+    const isRecording = bucket.changes.some(({ isWritten }) => isWritten)
+    if (!this.ports.hasDirectory && !isRecording && !this.ports.buckets.isManaged(name)) return false
     // A read waits only to keep its place behind a write.
     if (message.type === 'get' && bucket.waiting.length === 0) return false
     bucket.waiting.push(envelope)
@@ -101,6 +108,10 @@ export class UnstoredBuckets {
 
   /** Hands the changes to this attachment's replacement. `Requests` moves or fails the waiting requests. */
   moveTo(next: UnstoredBuckets): void {
+    // A name that was only reopened is still dropped in buckets.json.
+    const { reopened, creations } = this.ports.buckets
+    for (const name of reopened)
+      if ((next.ports.buckets.creations.get(name) ?? 0) <= (creations.get(name) ?? 0)) next.use(name, {})
     for (const [name, { changes }] of this.unstored) {
       for (const change of changes) {
         next.reapply(name, change)
@@ -188,7 +199,8 @@ export class UnstoredBuckets {
     for (const change of kept) this.reapply(name, change)
   }
 
-  private reapply(name: string, { properties }: Change): void {
+  private reapply(name: string, { properties, isWritten }: Change): void {
+    if (isWritten) return
     try {
       this.ports.buckets.set(name, properties)
     } catch {

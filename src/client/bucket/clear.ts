@@ -9,6 +9,7 @@ import type { PrefixOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import { prefixText } from '../keys.js'
 import { checkOptions, timeoutOf } from '../option-checks.js'
+import type { BucketIdentity } from './bucket-identity.js'
 import { countReachable } from './count.js'
 import { prefixShape } from './scan.js'
 import { type Cleared, clearBucket } from './walk.js'
@@ -20,13 +21,19 @@ const countMsMax: Millis = 5_000
  * Clears a bucket and returns how many keys it had. A clear works even while nodes are down, so the count
  * omits keys that no node could report. With a prefix, the keys are deleted one by one.
  */
-export async function clear(bucket: Cleared, core: ClusterCore, options: PrefixOptions): Promise<number> {
+export async function clear(
+  bucket: Cleared & { readonly identity: BucketIdentity },
+  core: ClusterCore,
+  options: PrefixOptions,
+): Promise<number> {
   checkOptions(options, prefixShape, 'clear')
   const { prefix, signal } = options
   if (prefixText(prefix) !== '') return clearBucket(bucket, core, options)
   const timeout = Math.min(timeoutOf(options), countMsMax)
   const keys = await countReachable(bucket, core, { ...options, timeout })
   core.requests.check(signal)
+  // A dropped bucket is empty, but its successor may belong to other code.
+  if (core.creationOf(bucket.name) !== undefined) bucket.identity.checkWritable()
   const aborted = () => {
     const reason = `clear of ${bucket.name}: the signal was aborted after the request was sent`
     return new RingspunError('aborted-in-flight', reason, { bucket: bucket.name })

@@ -5,6 +5,7 @@ import type { Put } from '../../core/protocol/write.js'
 import type { BucketProperties, KeyInput, WriteOptions, WriteResult } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import type { WriteReader } from '../requests/requests.js'
+import type { BucketIdentity } from './bucket-identity.js'
 import type { BucketKeys } from './bucket-keys.js'
 import type { Change } from './change.js'
 import type { ResultSource } from './results.js'
@@ -15,6 +16,7 @@ export interface OpenBucket<T> extends ResultSource<T> {
   readonly properties: BucketProperties
   readonly codec: 'auto' | 'bytes'
   readonly internalKeys: BucketKeys
+  readonly identity: BucketIdentity
   sourceOf(key: Key): ResultSource<T>
 }
 

@@ -144,6 +144,8 @@ export class ClusterCopies implements LocalCopies {
     if (isCacheBucket(bucket)) reason = 'it belongs to a cache, and caches have no home'
     else if (object.siblings.some(({ type }) => type !== undefined))
       reason = 'a counter, map or set cannot come from another host'
+    else if (!cluster.hasBucket(bucket) && cluster.core.creationOf(bucket) === undefined)
+      reason = "it was dropped on this host. To share it again, open it with home: 'all'"
     else if (!cluster.hasBucket(bucket)) cluster.storedBucket(bucket, { conflicts: conflictsOf(object) })
     else if (!this.isHomed(bucket))
       reason = "it has no home on this host. To share it, give it home: 'all' here, too"

@@ -2,8 +2,9 @@
 // after another, a page at a time, with quorum reads.
 //
 // Invariants: the backup contains every write that was acknowledged before it started, by at least its
-// bucket's w replicas. A bucket that is cleared during the backup is restarted, so the backup never contains
-// a partially cleared bucket. Each transaction is in it whole or not at all (transactions/snapshots.ts).
+// bucket's w replicas. A bucket that is cleared or dropped during the backup is restarted, so the backup
+// never contains a part of it, or its keys with the properties of another bucket.
+// Each transaction is in it whole or not at all (transactions/snapshots.ts).
 
 import { constants, deflateSync } from 'node:zlib'
 import { RingspunError } from '../../base/errors.js'
@@ -38,7 +39,7 @@ export interface BackedUp {
   readonly ring: Ring
   readonly options: Cluster['options']
   hasBucket(name: string): boolean
-  wasDropped(name: string): boolean
+  creationOf(name: string): number | undefined
   inspectBucket(name: string): BucketProperties
   /** Returns the explicitly set properties of each bucket. */
   givenProperties(): readonly (readonly [string, Partial<BucketProperties>])[]
@@ -130,11 +131,23 @@ async function* bucketFrames(
     const generation = generations.of(name)
     // Another holder has a new table of generations, and may have lost a bucket that is kept only in memory.
     const isKept = () => core.generations === generations || isPersistent(cluster, name)
+    const creation = cluster.creationOf(name)
+    const { exact, conflicts, ttl } = cluster.inspectBucket(name)
+    // A name that was reopened after a drop may get its properties later.
+    const isSameBucket = () => {
+      const current = cluster.inspectBucket(name)
+      const isAlike = current.exact === exact && current.conflicts === conflicts && current.ttl === ttl
+      return isAlike && cluster.creationOf(name) === creation
+    }
     const isSame = () =>
-      isKept() && core.generations.of(name) === generation && String(cluster.ring.seed) === seed
+      isKept() &&
+      isSameBucket() &&
+      core.generations.of(name) === generation &&
+      String(cluster.ring.seed) === seed
     const [, properties = {}] = cluster.givenProperties().find(([bucket]) => bucket === name) ?? []
-    yield writer.bucket({ name, properties })
-    if (!isRead(name)) return
+    // Only a new frame can take back the objects of an earlier attempt.
+    if (creation !== undefined || attempt > 1) yield writer.bucket({ name, properties })
+    if (creation === undefined || !isRead(name)) return
     const rows = new Rows()
     let isWhole = true
     for await (const page of pagesOf(cluster, name, generation, snapshot)) {
@@ -240,7 +253,7 @@ export async function storedBuckets(cluster: BackedUp): Promise<string[]> {
   }
   await Promise.all(Array.from({ length: searchedAtOnce }, search))
   // The nodes may not have purged the keys of a dropped bucket yet.
-  return [...names].filter((name) => !cluster.wasDropped(name)).sort()
+  return [...names].filter((name) => cluster.creationOf(name) !== undefined).sort()
 }
 
 async function* bucketsIn(cluster: BackedUp, partition: Partition): AsyncGenerator<string> {

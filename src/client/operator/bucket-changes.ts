@@ -1,5 +1,6 @@
 // Converts a bucket to an exact one, or drops it. The owning thread first freezes the bucket: every thread
-// refuses new writes to it, and confirms that its earlier ones have ended (write-gate.ts).
+// refuses new writes to it (write-gate.ts). A conversion also waits for the earlier ones. A drop need not,
+// because they go to the generation that it discards.
 //
 // Invariant: one write of buckets.json commits the change. Nothing before it alters a value, and a freeze
 // exists only in memory, so after a crash the bucket is either unchanged or completely changed.
@@ -24,8 +25,8 @@ interface ChangePorts {
   readonly travelMs: Millis
   readonly nodes: () => readonly NodeStatus[]
   readonly hasHints: (owner: NodeId) => boolean
-  /** Sends the bucket's state to the attached threads. Resolves to whether all have confirmed it in time. */
-  readonly announce: (name: string) => Promise<boolean>
+  /** See `announceBucket` in attach/attached-threads.ts. */
+  readonly announce: (name: string, drains: boolean) => Promise<boolean>
 }
 
 export class BucketChanges {
@@ -43,7 +44,7 @@ export class BucketChanges {
       const before = buckets.get(name)
       if (before.exact) return
       const exact = buckets.exactVersionOf(name)
-      await this.whileFrozen(name, async () => {
+      await this.whileFrozen(name, true, async () => {
         await this.untilSettled(name)
         const volatile = await copyBucket(core, name, exact, travelMs)
         if (volatile > 0 && core.diskless === undefined) throw stillInMemory(name, volatile)
@@ -62,7 +63,7 @@ export class BucketChanges {
           bucket: name,
         })
       if (!buckets.has(name)) return false
-      await this.whileFrozen(name, async () => buckets.drop(name))
+      await this.whileFrozen(name, false, async () => buckets.drop(name))
       core.events.bucketCleared()
       return true
     })
@@ -80,18 +81,18 @@ export class BucketChanges {
     }
   }
 
-  private async whileFrozen(name: string, change: () => Promise<void>): Promise<void> {
+  private async whileFrozen(name: string, drains: boolean, change: () => Promise<void>): Promise<void> {
     const { core, buckets, announce } = this.ports
     buckets.frozen.add(name)
     try {
-      const confirmed = await Promise.all([announce(name), writesEnded(core, name)])
+      const confirmed = await Promise.all([announce(name, drains), !drains || writesEnded(core, name)])
       core.requests.check(undefined)
-      if (confirmed.includes(false)) throw unchanged(name, 'a client is unresponsive or still writing to it')
+      if (confirmed.includes(false)) throw unchanged(name, 'a client is still writing to it')
       await change()
     } finally {
       buckets.frozen.delete(name)
       // A thread that is slow to confirm keeps refusing writes until it has the new state.
-      await announce(name)
+      await announce(name, false)
     }
   }
 

@@ -48,6 +48,8 @@ export class OpenRequest {
   isAbandoned = false
   /** True while the request waits for a transaction to unlock its key. It has had no effect so far. */
   isBlocked = false
+  /** The result of `RequestObserver.started`. */
+  slot = 0
 
   constructor(
     resolve: (result: never) => void,

@@ -15,6 +15,12 @@ export interface RequestPath {
   readonly ended: (gateway: NodeId, isInTime: boolean) => void
 }
 
+export interface RequestObserver {
+  /** Called before a request is sent. The result is passed to `ended`. */
+  started(envelope: Envelope): number
+  ended(slot: number): void
+}
+
 /** Returns a path that passes requests to the callback instead of sending them. */
 export function heldPath(self: NodeId, deliver: (request: RequestId) => void): RequestPath {
   return { deliver: ({ request }) => deliver(request), gateway: () => self, ended: () => {} }

@@ -48,6 +48,8 @@ export class Housekeeping {
   private readonly search: LockSearch
   /** The timer of each periodic job. */
   private readonly timers = new Map<unknown, NodeJS.Timeout>()
+  /** False while the lock table has buckets that were assumed at startup, and are not in the file. */
+  private isRecorded = true
   private isSweeping = false
   private isClosed = false
   private ownsDirectory = true
@@ -76,10 +78,27 @@ export class Housekeeping {
 
   /** Call this after the nodes have shut down. It spares the next owner the search for locks. */
   noteQuietBuckets(): void {
+    this.forgetDropped()
     const { directory, nodes } = this.parts
     const names = this.locks.names().filter((name) => this.locks.stateOf(name) > 0)
     if (directory === undefined || names.length === 0) return
     writeNote(join(directory.path, quietFile), [storesFingerprint(directory.path, nodes()), ...names])
+  }
+
+  /** Removes the dropped buckets from the file. That must wait until no client remembers declaring them. */
+  private forgetDropped(): void {
+    const names = this.locks.names()
+    const kept = names.filter((name) => this.parts.buckets.inspect(name).exact)
+    try {
+      if (kept.length < names.length || !this.isRecorded) this.record(kept)
+    } catch {
+      // The next start assumes that all exact buckets have had transactions.
+    }
+  }
+
+  private record(names: readonly string[]): void {
+    this.parts.directory?.writeJson(file, { buckets: names })
+    this.isRecorded = true
   }
 
   private makeKeeper(): SnapshotKeeper {
@@ -109,15 +128,19 @@ export class Housekeeping {
   private storedNames(): readonly string[] {
     const { directory, buckets } = this.parts
     if (directory?.identity.needs.includes(feature) !== true) return []
+    let listed: readonly string[] = []
     try {
       const { buckets: names } = directory.readJson(file) as { readonly buckets: readonly string[] }
       if (names.every((name) => buckets.has(name))) return names
+      listed = names.filter((name) => buckets.has(name))
     } catch {
       // The file is missing or corrupt.
     }
+    this.isRecorded = false
+    // Version 0.1.0 does not complete a file that names a dropped bucket.
     // Declaring too many buckets only costs a search for their locks.
     const exact = buckets.names().filter((name) => buckets.get(name).exact === true)
-    return exact.slice(0, limits.transactionalBucketsMax)
+    return [...new Set([...listed, ...exact])].slice(0, limits.transactionalBucketsMax)
   }
 
   /** Every client calls this before its first lock in a bucket. */
@@ -128,6 +151,7 @@ export class Housekeeping {
         'storage-unavailable',
         `the list of snapshot readers in ${directory?.path} cannot be replaced`,
       )
+    if (!this.isRecorded) this.record(this.locks.names())
     if (this.locks.has(bucket)) return
     const names = [...this.locks.names(), bucket]
     const limit = limits.transactionalBucketsMax
@@ -135,7 +159,7 @@ export class Housekeeping {
       const reason = `bucket ${bucket} cannot take part in transactions: the limit of ${limit} such buckets is reached`
       throw new RingspunError('transaction-too-large', reason, { limit })
     }
-    directory?.writeJson(file, { buckets: names })
+    this.record(names)
     directory?.need(feature)
     // The first use of a bucket stores its properties.
     for (const name of [recordsBucket, receiptsBucket, snapshotsBucket]) buckets.get(name)

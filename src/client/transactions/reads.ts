@@ -8,8 +8,9 @@ import { within } from '../../runtime/threads/within.js'
 import type { BatchRead } from '../../transactions/batch-read.js'
 import { type ReadView, readIsolated } from '../../transactions/isolated-read.js'
 import type { Snapshot } from '../../transactions/snapshot.js'
+import { lostSnapshot } from '../../transactions/snapshot-registration.js'
 import type { Versions } from '../../transactions/transaction.js'
-import { plainView } from '../../transactions/view.js'
+import { currentView, plainView } from '../../transactions/view.js'
 import type { BucketProperties, RequestOptions } from '../api.js'
 import type { ClusterCore } from '../core.js'
 import { timeoutOf } from '../option-checks.js'
@@ -31,12 +32,18 @@ const hungAfterMs: Millis = 500
 /** Runs a read that can be repeated (transactions/isolated-read.ts). */
 export function withIsolation<R>(
   core: ClusterCore,
-  { name, properties }: Isolated,
+  bucket: Isolated,
   waits: RequestOptions,
   read: (view: ReadView) => Promise<R>,
   isConsistent: () => boolean = () => false,
 ): Promise<R> {
-  if (properties.exact !== true) return read(plainView)
+  const { name, properties } = bucket
+  if (properties.exact !== true) {
+    // The bucket may be converted during the read, and then have its first transaction.
+    return read(plainView).then((result) =>
+      bucket.properties.exact ? withIsolation(core, bucket, waits, read, isConsistent) : result,
+    )
+  }
   const open = () => openSnapshot(core, name, waits)
   return readIsolated(core.activity, name, open, { read: abortable(core, read, waits), isConsistent })
 }
@@ -44,16 +51,27 @@ export function withIsolation<R>(
 /** Runs a loop, which cannot take back what it has yielded, and therefore needs a snapshot from the start. */
 export async function* isolatedLoop<P>(
   core: ClusterCore,
-  { name, properties }: Isolated,
+  bucket: Isolated,
   waits: RequestOptions,
   loop: (step: LoopStep) => AsyncGenerator<P>,
 ): AsyncGenerator<P> {
-  if (properties.exact !== true) return yield* loop((read) => read(plainView))
+  const { name, properties } = bucket
+  if (properties.exact !== true) return yield* loop(plainStep(core, bucket))
   const snapshot = await openSnapshot(core, name, waits)
   try {
     yield* loop((read) => snapshot.step(name, abortable(core, read, waits)))
   } finally {
     snapshot.close()
+  }
+}
+
+/** A loop over an ordinary bucket has no snapshot, so it fails once the bucket has had a transaction. */
+function plainStep(core: ClusterCore, bucket: Isolated): LoopStep {
+  const { isOutdated } = currentView(core.activity, bucket.name)
+  return async (read) => {
+    const result = await read(plainView)
+    if (!bucket.properties.exact || !isOutdated()) return result
+    throw lostSnapshot(`bucket ${bucket.name} became exact during the loop`)
   }
 }
 

@@ -104,7 +104,7 @@ function membersOf(core: ClusterCore, keys: unknown): Member[] {
     const [bucket, key] = entry as [unknown, KeyInput]
     if (!(bucket instanceof ClusterBucket) || !bucket.belongsTo(core))
       throw invalid(`a transaction needs buckets from this cluster object, got ${describe(bucket)}`)
-    if (bucket.properties.exact !== true)
+    if (bucket.identity.checkWritable().exact !== true)
       throw invalid(`bucket ${bucket.name} is not exact: a transaction needs buckets with exact: true`)
     const text = keyText(key)
     const name = `${bucket.name}\0${text}`
@@ -212,9 +212,10 @@ class Update {
     old: StoredObject | undefined,
     writtenAt: Millis,
   ): Value | undefined {
+    const { ttl } = bucket.identity.checkWritable()
     const { value, expiry } = given instanceof SpecialWrite ? given : { value: given, expiry: noOptions }
     if (expiry === undefined) return undefined
-    const { expires, keepExpiry } = valueChange(value, expiry, bucket.properties.ttl, writtenAt)
+    const { expires, keepExpiry } = valueChange(value, expiry, ttl, writtenAt)
     const before = valueIn(old)
     const kept = isLive(before, writtenAt) ? before.expires : 0
     return {

@@ -6,6 +6,7 @@ import { limits } from '../../base/limits.js'
 import type { NodeId } from '../../base/units.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { createObjectBuffer, takeOverObjectBuffer } from '../../storage/buffer/layout.js'
+import { createBucketLog } from '../shared/bucket-log.js'
 import { createCacheOptions } from '../shared/cache-options.js'
 import { createCounters } from '../shared/counters.js'
 import { createDeciderTable } from '../shared/decider-table.js'
@@ -15,6 +16,7 @@ import { createHomes } from '../shared/homes.js'
 import { createInvalidations, Invalidations } from '../shared/invalidations.js'
 import { createLockTable } from '../shared/lock-table.js'
 import { createMailbox } from '../shared/mailbox.js'
+import { createRequestTable } from '../shared/request-table.js'
 import { createServingTable, ServingTable } from '../shared/serving-table.js'
 import type { ActivityMemory } from '../shared/shared-activity.js'
 import { createSnapshotTable } from '../shared/snapshot-table.js'
@@ -43,6 +45,10 @@ export interface SharedState extends ActivityMemory {
   readonly generations: SharedArrayBuffer
   /** Which buckets have a home, and which of their dead objects must be retained (generations.ts). */
   readonly homes: SharedArrayBuffer
+  /** The latest changes to buckets (bucket-log.ts). */
+  readonly bucketLog: SharedArrayBuffer
+  /** Which attached threads have requests in flight (request-table.ts). */
+  readonly requests: SharedArrayBuffer
   readonly partitions: number
   /** Links that are deliberately cut (`Links`, below). */
   readonly links: SharedArrayBuffer
@@ -77,6 +83,8 @@ export function createTables(partitions: number): SharedState {
     decisions: createDecisions(),
     generations: createGenerations(),
     homes: createHomes(),
+    bucketLog: createBucketLog(),
+    requests: createRequestTable(),
     locks: createLockTable(),
     snapshots: createSnapshotTable(),
     partitions,

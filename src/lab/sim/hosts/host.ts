@@ -268,6 +268,7 @@ function clusterOf(world: World, incarnation: HostIncarnation, timing: Timing): 
     ...{ generations, homes, events, propertiesOf, partitions: ring.partitions, shared: world.shared },
     requests: new SimRequests(world, incarnation) as unknown as ClusterCore['requests'],
     flow: { pass: passAtOnce } as unknown as ClusterCore['flow'],
+    creationOf: () => 0,
     hashKey: (words, key) => packAndHash(ring, words, key),
     areRequestsLate: () => timing.now() % lateEveryMs < lateMs,
   }

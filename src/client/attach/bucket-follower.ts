@@ -1,0 +1,47 @@
+// Passes the owning thread's changes to buckets to an attached thread. Each change arrives twice: in the
+// bucket log, which the thread reads whenever it uses a bucket, and as a message. The messages serve threads
+// without shared memory, and threads that were idle for so long that the log has wrapped around.
+//
+// Invariant: each change is applied once, in the owning thread's order.
+
+import type { BucketLog } from '../../runtime/shared/bucket-log.js'
+import type { BucketChange } from './handle.js'
+
+export class BucketFollower {
+  private readonly log: BucketLog<BucketChange> | undefined
+  private readonly apply: (change: BucketChange) => void
+  private readonly waiting: (() => void)[] = []
+  private position: number
+
+  constructor(log: BucketLog<BucketChange> | undefined, position: number, apply: BucketFollower['apply']) {
+    this.log = log
+    this.position = position
+    this.apply = apply
+  }
+
+  /** Applies all changes so far. Returns false if some of them must arrive as messages first. */
+  catchUp(): boolean {
+    const { log } = this
+    while (log !== undefined && log.end !== this.position) {
+      const record = log.read(this.position)
+      if (record === undefined) return false
+      this.position = record.end
+      this.apply(record.change)
+    }
+    return true
+  }
+
+  /** Call this after `catchUp` has returned false. */
+  whenCaughtUp(run: () => void): void {
+    this.waiting.push(run)
+  }
+
+  receive(change: BucketChange): void {
+    const { logEnd = 0 } = change
+    if (this.log === undefined || ((logEnd - this.position) | 0) > 0) {
+      this.position = logEnd
+      this.apply(change)
+    }
+    if (this.waiting.length > 0 && this.catchUp()) for (const run of this.waiting.splice(0)) run()
+  }
+}
