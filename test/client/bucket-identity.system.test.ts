@@ -1,11 +1,12 @@
 // Tests that handles, transactions, reads, backups and hosts tell a bucket from its dropped or converted
 // predecessor.
 
-import { cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { checkBackup } from '../../src/cli/backup-file.js'
 import { backupOf } from '../../src/client/operator/backup.js'
+import { readJson, writeJson } from '../../src/storage/json-files.js'
 import { sharedDirectory } from '../processes/members.js'
 import { temporary } from '../runtime/threads/cluster-helpers.js'
 import { expectRefused, openSmall } from './helpers.js'
@@ -53,9 +54,9 @@ it('other clients learn that a name was reopened, and their first write fixes it
 })
 
 it('a bucket is recorded for transactions after a drop, whether or not the shutdown was graceful', async () => {
-  const [dir, saved] = [temporary(), join(temporary(), 'saved')]
+  const dir = temporary()
   const file = join(dir, 'transactions.json')
-  const recorded = () => JSON.parse(readFileSync(file, 'utf8')).buckets
+  const recorded = () => readJson(file).buckets
   const transact = (cluster, name) =>
     cluster.update(
       keys.map((key) => [cluster.bucket(name, { exact: true }), key]),
@@ -66,11 +67,11 @@ it('a bucket is recorded for transactions after a drop, whether or not the shutd
   first.bucket('orders', { exact: true })
   await transact(first, 'scratch')
   await first.admin.dropBucket('scratch')
-  cpSync(file, saved)
+  const saved = readJson(file)
   await first.close()
   expect(recorded()).not.toContain('scratch')
   // A crash would have left the earlier file.
-  cpSync(saved, file)
+  writeJson(file, saved, false)
   await transact(await openSmall({ dir, threads: 0 }), 'orders')
   expect(recorded()).toContain('orders')
 })

@@ -90,6 +90,8 @@ export class Housekeeping {
     const names = this.locks.names()
     const kept = names.filter((name) => this.parts.buckets.inspect(name).exact)
     try {
+      // An application may use and drop a bucket in every run.
+      if (kept.length < names.length) this.parts.directory?.unwatch(file)
       if (kept.length < names.length || !this.isRecorded) this.record(kept)
     } catch {
       // The next start assumes that all exact buckets have had transactions.
