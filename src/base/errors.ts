@@ -87,6 +87,9 @@ export const errorTable = {
   unreadable: refused(
     'run `ringspun repair --deep` to compare and repair the replicas: a stored copy is corrupt (checksum mismatch)',
   ),
+  'data-lost': refused(
+    'restore a backup, or stop the application and run `ringspun check` and `ringspun accept-loss`: all replicas of a range of keys were damaged, so a missing key may have existed',
+  ),
   aborted: refused('send the request again if you still need it: it was aborted before it was sent'),
   expired: refused(
     'raise the `timeout`, or reduce the number of concurrent requests: the deadline passed before processing started',

@@ -12,6 +12,8 @@ interface ComparisonReport {
   readonly listed: number
   readonly differing: number
   readonly damaged: number
+  /** Missing if the server runs an earlier release. */
+  readonly lost?: number
   readonly mended: number
   readonly bytes: number
   readonly messages: number
@@ -92,6 +94,8 @@ function render(report: ComparisonReport, isRepair: boolean): string[] {
     `  ${messages.toLocaleString('en')} messages, ${listed.toLocaleString('en')} keys compared one by one`,
   ]
   if (damaged > 0) lines.push(`  ${damaged.toLocaleString('en')} corrupt replicas`)
+  if (report.lost)
+    lines.push(`  ${report.lost} partitions in which keys may be lost: see ringspun accept-loss`)
   if (missing > 0) lines.push(`  ${missing} partitions with a replica that could not be reached`)
   if (isRepair)
     lines.push(`  ${mended.toLocaleString('en')} objects copied to repair them, ${bytes(report.bytes)}`)

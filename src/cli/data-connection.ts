@@ -156,11 +156,24 @@ async function openServer(server: Server): Promise<DataConnection> {
   }
 }
 
-/** `holder` is the address of the process that has the directory open, if there is one. */
-async function openDirectory(holder: Server, dir: string, given: Arguments): Promise<DataConnection> {
+function optionsIn(dir: string): LastOptions {
   checkOwner(dir)
   const stored = readJson(join(dir, ringFile)) as { readonly ring?: { readonly copies?: number } } | undefined
   if (stored === undefined) throw new RingspunError('data-dir-invalid', `${dir} has no cluster`, { dir })
+  return lastOptionsOf(dir, stored.ring?.copies)
+}
+
+/** Returns the options with which a command starts the nodes of a directory in its own process. */
+export function closedDirectoryOptions(dir: string): ClusterOptions {
+  const { application, overrides } = optionsIn(dir)
+  const owner = otherOwnerOf(dir)
+  if (owner !== undefined) throw wrongUser(dir, owner)
+  return { ...withValueLimit(application, overrides), dir }
+}
+
+/** `holder` is the address of the process that has the directory open, if there is one. */
+async function openDirectory(holder: Server, dir: string, given: Arguments): Promise<DataConnection> {
+  const last = optionsIn(dir)
   const isClosed = await isUnattended(dir)
   if (!isClosed) refuseClosedOptions(given)
   const owner = otherOwnerOf(dir)
@@ -175,7 +188,7 @@ async function openDirectory(holder: Server, dir: string, given: Arguments): Pro
       if ((error as Partial<RingspunError>).code !== 'server-unreachable') throw error
     }
   }
-  return attachToDirectory(holder, dir, given, lastOptionsOf(dir, stored.ring?.copies), isClosed)
+  return attachToDirectory(holder, dir, given, last, isClosed)
 }
 
 async function attachToDirectory(

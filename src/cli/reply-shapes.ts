@@ -50,6 +50,7 @@ const plan = record('moved replicaMoves bytes balanceBefore balanceAfter', {
 })
 const comparison = record('partitions missing listed differing damaged mended bytes messages ms', {
   equal: boolean,
+  lost: optional(number),
   keys: list(record('', { bucket: string, key: optional(string), hex: optional(string) })),
 })
 const transfer = record('partition place giver receiver objects bytes tries', {

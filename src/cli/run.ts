@@ -35,6 +35,7 @@ Commands:
   export    write a bucket as JSON Lines
   import    fill a bucket from JSON, CSV or a Redis server
   verify    compare all replicas and report differences
+  accept-loss  continue with the readable data after all replicas of some keys were damaged
   load      measure a cluster or a server under load, and check that no acknowledged write is missing
   paper     repeat the experiments of the Dynamo paper, and write a page with plots
   sim       run a simulated cluster with random faults, and check its guarantees
@@ -70,6 +71,7 @@ const commands: Readonly<Record<string, () => Promise<Command>>> = {
   transfers: async () => (await import('./members.js')).transfers,
   hints: async () => (await import('./hints.js')).hints,
   repair: async () => (await import('./compare.js')).repair,
+  'accept-loss': async () => (await import('./accept-loss.js')).acceptLoss,
   backup: async () => (await import('./backup.js')).backup,
   restore: async () => (await import('./restore.js')).restore,
   export: async () => (await import('./export.js')).exportCommand,

@@ -1,5 +1,6 @@
 // Runs a range of seeds for `ringspun sim` on a worker thread, and returns the results as plain data.
 
+import { runDamage } from '../lab/sim/damage/run-damage.js'
 import { hostsPlanOf } from '../lab/sim/hosts/plan.js'
 import { runHosts } from '../lab/sim/hosts/run-hosts.js'
 import { planOf } from '../lab/sim/plan.js'
@@ -13,6 +14,8 @@ export interface SeedsTask {
   readonly hosts: number | undefined
   /** Whether the clients run transactions instead of the usual workloads. */
   readonly transactions: boolean
+  /** Whether to damage the stores instead of running the usual workloads. */
+  readonly damage: boolean
   readonly nodes: number | undefined
   readonly copies: number | undefined
   readonly seconds: number | undefined
@@ -33,7 +36,7 @@ export interface SeedResult {
 }
 
 export async function runSeeds(task: SeedsTask): Promise<SeedResult[]> {
-  if (task.hosts !== undefined || task.transactions) return runWaitingSeeds(task)
+  if (task.hosts !== undefined || task.transactions || task.damage) return runWaitingSeeds(task)
   const results: SeedResult[] = []
   for (let seed = task.from; seed <= task.to; seed++) {
     const { violations, virtualMs, events, digest, faults, rare, outcomes } = runPlan(planOf(seed, task))
@@ -46,9 +49,10 @@ export async function runSeeds(task: SeedsTask): Promise<SeedResult[]> {
 /** Resolves after all pending microtasks have run. */
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-/** Runs a seed of one of the simulations that use promises: several hosts, or transactions. */
+/** Runs a seed of one of the special simulations: several hosts, transactions, or damaged stores. */
 export function runWaiting(seed: number, task: SeedsTask, trace: boolean) {
   const { hosts } = task
+  if (task.damage) return runDamage(seed, { ...task, trace })
   return hosts === undefined
     ? runTransactions(seed, { ...task, settle, trace })
     : runHosts(hostsPlanOf(seed, { ...task, hosts }), { settle, trace })

@@ -27,6 +27,7 @@ const options: readonly Option[] = [
     help: 'simulate 2 to 4 clusters that replicate through one home (default: a single cluster)',
   },
   { name: 'transactions', help: 'run transactions, and check that they are strictly serializable' },
+  { name: 'damage', help: 'damage several stores at once, and check that no loss is silent' },
   { name: 'nodes', value: 'S', help: 'nodes of the cluster (default: drawn from the seed)' },
   { name: 'copies', value: 'N', help: 'replicas of each key (default: drawn from the seed)' },
   { name: 'seconds', value: 'T', help: 'virtual seconds with faults (default: drawn from the seed)' },
@@ -78,6 +79,7 @@ async function run(args: readonly string[]): Promise<number> {
     ...range,
     hosts,
     transactions: given['transactions'] === true,
+    damage: given['damage'] === true,
     nodes: integerOption(given, 'nodes', hosts === undefined ? 2 : 1, 16),
     copies: integerOption(given, 'copies', 1, 16),
     seconds: integerOption(given, 'seconds', 1, 3_600),
@@ -92,6 +94,10 @@ async function run(args: readonly string[]): Promise<number> {
     throw new UsageError('--shrink and --copies are for one cluster: leave out --hosts')
   if (task.transactions && (given['shrink'] === true || hosts !== undefined))
     throw new UsageError('--transactions cannot be combined with --shrink or --hosts')
+  const other = ['shrink', 'hosts', 'transactions', 'seconds', 'faults', 'operations'].find(
+    (name) => given[name],
+  )
+  if (task.damage && other !== undefined) throw new UsageError(`--damage cannot be combined with --${other}`)
   if (given['shrink'] === true) return showShrunk(task, given['trace'] === true)
   if (given['trace'] === true) return showTrace(task)
   return showAll(task, jobs, given['json'] === true)
@@ -100,7 +106,7 @@ async function run(args: readonly string[]): Promise<number> {
 async function showTrace(task: SeedsTask): Promise<number> {
   const { from, hosts } = task
   const { lines, violations } =
-    hosts === undefined && !task.transactions
+    hosts === undefined && !task.transactions && !task.damage
       ? runPlan(planOf(from, task), { trace: true })
       : await runWaiting(from, task, true)
   print(lines)
@@ -163,7 +169,7 @@ async function showAll(task: SeedsTask, jobs: number, isJson: boolean): Promise<
   all.sort((a, b) => a.seed - b.seed)
   const report = reportOf(all, task, performance.now() - began, jobs)
   if (isJson) printJson(report)
-  else print(render(report))
+  else print(render(report, task))
   return report.failures.length === 0 ? 0 : 1
 }
 
@@ -208,7 +214,8 @@ function reportOf(all: readonly SeedResult[], task: SeedsTask, ms: number, jobs:
     }
   }
   const { hosts, nodes, copies, seconds, faults: only, operations } = task
-  const mode = task.transactions ? ' --transactions' : hosts === undefined ? '' : ` --hosts ${hosts}`
+  const flag = (['transactions', 'damage'] as const).find((name) => task[name])
+  const mode = flag ? ` --${flag}` : hosts === undefined ? '' : ` --hosts ${hosts}`
   const failures = all
     .filter(({ check }) => check !== undefined)
     .map(({ seed, check, text }) => ({
@@ -230,7 +237,7 @@ function reportOf(all: readonly SeedResult[], task: SeedsTask, ms: number, jobs:
   }
 }
 
-function render(report: Report): string[] {
+function render(report: Report, task: SeedsTask): string[] {
   const { seeds, failures, ms, virtualMs, rate, faults, rare, outcomes } = report
   const failed = failures.flatMap(({ seed, check, text, command }) => [
     `seed ${seed}: ${check}: ${text}`,
@@ -256,7 +263,7 @@ function render(report: Report): string[] {
         )),
     '',
     ...table(
-      ['REQUESTS', 'COUNT'],
+      [task.damage ? 'SEEDS' : 'REQUESTS', 'COUNT'],
       Object.entries(outcomes).map(([name, count]) => [name, String(count)]),
     ),
   ]

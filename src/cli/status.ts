@@ -106,11 +106,12 @@ function decisionLines({ decisions }: ClusterStatus): string[] {
 
 function render(first: ClusterStatus, second: ClusterStatus): string[] {
   const seconds = Math.max(0.001, (second.uptimeMs - first.uptimeMs) / 1000)
-  const { n, r, w, dw, durability, partitions, epoch, id, home } = second
+  const { n, r, w, dw, durability, partitions, epoch, id, home, lostPartitions: lost } = second
   const head = [
     `cluster ${id}  ringspun ${second.version}  up ${duration(second.uptimeMs)}`,
     `n=${n} r=${r} w=${w} dw=${dw} durability=${durability}  ${partitions} partitions, ring epoch ${epoch}`,
     ...(home === undefined ? [] : homeLines(home)),
+    ...(lost > 0 ? [`keys may be lost in ${lost} of the partitions: see ringspun accept-loss --help`] : []),
     '',
   ]
   const titles = [

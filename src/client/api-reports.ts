@@ -114,6 +114,8 @@ export interface ClusterStatus {
   readonly requestsInFlight: number
   /** Stale or corrupt replicas that reads have repaired since the cluster was opened. */
   readonly readRepairs: number
+  /** Partitions in which keys may be lost, because all replicas were damaged. See the error `data-lost`. */
+  readonly lostPartitions: number
   readonly nodes: readonly NodeStatus[]
   /** The replication status. Present only if the cluster has a home. */
   readonly home?: HomeStatus
@@ -148,7 +150,7 @@ export interface Decision {
 
 /** The result of comparing replicas with `verify` or `repair`. */
 export interface Comparison {
-  /** True if all replicas of all partitions were compared, and none differed. */
+  /** True if all replicas of all partitions were compared, none differed, and no keys may be lost. */
   readonly equal: boolean
   readonly partitions: number
   /** Partitions with a replica that could not be compared, because its node was down or did not respond. */
@@ -158,6 +160,8 @@ export interface Comparison {
   readonly differing: number
   /** Corrupt replicas (checksum mismatches), counted once per comparison. Always 0 without `deep`. */
   readonly damaged: number
+  /** Partitions in which keys may be lost, because all replicas were damaged. */
+  readonly lost: number
   /** Objects that were sent to a replica to repair it. */
   readonly mended: number
   /** The size of the objects that were sent as repairs, in bytes. */

@@ -295,6 +295,12 @@ const repair: readonly Metric[] = [
     'Stale or corrupt replicas fixed by read repair.',
     ({ status }) => status.readRepairs,
   ),
+  single(
+    'gauge',
+    'ringspun_lost_partitions',
+    'Partitions in which keys may be lost, because all replicas were damaged. It needs an operator.',
+    ({ status }) => status.lostPartitions,
+  ),
   nodeMetric(
     'counter',
     'ringspun_syncs_total',

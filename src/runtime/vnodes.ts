@@ -7,7 +7,9 @@ import { vnodeActor } from '../actors/vnode/vnode.js'
 import type { Partition } from '../base/units.js'
 import { vnodeAddress } from '../core/protocol/address.js'
 import type { Broadcast, Envelope, VnodeMessage } from '../core/protocol/envelope.js'
+import type { Loss } from '../storage/damage-record.js'
 import type { DispatcherPorts } from './ports.js'
+import { LostKeys } from './repair/lost-keys.js'
 import type { DispatcherTurn } from './turn.js'
 
 export class Vnodes {
@@ -33,7 +35,21 @@ export class Vnodes {
     const state = this.get(partition)
     vnodeActor.receive(state, envelope, this.turn)
     this.noteUnsettled(state)
-    this.ports.serving?.serve(partition, isServing(state))
+    this.publish(partition, isServing(state))
+  }
+
+  /** A reader of shared memory would take a lost key to be absent. */
+  private publish(partition: Partition, isServed: boolean): void {
+    this.ports.serving?.serve(partition, isServed && this.turn.lost?.partitions.has(partition) !== true)
+  }
+
+  /** Replaces the ranges in which keys may be lost. */
+  setLosses(losses: readonly Loss[]): void {
+    const partitions = this.ports.storage?.trees.partitions ?? 0
+    if (losses.length === 0 && this.turn.lost === undefined) return
+    this.turn.lost = losses.length === 0 ? undefined : new LostKeys(losses, partitions)
+    for (let partition = 0; partition < partitions; partition++)
+      this.publish(partition, this.isServing(partition))
   }
 
   /** Returns a partition's vnode, creating it if necessary. */
@@ -80,7 +96,7 @@ export class Vnodes {
       turn.self = state.self
       vnodeActor.receive(state, { ...news, to: state.self }, turn)
       this.noteUnsettled(state)
-      ports.serving?.serve(state.self.partition, isServing(state))
+      this.publish(state.self.partition, isServing(state))
     }
     const { message } = news
     if (message.type !== 'ring-changed' || ports.storage === undefined) return
@@ -89,7 +105,7 @@ export class Vnodes {
     const needsAll = ports.incarnationInfo.catchUp !== undefined || message.ring.epoch === turn.bornInChange
     for (let partition = 0; partition < message.ring.partitions; partition++) {
       if (needsAll) this.get(partition)
-      ports.serving?.serve(partition, this.isServing(partition))
+      this.publish(partition, this.isServing(partition))
     }
   }
 

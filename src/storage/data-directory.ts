@@ -5,6 +5,7 @@
 //     DIR/ring.json       which node owns what; written before the first node starts
 //     DIR/buckets.json    the properties of buckets
 //     DIR/home.json       this host's replication state with its home, if it has one
+//     DIR/damage.json     the repairs in progress and the ranges of lost keys, once a store was damaged
 //     DIR/LOCK            locked while a process has the directory open; the kernel releases it on exit
 //     DIR/processes/      the state that processes share when they use the cluster together
 //     DIR/node-N/         node N's store and high-water file; owner.json names the cluster and node
@@ -17,6 +18,7 @@ import { RingspunError, withRemedy } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import { fenceLastHolder } from '../base/system/fence-file.js'
 import type { NodeId } from '../base/units.js'
+import { damageFile } from './damage-record.js'
 import { hasName, makeDirectory, stillHasName } from './directories.js'
 import { lockFile, unlockFile } from './file-lock.js'
 import { createHighWater, highWaterFile } from './high-water.js'
@@ -44,7 +46,15 @@ const format = 4
  * The features that this version can read. To add one, add its name together with the code that reads it, and
  * call `need` before its first use. A name is never reused.
  */
-const featuresKnown: readonly string[] = ['generations', 'types', 'exact', 'home', 'sqlite', 'transactions']
+const featuresKnown: readonly string[] = [
+  'generations',
+  'types',
+  'exact',
+  'home',
+  'sqlite',
+  'transactions',
+  'repair',
+]
 const identityFile = 'ringspun.json'
 export const ringFile = 'ring.json'
 const ownerFile = 'owner.json'
@@ -57,7 +67,7 @@ const partitionsDefault = 256
  * The files that have a second copy, in addition to each node's owner.json. home.json has its own checksum
  * instead, and is written every second.
  */
-const copied: readonly string[] = [identityFile, ringFile, bucketsFile]
+const copied: readonly string[] = [identityFile, ringFile, bucketsFile, damageFile]
 
 interface ClusterIdentity {
   readonly format: number
@@ -100,6 +110,8 @@ export interface DataDirectory {
    * Call it before the feature's first use. The change is on disk when it returns.
    */
   need(feature: string): void
+  /** Reverses `need`, once nothing in the directory uses the feature. */
+  dropNeed(feature: string): void
   /** Returns the kind of the nodes' stores, or undefined until one is chosen (store-choice.ts). */
   store(): StoreKind | undefined
   /** Records a new number of nodes. */
@@ -232,6 +244,7 @@ function opened(
       assert(features.includes(feature), `${feature} is a feature of this version`)
       if (!needs.includes(feature)) change({ needs: [...needs, feature], neededBy: version })
     },
+    dropNeed: (feature) => change({ needs: identity.needs.filter((name) => name !== feature) }),
     store: () => storeOf(identity, hasStores(dir)),
     setNodes: (count) => change({ nodes: count, nodesAtFirst: identity.nodesAtFirst ?? identity.nodes }),
     readJson: (file) => readJson(dir, file),

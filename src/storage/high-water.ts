@@ -3,9 +3,8 @@
 // -9, unless the file is being fsynced, in which case the write is deferred until afterwards. The file is
 // fsynced once per second, after a batch that is on disk.
 //
-// Limitation: the kernel may write an update to disk before the batch that it names. If the power fails at
-// that moment, the node mistakes the lost batch for corruption. It then compares all its objects with its
-// peers, and loses nothing.
+// The kernel may write an update to disk before the batch that it names. If the power fails at that moment,
+// the node compares all its objects with its peers. Only the loss of an fsynced batch counts as damage.
 //
 // On a copy-on-write file system, even an overwrite needs space. An update that finds none is dropped, so
 // that the node keeps serving reads. The file then names an earlier batch, as it may after a power failure.
@@ -35,7 +34,7 @@ import { isDiskFull } from './store.js'
 
 export interface HighWaterFile {
   /** The last valid update from earlier incarnations, if there is one. */
-  readonly last: { readonly incarnation: Incarnation; readonly sequence: number } | undefined
+  readonly last: Slot | undefined
   /** True if the file was created with the cluster, and no incarnation has written to it. */
   readonly isUnused: boolean
   /**
@@ -59,12 +58,18 @@ export interface HighWaterFile {
 interface Slot {
   readonly incarnation: Incarnation
   readonly sequence: number
+  /** The last batch that was fsynced. A store that ends before it is damaged. */
+  readonly synced: number
 }
 
 /** The file's name in the node's directory. */
 export const highWaterFile = 'high-water'
-/** Incarnation (f64), sequence (f64), CRC-32 of both (u32); little-endian. */
-const slotBytes = 20
+/**
+ * Incarnation (f64), sequence (f64), CRC-32 of both (u32), last fsynced batch (f64), CRC-32 of the three
+ * numbers (u32); little-endian. Earlier releases read and write only the first three fields.
+ */
+const slotBytes = 32
+const shortSlotBytes = 20
 /** No disk has sectors larger than this. */
 const secondSlotAt = 4096
 /** These flags create a missing file, but never truncate an existing one. */
@@ -98,6 +103,9 @@ function open(path: string): HighWaterFile {
   let position = firstIsLast ? secondSlotAt : 0
   const slot = Buffer.alloc(slotBytes)
   const body = slot.subarray(0, 16)
+  const synced = slot.subarray(20, 28)
+  const last = firstIsLast ? first : second
+  slot.writeDoubleLE(last?.synced ?? 0, 20)
   if (isMissing) {
     // The file may have been lost along with the store. Later incarnations must not mistake it for unused.
     slot.writeUInt32LE(crc32(body), 16)
@@ -130,12 +138,14 @@ function open(path: string): HighWaterFile {
     })
   }
   return {
-    last: firstIsLast ? first : second,
+    last,
     isUnused,
     note(incarnation, sequence, isOnDisk = false) {
       slot.writeDoubleLE(incarnation, 0)
       slot.writeDoubleLE(sequence, 8)
       slot.writeUInt32LE(crc32(body), 16)
+      if (isOnDisk) slot.writeDoubleLE(sequence, 20)
+      slot.writeUInt32LE(crc32(synced, slot.readUInt32LE(16)), 28)
       if (isSyncing && !isOnDisk) hasLateNote = true
       else write()
       if (isOnDisk && isSyncWanted && !isSyncing) syncNow()
@@ -167,7 +177,13 @@ function writeSlot(file: number, slot: Buffer, position: number): boolean {
 
 function readSlot(file: number, position: number): Slot | undefined {
   const slot = Buffer.alloc(slotBytes)
-  if (readSync(file, slot, 0, slotBytes, position) < slotBytes) return undefined
+  if (readSync(file, slot, 0, slotBytes, position) < shortSlotBytes) return undefined
   if (slot.readUInt32LE(16) !== crc32(slot.subarray(0, 16))) return undefined
-  return { incarnation: slot.readDoubleLE(0), sequence: slot.readDoubleLE(8) }
+  const sequence = slot.readDoubleLE(8)
+  const isExtended = slot.readUInt32LE(28) === crc32(slot.subarray(20, 28), slot.readUInt32LE(16))
+  return {
+    incarnation: slot.readDoubleLE(0),
+    sequence,
+    synced: isExtended ? slot.readDoubleLE(20) : sequence,
+  }
 }

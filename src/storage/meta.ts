@@ -26,6 +26,16 @@ export interface Meta {
   readonly lacksSince: Timestamp | undefined
   /** The last batch that each other node has reported as fsynced, indexed by node number. */
   readonly peers: readonly number[]
+  /**
+   * No tombstone or expired value with a later timestamp has been reaped. It is stored in place of peer 0,
+   * which does not exist, so it is missing if an earlier release wrote the row.
+   */
+  readonly purgedUntil?: Timestamp
+}
+
+/** Without a record, anything that the node has written may have been reaped. */
+export function purgedUntilOf(meta: Meta | undefined): Timestamp {
+  return meta?.purgedUntil ?? meta?.stampFloor ?? 0
 }
 
 /** Sorts before every object. */
@@ -47,8 +57,11 @@ export function encodeMeta(meta: Meta): Uint8Array {
   writer.f64(meta.storedUntil)
   writer.f64(meta.stampFloor)
   writer.f64(meta.lacksSince ?? -1)
-  writer.varint(meta.peers.length)
-  for (let node = 0; node < meta.peers.length; node++) writer.varint(meta.peers[node] ?? 0)
+  const { peers, purgedUntil } = meta
+  const hasPurged = purgedUntil !== undefined
+  writer.varint(hasPurged ? Math.max(1, peers.length) : peers.length)
+  if (hasPurged) writer.varint(Math.min(Math.ceil(purgedUntil) + 1, Number.MAX_SAFE_INTEGER))
+  for (let node = hasPurged ? 1 : 0; node < peers.length; node++) writer.varint(peers[node] ?? 0)
   writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
   return writer.copy()
 }
@@ -70,10 +83,13 @@ export function decodeMeta(bytes: Uint8Array): Meta {
   for (let node = 0; node < count; node++) peers.push(reader.varint())
   const body = bytes.subarray(0, bytes.length - 4)
   if (reader.u32() !== crc32(body) || reader.rest !== 0) throw new Malformed('invalid meta row')
+  const purgedUntil = (peers[0] ?? 0) - 1
+  peers.fill(0, 0, 1)
   const meta = { incarnation, sequence, storedUntil, stampFloor, clean, peers }
   return {
     ...meta,
     lacksSince: lacksSince < 0 ? undefined : lacksSince,
+    ...(purgedUntil >= 0 && { purgedUntil }),
     ...(found === 1 && { isClockOnly: true }),
   }
 }

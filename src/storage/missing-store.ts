@@ -1,63 +1,83 @@
-// Renames the corrupt store of a node, so that the node can start with an empty one and the files remain for
-// inspection. There are two callers:
+// The folders of a node's stores: the current one, and the damaged ones that were set aside
+// (docs/internals/repair.md).
 //
-// - If a store opens but has corrupt rows, its node reports that and keeps running
-//   (runtime/threads/full-disk.ts). The machine replaces the store at a restart, once the peers can refill
-//   it.
-// - If a store does not open, or its log or hash trees cannot be restored, the starting node replaces it
-//   (runtime/threads/node-data.ts). It does so even if it had the only copy of some objects, because it could
-//   never start with that store.
-//
-// Invariant: a store is renamed only if the store of another node looks intact. Otherwise the cause lies
-// elsewhere, such as in another disk or version, and an empty cluster would be the worst response.
+// Invariant: a store that was set aside is deleted only if it is marked as drained. Earlier releases never
+// copied the rows of such a store, and never marked it.
 
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
+import { existsSync, readdirSync, statfsSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { renameWithRetry } from '../base/system/rename.js'
-import { syncDirectory } from './directories.js'
-import { sqliteStoreLooksIntact } from './sqlite/sqlite-store.js'
-import type { StoreKind } from './store.js'
+import { removeDirectory, syncDirectory } from './directories.js'
 
 /** The folder of the store in the directory of a node. */
 export const objectsFolder = 'objects'
-/** The most corrupt stores kept per node, so that a failing disk does not fill up with them. */
+/** The most damaged stores kept per node, so that a failing disk does not fill up with them. */
 const corruptStoresMax = 3
+const drainedFile = 'DRAINED'
+/** The space that a new store needs in addition to its rows. */
+const spareBytes = 16 * 1024 * 1024
 
-const asidePath = (dir: string, number: number) => join(dir, `${objectsFolder}.damaged-${number}`)
+const asideName = (number: number) => `${objectsFolder}.damaged-${number}`
 const nodesIn = (dir: string) => readdirSync(dir).filter((name) => /^node-\d+$/.test(name))
+
+/** Returns the numbers of the set-aside stores among these names, oldest first. */
+function asideNumbers(names: readonly string[]): number[] {
+  const digits = names.flatMap((name) => /^objects\.damaged-(\d+)$/.exec(name)?.[1] ?? [])
+  return digits.map(Number).sort((a, b) => a - b)
+}
+
+/** `dir` is the directory of a node. */
+export function hasStore(dir: string): boolean {
+  return existsSync(join(dir, objectsFolder))
+}
 
 /** Whether any node of the data directory has a store, including one that was set aside. */
 export function hasStores(dir: string): boolean {
-  const hasStore = (node: string) => existsSync(join(node, objectsFolder)) || existsSync(asidePath(node, 1))
-  return nodesIn(dir).some((node) => hasStore(join(dir, node)))
+  const hasAny = (node: string) =>
+    hasStore(node) ||
+    (statSync(node, { throwIfNoEntry: false })?.isDirectory() && asideNumbers(readdirSync(node)).length > 0)
+  return nodesIn(dir).some((node) => hasAny(join(dir, node)))
 }
 
-/**
- * `dir` is the node's directory. Returns the new path, or undefined if the store was not renamed. A caller
- * that knows that the other nodes are up passes a `lockWaitMs` of 0, so that it does not block on their
- * locks.
- */
-export function setAside(dir: string, kind: StoreKind, lockWaitMs?: number): string | undefined {
-  const others = nodesIn(dirname(dir)).filter((name) => name !== basename(dir))
-  const looksIntact = (store: string) =>
-    kind === 'sqlite' ? sqliteStoreLooksIntact(store, lockWaitMs) : rocksStoreLooksIntact(store)
-  if (!others.some((name) => looksIntact(join(dirname(dir), name, objectsFolder)))) return undefined
-  for (let number = 1; number <= corruptStoresMax; number++) {
-    const aside = asidePath(dir, number)
-    if (existsSync(aside)) continue
-    renameWithRetry(join(dir, objectsFolder), aside)
-    syncDirectory(dir)
-    return aside
-  }
-  return undefined
+/** Returns a name for the store in a node's directory that is not in `taken`, or undefined if it is missing. */
+export function nextAsideName(dir: string, taken: readonly string[]): string | undefined {
+  if (!hasStore(dir)) return undefined
+  return asideName((asideNumbers([...readdirSync(dir), ...taken]).at(-1) ?? 0) + 1)
 }
 
-/** True if the store's CURRENT file names a manifest that exists. */
-function rocksStoreLooksIntact(store: string): boolean {
-  try {
-    const manifest = /^(MANIFEST-\d+)\n$/.exec(readFileSync(join(store, 'CURRENT'), 'latin1'))?.[1]
-    return manifest !== undefined && statSync(join(store, manifest)).size > 0
-  } catch {
-    return false
+/** Renames the closed store in a node's directory, unless that has been done already. */
+export function setAside(dir: string, name: string): void {
+  if (existsSync(join(dir, name)) || !hasStore(dir)) return
+  renameWithRetry(join(dir, objectsFolder), join(dir, name))
+  syncDirectory(dir)
+}
+
+/** Whether the repair that read this set-aside store has finished. */
+export function isDrained(folder: string): boolean {
+  return existsSync(join(folder, drainedFile))
+}
+
+export function markDrained(folder: string): void {
+  if (existsSync(folder)) writeFileSync(join(folder, drainedFile), '', { mode: 0o600 })
+}
+
+/** Deletes the drained stores in a node's directory that exceed the limit. */
+export function removeOldStores(dir: string): void {
+  for (const number of asideNumbers(readdirSync(dir)).slice(0, -corruptStoresMax)) {
+    const folder = join(dir, asideName(number))
+    if (isDrained(folder)) removeDirectory(folder)
   }
+}
+
+/** Returns how many more free bytes it takes to copy the stores in these node directories, or 0. */
+export function spaceMissingToCopy(dirs: readonly string[]): number {
+  const needed = dirs.reduce((sum, dir) => sum + spareBytes + bytesIn(join(dir, objectsFolder)), 0)
+  const free = dirs.map((dir) => statfsSync(dir)).map(({ bavail, bsize }) => bavail * bsize)
+  return Math.max(0, needed - Math.min(...free))
+}
+
+function bytesIn(path: string): number {
+  const found = statSync(path, { throwIfNoEntry: false })
+  if (found?.isDirectory() !== true) return found?.size ?? 0
+  return readdirSync(path).reduce((sum, name) => sum + bytesIn(join(path, name)), 0)
 }

@@ -21,6 +21,8 @@ export interface Findings {
   readonly peersSaw: number
   /** The corruption that the store reported when it was opened. */
   readonly corruption?: string | undefined
+  /** True if the store gets the rows of a damaged one before the node starts. */
+  readonly isRepaired?: boolean
   /** The objects in memory from an earlier incarnation in this process, or undefined if there was none. */
   readonly adopted: Adopted | undefined
 }
@@ -69,26 +71,19 @@ export function stampFloorOf(
   return Math.max(stampFloor, adopted?.latestStamp ?? 0, others, clock)
 }
 
-/** What a node found in its directory, before any node has started. */
-export interface OpenedNode extends Pick<Findings, 'meta' | 'highWater'> {
-  readonly node: NodeId
-  readonly isCorrupt: boolean
-}
-
 /** Returns the last batch of the node that any of the stores remembers. */
-export function lastSeenOf(node: NodeId, all: readonly OpenedNode[]): number {
+export function lastSeenOf(node: NodeId, all: readonly Pick<Findings, 'meta'>[]): number {
   return Math.max(0, ...all.map(({ meta }) => meta?.peers[node] ?? 0))
 }
 
-/** Returns the nodes that have lost nothing, and that remember a later batch of `own` than its store has. */
-export function currentPeersOf(own: OpenedNode, all: readonly OpenedNode[]): NodeId[] {
-  const isCurrent = ({ node, meta, highWater = 0, isCorrupt }: OpenedNode) =>
-    meta !== undefined &&
-    !isCorrupt &&
-    meta.lacksSince !== 0 &&
-    meta.sequence >= Math.max(highWater, lastSeenOf(node, all)) &&
-    (meta.peers[own.node] ?? 0) > (own.meta?.sequence ?? 0)
-  return all.filter(isCurrent).map(({ node }) => node)
+/** Describes how a store has gone back in time, if it has. `synced` is a batch that it had fsynced. */
+export function rollbackOf(
+  { meta, mayBeEmpty }: { readonly meta: Meta | undefined; readonly mayBeEmpty: boolean },
+  synced: number,
+): string | undefined {
+  if (meta === undefined) return mayBeEmpty ? undefined : 'the store is empty'
+  if (meta.sequence >= synced) return undefined
+  return `the store ends at batch ${meta.sequence}, but batch ${synced} was fsynced`
 }
 
 export function assess(findings: Findings): Verdict {
@@ -99,12 +94,14 @@ export function assess(findings: Findings): Verdict {
   const known = Math.max(highWater ?? 0, peersSaw)
   if (meta === undefined) {
     const held = known === 0 ? 'and there is no record of what it held' : `batch ${known} was acknowledged`
-    return { lacksSince: 0, amnesia: true, reason: `the store is empty, ${held}` }
+    const store = findings.isRepaired ? 'the store was rebuilt' : 'the store is empty'
+    return { lacksSince: 0, amnesia: true, reason: `${store}, ${held}` }
   }
   if (meta.sequence < known) {
     const reason = `the store ends at batch ${meta.sequence}, batch ${known} was acknowledged`
     return { lacksSince: 0, amnesia: true, reason }
   }
+  if (findings.isRepaired) return { lacksSince: 0, amnesia: true, reason: 'has read its damaged store again' }
   // The earliest timestamp of a write that may have been waiting for its batch when the previous incarnation
   // ended.
   const recent = Math.max(0, (meta.storedUntil - stampMarginMs) * 2048)

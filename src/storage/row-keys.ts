@@ -42,6 +42,8 @@ export function keyOfRow(row: RowKey): Key {
   return row.slice(keyAt) as Key
 }
 
+export const allObjectBounds: Bounds = { after: 'o', before: 'p' }
+
 export function partitionBounds(partition: Partition): Bounds {
   return { after: objectRow(partition, '' as Key), before: endOfPartition(partition) }
 }

@@ -81,6 +81,7 @@ function readPages(
     since,
     n,
     asOf: 0,
+    ...(message.skipsLost && { skipsLost: true as const }),
   } as const
   for (let index = 0; index < replicas.length; index++) {
     const node = replicas[index] as number

@@ -73,6 +73,7 @@ function readPage(state: GatewayState, envelope: Envelope<Scan>, attempt: number
     conflicts,
     n,
     asOf: turn.wall,
+    ...(envelope.message.skipsLost && { skipsLost: true as const }),
   } as const
   replicas.forEach((node, place) => {
     const message = { ...query, form: place === 0 ? form : 'sum' } as const

@@ -11,6 +11,11 @@ import { addPending } from './pending.js'
 import type { VnodeState } from './state.js'
 
 export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchPage, turn: Turn): void {
+  const mustBeWhole = envelope.from.kind === 'gateway' && !message.skipsLost
+  if (mustBeWhole && turn.lost?.hasPrefix(state.self.partition, message.prefix)) {
+    const refusal = { type: 'page-failed', code: 'data-lost' } as const
+    return turn.send(envelope.from as Address<'gateway'>, refusal, envelope.request)
+  }
   // After a transfer, the successor responds. A source that remains a replica at a later position has no
   // successor here.
   const successor = successorFor(state, state.ring?.change?.copies ?? state.ring?.copies ?? 0)

@@ -46,6 +46,8 @@ export interface PeerWalk {
   retryAt: Millis
   /** The number of attempts at the current page or sync that hit a corrupt object. */
   corruptTries: number
+  /** True if the current peer has an object that is too large for this node's memory. */
+  hasOversized: boolean
   /** The objects and bytes copied so far in pages. */
   objects: number
   bytes: number

@@ -25,6 +25,8 @@ import { noteUnsynced, type VnodeState } from './state.js'
 const retryMs: Millis = 250
 /** A disk error may clear in seconds. After this many tries, other peers must supply the corrupt object. */
 const corruptTriesMax = 20
+/** The delay before another attempt to copy an object that does not fit. It may have been replaced by then. */
+const oversizedRetryMs: Millis = 5_000
 /** How long the walk waits for an optional peer that is down. */
 const optionalMs: Millis = 10_000
 
@@ -47,6 +49,7 @@ export function startWalk(
     begunAt: turn.now,
     retryAt: 0,
     corruptTries: 0,
+    hasOversized: false,
     objects: 0,
     bytes: 0,
   }
@@ -150,10 +153,16 @@ export function storePage(
     walk.outstanding++
     walk.objects++
     walk.bytes += object.length
+    noteSize(walk, object, turn)
     const copy = { type: 'replicate', key, hash: hashOf(state.ring, key), object, level: 'os' } as const
     turn.send(state.self, copy, walk.request, envelope.deadline)
   }
   if (walk.outstanding === 0) endPage(state, walk, turn)
+}
+
+/** Call this for each object that the walk receives from its peer. */
+export function noteSize(walk: PeerWalk, object: Uint8Array, turn: Turn): void {
+  if (object.length > Math.max(turn.objectBytesMax, turn.mergedBytesMax)) walk.hasOversized = true
 }
 
 export function rowStored(state: VnodeState, walk: PeerWalk, turn: Turn): void {
@@ -185,27 +194,25 @@ function endPage(state: VnodeState, walk: PeerWalk, turn: Turn): void {
 }
 
 function endPeer(state: VnodeState, walk: PeerWalk, turn: Turn): void {
+  const isUnfinished = walk.hasOversized && walk.waitsForFailed
+  walk.hasOversized = false
+  if (isUnfinished) {
+    turn.note(
+      'cannot copy an object that is too large: raise `memory`',
+      `, partition ${state.self.partition}`,
+    )
+    return retryPeer(state, walk, turn, oversizedRetryMs)
+  }
   closeRequest(state, walk)
   walk.peers.shift()
   walk.after = ''
   if (walk.peers.length > 0) continueWalk(state, walk, turn)
 }
 
-/** A corrupt store is replaced only after the other nodes have caught up, so they cannot wait for that. */
-function maySkipCorruptPeer(state: VnodeState, walk: PeerWalk, turn: Turn): boolean {
-  return !walk.waitsForFailed || (walk === state.catchingUp && turn.log !== 'failed')
-}
-
-/** If the peer stays unable to read its page, the walk continues with syncs, which can give up on a peer. */
-export function pageFailed(state: VnodeState, walk: PeerWalk, code: ErrorCode, turn: Turn): void {
-  const isPeerCorrupt = code === 'unreadable' && maySkipCorruptPeer(state, walk, turn)
-  if (isPeerCorrupt && ++walk.corruptTries >= corruptTriesMax) walk.copiesPages = false
-  retryPeer(state, walk, turn)
-}
-
 /** Handles the end of the sync with the current peer. */
 export function peerSynced(state: VnodeState, walk: PeerWalk, { report, failure }: Synced, turn: Turn): void {
-  const isPeerCorrupt = failure === 'unreadable' && maySkipCorruptPeer(state, walk, turn)
+  // A node that needs the whole partition waits until a corrupt peer has been repaired.
+  const isPeerCorrupt = failure === 'unreadable' && !walk.waitsForFailed
   if (failure !== undefined && !isPeerCorrupt) return retryPeer(state, walk, turn)
   const hasUnread = isPeerCorrupt || report.unread > 0
   // An object that the peer cannot read may be the only copy, and may become readable later.
@@ -219,10 +226,10 @@ export function peerSynced(state: VnodeState, walk: PeerWalk, { report, failure 
   endPeer(state, walk, turn)
 }
 
-export function retryPeer(state: VnodeState, walk: PeerWalk, turn: Turn): void {
+export function retryPeer(state: VnodeState, walk: PeerWalk, turn: Turn, delay = retryMs): void {
   closeRequest(state, walk)
-  walk.retryAt = turn.now + retryMs
-  turn.after(retryMs, state.self, { type: 'catch-up-due' })
+  walk.retryAt = turn.now + delay
+  turn.after(delay, state.self, { type: 'catch-up-due' })
 }
 
 /**

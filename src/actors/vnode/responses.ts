@@ -14,7 +14,7 @@ import { respondWithPage } from './fetch-page.js'
 import { forwardEnded, relayResponse } from './handoff/giver.js'
 import { leftoverEnded, returnPage } from './handoff/leftovers.js'
 import { clearPage, reportProgress } from './handoff/receiver.js'
-import { pageFailed, peerSynced, rowRefused, rowStored, storePage } from './peer-walk.js'
+import { peerSynced, retryPeer, rowRefused, rowStored, storePage } from './peer-walk.js'
 import type { Pending, RelayedRequest } from './pending.js'
 import type { VnodeState } from './state.js'
 import {
@@ -61,7 +61,7 @@ const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
       reportProgress(state, turn)
       endWalk(state, walk, turn)
     },
-    'page-failed': (state, _envelope, { walk }, { code }, turn) => pageFailed(state, walk, code, turn),
+    'page-failed': (state, _envelope, { walk }, _failure, turn) => retryPeer(state, walk, turn),
     replicated(state, _envelope, { walk }, _response, turn) {
       rowStored(state, walk, turn)
       endWalk(state, walk, turn)

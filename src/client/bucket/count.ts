@@ -2,7 +2,7 @@
 // counting ten million keys takes as long as counting none. Partitions whose replicas disagree are queried
 // again, and then scanned. Counting with a prefix always scans.
 
-import { isTemporary } from '../../base/errors.js'
+import { isTemporary, type RingspunError } from '../../base/errors.js'
 import type { Millis, Partition } from '../../base/units.js'
 import type { TallyAnswered } from '../../core/protocol/count.js'
 import type { StoredObject } from '../../core/versions/object.js'
@@ -66,7 +66,7 @@ export async function countReachable(
 ): Promise<number> {
   const sum = new Sum()
   await sumOf(walkOf(bucket, core, options, 'count', 'count'), sum).catch((error: unknown) => {
-    if (!isTemporary(error)) throw error
+    if (!isTemporary(error) && (error as RingspunError).code !== 'data-lost') throw error
   })
   return sum.keys
 }

@@ -70,13 +70,15 @@ async function compare(
   }
   await Promise.all(Array.from({ length: Math.min(parallelMax, partitions) }, worker))
   const { listed, differing, damaged, pulled, pushed, bytes, messages } = sum
+  const lost = core.lostPartitions()
   return {
-    equal: missing === 0 && differing === 0 && damaged === 0,
+    equal: missing === 0 && differing === 0 && damaged === 0 && lost === 0,
     partitions,
     missing,
     listed,
     differing,
     damaged,
+    lost,
     mended: pulled + pushed,
     bytes,
     messages,

@@ -1,13 +1,17 @@
 // The log messages about nodes and buckets, and the optional logging of all decisions.
 
-import type { NodeId } from '../../base/units.js'
+import { bucketOf } from '../../base/internal-key.js'
+import type { Key, NodeId } from '../../base/units.js'
 import { type Decisions, describeDecision } from '../../runtime/shared/decisions.js'
 import { clearInterval, setInterval, wall } from '../../runtime/threads/clock.js'
 import type { MachineEvents } from '../../runtime/threads/machine-options.js'
 import type { ClusterSettings } from '../options.js'
 import { areDecisionsLogged } from '../standard-error.js'
 
-type LoggedEvents = Pick<MachineEvents, 'silent' | 'returned' | 'setAside' | 'storeKept' | 'hintsLost'>
+type LoggedEvents = Pick<
+  MachineEvents,
+  'silent' | 'returned' | 'storeDamaged' | 'storeRepaired' | 'dataLost' | 'storeKept' | 'hintsLost'
+>
 
 export function loggedEvents(log: ClusterSettings['log']): LoggedEvents {
   return {
@@ -18,9 +22,18 @@ export function loggedEvents(log: ClusterSettings['log']): LoggedEvents {
         'info',
         `node ${node} is responsive again: its event loop was blocked for ${Math.round(silentMs)} ms`,
       ),
-    setAside: (node, path) => {
-      const what = `the store of node ${node} is corrupt and was moved to ${path}`
-      log('error', `${what}; the node copies its data from the other nodes`)
+    storeDamaged: (node, reason, path) => {
+      const what = path === undefined ? 'is missing' : `is corrupt and was moved to ${path} (${reason})`
+      log('error', `the store of node ${node} ${what}; the node builds a new one from all readable copies`)
+    },
+    storeRepaired: (node) => log('info', `node ${node} has finished repairing its store`),
+    dataLost: (partitions, prefixes) => {
+      const buckets = listOfNames(prefixes.map((prefix) => bucketOf(prefix as Key) || 'any bucket'))
+      const what = `keys may be lost in ${partitions} of the partitions, whose replicas were all damaged (${buckets})`
+      log(
+        'error',
+        `${what}; reads of missing keys there fail with data-lost until you run ringspun accept-loss`,
+      )
     },
     storeKept: (node, reason) =>
       log('error', `the store of node ${node} is corrupt and was left as it is: ${reason}`),
@@ -60,8 +73,11 @@ export function fullText(node: NodeId): string {
 /** The maximum number of buckets named in one log line. */
 const namesMax = 20
 
+function listOfNames(names: readonly string[]): string {
+  return (names.length > namesMax ? [...names.slice(0, namesMax), '...'] : names).join(', ')
+}
+
 /** Returns the warning for `buckets` whose objects have a different mode than the cluster's default. */
 export function keptModesText({ defaults }: ClusterSettings, buckets: readonly string[]): string {
-  const names = buckets.length > namesMax ? [...buckets.slice(0, namesMax), '...'] : buckets
-  return `conflicts '${defaults.conflicts}' applies to new buckets only; these buckets keep their mode: ${names.join(', ')}`
+  return `conflicts '${defaults.conflicts}' applies to new buckets only; these buckets keep their mode: ${listOfNames(buckets)}`
 }

@@ -60,6 +60,7 @@ export function statusOf(
     uptimeMs: Math.round(now() - openedAt),
     requestsInFlight: client.core.requests.inFlight,
     readRepairs: client.status.counters.total('readRepairs'),
+    lostPartitions: client.core.lostPartitions(),
     nodes: nodeStatuses(client.status, ring, n, now() - lagMs),
     ...(home !== undefined && { home: home.status() }),
     ...(checkFlag('verbose', options.verbose) && { decisions: client.decisions.after() }),

@@ -46,6 +46,8 @@ export interface Scan {
    * stores as a hint.
    */
   readonly isStrict?: true | undefined
+  /** Lists the keys that remain in a range where data may be lost, instead of failing with `data-lost`. */
+  readonly skipsLost?: true | undefined
 }
 
 export interface ScanAnswered {
@@ -86,6 +88,8 @@ export interface FetchPage {
   /** The parameters of the sum: the bucket's n, and the time at which expiry is evaluated. */
   readonly n: number
   readonly asOf: Millis
+  /** See `Scan.skipsLost`. */
+  readonly skipsLost?: true | undefined
 }
 
 /**

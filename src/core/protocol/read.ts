@@ -55,6 +55,8 @@ export interface Fetched {
    * exact bucket was logged.
    */
   readonly intact: boolean
+  /** Set if the replica has no object, and the key lies in a range whose replicas were all damaged. */
+  readonly mayBeLost?: true | undefined
 }
 
 export interface FetchFailed {

@@ -17,6 +17,8 @@ import { endOf } from '../../core/versions/lifetime.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import { Dispatcher } from '../../runtime/dispatcher.js'
 import type { DispatcherPorts, DispatcherStorage, IncarnationInfo, Posted } from '../../runtime/ports.js'
+import type { RowCopy } from '../../runtime/repair/copy-rows.js'
+import type { RepairLedger } from '../../runtime/repair/ledger.js'
 import { adoptMemory, type Recovered, recover } from '../../runtime/restart/recover.js'
 import type { Generations } from '../../runtime/shared/generations.js'
 import type { Homes } from '../../runtime/shared/homes.js'
@@ -24,11 +26,13 @@ import { ServingEntries, type ServingTable } from '../../runtime/shared/serving-
 import { createObjectBuffer } from '../../storage/buffer/layout.js'
 import { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { createMemoryStore, type MemoryStore } from '../../storage/memory-store.js'
-import { decodeMeta, type Meta, membershipRow, metaRow } from '../../storage/meta.js'
+import { decodeMeta, type Meta, membershipRow, metaRow, purgedUntilOf } from '../../storage/meta.js'
 import type { Verdict } from '../../storage/recovery.js'
 import { redoBounds } from '../../storage/redo-log/redo-record.js'
+import type { RowRanges } from '../../storage/row-ranges.js'
 import type { Store } from '../../storage/store.js'
-import { isDiskFull } from '../../storage/store.js'
+import { isCorruption, isDiskFull } from '../../storage/store.js'
+import { withBadBlocks } from './damage/bad-blocks.js'
 import type { SimMembership } from './membership.js'
 
 /** The sources of randomness for the nodes. */
@@ -77,6 +81,14 @@ export function latestTimestampOf(nodes: ReadonlyMap<NodeId, SimNode>): Timestam
 export interface SimNodeWorld {
   readonly nodes: ReadonlyMap<NodeId, SimNode>
   readonly draws: NodeDraws
+  /** See damage/repairs.ts. */
+  readonly repairs: {
+    readonly ledger: RepairLedger
+    readonly purgedUntil: Timestamp
+    setAsideIfDamaged(node: SimNode, isNewborn: boolean, synced: number): boolean
+    copyFor(node: NodeId): RowCopy | undefined
+    watch(): void
+  }
   readonly ring: Ring
   readonly copies: number
   readonly memoryBytes: number
@@ -93,6 +105,7 @@ export interface SimNodeWorld {
   readonly rarely: ((branch: RareBranch) => boolean) | undefined
   now(): Millis
   wall(): Millis
+  schedule(delay: Millis, run: () => void): void
   /** Schedules a disk callback, which the node receives only between turns. */
   scheduleFor(node: NodeId, delay: Millis, run: () => void): void
   decidersOf(node: SimNode): Deciders
@@ -107,6 +120,18 @@ export interface SimNodeWorld {
   wrapStore(node: NodeId, store: Store): Store
 }
 
+/** The damage to a node's current store. */
+interface StoreDamage {
+  /** The ranges that cannot be read. */
+  badRows: RowRanges
+  /** True once the node has met one of them. */
+  isKnown: boolean
+  /** True if the store's files show that it has lost a batch. */
+  isOutdated: boolean
+}
+
+const noStoreDamage = (): StoreDamage => ({ badRows: [], isKnown: false, isOutdated: false })
+
 export class SimNode {
   readonly node: NodeId
   /** The dispatcher of the node's thread. Undefined until the node has recovered, and while it is down. */
@@ -114,6 +139,7 @@ export class SimNode {
   /** The node's start count. */
   generation = 0
   disk: MemoryStore
+  damage = noStoreDamage()
   verdict: Verdict | undefined
   /** The storage of the current incarnation. */
   storage: DispatcherStorage | undefined
@@ -148,12 +174,14 @@ export class SimNode {
     return this.dispatcher?.journal?.syncedSequence ?? this.meta?.sequence ?? 0
   }
 
-  /** Whether the store has everything that the node has logged. */
-  private get isCurrent(): boolean {
+  /** The greatest timestamp of an object whose reaping this node knows of. */
+  get purgedUntil(): Timestamp {
     const row = this.disk.peek(metaRow)
-    if (row === undefined) return false
-    const { sequence, lacksSince } = decodeMeta(row)
-    return lacksSince !== 0 && sequence >= Math.max(this.highWater ?? 0, this.sequenceBeforeRestore)
+    return this.dispatcher?.journal?.purgedUntil ?? purgedUntilOf(row && decodeMeta(row))
+  }
+
+  private get store(): Store {
+    return withBadBlocks(this.disk, () => this.damage.badRows)
   }
 
   /** The greatest timestamp that this node has written. */
@@ -172,11 +200,16 @@ export class SimNode {
       if (this.closed || start !== this.starts) return
       this.history = isBytes(history) ? decodeHistory(history) : emptyHistory
       this.meta = isBytes(row) ? decodeMeta(row) : undefined
+      const { repairs } = world
+      const synced = Math.max(this.highWaterOnDisk ?? 0, world.peersSaw(node))
+      if (repairs.setAsideIfDamaged(this, this.newborn, synced)) this.emptyStore()
+      const { record } = repairs.ledger
+      const repair = repairs.copyFor(node)
       const isLeft = this.memory !== undefined
       this.memory ??= createObjectBuffer(world.memoryBytes)
       const memory = new ObjectBuffer(this.memory, { wall: () => world.wall(), endOf })
       const sources = {
-        store: this.disk,
+        store: this.store,
         isMemoryAlone: false,
         memory,
         adopted: isLeft ? adoptMemory(memory) : undefined,
@@ -186,10 +219,9 @@ export class SimNode {
         meta: this.meta,
         highWater: this.highWater,
         peersSaw: world.peersSaw(node),
-        currentPeers: [...world.nodes.values()].flatMap((peer) =>
-          peer !== this && peer.isCurrent ? peer.node : [],
-        ),
-        latestStamp: latestTimestampOf(world.nodes),
+        repair,
+        purgedUntil: repairs.purgedUntil,
+        latestStamp: Math.max(latestTimestampOf(world.nodes), record.stampFloor),
         wall: world.wall(),
         incarnation: world.draws.incarnation(node, start),
         corruption: undefined,
@@ -200,9 +232,15 @@ export class SimNode {
         },
       }
       recover(sources, (outcome) => {
-        // If the disk fails here, it has crashed, and this incarnation has died with it.
-        if (this.closed || start !== this.starts || !('incarnationInfo' in outcome)) return
-        this.run(outcome, memory, { logged: !isLeft, full: sources.full })
+        if (this.closed || start !== this.starts) return
+        if (!('incarnationInfo' in outcome)) {
+          // Any other error means that the disk has crashed, and this incarnation has died with it.
+          if (!isCorruption(outcome.error)) return
+          this.damage.isKnown = true
+          return world.died(this, outcome.error.message)
+        }
+        repairs.ledger.noteStarted(node, record, repair?.discardedCopies ?? 0)
+        this.run(outcome, memory, { logged: !isLeft && repair === undefined, full: sources.full })
         ready()
         if (sources.full !== undefined) world.full(this, sources.full.message)
       })
@@ -234,6 +272,12 @@ export class SimNode {
         if (isDiskFull(error)) world.full(this, error.message)
         else world.died(this, error.message)
       },
+      corruptionFound: () => {
+        // The faults that tests inject with `wrapStore` would survive a repair.
+        if (!current() || this.damage.badRows.length === 0) return
+        this.damage.isKnown = true
+        world.repairs.watch()
+      },
       viewReceived: () => {},
       warms: world.warms,
       keepers: world.serving,
@@ -249,7 +293,7 @@ export class SimNode {
       incarnationInfo: begun,
       storage: {
         memory,
-        store: world.wrapStore(this.node, this.disk),
+        store: world.wrapStore(this.node, this.store),
         highWater: {
           note: (_incarnation, noted, isOnDisk) => this.noteHighWater(noted, isOnDisk),
         },
@@ -260,6 +304,7 @@ export class SimNode {
     }
     this.storage = ports.storage
     this.dispatcher = new Dispatcher(ports, { supervisor: false })
+    this.dispatcher.vnodes.setLosses(world.repairs.ledger.record.losses)
     const self = singleAddress('host', this.node)
     const message = { type: 'ring-changed', ring: world.ring } as const
     this.dispatcher.receive({ to: self, from: self, request: 0, deadline: 0, message })
@@ -332,8 +377,13 @@ export class SimNode {
   /** Empties the node's directory. */
   wipe(): void {
     this.loseMemory('power')
-    this.disk = createMemoryStore((task) => this.world.scheduleFor(this.node, diskMs, task))
     this.noteHighWater(undefined, true)
+    this.emptyStore()
+  }
+
+  private emptyStore(): void {
+    this.disk = createMemoryStore((task) => this.world.scheduleFor(this.node, diskMs, task))
+    this.damage = noStoreDamage()
     this.meta = undefined
   }
 }

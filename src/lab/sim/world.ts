@@ -23,6 +23,7 @@ import { createServingTable, ServingTable } from '../../runtime/shared/serving-t
 import { SharedReads } from '../../runtime/shared/shared-reads.js'
 import type { Store } from '../../storage/store.js'
 import { SimClient, simBucket } from './client.js'
+import { SimRepairs } from './damage/repairs.js'
 import { InterruptedDeciders, type Interruption } from './deciders.js'
 import { statusTableOf } from './incarnations.js'
 import { SimMembership } from './membership.js'
@@ -65,6 +66,7 @@ export class World implements SimNodeWorld {
   private readonly cores: number
   readonly network: Network
   readonly nodes = new Map<NodeId, SimNode>()
+  readonly repairs: SimRepairs = new SimRepairs(this)
   readonly client: SimClient
   /** The table of what clients may read from each node's memory. `shared` is the reader that uses it. */
   readonly serving: ServingTable

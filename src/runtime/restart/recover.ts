@@ -6,13 +6,13 @@
 // Invariant: an incarnation's number is on disk before it issues its first dot.
 
 import { copyBytes, isBytes } from '../../base/bytes.js'
-import type { Incarnation, Key, Millis, NodeId, Partition } from '../../base/units.js'
+import type { Incarnation, Key, Millis, Partition } from '../../base/units.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { latestTimestamp as latestStampOf, modeOf } from '../../core/versions/encoded-object.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
-import { encodeMeta, type Meta, metaRow } from '../../storage/meta.js'
+import { encodeMeta, type Meta, metaRow, purgedUntilOf } from '../../storage/meta.js'
 import { type Adopted, assess, stampFloorOf, type Verdict } from '../../storage/recovery.js'
 import { redoBounds } from '../../storage/redo-log/redo-record.js'
 import { objectRow } from '../../storage/row-keys.js'
@@ -23,7 +23,7 @@ import { ShadowedValues } from '../accounts/shadowed-values.js'
 import { Trees } from '../commit/trees.js'
 import { DerivedRows } from '../derived/derived-rows.js'
 import type { DispatcherStorage, IncarnationInfo } from '../ports.js'
-import { discardRows, type IsOutdated, outdatedBy } from './discard-outdated.js'
+import type { RowCopy } from '../repair/copy-rows.js'
 import { batchRows, restoreRedo } from './replay-log.js'
 import { DerivedRestore } from './restore-derived.js'
 import { restoreLists } from './restore-lists.js'
@@ -46,8 +46,10 @@ export interface RecoverySources {
   readonly highWater: number | undefined
   /** The last batch of this node that the other nodes remember. */
   readonly peersSaw: number
-  /** The other nodes whose data may replace this node's, if its store turns out to have gone back in time. */
-  readonly currentPeers: readonly NodeId[]
+  /** Set if the store is being repaired, and must first get the rows of the stores that were set aside. */
+  readonly repair?: RowCopy | undefined
+  /** The highest `purgedUntil` of any node. */
+  readonly purgedUntil: Timestamp
   /** The highest timestamp that any node has written. */
   readonly latestStamp: Timestamp
   readonly wall: Millis
@@ -75,6 +77,7 @@ export interface Recovered extends Summaries {
   readonly verdict: Verdict
   readonly incarnationInfo: IncarnationInfo
   readonly sequence: number
+  readonly purgedUntil: Timestamp
   readonly accounts: StoredAccounts | undefined
   readonly lists?: DispatcherStorage['lists']
 }
@@ -91,21 +94,11 @@ export type Recovery = (outcome: Recovered | NotRecovered) => void
 /** Replays the redo log, and starts the incarnation from the result. */
 export function recover(sources: RecoverySources, done: Recovery): void {
   const { store, memory, ring } = sources
-  const isOutdated = outdatedOf(sources)
-  restoreRedo(
-    { store, memory, isOutdated, partitionOf: (hash) => partitionOf(ring, hash) },
-    (error, lost) => {
-      const corruption = sources.corruption ?? lost
-      if (error !== undefined) done({ failed: 'to read', error, corruption })
-      else withLists({ ...sources, corruption }, done)
-    },
-  )
-}
-
-/** Returns undefined unless the store is missing batches that were fsynced, and other stores are current. */
-function outdatedOf({ meta, peersSaw, currentPeers, ring }: RecoverySources): IsOutdated | undefined {
-  const isRolledBack = meta !== undefined && meta.sequence < peersSaw
-  return isRolledBack && currentPeers.length > 0 ? outdatedBy(currentPeers, ring) : undefined
+  restoreRedo({ store, memory, partitionOf: (hash) => partitionOf(ring, hash) }, (error, lost) => {
+    const corruption = sources.corruption ?? lost
+    if (error !== undefined) done({ failed: 'to read', error, corruption })
+    else withLists({ ...sources, corruption }, done)
+  })
 }
 
 function withLists(sources: RecoverySources, done: Recovery): void {
@@ -152,9 +145,8 @@ function startIncarnation(sources: RecoverySources, done: Recovery): void {
     if (error !== undefined) fail('to write', error)
     else rewriteRows({ store, memory, partitionOf: (hash) => partitionOf(ring, hash) }, writeRows)
   }
-  const isOutdated = outdatedOf(sources)
-  // Rewriting also deletes the redo log, from which a later start would restore the discarded objects.
-  if (isOutdated !== undefined) discardRows(store, ring, isOutdated, rewrite)
+  // Rewriting also deletes the redo log, whose objects may be older than the merged rows.
+  if (sources.repair !== undefined) sources.repair.run(sources, rewrite)
   else if (adopted !== undefined && verdict.amnesia) rewrite(undefined)
   else writeRows(undefined)
 }
@@ -162,7 +154,13 @@ function startIncarnation(sources: RecoverySources, done: Recovery): void {
 /** Determines which acknowledged writes the node may be missing. */
 function lossesOf(sources: RecoverySources): Verdict {
   const { adopted, newborn, corruption, highWater } = sources
-  if (!sources.isMemoryAlone) return assess({ ...sources, highWater, corruption: corruption?.message })
+  if (!sources.isMemoryAlone)
+    return assess({
+      ...sources,
+      highWater,
+      isRepaired: sources.repair?.hasSources === true,
+      corruption: corruption?.message,
+    })
   // Without a disk, the node either has all of the previous incarnation's memory, or must catch up on
   // everything.
   const isWhole = adopted === undefined ? newborn : adopted.wasComplete && adopted.dropped === 0
@@ -175,7 +173,8 @@ function nextMeta(sources: RecoverySources, { lacksSince }: Verdict): Meta {
   const last = Math.max(meta?.sequence ?? 0, highWater, peersSaw)
   const sequence = full === undefined ? last + 1 : last
   const stampFloor = stampFloorOf(meta, adopted, latestStamp, wall)
-  return { incarnation, sequence, storedUntil, stampFloor, clean: false, lacksSince, peers }
+  const purgedUntil = Math.max(sources.purgedUntil, purgedUntilOf(meta))
+  return { incarnation, sequence, storedUntil, stampFloor, clean: false, lacksSince, peers, purgedUntil }
 }
 
 function summariesOf(
@@ -194,9 +193,8 @@ function summariesOf(
       shadowed.noteAll(memory)
       return done({ trees, derived, shadowed, rowAccounts: adopted === undefined ? rowAccounts : undefined })
     }
-    // Some objects cannot be read. Keep the store, because it may hold objects that exist on no other node.
-    // Later walks will hit the corruption, and the machine replaces the store once the other nodes can fill a
-    // new one.
+    // Some objects cannot be read. The node serves the others until a walk meets the corruption, and the
+    // machine has the store repaired.
     if (rescan === 'none') done(error)
     else summariesOf(sources, 'none', (found) => done(found instanceof Error ? error : found))
   }
@@ -229,13 +227,20 @@ function readAccounts(
 function recoveredOf(
   { copies }: RecoverySources,
   verdict: Verdict,
-  { incarnation, stampFloor, sequence }: Meta,
+  { incarnation, stampFloor, sequence, purgedUntil = 0 }: Meta,
   summaries: Summaries,
   accounts: StoredAccounts | undefined,
 ): Recovered {
   const { lacksSince } = verdict
   const catchUp = lacksSince === undefined ? undefined : { since: lacksSince, copies }
-  return { verdict, incarnationInfo: { incarnation, stampFloor, catchUp }, ...summaries, sequence, accounts }
+  return {
+    verdict,
+    incarnationInfo: { incarnation, stampFloor, catchUp },
+    ...summaries,
+    sequence,
+    purgedUntil,
+    accounts,
+  }
 }
 
 // Rewrites the rows of all objects in memory, after the store has lost rows while the previous incarnation's

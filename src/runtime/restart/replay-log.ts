@@ -19,7 +19,6 @@ import { type RedoVisitor, walkRedo } from '../../storage/redo-log/redo-record.j
 import { objectRow } from '../../storage/row-keys.js'
 import type { Store, Write } from '../../storage/store.js'
 import { unsoundRow } from '../../storage/tree-rows.js'
-import type { IsOutdated } from './discard-outdated.js'
 
 export const batchRows = 1024
 /** The share of memory that restored objects may fill. New writes are refused only far beyond it. */
@@ -28,8 +27,6 @@ const roomShare = 1 / 4
 const roomShareMax = 3 / 4
 
 export interface RedoSources {
-  /** Selects the objects that are not restored, because the store has gone back in time. */
-  readonly isOutdated?: IsOutdated | undefined
   readonly store: Store
   readonly memory: ObjectBuffer
   readonly partitionOf: (hash: number) => Partition
@@ -65,7 +62,6 @@ class RestoredRecords implements RedoVisitor {
   readonly writes: Write[] = []
   private readonly memory: ObjectBuffer
   private readonly partitionOf: RedoSources['partitionOf']
-  private readonly isOutdated: RedoSources['isOutdated']
   private readonly room: number
   /** Keys whose newest record is known, but not in memory: deleted, or in their rows. */
   private readonly settledKeys = new Set<Key>()
@@ -73,8 +69,7 @@ class RestoredRecords implements RedoVisitor {
   /** The objects that exceed `room`, newest first. */
   private readonly excess: LoggedObject[] = []
 
-  constructor({ memory, partitionOf, isOutdated }: RedoSources) {
-    this.isOutdated = isOutdated
+  constructor({ memory, partitionOf }: RedoSources) {
     this.memory = memory
     this.partitionOf = partitionOf
     this.room = memory.capacityBytes * roomShare
@@ -82,7 +77,6 @@ class RestoredRecords implements RedoVisitor {
 
   object(key: Key, hash: number, value: Uint8Array): void {
     if (this.settledKeys.has(key) || this.memory.has(key, hash)) return
-    if (this.isOutdated?.(hash, value) === true) return this.settled(key)
     if (this.putInMemory({ key, hash, value }, this.room)) return
     this.settledKeys.add(key)
     this.excess.push({ key, hash, value: copyBytes(value) })

@@ -107,6 +107,8 @@ const counterNames = [
   'listBytes',
   'listsBuilding',
   'listsBuiltPercent',
+  'purgedUntil',
+  'lostPartitions',
 ] as const
 
 export type CounterName = (typeof counterNames)[number]

@@ -15,10 +15,12 @@ import type { Millis, NodeId } from '../../base/units.js'
 import type { CopiesChanged } from '../../core/protocol/raise-copies.js'
 import type { DeclaredIndexes } from '../../core/protocol/range.js'
 import type { Timestamp } from '../../core/versions/object.js'
+import type { DamageRecord, Loss } from '../../storage/damage-record.js'
 import type { Meta } from '../../storage/meta.js'
 import { isCorruption, StoreCorruption } from '../../storage/store.js'
 import type { BucketMode } from '../background/bucket-modes.js'
 import type { KeptHints } from '../node-actors.js'
+import type { Survey } from '../repair/survey.js'
 import { clearTimeout, setTimeout } from './clock.js'
 import type { Wire } from './shared-state.js'
 
@@ -26,9 +28,12 @@ import type { Wire } from './shared-state.js'
 export interface OpenReport {
   readonly threadId: number
   readonly meta: Meta | undefined
-  readonly highWater: number | undefined
-  /** True if the store has reported a loss. */
-  readonly isCorrupt: boolean
+  /** Set if the store is too damaged to be opened. */
+  readonly damage: string | undefined
+  /** True if the store is new, and so need not have a meta row. */
+  readonly mayBeEmpty: boolean
+  /** True if the high-water file says that the node has never written to its store. */
+  readonly isUnused: boolean
   /** The highest timestamp in the memory that the node inherited from the previous holder process. */
   readonly latestStamp: Timestamp
   /** True if the previous holder process left unusable memory, so the node needs a new object buffer. */
@@ -37,10 +42,23 @@ export interface OpenReport {
   readonly onlyReads: boolean
 }
 
+/** What a starting node learns about the rest of the cluster. */
+export interface StartFacts {
+  /** The last batch of this node that the other nodes remember. */
+  readonly sequenceSeen: number
+  /** The highest timestamp that any node has written. */
+  readonly latestStamp: Timestamp
+  /** The highest timestamp of an object that may have been reaped. */
+  readonly purgedUntil: Timestamp
+  readonly damage: DamageRecord
+}
+
 export interface StartReport {
   readonly complete: boolean
   readonly amnesia: boolean
   readonly reason: string
+  /** The smallest replica count of the objects that a repair left behind, or 0 if there are none. */
+  readonly discardedCopies: number
   /** True if this incarnation has not written to the store and never will. */
   readonly onlyReads: boolean
   /** The modes of all buckets in which the node has objects, if the task asked for them. */
@@ -52,17 +70,14 @@ export interface NodeControl {
   open(): Promise<OpenReport>
   /** Reopens the store read-only, because another node's disk is full. Call it before `start`. */
   onlyRead(): Promise<void>
-  /**
-   * Recovers the data and starts serving. `sequenceSeen` is the last batch of this node that the other nodes
-   * remember. `latestStamp` is the highest timestamp that any node has written. `memory` replaces the object
-   * buffer given in the task. `currentPeers` can replace the data of a store that has gone back in time.
-   */
-  start(
-    sequenceSeen: number,
-    latestStamp: Timestamp,
-    currentPeers: readonly NodeId[],
-    memory: SharedArrayBuffer | undefined,
-  ): Promise<StartReport>
+  /** Closes a damaged store, and reads all of it. Call it before `start`, or after `start` has failed. */
+  survey(): Promise<Survey>
+  /** Opens the store after a survey. It is a new one if the surveyed store has been set aside. */
+  reopen(): Promise<void>
+  /** Recovers the data and starts serving. `memory` replaces the object buffer given in the task. */
+  start(facts: StartFacts, memory: SharedArrayBuffer | undefined): Promise<StartReport>
+  /** Replaces the ranges in which keys may be lost. */
+  setLosses(losses: readonly Loss[]): Promise<void>
   /** Flushes and closes the store. The thread then exits. */
   drain(): Promise<void>
   /** Connects the node to a new thread. */

@@ -1,29 +1,15 @@
-// Decides whether a node with a corrupt store gets an empty one, which the other nodes then fill. The store
-// is kept while another node is down or catching up, and while this node has objects that exist nowhere else,
-// since it can still read most of them. This applies to stores that can be opened. storage/missing-store.ts
-// covers the others.
+// Reports the corrupt stores that cannot be repaired for now, because the disk is full or the cluster is
+// closing. store-repairs.ts repairs the others.
 
 import type { NodeId, Partition } from '../../base/units.js'
 import type { RingJson } from '../../core/ring/ring.js'
 import { isCorruption } from '../../storage/store.js'
-import type { DispatcherPorts } from '../ports.js'
 import type { StatusTable } from '../shared/status-table.js'
 
-/** Returns the reason why a node's corrupt store cannot be replaced now, or undefined if it can. */
-export function obstacleToNewStore(
-  status: StatusTable,
-  node: NodeId,
-  nodes: Iterable<NodeId>,
-): string | undefined {
-  if (status.counter(node, 'alone') > 0) return 'the node has objects that are on no other node'
-  for (const other of nodes) {
-    if (other === node) continue
-    if (status.state(other) !== 'up')
-      return `node ${other}, which is needed to fill an empty store, is not up`
-    if (!status.isComplete(other))
-      return `node ${other}, which is needed to fill an empty store, is catching up itself`
-  }
-  return undefined
+/** Whether the other nodes are up and complete, and replicate all of this node's objects. */
+function isRedundant(status: StatusTable, node: NodeId, nodes: readonly NodeId[]): boolean {
+  if (nodes.length === 1 || status.counter(node, 'alone') > 0) return false
+  return nodes.every((other) => other === node || (status.state(other) === 'up' && status.isComplete(other)))
 }
 
 /**
@@ -33,22 +19,11 @@ export function obstacleToNewStore(
 export class CorruptionReports {
   private readonly status: StatusTable
   private readonly report: (node: NodeId, reason: string) => void
-  /** How many times each node had encountered corruption as of the last check. */
-  private readonly lastCounts = new Map<NodeId, number>()
   private readonly reported = new Map<NodeId, string>()
 
   constructor(status: StatusTable, report: (node: NodeId, reason: string) => void) {
     this.status = status
     this.report = report
-  }
-
-  /** Reports a running node that has encountered corruption since the last check. */
-  check(node: NodeId, nodes: Iterable<NodeId>): void {
-    const count = this.status.counter(node, 'damagesMet')
-    if (count === (this.lastCounts.get(node) ?? 0)) return
-    this.lastCounts.set(node, count)
-    const reason = obstacleToNewStore(this.status, node, nodes)
-    if (reason !== undefined) this.reportKept(node, reason)
   }
 
   /**
@@ -57,8 +32,8 @@ export class CorruptionReports {
    */
   afterShutdown(failures: ReadonlyMap<NodeId, Error>, nodes: readonly NodeId[]): Error[] {
     for (const [node, error] of failures) {
-      const isRedundant = nodes.length > 1 && obstacleToNewStore(this.status, node, nodes) === undefined
-      if (failures.size > 1 || !isCorruption(error) || !isRedundant) return [...failures.values()]
+      if (failures.size > 1 || !isCorruption(error) || !isRedundant(this.status, node, nodes))
+        return [...failures.values()]
       this.reportKept(node, `the cluster was closing, and the other nodes have its data: ${error.message}`)
     }
     return []
@@ -90,29 +65,4 @@ export function notePartitionsAlone(
   let alone = 0
   for (let partition = 0; partition < ring.partitions; partition++) if (held.holds(partition, 1, 1)) alone++
   status.setCounter(node, 'alone', alone)
-}
-
-/**
- * Returns the handlers that the dispatcher calls when its store fails or is corrupt. A failure ends this
- * incarnation. Corruption ends it only if the next incarnation can get an empty store. Both handlers first
- * record in the status table whether the node has objects that exist nowhere else.
- */
-export function storeFailures(
-  status: StatusTable,
-  node: NodeId,
-  ring: RingJson,
-  held: HeldObjects,
-  fail: (error: Error) => void,
-): Required<Pick<DispatcherPorts, 'fatal' | 'corruptionFound'>> {
-  return {
-    fatal: (error) => {
-      notePartitionsAlone(status, node, ring, held)
-      fail(error)
-    },
-    corruptionFound: (error) => {
-      notePartitionsAlone(status, node, ring, held)
-      if (obstacleToNewStore(status, node, ring.nodes) === undefined) fail(error)
-      else status.setCounter(node, 'damagesMet', status.counter(node, 'damagesMet') + 1)
-    },
-  }
 }

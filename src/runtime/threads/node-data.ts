@@ -4,27 +4,34 @@
 // Invariant: an incarnation's number is on disk before it issues its first dot.
 
 import { availableParallelism } from 'node:os'
+import { join } from 'node:path'
 import { threadId } from 'node:worker_threads'
 import { RingspunError } from '../../base/errors.js'
 import { seededRandom } from '../../base/random.js'
-import type { Incarnation, Millis, NodeId } from '../../base/units.js'
+import type { Incarnation, Millis } from '../../base/units.js'
 import { decodeHistory, emptyHistory, type History, mergeHistories } from '../../core/membership/history.js'
 import { type Ring, ringFromJson } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
-import type { Timestamp } from '../../core/versions/object.js'
 import { ownerOf, setOwner } from '../../storage/buffer/layout.js'
 import { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { createFaultyStore, type Fault } from '../../storage/faulty-store.js'
 import { type HighWaterFile, highWaterFile, openHighWater } from '../../storage/high-water.js'
 import type { Meta } from '../../storage/meta.js'
+import { objectsFolder } from '../../storage/missing-store.js'
 import type { Adopted, Verdict } from '../../storage/recovery.js'
-import { isCorruption, isDiskFull, type Store } from '../../storage/store.js'
+import { includesAll } from '../../storage/row-ranges.js'
+import { isCorruption, isDiskFull, type Store, StoreCorruption } from '../../storage/store.js'
 import type { BucketMode } from '../background/bucket-modes.js'
 import type { DispatcherStorage, IncarnationInfo } from '../ports.js'
+import { RowCopy, type RowSource } from '../repair/copy-rows.js'
+import { pendingRepairOf } from '../repair/ledger.js'
+import { asOutdated, type Survey } from '../repair/survey.js'
 import { adoptMemory, type NotRecovered, type Recovered, recover } from '../restart/recover.js'
 import { setTimeout, nodeWall as wall } from './clock.js'
-import type { OpenReport } from './control.js'
+import type { OpenReport, StartFacts } from './control.js'
+import { DamagedRows } from './damaged-rows.js'
 import { newIncarnation } from './incarnation.js'
+import { inspectStore, type StoreFault } from './inspect-store.js'
 import type { NodeTask } from './node-task.js'
 import {
   closeStore,
@@ -35,7 +42,6 @@ import {
   readMeta,
   readModes,
   refuseHintsForHosts,
-  replaceCorruptStore,
   type StoreOptions,
   smallFootprint,
   storeOptions,
@@ -57,6 +63,8 @@ export interface RecoveredNode {
   readonly storage: DispatcherStorage
   /** The modes of all buckets in which the node has objects, if the task asked for them. */
   readonly modes: readonly BucketMode[]
+  /** The smallest replica count of the objects that a repair left behind, or 0 if there are none. */
+  readonly discardedCopies: number
 }
 
 export class NodeData {
@@ -74,15 +82,19 @@ export class NodeData {
   private full: Error | undefined
   /** Set if part or all of the store was lost to corruption. */
   private corruption: Error | undefined
-  /** True once `replaceStore` has run. */
-  private isReplaced = false
+  /** Set while the store is too damaged to be opened. */
+  private fault: StoreFault | undefined
+  /** The last batch that the high-water file records as fsynced. */
+  private synced = 0
+  private readonly hasEnded: () => boolean
   /** True if every unflushed object in memory is in the store's redo log. */
   private isLogged: boolean
   private objects: SharedArrayBuffer
   /** The result of adopting an earlier incarnation's memory. */
   private adopted: Adopted | undefined
 
-  constructor(task: NodeTask) {
+  constructor(task: NodeTask, hasEnded: () => boolean) {
+    this.hasEnded = hasEnded
     this.task = task
     this.ring = ringFromJson(task.ring)
     this.isLogged = !task.hasPredecessor
@@ -93,7 +105,7 @@ export class NodeData {
   /** Switches to a new object buffer. Call it before `recover`. */
   useMemory(objects: SharedArrayBuffer): void {
     this.adopted = undefined
-    this.isLogged = !this.isReplaced
+    this.isLogged = true
     this.objects = objects
     this.memory = new ObjectBuffer(objects, { wall, endOf })
   }
@@ -137,40 +149,72 @@ export class NodeData {
 
   /** Opens the store and reports its metadata. */
   async open(): Promise<OpenReport> {
-    const { dir } = this.task
-    let store: Store
-    if (dir === undefined) store = openLentRows(this.task.rows as LentRows)
+    const { dir, newborn, hasNewStore } = this.task
+    const mayBeEmpty = newborn || hasNewStore
+    this.history = decodeHistory(this.task.history)
+    if (dir === undefined) await this.useStore(openLentRows(this.task.rows as LentRows))
     else {
-      const opened = await openStore(dir, this.storeOptions).catch((error) => this.openToRead(dir, error))
-      store = opened.store
-      this.store = store
-      this.corruption = opened.corruption
-      await refuseHintsForHosts(store, dir)
       const highWater = openHighWater(`${dir}/${highWaterFile}`)
       this.highWaterFound = highWater.last?.sequence
+      this.synced = highWater.last?.synced ?? 0
       this.isUnused = highWater.isUnused
       this.highWater = highWater
+      if (!mayBeEmpty && !this.isUnused)
+        this.fault = await inspectStore(dir, this.storeOptions, this.synced, this.ring)
+      try {
+        if (this.fault === undefined) await this.openIn(dir)
+      } catch (error) {
+        if (!isCorruption(error as Error)) throw error
+        this.fault = { reason: (error as Error).message, isOutdated: false }
+      }
     }
-    this.store = store
-    try {
-      this.meta = await readMeta(store)
-    } catch (error) {
-      if (this.task.hasPredecessor) throw error
-      await this.replaceStore(error as Error)
-    }
-    this.history = mergeHistories(decodeHistory(this.task.history), await readHistory(this.store))
     const needsMemory = this.task.isLeft && !this.takeOver()
     const latestStamp = this.adopted?.latestStamp ?? 0
-    const { meta, highWaterFound: highWater, onlyReads } = this
+    const { meta, onlyReads, isUnused, fault } = this
     return {
       threadId,
       meta,
-      highWater,
-      isCorrupt: this.corruption !== undefined,
+      damage: fault?.reason,
+      mayBeEmpty,
+      isUnused,
       latestStamp,
       needsMemory,
       onlyReads,
     }
+  }
+
+  private async openIn(dir: string): Promise<void> {
+    const opened = await openStore(dir, this.storeOptions).catch((error) => this.openToRead(dir, error))
+    this.corruption = opened.corruption
+    await this.useStore(opened.store)
+    await refuseHintsForHosts(opened.store, dir)
+  }
+
+  private async useStore(store: Store): Promise<void> {
+    this.store = store
+    this.meta = await readMeta(store)
+    this.history = mergeHistories(this.history, await readHistory(store))
+  }
+
+  /** Closes the store, and finds out which of its rows are readable. */
+  async survey(): Promise<Survey> {
+    const { store } = this
+    this.store = undefined
+    if (store !== undefined) await closeStore(store)
+    const rows = await this.readDamaged(objectsFolder)
+    const survey = await rows.survey(this.ring).finally(() => rows.close())
+    return this.fault?.isOutdated || (survey.meta?.sequence ?? 0) < this.synced ? asOutdated(survey) : survey
+  }
+
+  private readDamaged(folder: string): Promise<DamagedRows> {
+    return DamagedRows.open(join(this.task.dir as string, folder), this.ring, this.hasEnded)
+  }
+
+  /** Opens the store after a survey, or a new one if it has been set aside. */
+  reopen(): Promise<void> {
+    this.fault = undefined
+    this.full = undefined
+    return this.openIn(this.task.dir as string)
   }
 
   /** Reopens the store read-only. Call it between `open` and `recover`. */
@@ -183,14 +227,36 @@ export class NodeData {
   }
 
   /**
-   * Restores memory, the redo log and the hash trees, and persists this incarnation's number. `sequenceSeen`
-   * is the last batch of this node that the other nodes remember. `latestStamp` is the highest timestamp that
-   * any node has written.
+   * Restores memory, the redo log and the hash trees, and persists this incarnation's number. During a repair,
+   * it first copies the rows of the stores that were set aside.
    */
-  async recover(
-    sequenceSeen: number,
-    latestStamp: Timestamp,
-    currentPeers: readonly NodeId[],
+  async recover(facts: StartFacts): Promise<RecoveredNode> {
+    const { damage, purgedUntil } = facts
+    const repair = pendingRepairOf(damage, this.task.node)
+    if (repair === undefined) return this.recoverWith(facts, undefined)
+    const opened: DamagedRows[] = []
+    const sources: RowSource[] = []
+    try {
+      for (const { name, gaps } of repair.sources) {
+        const rows = await this.readDamaged(name)
+        opened.push(rows)
+        if (!includesAll(gaps, rows.gaps)) {
+          this.fault = { reason: `${name} was damaged further during the repair`, isOutdated: true }
+          throw new StoreCorruption(this.fault.reason)
+        }
+        sources.push(rows.asSource(gaps))
+      }
+      this.isLogged = false
+      const coverage = { ring: this.ring, repairs: damage.repairs, purgedUntil }
+      return await this.recoverWith(facts, new RowCopy(sources, coverage))
+    } finally {
+      for (const rows of opened) rows.close()
+    }
+  }
+
+  private async recoverWith(
+    { sequenceSeen, latestStamp, purgedUntil }: StartFacts,
+    repair: RowCopy | undefined,
   ): Promise<RecoveredNode> {
     const { task, ring, memory } = this
     for (;;) {
@@ -216,23 +282,22 @@ export class NodeData {
         }
         const isMemoryAlone = task.dir === undefined
         recover(
-          { store, isMemoryAlone, memory, ring, currentPeers, ...found, ...incarnationInfo, begun },
+          { store, isMemoryAlone, memory, ring, repair, purgedUntil, ...found, ...incarnationInfo, begun },
           resolve,
         )
       })
-      if ('incarnationInfo' in outcome) return this.begin(store, outcome)
+      if ('incarnationInfo' in outcome) return this.begin(store, outcome, repair?.discardedCopies ?? 0)
       this.corruption = outcome.corruption
-      // A write to SQLite reads pages too, so it can also meet corruption. After a restart, the start fails
-      // instead, and the machine decides whether the other nodes can refill the store.
-      const isUnusable = outcome.failed === 'to read' || (isCorruption(outcome.error) && !task.hasPredecessor)
-      if (isUnusable) await this.replaceStore(outcome.error)
-      else await this.readOnly(outcome.error)
+      // A write to SQLite reads pages too, so it can also meet corruption. The machine then starts a repair.
+      if (outcome.failed === 'to read' || isCorruption(outcome.error)) throw outcome.error
+      await this.readOnly(outcome.error)
     }
   }
 
   private async begin(
     store: Store,
     { verdict, incarnationInfo, ...found }: Recovered,
+    discardedCopies: number,
   ): Promise<RecoveredNode> {
     const { task, memory, ring, highWater, isLogged: logged, full } = this
     const storage = {
@@ -247,6 +312,7 @@ export class NodeData {
       verdict,
       incarnationInfo,
       storage,
+      discardedCopies,
       modes: task.findsBuckets ? await readModes({ store, memory, ring }, task.findsBuckets) : [],
     }
   }
@@ -264,22 +330,6 @@ export class NodeData {
     if (dir === undefined || !isDiskFull(failure) || this.adopted !== undefined) throw failure
     await closeStore(this.store as Store)
     this.store = (await this.openToRead(dir, failure)).store
-  }
-
-  /**
-   * Moves aside a store from which recovery failed, and opens an empty one. storage/missing-store.ts explains
-   * when this is allowed.
-   */
-  private async replaceStore(error: Error): Promise<void> {
-    const { dir } = this.task
-    if (dir === undefined || this.isReplaced || this.onlyReads) throw error
-    this.isReplaced = true
-    await closeStore(this.store as Store)
-    const { store, corruption } = await replaceCorruptStore(dir, this.storeOptions, error)
-    this.store = store
-    this.corruption = corruption
-    this.meta = undefined
-    this.isLogged = false
   }
 
   /** Fsyncs the high-water file. Throws if the node's directory has been deleted, renamed or replaced. */

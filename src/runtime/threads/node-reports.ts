@@ -71,6 +71,7 @@ export function startReporting(
     status.setCounter(node, 'loopDelayMs', Math.round(delayMax))
     status.setCounter(node, 'ringEpoch', dispatcher.ringEpoch)
     status.setCounter(node, 'stampFloor', journal?.stampFloor ?? 0)
+    status.setCounter(node, 'purgedUntil', journal?.purgedUntil ?? 0)
     status.setCounter(node, 'slices', Math.round(dispatcher.admission.slices))
     status.setCounter(node, 'slicesTaken', dispatcher.admission.taken)
     status.setCounter(node, 'slicesWaiting', dispatcher.admission.tasksWaiting)

@@ -1,13 +1,12 @@
 // Promise wrappers for the store operations that an incarnation needs at startup: opening the store and
-// reading its meta row, redo log and membership history. An unreadable store is moved aside, and the node
-// starts with an empty one, which its peers fill (storage/missing-store).
+// reading its meta row, redo log and membership history.
 
 import { isBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { decodeHistory, emptyHistory, type History } from '../../core/membership/history.js'
 import { hostsOwner } from '../../core/protocol/hint.js'
 import { decodeMeta, type Meta, membershipRow, metaRow } from '../../storage/meta.js'
-import { objectsFolder, setAside } from '../../storage/missing-store.js'
+import { objectsFolder } from '../../storage/missing-store.js'
 import {
   openRocksStore,
   openRocksStoreToRead,
@@ -15,7 +14,7 @@ import {
 } from '../../storage/rocksdb/rocksdb-store.js'
 import { hintBounds } from '../../storage/row-keys.js'
 import { openSqliteStore, openSqliteStoreToRead } from '../../storage/sqlite/sqlite-store.js'
-import { isCorruption, type Store, type StoreKind } from '../../storage/store.js'
+import type { Store, StoreKind } from '../../storage/store.js'
 import { type BucketMode, findModes, type ModeSources } from '../background/bucket-modes.js'
 
 export interface OpenedStore {
@@ -39,38 +38,19 @@ export function storeOptions(nodes: number, cores: number): RocksOptions {
  */
 export const smallFootprint = { blockCache: false, logFileBytes: 1024 * 1024 } as const
 
-/**
- * Opens the store in `dir`. A store that is too corrupt to open is moved aside, provided that another node
- * has an intact one.
- */
-export async function openStore(dir: string, options: StoreOptions): Promise<OpenedStore> {
-  try {
-    return await openExisting(dir, options)
-  } catch (error) {
-    return replaceCorruptStore(dir, options, error as Error)
-  }
+/** Opens a store read-only. `refusal` is the error of its commits, and is thrown if its logs have a gap. */
+export function openReadOnly(dir: string, options: StoreOptions, refusal: Error): Promise<Store> {
+  const open = options.kind === 'sqlite' ? openSqliteStoreToRead : openRocksStoreToRead
+  return open(`${dir}/${objectsFolder}`, options, refusal)
 }
 
 /** Opens a store on a full disk read-only. Throws `full` if that fails. */
 export function openStoreToRead(dir: string, options: StoreOptions, full: Error): Promise<Store> {
-  const open = options.kind === 'sqlite' ? openSqliteStoreToRead : openRocksStoreToRead
-  return open(`${dir}/${objectsFolder}`, options, full).catch(() => Promise.reject(full))
+  return openReadOnly(dir, options, full).catch(() => Promise.reject(full))
 }
 
-/** If `error` indicates corruption, moves the store aside and opens an empty one. Otherwise, rethrows. */
-export async function replaceCorruptStore(
-  dir: string,
-  options: StoreOptions,
-  error: Error,
-): Promise<OpenedStore> {
-  const aside = isCorruption(error) ? setAside(dir, options.kind) : undefined
-  if (aside === undefined) throw error
-  const { store } = await openExisting(dir, options)
-  const reason = `${error.message}; it was set aside as ${aside}`
-  return { store, corruption: new RingspunError('storage-failed', reason, { reason }, error) }
-}
-
-function openExisting(dir: string, options: StoreOptions): Promise<OpenedStore> {
+/** Opens the store in a node's directory, and creates it if it is missing. */
+export function openStore(dir: string, options: StoreOptions): Promise<OpenedStore> {
   if (options.kind === 'sqlite') return openSqliteStore(`${dir}/${objectsFolder}`, options)
   return new Promise((resolve, reject) => {
     openRocksStore(`${dir}/${objectsFolder}`, options, (error, store, corruption) => {

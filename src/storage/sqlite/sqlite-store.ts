@@ -106,25 +106,6 @@ export async function openSqliteStoreToRead(
   }
 }
 
-/**
- * Whether the store in `dir` has a valid header and schema, or is in use by its node. A node that fails to
- * open its store also holds the lock for a moment, so the lock counts only if it lasts for `lockWaitMs`.
- */
-export function sqliteStoreLooksIntact(dir: string, lockWaitMs = 500): boolean {
-  let connection: Connection | undefined
-  return guarded(() => {
-    try {
-      connection = new (sqlite().DatabaseSync)(join(dir, databaseFile), { readOnly: true })
-      connection.exec(`PRAGMA busy_timeout = ${lockWaitMs}`)
-      return hasSchema(connection)
-    } catch (error) {
-      return isLocked(error as Error)
-    } finally {
-      connection?.close()
-    }
-  })
-}
-
 function openRows(dir: string, options: SqliteOptions, mayCreate: boolean): SqliteRows {
   const { DatabaseSync } = sqlite()
   const path = join(dir, databaseFile)

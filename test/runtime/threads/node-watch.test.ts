@@ -4,8 +4,8 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { loggedEvents } from '../../../src/client/operator/logged-events.js'
 import type { StatusTable } from '../../../src/runtime/shared/status-table.js'
-import type { CorruptionReports } from '../../../src/runtime/threads/corrupt-store.js'
 import type { MachineEvents, NodeIncarnation } from '../../../src/runtime/threads/machine-options.js'
+import type { StoreRepairs } from '../../../src/runtime/threads/store-repairs.js'
 
 // NodeWatch uses Node's own timers, which a test cannot advance. A path from the root refers to the source
 // file itself, which Vitest can mock.
@@ -45,7 +45,7 @@ function watchNode() {
   const lives = new Map([
     [2, { hasStarted: true, isEnding: false, killed: undefined } as unknown as NodeIncarnation],
   ])
-  const damages = { check() {} } as unknown as CorruptionReports
+  const damages = { check() {} } as unknown as StoreRepairs
   const watch = new NodeWatch(
     status as unknown as StatusTable,
     lives,

@@ -138,9 +138,9 @@ export const recoveryBugs = [
   },
   {
     name: 'a store that went back in time is merged with the other replicas',
-    file: 'runtime/restart/discard-outdated.js',
-    of: 'outdatedBy',
-    plant: () => () => () => false,
+    file: 'runtime/repair/coverage.js',
+    of: 'mayDiscard',
+    plant: () => () => false,
     found: ['a value that was replaced is back'],
     focus: { kinds: ['rollback'], nodes: 3 },
   },

@@ -1,0 +1,57 @@
+// Connects the repair of damaged stores to the data directory and to the properties of the buckets.
+//
+// Invariant: the directory requires the feature `repair` while damage.json has entries. An earlier release
+// would ignore them, and report lost keys as absent.
+
+import { bucketOf, bucketPrefix, generationOfPrefix } from '../../base/internal-key.js'
+import type { Key } from '../../base/units.js'
+import type { DurableBucket } from '../../runtime/repair/ledger.js'
+import type { RepairOptions } from '../../runtime/threads/machine-options.js'
+import { type DamageRecord, damageFile, parseDamageRecord } from '../../storage/damage-record.js'
+import { corruptFile, type DataDirectory } from '../../storage/data-directory.js'
+import type { Buckets } from '../buckets.js'
+import { isCacheBucket } from '../keys.js'
+
+const feature = 'repair'
+
+export function repairOptionsOf(directory: DataDirectory, buckets: Buckets): RepairOptions {
+  const generationOf = (name: string) => buckets.generations.stored.get(name) ?? 0
+  return {
+    record: readRecord(directory),
+    write: (record) => writeRecord(directory, record),
+    nodeDirectory: (node) => directory.nodeDirectory(node),
+    isCleared: (prefix) => generationOfPrefix(prefix.slice(0, -1)) < generationOf(bucketOf(prefix as Key)),
+    buckets() {
+      const durable = buckets.names().flatMap((name): DurableBucket[] => {
+        const { n, durability } = buckets.inspect(name)
+        const prefix = bucketPrefix(name, generationOf(name))
+        return isCacheBucket(name) || durability === 'memory' ? [] : [{ prefix, n }]
+      })
+      // The first releases did not list every bucket that has objects.
+      const mayHaveOthers = buckets.missing !== undefined && directory.identity.createdBy === '0.1.0'
+      return mayHaveOthers ? [...durable, { prefix: '', n: buckets.defaultsFor({}).n }] : durable
+    },
+  }
+}
+
+function readRecord(directory: DataDirectory): DamageRecord {
+  const json = directory.readJson(damageFile)
+  if (json === undefined && directory.identity.needs.includes(feature))
+    throw corruptFile(directory.path, damageFile, ': it is missing')
+  try {
+    return parseDamageRecord(json)
+  } catch (error) {
+    throw corruptFile(directory.path, damageFile, `: ${(error as Error).message}`, error)
+  }
+}
+
+/** The file comes first, so that a directory that requires the feature always has it. */
+function writeRecord(directory: DataDirectory, record: DamageRecord): void {
+  const hasEntries = record.repairs.length > 0 || record.losses.length > 0
+  if (hasEntries && !directory.identity.needs.includes(feature)) {
+    directory.writeJson(damageFile, { ...record, repairs: [], losses: [] })
+    directory.need(feature)
+  }
+  directory.writeJson(damageFile, record)
+  if (!hasEntries) directory.dropNeed(feature)
+}

@@ -1,0 +1,112 @@
+// Merges the readable objects and hints of the stores that were set aside into a node's store, one page at a
+// time. It runs during recovery, before the meta row is written.
+//
+// Invariant: a stored version is only ever merged with another, so the copy can be repeated after a crash.
+
+import { copyBytes, viewOf } from '../../base/bytes.js'
+import type { Key } from '../../base/units.js'
+import { hashOf } from '../../core/ring/ring.js'
+import { modeOf } from '../../core/versions/encoded-object.js'
+import { merge } from '../../core/versions/merge.js'
+import { conflictsOf } from '../../core/versions/mode.js'
+import { decodeObject, encodeObject, hasValidChecksum } from '../../core/versions/object-codec.js'
+import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
+import { hintKeyOfRow, isObjectRow, partitionOfRow } from '../../storage/row-keys.js'
+import type { RowRanges } from '../../storage/row-ranges.js'
+import { isInGap } from '../../storage/salvage/gaps.js'
+import type { Done, Row, RowKey, Store } from '../../storage/store.js'
+import { unsoundRow } from '../../storage/tree-rows.js'
+import { type Coverage, mayDiscard } from './coverage.js'
+import { objectKeyOf } from './survey.js'
+
+export interface RowSource {
+  readonly gaps: RowRanges
+  /** Calls back asynchronously with the next object rows and hint rows. An empty page is the end. */
+  nextPage(done: (error: Error | undefined, rows: readonly Row[]) => void): void
+}
+
+interface Target {
+  readonly store: Store
+  readonly memory: ObjectBuffer
+}
+
+interface KeptRow extends Row {
+  /** The key under which memory holds the object or hint. */
+  readonly key: Key
+  readonly hash: number
+}
+
+export class RowCopy {
+  /** The smallest replica count of the objects that were left behind, or 0 if there are none. */
+  discardedCopies = 0
+  /** False if the damaged store was missing. */
+  readonly hasSources: boolean
+  private readonly sources: RowSource[]
+  private readonly coverage: Coverage
+
+  constructor(sources: readonly RowSource[], coverage: Coverage) {
+    this.hasSources = sources.length > 0
+    this.sources = [...sources]
+    this.coverage = coverage
+  }
+
+  /** The objects that this changes in memory are not logged. */
+  run(target: Target, done: Done): void {
+    const source = this.sources.at(-1)
+    if (source === undefined) return done(undefined)
+    const next: Done = (error) => (error === undefined ? this.run(target, done) : done(error))
+    source.nextPage((error, rows) => {
+      if (error !== undefined) return done(error)
+      if (rows.length === 0) this.sources.pop()
+      const kept = rows.flatMap((row) => this.select(row, source.gaps) ?? [])
+      if (kept.length === 0) next(undefined)
+      else mergePage(target, kept, next)
+    })
+  }
+
+  private select({ row, value }: Row, gaps: RowRanges): KeptRow | undefined {
+    const key = objectKeyOf(row)
+    const hash = hashOf(this.coverage.ring, key)
+    if (!hasValidChecksum(value, hash)) return undefined
+    if (!isInGap(gaps, row) || !mayDiscard(this.coverage, key, hash, value))
+      return { row, value, hash, key: isObjectRow(row) ? key : hintKeyOfRow(row) }
+    const { copies } = modeOf(value)
+    this.discardedCopies = Math.min(copies, this.discardedCopies || copies)
+    return undefined
+  }
+}
+
+function mergePage({ store, memory }: Target, page: readonly KeptRow[], done: Done): void {
+  const names = page.map(({ row }) => row)
+  store.read(names, (error, values) => {
+    if (error !== undefined) return done(error)
+    memory.hasAllRows = false
+    const merged = new Map<RowKey, Uint8Array>()
+    for (const [at, { row, key, hash, value }] of page.entries()) {
+      const stored = values[at]
+      if (stored instanceof Error) return done(stored)
+      const held = heldIn(memory, key, hash)
+      if (held !== undefined && modeOf(held).volatile) continue
+      const object = mergeEncoded(merged.get(row) ?? held ?? stored, value, hash)
+      merged.set(row, object)
+      const isStale = held !== undefined && Buffer.compare(held, object) !== 0
+      if (isStale && !memory.put(key, hash, object, 'unflushed')) memory.remove(key, hash)
+      // These rows bypass the journal, so the stored hash tree of their partition becomes invalid.
+      if (isObjectRow(row)) merged.set(unsoundRow(partitionOfRow(row)), new Uint8Array(1))
+    }
+    const writes = [...merged].map(([row, value]) => ({ row, value }))
+    store.commit(writes, 'os', done)
+  })
+}
+
+function heldIn(memory: ObjectBuffer, key: Key, hash: number): Uint8Array | undefined {
+  const found = { bytes: new Uint8Array(0), start: 0, end: 0 }
+  if (!memory.locate(key, hash, found, false)) return undefined
+  return copyBytes(viewOf(found.bytes, found.start, found.end))
+}
+
+function mergeEncoded(current: Uint8Array | undefined, found: Uint8Array, hash: number): Uint8Array {
+  if (current === undefined || !hasValidChecksum(current, hash)) return found
+  const [local, incoming] = [decodeObject(current, hash), decodeObject(found, hash)]
+  return copyBytes(encodeObject(merge(local, incoming, conflictsOf(incoming, local)), hash))
+}

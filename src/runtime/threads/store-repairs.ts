@@ -1,0 +1,296 @@
+// Carries out the repair of damaged stores for the machine: it has the nodes survey them, records the damage
+// in the ledger, sets the stores aside, and ends each repair (docs/internals/repair.md).
+//
+// Invariants: a store is set aside only after its gaps are on disk. Every running node knows of a loss before
+// the node that caused it starts.
+
+import { join } from 'node:path'
+import { RingspunError, withRemedy } from '../../base/errors.js'
+import { limits } from '../../base/limits.js'
+import type { Millis, NodeId } from '../../base/units.js'
+import type { Ring } from '../../core/ring/ring.js'
+import type { Loss, Repair } from '../../storage/damage-record.js'
+import {
+  markDrained,
+  nextAsideName,
+  removeOldStores,
+  setAside,
+  spaceMissingToCopy,
+} from '../../storage/missing-store.js'
+import { lastSeenOf, rollbackOf } from '../../storage/recovery.js'
+import { StoreCorruption } from '../../storage/store.js'
+import { type Damage, RepairLedger } from '../repair/ledger.js'
+import { LostKeys } from '../repair/lost-keys.js'
+import { asOutdated, type Survey } from '../repair/survey.js'
+import type { StatusTable } from '../shared/status-table.js'
+import { now } from './clock.js'
+import type { OpenReport } from './control.js'
+import type { CorruptionReports } from './corrupt-store.js'
+import type { MachineEvents, NodeIncarnation, RepairOptions } from './machine-options.js'
+
+/** A repair takes as long as the store is large, so this limit only has to fit a timer. */
+export const repairMsMax: Millis = 2 ** 31 - 1
+const announceMsMax: Millis = 10_000
+/** The pause before another attempt at a step for which the disk had no space. */
+const retryMs: Millis = 1_000
+const unreadableRows = 'some rows of its store cannot be read'
+
+interface MachineParts {
+  readonly ring: () => Ring
+  readonly status: StatusTable
+  readonly incarnations: ReadonlyMap<NodeId, NodeIncarnation>
+  readonly events: Pick<MachineEvents, 'storeDamaged' | 'storeRepaired' | 'dataLost'>
+  readonly reports: CorruptionReports
+  readonly kill: (node: NodeId, reason: Error) => void
+}
+
+export interface OpenedNode extends Pick<OpenReport, 'meta' | 'damage' | 'mayBeEmpty' | 'isUnused'> {
+  readonly node: NodeId
+}
+
+type FoundDamage = Damage & { readonly reason: string }
+
+export class StoreRepairs {
+  readonly ledger: RepairLedger
+  private readonly options: RepairOptions
+  private readonly machine: MachineParts
+  /** The errors of the nodes whose last incarnation exited because of corruption. */
+  private readonly corrupt = new Map<NodeId, string>()
+  /** The nodes for which a check is running, or has to wait before it is repeated. */
+  private readonly nextCheck = new Map<NodeId, Millis>()
+  private announced: readonly Loss[] | undefined
+  private announcement: Promise<unknown> = Promise.resolve()
+
+  constructor(options: RepairOptions, machine: MachineParts) {
+    this.options = options
+    this.machine = machine
+    this.ledger = new RepairLedger(options.record, { ...options, ring: machine.ring })
+  }
+
+  noteCorrupt(node: NodeId, error: Error): void {
+    this.corrupt.set(node, error.message)
+  }
+
+  noteWipe(node: NodeId): void {
+    this.corrupt.delete(node)
+    this.ledger.noteWipe(node)
+  }
+
+  /** Sets the node's closed store aside, if the ledger says so and that is still to be done. */
+  resume(node: NodeId): void {
+    const repair = this.ledger.repairOf(node)
+    const source = repair?.stage === 'copying' ? repair.sources.at(-1) : undefined
+    if (source !== undefined) setAside(this.options.nodeDirectory(node), source.name)
+  }
+
+  /**
+   * Like `replaceDamaged`, for all nodes of a cluster that is opening. Throws if no store is usable, unless
+   * the operator accepts losses. In that case all stores are read in full, so that no loss surfaces later.
+   */
+  async replaceAtOpen(opened: readonly OpenedNode[], acceptsLoss: boolean): Promise<void> {
+    const { ledger } = this
+    const checked = acceptsLoss ? await Promise.all(opened.map((own) => this.scrub(own))) : opened
+    const damages = await this.findDamage(checked)
+    if (!acceptsLoss && ledger.isTotalLoss(damages)) throw noUsableStore(damages)
+    for (const { node } of ledger.record.repairs)
+      if (!this.machine.incarnations.has(node)) ledger.finish(node)
+    await this.replace(damages)
+  }
+
+  private async scrub(own: OpenedNode): Promise<OpenedNode> {
+    if (own.meta === undefined) return own
+    const { gaps } = await this.survey(own.node)
+    if (gaps.length > 0) return { ...own, damage: unreadableRows }
+    await this.reopen(own.node)
+    return own
+  }
+
+  /** Gives each of these nodes a new store if its store is damaged. Call it between `open` and `start`. */
+  async replaceDamaged(opened: readonly OpenedNode[]): Promise<void> {
+    await this.replace(await this.findDamage(opened))
+  }
+
+  private async replace(damages: readonly FoundDamage[]): Promise<void> {
+    const { ledger, machine, options } = this
+    if (damages.length > 0) {
+      const obstacle = this.lackOfSpace(damages.map(({ node }) => node))
+      if (obstacle !== undefined)
+        throw new RingspunError(
+          'storage-unavailable',
+          `a store is corrupt (${listOf(damages)}), and ${obstacle}`,
+        )
+      ledger.noteDamage(damages)
+    }
+    for (const { node, source, reason } of damages) {
+      this.resume(node)
+      machine.reports.forget(node)
+      machine.events.storeDamaged(node, reason, source && join(options.nodeDirectory(node), source))
+    }
+    await this.announceLosses()
+    await Promise.all(damages.map(({ node }) => this.reopen(node)))
+  }
+
+  private async findDamage(opened: readonly OpenedNode[]): Promise<FoundDamage[]> {
+    const { status } = this.machine
+    const surveyed = await Promise.all(
+      opened.map(async (own) => {
+        const reason = this.takeCorruption(own.node) ?? own.damage
+        const survey = reason === undefined ? undefined : await this.survey(own.node)
+        return { ...own, reason, survey, meta: survey?.meta ?? own.meta }
+      }),
+    )
+    const damages = surveyed.map(async (own) => {
+      const { node } = own
+      // The other nodes store this number with their batches. They must not forget it while the node starts.
+      const seen = Math.max(status.counter(node, 'sequence'), lastSeenOf(node, surveyed))
+      status.setCounter(node, 'sequence', seen)
+      const rollback = rollbackOf(
+        { ...own, mayBeEmpty: own.mayBeEmpty || (own.isUnused && seen === 0) },
+        seen,
+      )
+      const reason = own.reason ?? rollback
+      if (reason === undefined) return []
+      const survey = own.survey ?? (await this.survey(node))
+      const taken = this.ledger.repairOf(node)?.sources.map(({ name }) => name) ?? []
+      const source = nextAsideName(this.options.nodeDirectory(node), taken)
+      return { ...(rollback === undefined ? survey : asOutdated(survey)), node, source, reason }
+    })
+    return (await Promise.all(damages)).flat()
+  }
+
+  /** Returns the corruption that the node's last incarnation met, if there is space to repair it. */
+  private takeCorruption(node: NodeId): string | undefined {
+    const reason = this.corrupt.get(node)
+    this.corrupt.delete(node)
+    return reason !== undefined && this.hasSpace(node) ? reason : undefined
+  }
+
+  private hasSpace(node: NodeId): boolean {
+    if (this.lackOfSpace([node]) === undefined) return true
+    this.machine.reports.reportKept(node, 'the disk has no space for a repaired copy of it')
+    return false
+  }
+
+  private lackOfSpace(nodes: readonly NodeId[]): string | undefined {
+    const bytes = spaceMissingToCopy(nodes.map(this.options.nodeDirectory))
+    return bytes === 0 ? undefined : `the repair needs ${Math.ceil(bytes / 2 ** 20)} MiB more free space`
+  }
+
+  private survey(node: NodeId): Promise<Survey> {
+    return this.controlOf(node).call((control) => control.survey(), repairMsMax)
+  }
+
+  private reopen(node: NodeId): Promise<void> {
+    return this.controlOf(node).call((control) => control.reopen(), repairMsMax)
+  }
+
+  private controlOf(node: NodeId): NodeIncarnation['control'] {
+    return (this.machine.incarnations.get(node) as NodeIncarnation).control
+  }
+
+  /** Resolves once every node knows the current losses. A node that does not confirm them is restarted. */
+  private announceLosses(): Promise<unknown> {
+    const { status, ring, incarnations, events, kill } = this.machine
+    const { losses } = this.ledger.record
+    const before = this.announced ?? []
+    if (losses.length === before.length && losses.every((loss, at) => loss === before[at]))
+      return this.announcement
+    this.announced = losses
+    const { size } = new LostKeys(losses, ring().partitions).partitions
+    // A client of another release receives only the counters of nodes, which may join or leave later.
+    for (let node = 1; node <= limits.nodesMax; node++) status.setCounter(node, 'lostPartitions', size)
+    if (size > 0) events.dataLost(size, [...new Set(losses.flatMap(({ prefixes }) => prefixes))])
+    const calls = [...incarnations].map(([node, incarnation]) =>
+      incarnation.control
+        .call((control) => control.setLosses(losses), announceMsMax)
+        .catch((error: Error) => incarnations.get(node) === incarnation && kill(node, error)),
+    )
+    this.announcement = Promise.all(calls)
+    return this.announcement
+  }
+
+  /** From now on, the keys that are missing in the lost ranges read as absent. */
+  async acceptLosses(): Promise<void> {
+    this.ledger.removeLosses(() => true)
+    await this.announceLosses()
+  }
+
+  /** Takes the next step that a running node needs, if any. The machine calls this with every heartbeat. */
+  check(node: NodeId): void {
+    const { repairs, losses } = this.ledger.record
+    if (repairs.length === 0 && losses.length === 0 && !this.hasMetCorruption(node)) return
+    if (now() < (this.nextCheck.get(node) ?? 0)) return
+    this.nextCheck.set(node, Number.POSITIVE_INFINITY)
+    // A step fails if the disk is full or the node exits, which are both reported elsewhere.
+    void this.step(node)
+      .catch(() => retryMs)
+      .then((pause) => this.nextCheck.set(node, now() + pause))
+  }
+
+  private hasMetCorruption(node: NodeId): boolean {
+    return this.machine.status.counter(node, 'damagesMet') > 0
+  }
+
+  /** Returns the pause before the next step. */
+  private async step(node: NodeId): Promise<Millis> {
+    const { status, incarnations, kill } = this.machine
+    const repair = this.ledger.repairOf(node)
+    if (repair?.stage === 'merging')
+      kill(node, new Error('it must read its damaged store again, because another replica is damaged too'))
+    else if (this.hasMetCorruption(node)) {
+      const isRestarting = (other: NodeId) => ['dead', 'starting'].includes(status.state(other))
+      if ([...incarnations.keys()].some(isRestarting)) return 0
+      if (!this.hasSpace(node)) return retryMs
+      kill(node, new StoreCorruption(unreadableRows))
+    } else if (repair !== undefined && this.mayFinish(repair)) {
+      const isFlushed = await this.controlOf(node).call((control) => control.flush(), repairMsMax)
+      if (isFlushed) this.finish(repair)
+    }
+    this.ledger.removeLosses(this.options.isCleared)
+    await this.announceLosses()
+    return 0
+  }
+
+  /** A peer with corruption that is not yet recorded may have been unable to supply some objects. */
+  private mayFinish(repair: Repair): boolean {
+    const { ledger, machine } = this
+    return (
+      ledger.mayFinish(repair) &&
+      machine.status.isComplete(repair.node) &&
+      ![...machine.incarnations.keys()].some((node) => this.hasMetCorruption(node))
+    )
+  }
+
+  /** Call this when a node has shut down gracefully. */
+  noteShutdown(node: NodeId): void {
+    const repair = this.ledger.repairOf(node)
+    try {
+      if (repair !== undefined) this.finish(repair)
+    } catch {
+      // The node's data is safe, and the next start finishes the repair.
+    }
+  }
+
+  /** Ends the repair of a node that has fsynced all its writes, if it has caught up. */
+  private finish(repair: Repair): void {
+    if (!this.mayFinish(repair)) return
+    const { node, sources } = repair
+    const dir = this.options.nodeDirectory(node)
+    this.ledger.finish(node)
+    this.machine.events.storeRepaired(node)
+    for (const { name } of sources) markDrained(join(dir, name))
+    if (this.ledger.record.losses.length === 0) removeOldStores(dir)
+  }
+}
+
+function listOf(damages: readonly FoundDamage[]): string {
+  return damages.map(({ node, reason }) => `node ${node}: ${reason}`).join('; ')
+}
+
+function noUsableStore(damages: readonly FoundDamage[]): RingspunError {
+  const problem = `every store is corrupt, missing or out of date (${listOf(damages)})`
+  return withRemedy(
+    new RingspunError('storage-unavailable', `${problem}; see \`ringspun accept-loss --help\``),
+    'put the missing files back or restore a backup; otherwise run `ringspun check`, and then `ringspun accept-loss` to continue with the data that is still readable',
+  )
+}
