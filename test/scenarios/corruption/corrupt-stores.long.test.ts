@@ -1,5 +1,5 @@
-// Corrupt stores. If no data can be lost by it, the node restarts with a new store, which the other replicas
-// refill without an operator.
+// One corrupt store. Its node copies the readable rows into a new store, and the other replicas supply the
+// rest without an operator.
 
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -58,44 +58,31 @@ test('a node that finds a corrupt SST file while running gets a new store, which
   expect(found.filter(({ values }) => values.length === 1)).toHaveLength(keys.length)
 })
 
-test('a corrupt store is kept if it has objects that are on no other node', async () => {
-  const { dir, store } = await stored({ n: 1, r: 1, w: 1 })
-  rot(store)
-  const said: string[] = []
-  const cluster = await openCluster({ dir, log: (level, text) => said.push(`${level}: ${text}`) })
-  expect((await cluster.verify()).missing).toBeGreaterThan(0)
-  const kept =
-    'error: the store of node 1 is corrupt and was left as it is: the node has objects that are on no other node'
-  await until('the log says so', () => said.includes(kept))
-  // The corruption is found repeatedly, but logged only once.
-  await cluster.verify()
-  await new Promise((resolve) => setTimeout(resolve, 200))
-  expect(said.filter((line) => line === kept)).toHaveLength(1)
-  expect(cluster.status().nodes.map(({ generation }) => generation)).toEqual([1, 1, 1])
-  expect(existsSync(join(dir, 'node-1', 'objects.damaged-1'))).toBe(false)
-})
-
-test('a corrupt store with unreplicated objects is also kept across a restart, and its intact keys stay readable', async () => {
+test('the unreplicated keys of a corrupt store never read as absent, and stay readable after a restart', async () => {
   const { dir, store } = await stored({ n: 1, r: 1, w: 1 })
   rot(store)
   const cluster = await openCluster({ dir })
-  const readable = async () => {
-    const bucket = cluster.bucket<number>('alone')
-    const gets = await Promise.allSettled(keys.map((key) => bucket.get(key, { timeout: 2_000 })))
-    return keys.filter((_, at) => gets[at]?.status === 'fulfilled')
-  }
-  // Overwriting corrupt objects makes the next incarnation reread whole partitions to rebuild the hash trees.
-  await cluster.bucket('kept').putMany(keys.map((key) => [key, 'new']))
-  const before = await readable()
+  const untilWholeAfter = (generation: number) =>
+    until('node 1 has restarted and caught up', () => {
+      const node = cluster.status().nodes[0]
+      return node?.state === 'up' && node.generation > generation && node.complete
+    })
+  const read = (key: string) =>
+    cluster
+      .bucket<number>('alone')
+      .get(key, { timeout: 30_000 })
+      .then(({ value }) => value)
+      .catch(({ code }) => code)
+  await cluster.verify()
+  await untilWholeAfter(1)
+  const before = await Promise.all(keys.map(read))
+  expect(before.filter((value, at) => value !== at && value !== 'data-lost')).toEqual([])
+  // Node 1 holds about 100 of the keys.
+  expect(before.filter((value) => value === 'data-lost').length).toBeLessThan(50)
+  const { generation = 0 } = cluster.status().nodes[0] ?? {}
   cluster.machine.kill(1)
-  await until('node 1 is up in another life', () => {
-    const node = cluster.status().nodes[0]
-    return node?.state === 'up' && node.generation > 1
-  })
-  // The partitions become readable one by one, as they catch up.
-  while ((await readable()).length < before.length);
-  expect(await readable()).toEqual(before)
-  expect(existsSync(join(dir, 'node-1', 'objects.damaged-1'))).toBe(false)
+  await untilWholeAfter(generation)
+  expect(await Promise.all(keys.map(read))).toEqual(before)
 })
 
 test('a store without its CURRENT file is moved aside intact, not overwritten', async () => {

@@ -1,4 +1,5 @@
-// A corrupt store is replaced only once the other nodes have caught up, so they must not wait for it forever.
+// A node that lacks only its latest writes does not wait forever for a peer that cannot list its objects. A
+// node that may lack any write waits until that peer is repaired, because it may hold the last copy.
 
 import { expect, it } from 'vitest'
 import { metaRow } from '../../../src/storage/meta.js'
@@ -14,7 +15,7 @@ const cases = [1, 2, 3].flatMap(
 )
 
 it.each(cases)(
-  'although node %i cannot list its objects, a node that may lack %s catches up',
+  'node %i cannot list its objects while a node that may lack %s catches up',
   (corrupt, lack) => {
     const intact = [1, 2, 3].filter((node) => node !== corrupt)
     let isCorrupt = false
@@ -45,7 +46,11 @@ it.each(cases)(
     world.start()
     world.pass(30_000)
     expect(failedWalks).toBeGreaterThan(20)
-    expect(intact.map((node) => nodeOf(world, node).dispatcher?.catchingUp)).toEqual([false, false])
+    const areCatchingUp = () => intact.map((node) => nodeOf(world, node).dispatcher?.catchingUp)
+    expect(areCatchingUp()).toEqual([lack === 'any write', false])
     expect(values(world, 'key')).toEqual(['value'])
+    isCorrupt = false
+    world.pass(5_000)
+    expect(areCatchingUp()).toEqual([false, false])
   },
 )

@@ -46,7 +46,7 @@ test.each(['folder of node 2', 'stores made', 'stores open'])(
   },
 )
 
-test('a cluster whose nodes have all lost their data logs an error for each', async () => {
+test('a cluster whose nodes have all lost their data is refused, with the reason for each', async () => {
   const dir = temporary()
   const first = await Cluster.open({ ...quick, dir })
   await first.bucket('kept').put('k', 'v')
@@ -55,8 +55,10 @@ test('a cluster whose nodes have all lost their data logs an error for each', as
   rmSync(join(dir, 'node-2'), { recursive: true })
   mkdirSync(join(dir, 'node-2'))
   rmSync(join(dir, 'node-3', 'objects'), { recursive: true })
-  const { errors } = await opened(dir)
-  expect(errors.map((line) => line.replace(/(empty), .*/, '$1')).sort()).toEqual(
-    [1, 2, 3].map((node) => `error: node ${node} is up (start 1): the store is empty`),
-  )
+  await expect(opened(dir)).rejects.toMatchObject({
+    code: 'storage-unavailable',
+    message: expect.stringContaining(
+      [1, 2, 3].map((node) => `node ${node}: the store is missing`).join('; '),
+    ),
+  })
 })

@@ -14,7 +14,6 @@ import {
   openSqliteStore,
   openSqliteStoreToRead,
   type SqliteOptions,
-  sqliteStoreLooksIntact,
 } from '../../../src/storage/sqlite/sqlite-store.js'
 import { isCorruption, isDiskFull, type Store } from '../../../src/storage/store.js'
 import { seeds } from '../../support/runs.js'
@@ -150,16 +149,14 @@ describe.runIf(hasSqlite)('a SQLite store', () => {
     const connection = new (sqlite().DatabaseSync)(database(), { readOnly: false })
     connection.exec(sql)
     connection.close()
-    expect(sqliteStoreLooksIntact(dir)).toBe(true)
     const store = await open()
     await commit(store, [put('new', 'v')], 'disk')
     expect(await rowsOf(store)).toHaveLength(101)
     await close(store)
   })
 
-  it('is locked against this and other processes, even after another node has inspected it', async () => {
+  it('is locked against this and other processes', async () => {
     const store = await open()
-    expect(sqliteStoreLooksIntact(dir)).toBe(true)
     await expect(open()).rejects.toMatchObject({ code: 'data-dir-locked' })
     const other = () =>
       execFileSync(process.execPath, childArguments({ count: 1, level: 'os' }), { stdio: 'pipe' })
@@ -323,23 +320,10 @@ describe.runIf(hasSqlite)('a corrupt SQLite store', () => {
     ['overwritten', () => writeFileSync(database(), Buffer.alloc(8_192, 'text'))],
   ])('is refused as corrupt if its file is %s', async (_, spoil) => {
     await fill()
-    expect(sqliteStoreLooksIntact(dir)).toBe(true)
     spoil()
-    expect(sqliteStoreLooksIntact(dir)).toBe(false)
     const error = await open().catch((thrown) => thrown)
     expect(error).toMatchObject({ code: 'storage-unavailable' })
     expect(isCorruption(error), error.message).toBe(true)
-  })
-
-  it('does not look intact merely because a node that is failing to open it holds its lock', async () => {
-    await fill()
-    const program = `
-      const database = new (require('node:sqlite').DatabaseSync)(process.argv[1])
-      database.exec('PRAGMA locking_mode = EXCLUSIVE; DROP TRIGGER after_update')
-      console.log('LOCKED')
-      setTimeout(() => database.close(), 300)`
-    await new Child(process.execPath, ['--no-warnings', '-e', program, database()]).line('LOCKED')
-    expect(sqliteStoreLooksIntact(dir, 30_000)).toBe(false)
   })
 
   it('is refused as corrupt if its header forbids writing', async () => {
