@@ -72,7 +72,27 @@ describe('a high-water file', () => {
     note(1, 2, 3)
     const file = openHighWater(path)
     file.close()
-    expect(file.last).toEqual({ incarnation, sequence: 3 })
+    expect(file.last).toEqual({ incarnation, sequence: 3, synced: 0 })
+  })
+
+  it('remembers the last fsynced batch, and assumes the last batch if an earlier release wrote it', () => {
+    const reopen = () => {
+      const file = openHighWater(path)
+      file.close()
+      return file.last
+    }
+    const file = openHighWater(path)
+    file.note(incarnation, 1, true)
+    file.close()
+    note(2, 3)
+    expect(reopen()).toMatchObject({ sequence: 3, synced: 1 })
+    writeFileSync(
+      path,
+      readFileSync(path)
+        .fill(0, 20, 32)
+        .subarray(0, 4096 + 20),
+    )
+    expect(reopen()).toMatchObject({ sequence: 3, synced: 3 })
   })
 
   it('makes a note visible immediately, without a close or an fsync', () => {

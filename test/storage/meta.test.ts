@@ -13,7 +13,9 @@ const meta: fc.Arbitrary<Meta> = fc.record({
   stampFloor: whole,
   clean: fc.boolean(),
   lacksSince: fc.option(whole, { nil: undefined }),
-  peers: fc.array(whole, { maxLength: 65 }),
+  // No node has the number 0.
+  peers: fc.array(whole, { maxLength: 64 }).map((peers) => [0, ...peers]),
+  purgedUntil: fc.option(fc.integer({ min: 0, max: 2 ** 52 }), { nil: undefined }),
 })
 
 describe('the meta row', () => {
