@@ -1,5 +1,5 @@
-// `ringspun accept-loss`: repairs a closed directory as far as possible, and then lets the keys that are still
-// missing read as absent.
+// `ringspun accept-loss`: repairs a closed directory as far as possible, and then lets the keys that are
+// still missing read as absent.
 
 import { acceptLosses } from '../client/operator/accept-losses.js'
 import { logToStandardError } from '../client/options.js'

@@ -39,7 +39,7 @@ export function hasStores(dir: string): boolean {
   return nodesIn(dir).some((node) => hasAny(join(dir, node)))
 }
 
-/** Returns a name for the store in a node's directory that is not in `taken`, or undefined if it is missing. */
+/** Returns a set-aside name for a node's store that is not in `taken`, or undefined if it is missing. */
 export function nextAsideName(dir: string, taken: readonly string[]): string | undefined {
   if (!hasStore(dir)) return undefined
   return asideName((asideNumbers([...readdirSync(dir), ...taken]).at(-1) ?? 0) + 1)

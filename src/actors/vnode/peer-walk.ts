@@ -25,7 +25,7 @@ import { noteUnsynced, type VnodeState } from './state.js'
 const retryMs: Millis = 250
 /** A disk error may clear in seconds. After this many tries, other peers must supply the corrupt object. */
 const corruptTriesMax = 20
-/** The delay before another attempt to copy an object that does not fit. It may have been replaced by then. */
+/** The delay before retrying an object that does not fit. It may have been replaced by then. */
 const oversizedRetryMs: Millis = 5_000
 /** How long the walk waits for an optional peer that is down. */
 const optionalMs: Millis = 10_000

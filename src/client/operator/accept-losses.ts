@@ -1,5 +1,5 @@
-// Implements `ringspun accept-loss`. It opens a directory even if no store is usable, checks and repairs every
-// store, and then removes the record of lost ranges.
+// Implements `ringspun accept-loss`. It opens a directory even if no store is usable, checks and repairs
+// every store, and then removes the record of lost ranges.
 
 import type { Millis } from '../../base/units.js'
 import { pollUntil } from '../../runtime/threads/poll-until.js'

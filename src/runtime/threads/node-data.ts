@@ -227,8 +227,8 @@ export class NodeData {
   }
 
   /**
-   * Restores memory, the redo log and the hash trees, and persists this incarnation's number. During a repair,
-   * it first copies the rows of the stores that were set aside.
+   * Restores memory, the redo log and the hash trees, and persists this incarnation's number. During a
+   * repair, it first copies the rows of the stores that were set aside.
    */
   async recover(facts: StartFacts): Promise<RecoveredNode> {
     const { damage, purgedUntil } = facts

@@ -8,8 +8,8 @@ import { Inspection } from '../salvage/inspection.js'
 import { inspectLogs } from '../salvage/rocksdb/write-ahead-logs.js'
 
 /**
- * Whether batches are missing between two write-ahead logs. This reveals a copy that was taken while the store
- * was open. Call it only after a graceful shutdown, because a power failure can also cut the earlier log.
+ * Whether batches are missing between two write-ahead logs, which reveals a copy of an open store. Call it
+ * only after a graceful shutdown, because a power failure can also cut the earlier log.
  */
 export function hasGapBetweenLogs(dir: string, ring: Ring): boolean {
   const inspection = new Inspection(dir, ring)

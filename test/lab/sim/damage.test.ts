@@ -1,4 +1,4 @@
-// The damage simulation: no seed ends in a silent loss, and its oracle notices when a rule of repair is broken.
+// The damage simulation: no seed ends in a silent loss, and its oracle notices a broken rule of repair.
 
 import { afterEach, expect, it, vi } from 'vitest'
 import { SimRepairs } from '../../../src/lab/sim/damage/repairs.js'
