@@ -112,7 +112,7 @@ export class Client implements ClientControl {
     this.shareRandom = shareRandomOf(settings, client)
     this.initial = new InitialKeys(this.workload, settings, client, this.session)
     const { stores, guarantees, properties } = this.connection
-    const { note, types, grows, isCache = false } = this.workload
+    const { note, operationTypes: types, grows, isCache = false } = this.workload
     const entryBytes = grows ? undefined : this.initial.entryBytes
     return { stores, guarantees, properties, isCache, bucket, note, types, entryBytes }
   }
@@ -147,7 +147,8 @@ export class Client implements ClientControl {
   private operationsMax(): number {
     const { requests = Number.POSITIVE_INFINITY, isOnePass, clients } = this.parts.settings
     const { length } = this.workload
-    const share = this.workload.share ?? Math.max(0, Math.ceil((requests - this.parts.client) / clients))
+    const share =
+      this.workload.requestShare ?? Math.max(0, Math.ceil((requests - this.parts.client) / clients))
     if (!isOnePass) return length === 0 ? 0 : share
     if (length !== undefined) return Math.min(length, share)
     const reason = 'one pass needs a workload with a trace, such as cache:trace=requests.csv'

@@ -102,13 +102,13 @@ export interface Workload {
   /** The number of operations in this client's share of a trace, after which `onePass` ends the run. */
   readonly length?: number
   /** This client's part of the run's `requests`. By default, the clients have equal parts. */
-  readonly share?: number | undefined
+  readonly requestShare?: number | undefined
   /** Makes an operation wait for the thread's earlier ones on its key. Its value must not change meanwhile. */
   readonly isOrdered?: boolean
   /** Set this if the workload adds keys beyond the initial ones, so that its size is not known in advance. */
   readonly grows?: boolean
   /** The types that `draw` can return. A service level for any other type is then refused before the run. */
-  readonly types?: readonly Operation['type'][]
+  readonly operationTypes?: readonly Operation['type'][]
   /** The bucket properties for a cluster target. Other targets ignore them. */
   readonly bucket?: Partial<BucketProperties>
   /**

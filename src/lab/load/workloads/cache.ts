@@ -53,7 +53,7 @@ function formulaCache(run: WorkloadSettings, parameters: CacheParameters): Workl
     marks: true,
     isCache: true,
     bucket,
-    types: typesOf({ fill: reads, put: 1 - reads }),
+    operationTypes: typesOf({ fill: reads, put: 1 - reads }),
     draw: () =>
       reads < 1 && random() >= reads
         ? { type: 'put', key: nameOf(page()), value: nextValue(), ...expiry }
@@ -80,9 +80,9 @@ async function traceCache(run: WorkloadSettings, parameters: CacheParameters): P
     isCache: true,
     bucket,
     length: trace.length,
-    share: run.requests === undefined ? undefined : trace.shareOf(run.requests),
+    requestShare: run.requests === undefined ? undefined : trace.shareOf(run.requests),
     isOrdered: true,
-    types: [...types],
+    operationTypes: [...types],
     note: [...trace.notes, ...noteOnSizes(trace)].join('\n'),
     draw(): Operation {
       const request = trace.at(next)
@@ -188,7 +188,7 @@ function make(
     marks: true,
     isCache: true,
     bucket: { conflicts: 'last-write-wins', durability: 'memory' },
-    types: typesOf({ get: reads, put: 1 - reads }),
+    operationTypes: typesOf({ get: reads, put: 1 - reads }),
     initial: (index) => ({ key: nameOf(index), value: nextValue() }),
     draw() {
       const index = popular()
@@ -249,7 +249,7 @@ export const diurnal = workloadKind(
     return {
       marks: true,
       bucket: { conflicts: 'last-write-wins' },
-      types: typesOf({ get: 1 - writes, put: writes }),
+      operationTypes: typesOf({ get: 1 - writes, put: writes }),
       initial: (index) => ({ key: nameOf(index), value: nextValue() }),
       load: (moment) => loadAt(moment, trough),
       draw({ elapsedMs, durationMs }) {
@@ -288,7 +288,7 @@ export const hotKey = workloadKind(
     return {
       marks: true,
       bucket: { conflicts: 'last-write-wins' },
-      types: typesOf({ get: 1 - writes, put: writes }),
+      operationTypes: typesOf({ get: 1 - writes, put: writes }),
       initial: (index) => ({ key: nameOf(index), value: nextValue() }),
       draw({ elapsedMs, durationMs }) {
         const isStorm = elapsedMs >= begin * durationMs && elapsedMs < end * durationMs

@@ -90,7 +90,7 @@ function makeCart(
 
   return {
     bucket: { conflicts: 'siblings' },
-    types: typesOf({ get: reads, update: 1 - reads }),
+    operationTypes: typesOf({ get: reads, update: 1 - reads }),
     draw() {
       if (reads > 0 && random() < reads) {
         const number = drawUser() * clients + client
@@ -209,7 +209,7 @@ export const session = workloadKind(
     return {
       marks: true,
       bucket: { conflicts: 'last-write-wins' },
-      types: typesOf({ get: 1 - writes, put: writes }),
+      operationTypes: typesOf({ get: 1 - writes, put: writes }),
       initial: (index) => ({ key: nameOf(index), value: nextValue() }),
       draw() {
         const key = nameOf(user())
@@ -244,7 +244,7 @@ export const catalogue = workloadKind(
     return {
       marks: true,
       bucket: { conflicts: 'last-write-wins', n: 3, r: 1, w: 3 },
-      types: typesOf({ get: reads, put: 1 - reads + refreshes }),
+      operationTypes: typesOf({ get: reads, put: 1 - reads + refreshes }),
       initial: (index) => ({ key: nameOf(index), value: nextValue() }),
       draw({ elapsedMs, durationMs }) {
         if (begun < refreshes && elapsedMs * refreshes >= (begun + 0.5) * durationMs) {

@@ -144,7 +144,7 @@ export function makeYcsb(run: WorkloadSettings, standard: Mix, settings: YcsbSet
   return {
     marks: true,
     bucket: { conflicts: 'last-write-wins' },
-    types: typesOf({ get: read, put: update + inserted, scan, update: modify }),
+    operationTypes: typesOf({ get: read, put: update + inserted, scan, update: modify }),
     grows: inserted > 0,
     initial: (index) => ({ key: nameOf(index), value: nextValue() }),
     draw() {
