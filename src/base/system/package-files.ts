@@ -61,7 +61,14 @@ export function idOf(files: readonly PackageFile[]): string {
   return createHash('sha256').update(lines.join('\n')).digest('hex').slice(0, 16)
 }
 
-export const isUnchanged = ({ source, checksum }: PackageFile): boolean => checksumOf(source) === checksum
+/** A file that can no longer be read counts as changed. */
+export function isUnchanged({ source, checksum }: PackageFile): boolean {
+  try {
+    return checksumOf(source) === checksum
+  } catch {
+    return false
+  }
+}
 
 const checksums = new Map<string, { readonly stamp: string; readonly checksum: string }>()
 const chunk = Buffer.allocUnsafeSlow(64 * 1024)

@@ -72,6 +72,14 @@ it('an installation is identified by its content, wherever and whenever it was i
   expect(idOf(patched.read().flat())).not.toBe(idOf(files))
 })
 
+it('an installed file that cannot be read counts as changed', () => {
+  const { at, read } = installed()
+  const [programs] = read()
+  rmSync(at('ringspun/dist/main.cjs'))
+  mkdirSync(at('ringspun/dist/main.cjs'))
+  expect(programs.every(isUnchanged)).toBe(false)
+})
+
 it.each(['truncated', 'zeroed'])('a copy with a %s file is not used until it has been repaired', (damage) => {
   const { folder, read, create } = installed()
   keepCopy(...read())
