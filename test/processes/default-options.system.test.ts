@@ -66,6 +66,23 @@ test.each([false, true])(
   },
 )
 
+test('recreating an indexed bucket at every start changes no watched file after the second', async () => {
+  const dir = temporary()
+  const indexes = { byOwner: ['owner'] }
+  const options = { conflicts: 'last-write-wins', indexes } as const
+  const seen: string[][] = []
+  for (const start of [1, 2, 3]) {
+    const cluster = await Cluster.open({ dir, nodes: 1 })
+    onTestFinished(() => cluster.close())
+    expect(cluster.bucket('links', start === 1 ? options : {}).properties.indexes).toEqual(indexes)
+    await cluster.admin.dropBucket('links')
+    await cluster.bucket('links', options).put('a', { owner: 'ann' }, patient)
+    await cluster.close()
+    seen.push(watchedIn(dir))
+  }
+  expect(seen[2]).toEqual(seen[1])
+})
+
 test.skipIf(process.platform === 'win32')(
   'the readers are listed for an earlier release that takes over',
   async () => {
