@@ -88,7 +88,7 @@ export const errorTable = {
     'run `ringspun repair --deep` to compare and repair the replicas: a stored copy is corrupt (checksum mismatch)',
   ),
   'data-lost': refused(
-    'restore a backup, or stop the application and run `ringspun check` and `ringspun accept-loss`: all replicas of a range of keys were damaged, so a missing key may have existed',
+    'restore a backup, or stop the application and run `ringspun check` and `ringspun accept-loss`: all replicas of a range of keys were corrupt, so a missing key may have existed',
   ),
   aborted: refused('send the request again if you still need it: it was aborted before it was sent'),
   expired: refused(

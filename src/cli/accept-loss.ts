@@ -15,8 +15,8 @@ const options: readonly Option[] = [
 
 const help = `Usage: ringspun accept-loss --dir DIR
 
-Use this if requests fail with data-lost, or if a directory does not open because every store is damaged. It
-recovers all that is readable, and accepts the loss of the rest. Lost keys then read as absent, and in the damaged
+Use this if requests fail with data-lost, or if a directory does not open because every store is corrupt. It
+recovers all that is readable, and accepts the loss of the rest. Lost keys then read as absent, and in the corrupt
 ranges, older values and deleted keys may be back. Run \`ringspun check\` first, and consider restoring a backup.
 
 Options:

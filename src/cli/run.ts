@@ -35,7 +35,7 @@ Commands:
   export    write a bucket as JSON Lines
   import    fill a bucket from JSON, CSV or a Redis server
   verify    compare all replicas and report differences
-  accept-loss  continue with the readable data after all replicas of some keys were damaged
+  accept-loss  continue with the readable data after all replicas of some keys were corrupt
   load      measure a cluster or a server under load, and check that no acknowledged write is missing
   paper     repeat the experiments of the Dynamo paper, and write a page with plots
   sim       run a simulated cluster with random faults, and check its guarantees

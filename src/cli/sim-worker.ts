@@ -49,7 +49,7 @@ export async function runSeeds(task: SeedsTask): Promise<SeedResult[]> {
 /** Resolves after all pending microtasks have run. */
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-/** Runs a seed of one of the special simulations: several hosts, transactions, or damaged stores. */
+/** Runs a seed of one of the special simulations: several hosts, transactions, or corrupt stores. */
 export function runWaiting(seed: number, task: SeedsTask, trace: boolean) {
   const { hosts } = task
   if (task.damage) return runDamage(seed, { ...task, trace })

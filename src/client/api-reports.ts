@@ -114,7 +114,7 @@ export interface ClusterStatus {
   readonly requestsInFlight: number
   /** Stale or corrupt replicas that reads have repaired since the cluster was opened. */
   readonly readRepairs: number
-  /** Partitions in which keys may be lost, because all replicas were damaged. See the error `data-lost`. */
+  /** Partitions in which keys may be lost, because all replicas were corrupt. See the error `data-lost`. */
   readonly lostPartitions: number
   readonly nodes: readonly NodeStatus[]
   /** The replication status. Present only if the cluster has a home. */
@@ -160,7 +160,7 @@ export interface Comparison {
   readonly differing: number
   /** Corrupt replicas (checksum mismatches), counted once per comparison. Always 0 without `deep`. */
   readonly damaged: number
-  /** Partitions in which keys may be lost, because all replicas were damaged. */
+  /** Partitions in which keys may be lost, because all replicas were corrupt. */
   readonly lost: number
   /** Objects that were sent to a replica to repair it. */
   readonly mended: number

@@ -298,7 +298,7 @@ const repair: readonly Metric[] = [
   single(
     'gauge',
     'ringspun_lost_partitions',
-    'Partitions in which keys may be lost, because all replicas were damaged. It needs an operator.',
+    'Partitions in which keys may be lost, because all replicas were corrupt. It needs an operator.',
     ({ status }) => status.lostPartitions,
   ),
   nodeMetric(

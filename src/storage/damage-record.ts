@@ -42,7 +42,7 @@ export interface Loss {
 }
 
 export interface DamageRecord {
-  /** The highest values in the meta rows of the damaged stores (meta.ts), which the new stores inherit. */
+  /** The highest values in the meta rows of the corrupt stores (meta.ts), which the new stores inherit. */
   readonly purgedUntil: Timestamp
   readonly stampFloor: Timestamp
   readonly repairs: readonly Repair[]

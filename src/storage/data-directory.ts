@@ -5,7 +5,7 @@
 //     DIR/ring.json       which node owns what; written before the first node starts
 //     DIR/buckets.json    the properties of buckets
 //     DIR/home.json       this host's replication state with its home, if it has one
-//     DIR/damage.json     the repairs in progress and the ranges of lost keys, once a store was damaged
+//     DIR/damage.json     the repairs in progress and the ranges of lost keys, once a store was corrupt
 //     DIR/LOCK            locked while a process has the directory open; the kernel releases it on exit
 //     DIR/processes/      the state that processes share when they use the cluster together
 //     DIR/node-N/         node N's store and high-water file; owner.json names the cluster and node

@@ -58,7 +58,7 @@ export interface HighWaterFile {
 interface Slot {
   readonly incarnation: Incarnation
   readonly sequence: number
-  /** The last batch that was fsynced. A store that ends before it is damaged. */
+  /** The last batch that was fsynced. A store that ends before it is corrupt. */
   readonly synced: number
 }
 

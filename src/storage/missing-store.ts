@@ -1,4 +1,4 @@
-// The folders of a node's stores: the current one, and the damaged ones that were set aside
+// The folders of a node's stores: the current one, and the corrupt ones that were set aside
 // (docs/internals/repair.md).
 //
 // Invariant: a store that was set aside is deleted only if it is marked as drained. Earlier releases never
@@ -11,7 +11,7 @@ import { removeDirectory, syncDirectory } from './directories.js'
 
 /** The folder of the store in the directory of a node. */
 export const objectsFolder = 'objects'
-/** The most damaged stores kept per node, so that a failing disk does not fill up with them. */
+/** The most corrupt stores kept per node, so that a failing disk does not fill up with them. */
 const corruptStoresMax = 3
 const drainedFile = 'DRAINED'
 /** The space that a new store needs in addition to its rows. */

@@ -21,7 +21,7 @@ export interface Findings {
   readonly peersSaw: number
   /** The corruption that the store reported when it was opened. */
   readonly corruption?: string | undefined
-  /** True if the store gets the rows of a damaged one before the node starts. */
+  /** True if the store gets the rows of a corrupt one before the node starts. */
   readonly isRepaired?: boolean
   /** The objects in memory from an earlier incarnation in this process, or undefined if there was none. */
   readonly adopted: Adopted | undefined
@@ -101,7 +101,7 @@ export function assess(findings: Findings): Verdict {
     const reason = `the store ends at batch ${meta.sequence}, batch ${known} was acknowledged`
     return { lacksSince: 0, amnesia: true, reason }
   }
-  if (findings.isRepaired) return { lacksSince: 0, amnesia: true, reason: 'has read its damaged store again' }
+  if (findings.isRepaired) return { lacksSince: 0, amnesia: true, reason: 'has read its corrupt store again' }
   // The earliest timestamp of a write that may have been waiting for its batch when the previous incarnation
   // ended.
   const recent = Math.max(0, (meta.storedUntil - stampMarginMs) * 2048)

@@ -29,7 +29,7 @@ export function loggedEvents(log: ClusterSettings['log']): LoggedEvents {
     storeRepaired: (node) => log('info', `node ${node} has finished repairing its store`),
     dataLost: (partitions, prefixes) => {
       const buckets = listOfNames(prefixes.map((prefix) => bucketOf(prefix as Key) || 'any bucket'))
-      const what = `keys may be lost in ${partitions} of the partitions, whose replicas were all damaged (${buckets})`
+      const what = `keys may be lost in ${partitions} of the partitions, whose replicas were all corrupt (${buckets})`
       log(
         'error',
         `${what}; reads of missing keys there fail with data-lost until you run ringspun accept-loss`,

@@ -1,4 +1,4 @@
-// Connects the repair of damaged stores to the data directory and to the properties of the buckets.
+// Connects the repair of corrupt stores to the data directory and to the properties of the buckets.
 //
 // Invariant: the directory requires the feature `repair` while damage.json has entries. An earlier release
 // would ignore them, and report lost keys as absent.

@@ -110,7 +110,7 @@ function reasonOf(code: ErrorCode, { exists, changed, cleared, refused, number }
     if (exists !== undefined) return exists ? 'the key has a value' : 'the key has no value'
   }
   if (code === 'holder-version') return 'the holder process runs an earlier release, which lacks this feature'
-  if (code === 'data-lost') return 'data may have been lost, because all of its replicas were damaged'
+  if (code === 'data-lost') return 'data may have been lost, because all of its replicas were corrupt'
   if (code === 'deadline') return 'no response before the deadline'
   return code.replaceAll('-', ' ')
 }

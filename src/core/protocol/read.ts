@@ -55,7 +55,7 @@ export interface Fetched {
    * exact bucket was logged.
    */
   readonly intact: boolean
-  /** Set if the replica has no object, and the key lies in a range whose replicas were all damaged. */
+  /** Set if the replica has no object, and the key lies in a range whose replicas were all corrupt. */
   readonly mayBeLost?: true | undefined
 }
 

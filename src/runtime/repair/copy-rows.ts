@@ -39,7 +39,7 @@ interface KeptRow extends Row {
 export class RowCopy {
   /** The smallest replica count of the objects that were left behind, or 0 if there are none. */
   discardedCopies = 0
-  /** False if the damaged store was missing. */
+  /** False if the corrupt store was missing. */
   readonly hasSources: boolean
   private readonly sources: RowSource[]
   private readonly coverage: Coverage

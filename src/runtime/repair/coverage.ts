@@ -1,4 +1,4 @@
-// Determines the rows for which some replica can vouch, and from that, whether a copy in a damaged store may
+// Determines the rows for which some replica can vouch, and from that, whether a copy in a corrupt store may
 // be left behind. No other code gives up a readable object of such a store (docs/internals/repair.md).
 
 import { cacheBucketPrefix } from '../../base/internal-key.js'

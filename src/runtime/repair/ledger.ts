@@ -1,4 +1,4 @@
-// Keeps the record of damaged stores for the whole cluster, on threads and in the simulator. It sees the gaps
+// Keeps the record of corrupt stores for the whole cluster, on threads and in the simulator. It sees the gaps
 // of all nodes, so it can tell when no replica is left to vouch for a range (docs/internals/repair.md).
 //
 // Invariants: a change takes effect only once it is stored. A gap is recorded together with the loss that it

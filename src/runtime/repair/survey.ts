@@ -1,4 +1,4 @@
-// Summarizes what is readable in a damaged store, before anything is changed.
+// Summarizes what is readable in a corrupt store, before anything is changed.
 
 import type { Key } from '../../base/units.js'
 import { keyOfHint } from '../../core/protocol/hint.js'

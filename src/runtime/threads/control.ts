@@ -28,7 +28,7 @@ import type { Wire } from './shared-state.js'
 export interface OpenReport {
   readonly threadId: number
   readonly meta: Meta | undefined
-  /** Set if the store is too damaged to be opened. */
+  /** Set if the store is too corrupt to be opened. */
   readonly damage: string | undefined
   /** True if the store is new, and so need not have a meta row. */
   readonly mayBeEmpty: boolean
@@ -70,7 +70,7 @@ export interface NodeControl {
   open(): Promise<OpenReport>
   /** Reopens the store read-only, because another node's disk is full. Call it before `start`. */
   onlyRead(): Promise<void>
-  /** Closes a damaged store, and reads all of it. Call it before `start`, or after `start` has failed. */
+  /** Closes a corrupt store, and reads all of it. Call it before `start`, or after `start` has failed. */
   survey(): Promise<Survey>
   /** Opens the store after a survey. It is a new one if the surveyed store has been set aside. */
   reopen(): Promise<void>

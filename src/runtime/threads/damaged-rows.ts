@@ -1,4 +1,4 @@
-// Reads the objects and hints of a damaged store in a node's thread. It yields to the event loop between
+// Reads the objects and hints of a corrupt store in a node's thread. It yields to the event loop between
 // pages, because the thread may be shared.
 
 import { RingspunError } from '../../base/errors.js'

@@ -82,7 +82,7 @@ export class NodeData {
   private full: Error | undefined
   /** Set if part or all of the store was lost to corruption. */
   private corruption: Error | undefined
-  /** Set while the store is too damaged to be opened. */
+  /** Set while the store is too corrupt to be opened. */
   private fault: StoreFault | undefined
   /** The last batch that the high-water file records as fsynced. */
   private synced = 0
@@ -241,7 +241,7 @@ export class NodeData {
         const rows = await this.readDamaged(name)
         opened.push(rows)
         if (!includesAll(gaps, rows.gaps)) {
-          this.fault = { reason: `${name} was damaged further during the repair`, isOutdated: true }
+          this.fault = { reason: `${name} was corrupted further during the repair`, isOutdated: true }
           throw new StoreCorruption(this.fault.reason)
         }
         sources.push(rows.asSource(gaps))

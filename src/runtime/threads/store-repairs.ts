@@ -1,4 +1,4 @@
-// Carries out the repair of damaged stores for the machine: it has the nodes survey them, records the damage
+// Carries out the repair of corrupt stores for the machine: it has the nodes survey them, records the damage
 // in the ledger, sets the stores aside, and ends each repair (docs/internals/repair.md).
 //
 // Invariants: a store is set aside only after its gaps are on disk. Every running node knows of a loss before
@@ -105,7 +105,7 @@ export class StoreRepairs {
     return own
   }
 
-  /** Gives each of these nodes a new store if its store is damaged. Call it between `open` and `start`. */
+  /** Gives each of these nodes a new store if its store is corrupt. Call it between `open` and `start`. */
   async replaceDamaged(opened: readonly OpenedNode[]): Promise<void> {
     await this.replace(await this.findDamage(opened))
   }
@@ -236,7 +236,7 @@ export class StoreRepairs {
     const { status, incarnations, kill } = this.machine
     const repair = this.ledger.repairOf(node)
     if (repair?.stage === 'merging')
-      kill(node, new Error('it must read its damaged store again, because another replica is damaged too'))
+      kill(node, new Error('it must read its corrupt store again, because another replica is corrupt too'))
     else if (this.hasMetCorruption(node)) {
       const isRestarting = (other: NodeId) => ['dead', 'starting'].includes(status.state(other))
       if ([...incarnations.keys()].some(isRestarting)) return 0

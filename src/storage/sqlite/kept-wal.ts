@@ -8,7 +8,7 @@ import { renameWithRetry } from '../../base/system/rename.js'
 export interface KeptWal {
   /** Call this if the store is intact. */
   discard(): void
-  /** Call this if the store is damaged. Replaying the frames that SQLite has checkpointed is harmless. */
+  /** Call this if the store is corrupt. Replaying the frames that SQLite has checkpointed is harmless. */
   putBack(): void
 }
 

@@ -19,7 +19,7 @@ const purgedUntil = () => vi.spyOn(SimRepairs.prototype, 'purgedUntil', 'get')
 
 const bugs = [
   {
-    name: 'a damaged store is replaced by an empty one',
+    name: 'a corrupt store is replaced by an empty one',
     plant: () => vi.spyOn(RowCopy.prototype, 'run').mockImplementation((_target, done) => done(undefined)),
     check: 'an intact copy was not recovered',
     near: 1,

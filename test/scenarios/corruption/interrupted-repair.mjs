@@ -1,4 +1,4 @@
-// Opens a damaged directory with its nodes in this thread, and waits for the repair. The process kills itself
+// Opens a corrupt directory with its nodes in this thread, and waits for the repair. The process kills itself
 // before its nth rename or fsync, or pretends that the disk is nearly full if `step` is 'full'.
 
 import fs from 'node:fs'

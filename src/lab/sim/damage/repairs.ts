@@ -69,7 +69,7 @@ export class SimRepairs {
     return Math.max(this.ledger.record.purgedUntil, ...ofNodes)
   }
 
-  /** Sets the store of a starting node aside if it is damaged. Returns true if the node needs a new one. */
+  /** Sets the store of a starting node aside if it is corrupt. Returns true if the node needs a new one. */
   setAsideIfDamaged({ node, meta, disk, damage }: SimNode, isNewborn: boolean, synced: number): boolean {
     const { ring } = this.world
     const mayBeEmpty = isNewborn || this.ledger.repairOf(node)?.stage === 'copying'

@@ -34,7 +34,7 @@ export function runDamage(seed: number, options: DamageOptions = {}) {
     'fully recovered': Number(violations.length === 0 && !isStated),
     'stated loss': Number(violations.length === 0 && isStated),
     'silent loss': Number(violations.some(({ check }) => check === 'a loss is silent')),
-    'several stores damaged': Number(oracle.damagedNodes.size > 1),
+    'several stores corrupted': Number(oracle.damagedNodes.size > 1),
   }
   const { lines, digest } = world.transcript
   return { violations, outcomes, faults, lines, digest, virtualMs: world.now(), events: world.happened }
@@ -88,7 +88,7 @@ class DamageRun {
   }
 
   private inflict(node: SimNode, kind: DamageKind): void {
-    this.world.note(`node ${node.node} is damaged: ${kind}`)
+    this.world.note(`node ${node.node} is corrupt: ${kind}`)
     const backup = this.pick(this.data.backups).get(node.node) as MemoryStore
     damageKinds[kind]({ node, backup, random: this.random })
     this.count(kind)
