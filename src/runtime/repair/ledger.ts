@@ -64,8 +64,8 @@ export class RepairLedger {
     this.store({ purgedUntil, stampFloor, repairs, losses: this.lossesWith(repairs, damages) })
   }
 
-  /** Call this when a node's data was deleted on request. The request accepts any loss that it causes. */
-  noteWipe(node: NodeId): void {
+  /** Records that a node needs all its data from its peers, without recording a loss. */
+  noteRefill(node: NodeId): void {
     const repair: Repair = { node, gaps: everyRow, sources: [], stage: 'copying', discardedCopies: 0 }
     this.store({ repairs: this.repairsWith([repair]) })
   }

@@ -71,9 +71,10 @@ export class StoreRepairs {
     this.corrupt.set(node, error.message)
   }
 
+  /** A wipe is deliberate, so any loss that it causes counts as accepted. */
   noteWipe(node: NodeId): void {
     this.corrupt.delete(node)
-    this.ledger.noteWipe(node)
+    this.ledger.noteRefill(node)
   }
 
   /** Sets the node's closed store aside, if the ledger says so and that is still to be done. */
@@ -87,13 +88,19 @@ export class StoreRepairs {
    * Like `replaceDamaged`, for all nodes of a cluster that is opening. Throws if no store is usable, unless
    * the operator accepts losses. In that case all stores are read in full, so that no loss surfaces later.
    */
-  async replaceAtOpen(opened: readonly OpenedNode[], acceptsLoss: boolean): Promise<void> {
+  async replaceAtOpen(opened: readonly (OpenedNode & OpenReport)[], acceptsLoss: boolean): Promise<void> {
     const { ledger } = this
     const checked = acceptsLoss ? await Promise.all(opened.map((own) => this.scrub(own))) : opened
     const damages = await this.findDamage(checked)
     if (!acceptsLoss && ledger.isTotalLoss(damages)) throw noUsableStore(damages)
     for (const { node } of ledger.record.repairs)
       if (!this.machine.incarnations.has(node)) ledger.finish(node)
+    const isFull = opened.some(({ onlyReads }) => onlyReads)
+    for (const { node, meta } of opened) {
+      // An earlier release was refilling this store, which cannot vouch for any row yet.
+      const isRefilling = meta?.lacksSince === 0 && meta.purgedUntil === undefined
+      if (isRefilling && !isFull && ledger.repairOf(node) === undefined) ledger.noteRefill(node)
+    }
     await this.replace(damages)
   }
 

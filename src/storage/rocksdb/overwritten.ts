@@ -5,6 +5,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Ring } from '../../core/ring/ring.js'
 import { Inspection } from '../salvage/inspection.js'
+import { findManifest } from '../salvage/rocksdb/manifest.js'
 import { inspectLogs } from '../salvage/rocksdb/write-ahead-logs.js'
 
 /**
@@ -17,9 +18,12 @@ export function hasGapBetweenLogs(dir: string, ring: Ring): boolean {
     const names = inspection.list().filter((name) => /^\d+\.log$/.test(name))
     if (names.length < 2) return false
     names.sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10))
-    const logs = names.flatMap((name) => inspection.file(name) ?? [])
+    // A newer copy over an older one leaves obsolete logs behind, which RocksDB ignores.
+    const firstLog = findManifest(inspection)?.firstLog ?? 0
+    const logs = names.flatMap((name) => (Number.parseInt(name, 10) < firstLog ? [] : inspection.file(name)))
+    const known = inspection.faults.length
     Array.from(inspectLogs(inspection, logs, Number.POSITIVE_INFINITY))
-    return inspection.faults.length > 0
+    return inspection.faults.length > known
   } finally {
     inspection.close()
   }

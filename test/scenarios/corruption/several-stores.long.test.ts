@@ -7,6 +7,8 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import type { ClusterOptions } from '../../../dist/index.js'
+import { closeStore, openStore, readMeta } from '../../../dist/runtime/threads/open-store.js'
+import { encodeMeta, type Meta, metaRow } from '../../../dist/storage/meta.js'
 import { ringspun } from '../../cli/helpers.js'
 import { openCluster, quick, refusalOf, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 import { runs } from '../../support/runs.js'
@@ -124,6 +126,26 @@ test('old folders bring back no reaped key, but supply the key that the current 
   const cluster = await openCluster(options)
   await untilRepaired(cluster)
   expect(await missingIn(cluster)).toEqual({ k40: 'absent' })
+})
+
+test('a newer directory that was copied over an older one needs no repair', async () => {
+  const options = await logged({ nodes: 1 })
+  const dir = copyOf(options.dir)
+  for (let round = 0; round < 2; round++) await (await openCluster(options)).close()
+  cpSync(options.dir, dir, { recursive: true })
+  expect(await missingIn(await openCluster({ ...options, dir }))).toEqual({})
+  expect(existsSync(join(dir, 'damage.json'))).toBe(false)
+})
+
+test('a store that an earlier release was still refilling vouches for nothing', async () => {
+  const options = await aged({ nodes: 2 })
+  const { store } = await openStore(join(options.dir, 'node-1'), { kind: 'rocksdb' })
+  const { purgedUntil: _, ...meta } = (await readMeta(store)) as Meta
+  const row = { row: metaRow, value: encodeMeta({ ...meta, lacksSince: 0 }) }
+  await new Promise((resolve) => store.commit([row], 'disk', resolve))
+  await closeStore(store)
+  rmSync(storeOf(options.dir, 2), { recursive: true })
+  expect((await openCluster(options)).status().lostPartitions).toBe(1)
 })
 
 test('a node deletes its oldest drained store, but never one that was not drained', async () => {
