@@ -103,6 +103,19 @@ it('reads that started before a conversion never show a part of a transaction', 
   expect(await rest(awaited)).toEqual(keys.map(() => 2))
 })
 
+it('a backup finishes while the ttl of a bucket keeps changing', async () => {
+  const cluster = await openSmall({ dir: temporary(), threads: 0 })
+  await cluster.bucket('users').putMany(ones, patient)
+  const frames = []
+  for await (const frame of backupOf(cluster)) {
+    frames.push(frame)
+    cluster.bucket('users', { ttl: 600_000 + frames.length })
+  }
+  const file = join(temporary(), 'backup')
+  writeFileSync(file, Buffer.concat(frames))
+  expect((await checkBackup(file)).keys).toBe(keys.length)
+})
+
 it('a backup never combines the keys of a new bucket with the properties of another', async () => {
   const cluster = await openSmall({ dir: temporary(), threads: 0 })
   await cluster.bucket('users', { ...latest, ttl: 600_000 }).putMany(ones, patient)

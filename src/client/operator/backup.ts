@@ -133,18 +133,20 @@ async function* bucketFrames(
     const isKept = () => core.generations === generations || isPersistent(cluster, name)
     const creation = cluster.creationOf(name)
     const { exact, conflicts, ttl } = cluster.inspectBucket(name)
-    // A name that was reopened after a drop may get its properties later.
+    const [, properties = {}] = cluster.givenProperties().find(([bucket]) => bucket === name) ?? []
+    // A name that was reopened after a drop may get its properties later. Any other change of the ttl is
+    // routine, and must not keep the backup from finishing.
+    const isTtlPending = creation !== 0 && properties.ttl === undefined
     const isSameBucket = () => {
       const current = cluster.inspectBucket(name)
-      const isAlike = current.exact === exact && current.conflicts === conflicts && current.ttl === ttl
-      return isAlike && cluster.creationOf(name) === creation
+      const isAlike = current.exact === exact && current.conflicts === conflicts
+      return isAlike && (!isTtlPending || current.ttl === ttl) && cluster.creationOf(name) === creation
     }
     const isSame = () =>
       isKept() &&
       isSameBucket() &&
       core.generations.of(name) === generation &&
       String(cluster.ring.seed) === seed
-    const [, properties = {}] = cluster.givenProperties().find(([bucket]) => bucket === name) ?? []
     // Only a new frame can take back the objects of an earlier attempt.
     if (creation !== undefined || attempt > 1) yield writer.bucket({ name, properties })
     if (creation === undefined || !isRead(name)) return
