@@ -2,6 +2,7 @@
 // and divergent versions, and whether any acknowledged write was lost.
 
 import { checkLoadOptions, type LoadOptions } from './options.js'
+import { refuseSharedKeys } from './preflight.js'
 import type { LoadReport } from './report.js'
 import { LoadRun } from './run.js'
 import type { Target } from './targets/connection.js'
@@ -43,7 +44,9 @@ export async function runByTurns(
   try {
     for (const options of all) runs.push(await LoadRun.open(options))
     if (all.some(({ signal }) => signal?.aborted)) end()
-    await opened(runs.map(({ target }) => target))
+    const targets = runs.map(({ target }) => target)
+    await refuseSharedKeys(targets)
+    await opened(targets)
     for (const run of runs) await run.prepare()
     await measureByTurns(runs)
     for (const run of runs) reports.push(await run.finish())

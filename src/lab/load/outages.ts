@@ -5,6 +5,7 @@
 
 import type { Millis } from '../../base/units.js'
 import type { Outages } from './report.js'
+import type { ServiceLevel, ServiceLevelResult } from './service-level.js'
 import type { Connection } from './targets/connection.js'
 
 export const outageSampleMs: Millis = 100
@@ -45,4 +46,21 @@ export class OutageMeter {
     if (current.ms < outageMsMin) return ended
     return { longestMs: Math.max(ended.longestMs, current.ms), totalMs: ended.totalMs + current.measuredMs }
   }
+}
+
+/**
+ * A closed loop stops sending during an outage, so its percentiles omit the users who would have waited. This
+ * raises the result to the latency that evenly arriving requests would have had from the outages alone.
+ */
+export function withOutage(
+  result: ServiceLevelResult,
+  { percentile, msMax }: ServiceLevel,
+  { longestMs, totalMs }: Outages,
+  seconds: number,
+): ServiceLevelResult {
+  const allowedMs = (1 - percentile / 100) * seconds * 1000
+  // This is a lower bound: requests wait least if the total consists of the shortest possible outages.
+  const repeatedMs = totalMs > allowedMs ? outageMsMin * (1 - allowedMs / totalMs) : 0
+  const ms = Math.max(result.ms, longestMs - allowedMs, repeatedMs)
+  return { ...result, ms, holds: result.holds && ms <= msMax }
 }

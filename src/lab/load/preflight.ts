@@ -5,6 +5,7 @@ import { RingspunError } from '../../base/errors.js'
 import type { Prepared } from './client.js'
 import type { RunSettings } from './options.js'
 import type { ServerReport } from './report.js'
+import type { Target } from './targets/connection.js'
 
 /** Rough allowances for the bookkeeping of a key in Redis, and for the size classes of its allocator. */
 const keyOverheadBytes = 100
@@ -32,6 +33,25 @@ export function refuseUnfitRun(
         'target',
         `${address} does not allow deleting keys that start with ${target.prefix}, so they would stay behind: ${remedy}`,
       )
+    }
+  }
+}
+
+/** Compared runs that overwrite each other's keys would each accuse the server of losing writes. */
+export async function refuseSharedKeys(targets: readonly Target[]): Promise<void> {
+  if (new Set(targets.map(({ prefix }) => prefix)).size === targets.length) return
+  const users = new Map<string, Target>()
+  for (const target of targets) {
+    if (target.address?.type !== 'redis') continue
+    const { servers = [] } = await target.observe()
+    for (const { runId, address } of servers) {
+      const keySpace = `${runId ?? address} ${target.address.server.database} ${target.prefix}`
+      const other = users.get(keySpace) ?? target
+      if (other !== target) {
+        const reason = `${other.name} and ${target.name} are the same database, so their runs would overwrite each other's keys: omit --prefix, or run them one at a time`
+        throw new RingspunError('option-invalid', reason, { option: 'prefix' })
+      }
+      users.set(keySpace, target)
     }
   }
 }

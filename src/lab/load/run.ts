@@ -20,9 +20,10 @@ import { createLedgerMemory, type LedgerMemory } from './ledger/key-table.js'
 import { wallOffset } from './measured.js'
 import { type Metronome, startMetronome } from './metronome.js'
 import { type ClientSettings, checkLoadOptions, type LoadOptions, type RunSettings } from './options.js'
+import { withOutage } from './outages.js'
 import { refuseUnfitRun, warningsBeforeRun } from './preflight.js'
 import type { Check, EventReport, LoadReport, Outages } from './report.js'
-import { type ServiceLevel, type ServiceLevelResult, withOutage } from './service-level.js'
+import type { ServiceLevel, ServiceLevelResult } from './service-level.js'
 import { Steps } from './steps.js'
 import type { Observations, Target } from './targets/connection.js'
 import { openTarget } from './targets/open.js'
@@ -223,7 +224,7 @@ export class LoadRun {
   private qualify(result: ServiceLevelResult, level: ServiceLevel, seconds: number): ServiceLevelResult {
     if (!this.isComplete) return { ...result, holds: false, undecided: 'the run was stopped early' }
     const isClosedLoop = this.settings.client.arrivals === undefined
-    return isClosedLoop ? withOutage(result, level, this.outages.longestMs, seconds) : result
+    return isClosedLoop ? withOutage(result, level, this.outages, seconds) : result
   }
 
   private async readBack({ guarantees }: Prepared): Promise<Findings[]> {

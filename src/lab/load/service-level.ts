@@ -79,17 +79,3 @@ export function judgeServiceLevel(
   const holds = ms <= msMax && perSecond >= perSecondMin * (1 - tolerance)
   return { text, holds, ms, perSecond }
 }
-
-/**
- * A closed loop stops sending during an outage, so its percentiles omit the users who would have waited. This
- * raises the result to the latency that evenly arriving requests would have had from the outage alone.
- */
-export function withOutage(
-  result: ServiceLevelResult,
-  { percentile, msMax }: ServiceLevel,
-  outageMs: Millis,
-  seconds: number,
-): ServiceLevelResult {
-  const ms = Math.max(result.ms, outageMs - (1 - percentile / 100) * seconds * 1000)
-  return { ...result, ms, holds: result.holds && ms <= msMax }
-}

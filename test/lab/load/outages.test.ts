@@ -1,8 +1,8 @@
 // Tests which periods count as outages, and how they affect a service level.
 
 import { expect, it } from 'vitest'
-import { OutageMeter } from '../../../src/lab/load/outages.js'
-import { parseServiceLevel, withOutage } from '../../../src/lab/load/service-level.js'
+import { OutageMeter, withOutage } from '../../../src/lab/load/outages.js'
+import { parseServiceLevel } from '../../../src/lab/load/service-level.js'
 
 it.each([
   ['failing requests', 3000, { sent: 1, failed: 1 }],
@@ -25,6 +25,16 @@ it.each([
 
 it('an outage misses a service level only if it is long enough to reach its percentile', () => {
   const holds = (seconds) =>
-    withOutage({ ms: 1, holds: true }, parseServiceLevel('p99=300ms'), 2000, seconds).holds
+    withOutage(
+      { ms: 1, holds: true },
+      parseServiceLevel('p99=300ms'),
+      { longestMs: 2000, totalMs: 2000 },
+      seconds,
+    ).holds
   expect([holds(10), holds(600)]).toEqual([false, true])
+})
+
+it('repeated outages miss a service level that each of them alone would meet', () => {
+  const outages = { longestMs: 2000, totalMs: 100_000 }
+  expect(withOutage({ ms: 1, holds: true }, parseServiceLevel('p99=300ms'), outages, 600).holds).toBe(false)
 })

@@ -3,6 +3,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { runLoad, type WorkloadKind } from '../../../dist/lab/load/index.js'
+import { runByTurns } from '../../../dist/lab/load/load.js'
 import { workloads } from '../../../dist/lab/load/workload-source.js'
 import { type Behavior, startMock } from './mock-server.js'
 
@@ -191,6 +192,18 @@ describe('a run that reuses the keys of an earlier run', () => {
     behavior.SET = () => {}
     expect((await runLoad(options)).problems).toEqual([expect.stringMatching(older)])
   })
+})
+
+test('compared runs may share a prefix or a database, but not both', async () => {
+  const [{ target }, other] = [await startMock(), await startMock()]
+  const compare = (second: string, prefix?: string) =>
+    runByTurns(
+      [target, second].map((target) => ({ ...short, requests: 100, workload: mixed(true), target, prefix })),
+    )
+  const passed = [{ verdict: 'passed' }, { verdict: 'passed' }]
+  expect(await compare(target)).toMatchObject(passed)
+  expect(await compare(other.target, 'app:')).toMatchObject(passed)
+  await expect(compare(`${target}?connections=2`, 'app:')).rejects.toThrow(/same database.*--prefix/)
 })
 
 test('a service level is applied to its type, refused without one, and undecided after a stop', async () => {
