@@ -31,7 +31,8 @@ test('an invalidation writes nothing, however many entries it affects', async ()
   const many = Array.from({ length: 1_000 }, (_, index) => `key ${index}`)
   for (let from = 0; from < many.length; from += 100)
     await Promise.all(many.slice(from, from + 100).map((key) => cache.set(key, 'old', { tags: ['tag'] })))
-  const writes = ({ nodes }: ReturnType<Cluster['status']>) => nodes.reduce((sum, { puts }) => sum + puts, 0)
+  const writes = ({ nodes }: ReturnType<Cluster['status']>) =>
+    nodes.reduce((sum, { puts, replications }) => sum + puts + replications, 0)
   // Nodes count a write some time after acknowledging it.
   await until('all writes are counted', () => writes(cluster.status()) >= many.length)
   const before = writes(cluster.status())
