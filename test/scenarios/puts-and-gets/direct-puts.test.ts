@@ -58,6 +58,42 @@ function refuseAt(world: World, nodes: readonly NodeId[]): () => void {
   }
 }
 
+describe("a put to a key's only primary, as a cache sends it", () => {
+  const cached = { ...latest, n: 1, w: 1, dw: 0, pw: 1, level: 'memory' } as const
+  const start = () => {
+    const world = startWorld({ seed: 3, nodes: 3 })
+    settle(world)
+    return { world, key: keyLedBy(world, 1) }
+  }
+  const read = (world: World, key: string) => textsOf(mustGet(world, key, { ...latest, n: 1, r: 1 }).object)
+
+  it.each([0, 2_000])('needs no coordinator if the primary responds after %i ms', (delayMs) => {
+    const { world, key } = start()
+    const led = ledPuts(world)
+    world.network.clog(0, 1, delayMs)
+    mustPut(world, key, 'v', cached)
+    expect(read(world, key)).toEqual(['v'])
+    expect(led()).toBe(0)
+  })
+
+  it('sends no hint if it times out', () => {
+    const { world, key } = start()
+    const sent = new Set<string>()
+    world.watch = ({ message }) => void sent.add(message.type)
+    separate(world, 0, 1)
+    expect(put(world, key, 'v', { ...cached, timeoutMs: 20 }).type).toBe('put-failed')
+    world.pass(10_000)
+    expect(sent).not.toContain('store-hint')
+    expect(hintsOf(world)).toEqual({})
+  })
+
+  it('fails if the primary refuses it, although other nodes have room', () => {
+    const { world, key } = start()
+    refuseAt(world, [1])
+    expect(put(world, key, 'v', cached).type).toBe('put-failed')
+  })
+})
+
 describe('the field `existed` of a delete', () => {
   const gone = { ...latest, change: 'delete' } as const
 
