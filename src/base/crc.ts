@@ -5,6 +5,9 @@
 import { crc32 as zlibCrc32 } from 'node:zlib'
 import { int32At } from './bytes.js'
 
+/** The CRC-32 of any bytes followed by their own CRC-32. */
+export const residue = 0x2144df1c
+
 /**
  * The length from which zlib is faster. 145 bytes take 110 ns with tables and 219 ns with zlib, while 600
  * bytes take 410 ns and 323 ns.

@@ -27,7 +27,7 @@ export interface Marks extends Expected {
 
 export interface LoggedEntry {
   readonly meta: Uint8Array | undefined
-  readonly record: Row | undefined
+  readonly record: (Row & Pick<Write, 'isSealed'>) | undefined
 }
 
 const marksWriter = new Writer(40)
@@ -55,11 +55,11 @@ export function readMarks(value: Uint8Array | undefined): Marks {
  */
 export function entryOf(writes: readonly Write[], last: RowKey): LoggedEntry | undefined {
   let meta: Uint8Array | undefined
-  let record: Row | undefined
-  for (const { row, value } of writes) {
+  let record: LoggedEntry['record']
+  for (const { row, value, isSealed = false } of writes) {
     if (value === undefined) return undefined
     if (row === metaRow) meta = value
-    else if (record === undefined && row > last && row < redoBounds.before) record = { row, value }
+    else if (record === undefined && row > last && row < redoBounds.before) record = { row, value, isSealed }
     else return undefined
   }
   return { meta, record }
