@@ -166,8 +166,8 @@ export function flushed(cluster) {
 
 /**
  * Adds the CPU time per operation, in microseconds, to the result of `work`. It covers this process and those
- * in `pids`, until `settle` has finished. CPU time is much less sensitive to other load on the machine than
- * throughput is.
+ * in `pids`. Both the CPU time and the throughput include `settle`. CPU time is much less sensitive to other
+ * load on the machine than throughput is.
  */
 export async function priced(work, pids = [], settle = undefined) {
   const before = processorMicros(pids)
@@ -175,15 +175,18 @@ export async function priced(work, pids = [], settle = undefined) {
   const found = await work()
   const rates = typeof found === 'number' ? { perSecond: found } : found
   const count = rates.count ?? (rates.perSecond * (performance.now() - begun)) / 1000
+  const settlingAt = performance.now()
   await settle?.()
-  return { ...rates, cpu: (processorMicros(pids) - before) / count }
+  const perSecond = count / (count / rates.perSecond + (performance.now() - settlingAt) / 1000)
+  return { ...rates, perSecond, cpu: (processorMicros(pids) - before) / count }
 }
 
 function processorMicros(pids) {
   const { user, system } = process.cpuUsage()
   return pids.reduce((sum, pid) => {
     const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1].split(' ')
-    return sum + (Number(fields[11]) + Number(fields[12])) * 10_000
+    // The last two fields cover finished children, in which Redis rewrites its log.
+    return fields.slice(11, 15).reduce((total, ticks) => total + Number(ticks) * 10_000, sum)
   }, user + system)
 }
 

@@ -105,8 +105,8 @@ async function runThread({ name, handle, share, valueBytes, seconds, bytes, entr
 
 /**
  * Measures hits per second of this thread's CPU time, so that other load on the machine matters little. The
- * contestants take turns reading the same keys, which are drawn from a Zipf distribution. 'own' reads copies
- * from a cluster that keeps no decoded values.
+ * contestants take turns reading the same keys, which are drawn from a Zipf distribution. 'own' has the
+ * default options.
  */
 async function runSingle({ valueBytes }) {
   const keys = Array.from({ length: singleKeys }, (_, i) => `user${i}`)
@@ -116,14 +116,14 @@ async function runSingle({ valueBytes }) {
   const caches = {
     shared: await openAlone({ decodedBytesMax: 2 ** 30 }, 'shared'),
     bounded: await openAlone({}, 'shared'),
-    own: await openAlone({ decodedBytesMax: 0 }, 'own'),
+    own: await openAlone({}, 'own'),
   }
   const { shared, bounded, own } = caches
   const others = await openOthers(singleKeys)
   const all = [...Object.values(caches), ...Object.values(others)]
   for (const { set } of all) await fill(set, keys, valueBytes)
   // A thread keeps a value decoded from its second read on.
-  for (const { cache } of [shared, bounded]) for (const key of [...keys, ...keys]) cache.peek(key)
+  for (const { cache } of [shared, bounded, own]) for (const key of [...keys, ...keys]) cache.peek(key)
   const gets = Object.entries(others).map(([name, { get }]) => [name, get])
   const hits = await inTurn(
     {
@@ -160,7 +160,6 @@ async function readOnce(shared, own) {
     "peek, 'shared', each key once": [shared, objects],
     "peek, 'own', each key once": [own, objects],
     'peek of text, each key once': [shared, texts],
-    'peek of text, nothing kept, each key once': [own, texts],
   }
   const spent = {}
   for (let from = 0; from < onceKeys; from += 1_000)

@@ -5,7 +5,7 @@
 //
 // A second pass compares ringspun with NATS JetStream KV (three replicas) and etcd (three members). Their
 // servers exchange messages constantly, which would disturb the measurement of other stores. A store that is
-// not installed is skipped with a note. `--bytes 100` or `--depths 64,256` selects a subset.
+// not installed is skipped with a note. `--bytes 100`, `--depths 64,256` or `--only get` selects a subset.
 //
 // An acknowledgement means different things in different stores. The column "copies" says how many replicas
 // have a write when it is acknowledged, and where. "CPU µs" is the CPU time per operation in all processes
@@ -66,7 +66,8 @@ export async function run({ seconds, options }) {
       try {
         if (peers.length === 0) continue
         const found = []
-        for (const bytes of sizes) found.push(...(await compare({ cluster, peers }, bytes, depths, seconds)))
+        for (const bytes of sizes)
+          found.push(...(await compare({ cluster, peers }, bytes, depths, seconds, options.only)))
         print(found)
         results.push(...found.map((one) => ({ ...one, pass: openPeers.name })))
       } finally {
@@ -121,14 +122,14 @@ function here(all) {
  * Fills and measures all contestants with values of this size. Reads come first, because writes leave
  * background work behind.
  */
-async function compare({ cluster, peers }, bytes, depths, seconds) {
+async function compare({ cluster, peers }, bytes, depths, seconds, only) {
   const value = Buffer.alloc(bytes, 'x')
   const bucket = cluster.bucket('default')
   const cache = cluster.bucket('cache', { conflicts: 'last-write-wins', durability: 'memory' })
   const ours = { bucket, cache, cluster }
   const entries = names.map((name) => [name, value])
   await bucket.putMany(entries)
-  await cache.putMany(entries)
+  if (only !== 'get') await cache.putMany(entries)
   for (const peer of peers) await fill(peer, value)
   await flushed(cluster)
   // Warm up, so that every replica is in memory and every vnode has started.
@@ -137,6 +138,7 @@ async function compare({ cluster, peers }, bytes, depths, seconds) {
   for (const depth of depths) {
     results.push(...(await alternate(reads(ours, peers, bytes, depth, seconds / 6), readRounds, warmUps)))
   }
+  if (only === 'get') return results
   for (const depth of depths) {
     const contestants = writes(ours, peers, value, depth, seconds / 2)
     // Ringspun runs in four threads, each of which compiles its own code; that takes longer than a round.

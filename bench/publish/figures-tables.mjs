@@ -6,19 +6,9 @@ import { ratio, ratioText } from '../tools.mjs'
 const labels = {
   'ringspun r=2': 'ringspun, r = 2',
   'ringspun r=1': 'ringspun, r = 1',
-  'ringspun memory': "ringspun, `'memory'`",
-  'ringspun dw=0': 'ringspun, `dw: 0`',
-  'ringspun dw=1': 'ringspun, `dw: 1`',
-  'ringspun dw=2': 'ringspun, `dw: 2`',
-  'one node alone, n=1 dw=1': 'ringspun, one node, n = 1',
   redis: 'Redis',
-  'redis WAIT 1, grouped': 'Redis, `WAIT 1` per pipeline',
-  'redis appendfsync always': 'Redis, `appendfsync always`',
   lmdb: 'lmdb',
-  'lmdb, fsynced': 'lmdb',
-  sqlite: 'SQLite, `synchronous = NORMAL`',
-  'sqlite, fsynced': 'SQLite, `synchronous = FULL`',
-  'rocksdb binding, sync batches': 'RocksDB alone, batched',
+  sqlite: 'SQLite',
   'nats kv, 3 replicas': 'NATS KV, 3 replicas',
   'etcd, 3 members': 'etcd, 3 members',
 }
@@ -32,61 +22,73 @@ function markdown(titles, rows) {
   return [line(titles), `|${'---|'.repeat(titles.length)}`, ...rows.map(line)].join('\n')
 }
 
-export function tablesOf({ peers, durable, server, cache, copies, exact, jobs }) {
-  return {
-    reads: peersTable(peers.results, 'get', 'ringspun r=2'),
-    writes: peersTable(peers.results, 'put', 'ringspun dw=0'),
-    durable: durableTable(durable.results),
-    exact: exactTable(exact.results),
-    jobs: jobsTable(jobs.results),
-    server: serverTable(server.results),
-    hits: hitsTable(cache.results.single),
-    loads: loadsTable(cache.results.results),
+/** For each benchmark, a function that turns its results into sections of the page. */
+export const renderers = {
+  peers: (results) => ({ reads: readsTable(results) }),
+  documents: (results) => ({ documents: documentsTable(results) }),
+  sustained: (results) => ({
+    durable: sustainedTable(results, 'durable'),
+    writes: sustainedTable(results, 'writes'),
+  }),
+  exact: (results) => ({ exact: exactTable(results) }),
+  jobs: (results) => ({ jobs: jobsTable(results) }),
+  server: (results) => ({ server: serverTable(results) }),
+  cache: ({ single, results }) => ({
+    hits: hitsTable(single),
+    ...(results.length > 0 && { loads: loadsTable(results) }),
+  }),
+  copies: ({ ratios }) => ({
     replicas: markdown(
       ['Replicas', 'Entries that fit', 'Hit rate'],
-      copies.results.ratios
+      ratios
         .slice(0, 2)
         .map((one, at) => [at + 1, number(one['entries held']), `${one['hits %'].toFixed(1)}%`]),
     ),
-  }
+  }),
 }
 
-/** ringspun runs again beside NATS and etcd, so each ratio uses the ringspun rounds of the same pass. */
-function peersTable(results, what, base) {
-  const all = results.filter((one) => one.what === what && one.inFlight === 64 && one.peer in labels)
-  const find = ({ pass }, peer, bytes) =>
-    all.find((one) => one.pass === pass && one.peer === peer && one.bytes === bytes)
-  const ratioAt = (one, bytes) => versus(find(one, base, bytes), find(one, one.peer, bytes))
+/** ringspun runs again beside NATS and etcd. That pass is the baseline of their ratios, so it has a row. */
+function readsTable(results) {
+  const all = results.filter((one) => one.what === 'get' && one.inFlight === 64 && one.peer in labels)
+  const baselineOf = ({ pass }) => all.find((one) => one.pass === pass && one.peer === 'ringspun r=2')
+  const isRepeated = (one) => one !== all.find(({ peer }) => peer === one.peer)
   return markdown(
-    ['Store', 'Replicas', what === 'get' ? 'Gets/s' : 'Puts/s', 'CPU', 'Ratio', 'Ratio at 1 KiB'],
+    ['Store', 'Replicas', 'Gets/s', 'CPU', 'Ratio'],
     all
-      .filter((one) => one === all.find(({ peer }) => peer === one.peer))
+      .filter((one) => !isRepeated(one) || one === baselineOf(one))
       .map((one) => [
-        labels[one.peer],
+        `${labels[one.peer]}${isRepeated(one) ? ', beside the servers below' : ''}`,
         one.copies,
         number(one.perSecond),
         number(one.cpu),
-        ratioAt(one, 100),
-        ratioAt(one, 1_024),
+        versus(baselineOf(one), one),
       ]),
   )
 }
 
-function durableTable(results) {
-  const find = (peer, inFlight) => results.find((one) => one.peer === peer && one.inFlight === inFlight)
-  const ratioAt = (peer, inFlight) => versus(find('ringspun dw=1', inFlight), find(peer, inFlight))
+function documentsTable(results) {
   return markdown(
-    ['Store', 'Replicas', 'Puts/s', 'p50, µs', 'p99, µs', 'CPU', 'Ratio', 'Ratio, one at a time'],
-    results
-      .filter(({ peer, inFlight }) => inFlight === 64 && peer in labels)
-      .map(({ peer, copies, perSecond, p50, p99, cpu }) => [
-        labels[peer],
-        copies,
-        ...[perSecond, p50, p99, cpu].map(number),
-        ratioAt(peer, 64),
-        ratioAt(peer, 1),
-      ]),
+    ['Value', 'Keys', 'Cache hit', 'Bucket get', 'Redis', 'lmdb', 'BentoCache', 'Redis / hit', 'Redis / get'],
+    results.map(({ value, keys, stores: { cache, bucket, redis, lmdb, bento } }) => [
+      value,
+      keys,
+      ...[cache, bucket, redis, lmdb, bento].map((one) => number(one?.cpu)),
+      ...[cache, bucket].map((own) => ratioText(redis && ratio(redis, own, 'cpu'))),
+    ]),
   )
+}
+
+function sustainedTable({ seconds, rows }, name) {
+  const all = rows.filter(({ table }) => table === name)
+  const table = markdown(
+    ['Store', 'Value', 'Keys', 'Puts/s', 'p50, µs', 'p99, µs', 'CPU', 'Ratio'],
+    all.map((one) => {
+      const own = all.find(({ value }) => value === one.value)
+      const figures = [one.keys, one.perSecond, one.p50, one.p99, one.cpu].map(number)
+      return [one.store, one.value, ...figures, own === one ? '' : (own.perSecond / one.perSecond).toFixed(2)]
+    }),
+  )
+  return `Each row is one round of ${seconds} seconds with random keys, after a warm-up. The time includes ringspun's final flush.\n\n${table}`
 }
 
 const againstRedis = ['Operation', 'ringspun/s', 'CPU', 'Redis/s', 'CPU', 'Ratio']

@@ -1,8 +1,5 @@
 // Which thread would saturate first on more cores? Measures the CPU time per operation in each kind of
-// thread, with one client thread and three nodes, and calculates the rates at which they would be busy. Needs
-// Linux.
-//
-// The calculation assumes one node per core, an unchanged cost per operation, and a disk that keeps up.
+// thread, with one client thread and three nodes. Needs Linux.
 
 import { readFileSync } from 'node:fs'
 import { Cluster } from '../../dist/index.js'
@@ -28,8 +25,7 @@ export async function run({ seconds }) {
     for (const [operation, call] of Object.entries(operations)) {
       await rate(call, 64, warmUpSeconds)
       const cost = await measure(call, seconds, earlier)
-      const limits = [4, 8, 16].map((cores) => [`${cores} cores`, limitOf(cost, cores)])
-      results.push({ operation, ...cost, ...Object.fromEntries(limits) })
+      results.push({ operation, ...cost })
     }
   } finally {
     await cluster.close()
@@ -52,12 +48,4 @@ async function measure(call, seconds, earlier) {
   const { client, others } = clientAndOthers(spent)
   const ofNodes = busiest.slice(0, nodes).reduce((total, [, micros]) => total + micros, 0)
   return { client, nodes: ofNodes, busiestNode: busiest[0][1], others: others - ofNodes }
-}
-
-/** Returns the limit with one client thread, and the limit with as many as the cores allow. */
-function limitOf(cost, cores) {
-  const machine = (cost.client + cost.nodes + cost.others) / cores
-  const micros = { client: cost.client, 'a node': (cost.busiestNode * nodes) / cores, 'all cores': machine }
-  const [first, most] = Object.entries(micros).sort((a, b) => b[1] - a[1])[0]
-  return `${first} at ${Math.round(1e6 / most)}/s (${Math.round(1e6 / Math.max(machine, micros['a node']))})`
 }

@@ -7,15 +7,15 @@ import { optional } from './program.mjs'
 /**
  * lmdb-js. The writes of one event loop iteration share a transaction. With `durable`, a put resolves when
  * its transaction is fsynced. Otherwise it resolves on commit and the fsync follows, which is the library's
- * default.
+ * default. Unless `isBytes`, values use the library's default encoding.
  */
-export async function openLmdb(dir, { durable }) {
+export async function openLmdb(dir, { durable, isBytes = true }) {
   const lmdb = await optional('lmdb')
   if (!lmdb) return undefined
   const name = durable ? 'lmdb, fsynced' : 'lmdb'
   const store = lmdb.open({
     path: `${dir}/${durable ? 'lmdb-durable' : 'lmdb'}`,
-    encoding: 'binary',
+    ...(isBytes && { encoding: 'binary' }),
     overlappingSync: !durable,
   })
   return {

@@ -1,0 +1,97 @@
+// How many puts per second can each store sustain? Each store gets a new directory, a warm-up, and one round
+// of random puts that is long enough to include flushes and compactions. The clock stops when ringspun has
+// flushed everything. Only one store runs at a time, because background work would slow the next one.
+//
+//     --round 30       the seconds per round
+//     --only REGEXP    selects by table and kind of value, as in 'durable small'
+//     --dir DIR        a directory on the disk to measure
+
+import { seededRandom } from '../../dist/base/random.js'
+import { Cluster } from '../../dist/index.js'
+import { renderers } from '../publish/figures-tables.mjs'
+import { kinds, withJson } from '../sample-values.mjs'
+import { openLmdb, openSqlite } from '../stores/embedded.mjs'
+import { openRedis, openRedisDurable } from '../stores/redis.mjs'
+import { diskDirectory, flushed, measure, priced, temporaryDirectory } from '../tools.mjs'
+
+const inFlight = 64
+
+const ringspun = (setterOf) => async (dir) => {
+  const cluster = await Cluster.open({ dir, nodes: 3, log: () => {} })
+  return { set: setterOf(cluster), settle: () => flushed(cluster), close: () => cluster.close() }
+}
+const bucketWith = (dw) =>
+  ringspun((cluster) => {
+    const bucket = cluster.bucket('values', { conflicts: 'last-write-wins', dw })
+    const options = { timeout: 60_000 }
+    return (key, value) => bucket.put(key, value, options)
+  })
+const cache = ringspun((cluster) => {
+  const values = cluster.cache('values', { ttl: 3_600_000 })
+  return (key, value) => values.set(key, value)
+})
+const redis = async (dir, kind) => withJson(await openRedis(dir), kind)
+const sqlite = (dir) => openSqlite(dir, { durable: true })
+const durable = {
+  ringspun: bucketWith(1),
+  Redis: async (dir, kind) => withJson(await openRedisDurable(dir), kind),
+  lmdb: (dir, { isBytes }) => openLmdb(dir, { durable: true, isBytes }),
+}
+
+/** The first store of each comparison is the baseline of its ratios. */
+const comparisons = [
+  { table: 'durable', kind: 'small', keys: 200_000, stores: { ...durable, SQLite: sqlite } },
+  { table: 'durable', kind: 'medium', keys: 200_000, stores: durable },
+  { table: 'durable', kind: 'response', keys: 20_000, stores: durable },
+  {
+    table: 'writes',
+    kind: 'small',
+    keys: 200_000,
+    stores: { 'ringspun, `dw: 0`': bucketWith(0), Redis: redis },
+  },
+  {
+    table: 'writes',
+    kind: 'response',
+    keys: 20_000,
+    stores: { 'ringspun, `cache.set`': cache, Redis: redis },
+  },
+]
+
+export async function run({ options }) {
+  const seconds = Number(options.round ?? 30)
+  const { dir, remove } = diskDirectory(options.dir)
+  const rows = []
+  try {
+    for (const { table, kind, keys, stores } of comparisons) {
+      if (!new RegExp(options.only ?? '').test(`${table} ${kind}`)) continue
+      for (const [store, open] of Object.entries(stores)) {
+        const found = await runRound(open, dir, kinds[kind], keys, seconds)
+        if (found === undefined) continue
+        rows.push({ table, value: kinds[kind].label, keys, store, ...found })
+        console.log(`${table} ${kind}, ${store}: ${Math.round(found.perSecond)}/s`)
+      }
+    }
+  } finally {
+    remove()
+  }
+  const results = { seconds, rows }
+  for (const table of Object.values(renderers.sustained(results))) console.log(`\n${table}`)
+  return results
+}
+
+/** Returns undefined if the store is not installed. */
+async function runRound(open, parent, kind, keys, seconds) {
+  const { dir, remove } = temporaryDirectory(parent)
+  const store = await open(dir, kind)
+  if (store === undefined) return undefined
+  const random = seededRandom(1)
+  const put = (i) => store.set(`key:${Math.floor(random() * keys)}`, kind.values[i % kind.values.length])
+  try {
+    await measure(put, inFlight, seconds / 10)
+    await store.settle?.()
+    return await priced(() => measure(put, inFlight, seconds), store.pids, store.settle)
+  } finally {
+    await store.close()
+    remove()
+  }
+}
