@@ -16,11 +16,14 @@ interface TextBuffer extends Buffer {
   latin1Slice(start: number, end: number): string
   latin1Write(text: string, start: number, length: number): number
   utf8Slice(start: number, end: number): string
+  utf8Write(text: string, start: number, length: number): number
 }
 
+const { latin1Slice: decodeLatin1, utf8Slice, utf8Write } = Buffer.prototype as TextBuffer
+
 /** Decodes bytes as Latin-1, one character per byte. */
-export function latin1Slice(bytes: Buffer, start: number, end: number): string {
-  return (bytes as TextBuffer).latin1Slice(start, end)
+export function latin1Slice(bytes: Uint8Array, start: number, end: number): string {
+  return decodeLatin1.call(bytes, start, end)
 }
 
 /** Writes a string as Latin-1, one byte per character. */
@@ -28,18 +31,29 @@ export function latin1Write(bytes: Buffer, text: string, start: number): void {
   ;(bytes as TextBuffer).latin1Write(text, start, text.length)
 }
 
-const { utf8Slice } = Buffer.prototype as TextBuffer
-
 /** Decodes UTF-8. */
 export function textOf(bytes: Uint8Array, start: number, end: number): string {
   return utf8Slice.call(bytes, start, end)
 }
 
-const set = Uint8Array.prototype.set
+/** Writes a string as UTF-8, in at most `bytesMax` bytes, and returns their number. */
+export function writeText(bytes: Buffer, text: string, start: number, bytesMax: number): number {
+  return utf8Write.call(bytes, text, start, bytesMax)
+}
 
-/** Like `target.set(source, at)`, but avoids looking up `set` through a Buffer's three prototypes. */
+const set = Uint8Array.prototype.set
+const fill: (source: Uint8Array, start: number, end: number) => void = Buffer.prototype.fill
+
+/** From this length on, the fixed cost of `fill` is less than the cost of copying byte by byte. */
+const filledBytesMin = 1024
+
+/**
+ * Like `target.set(source, at)`, for ranges that do not overlap. If either is in shared memory and they are
+ * aligned differently, V8's `set` copies byte by byte. `fill` always uses memcpy, which is far faster.
+ */
 export function setBytes(target: Uint8Array, source: Uint8Array, at: number): void {
-  set.call(target, source, at)
+  if (source.length < filledBytesMin) set.call(target, source, at)
+  else fill.call(target, source, at, at + source.length)
 }
 
 /** Reads a little-endian 32-bit integer, without a bounds check. */
@@ -79,6 +93,13 @@ export function viewOf(bytes: Uint8Array, start: number, end: number): Buffer {
  */
 export function viewIn(memory: ArrayBufferLike, start: number, end: number): Buffer {
   return new BufferView(memory, start, end - start)
+}
+
+/** Copies a range into an allocation of its own, which starts at offset 0 and retains nothing else. */
+export function copyOf(bytes: Uint8Array, start: number, end: number): Buffer {
+  const copy = Buffer.allocUnsafeSlow(end - start)
+  setBytes(copy, viewOf(bytes, start, end), 0)
+  return copy
 }
 
 const slabBytes = 64 * 1024

@@ -133,8 +133,10 @@ export const limits = {
   loadsMax: 65_536,
   /** Maximum number of caches in a cluster. Each cache can have any number of namespaces. */
   cachesMax: 4096,
-  /** Heap that each thread uses for decoded cache values, unless the `decodedBytesMax` option changes it. */
+  /** Heap that each thread uses for decoded values, unless the `decodedBytesMax` option changes it. */
   decodedBytesDefault: 16 * MiB,
+  /** Property names in each thread's table of object shapes. Other objects are decoded more slowly. */
+  shapeNamesMax: 8_192,
   /** Highest allowed `decodedBytesMax`. */
   decodedBytesCeiling: 4096 * MiB,
   /** Maximum number of tags on one cache entry. */

@@ -21,6 +21,7 @@ import type { Meter } from './requests/meter.js'
 import type { Pace } from './requests/pace.js'
 import type { ReadGroup } from './requests/read-group.js'
 import type { Requests } from './requests/requests.js'
+import type { DecodeMemo } from './values/memo.js'
 import type { ClientEvents } from './watch/client-events.js'
 
 export interface ClusterCore {
@@ -31,6 +32,8 @@ export interface ClusterCore {
   readonly group: ReadGroup | undefined
   /** The decoded values of this thread's caches. Undefined if `shared` is. */
   readonly decoded: DecodedMemory | undefined
+  /** Decodes the values of gets. It shares `decodedBytesMax` with `decoded`. */
+  readonly memo: DecodeMemo
   readonly generations: Generations
   readonly homes: Homes
   /** This thread's locks and snapshots. It stays the same when another process takes over the nodes. */

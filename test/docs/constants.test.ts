@@ -146,7 +146,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['per thread), from # to #', nodesDefault(1, 1, 2 ** 40), nodesDefault(1, 999, 2 ** 40)],
     ['in the ring, from 1 to #', limits.partitionsMax],
     ['a value in bytes: at most #', limits.valueBytesMaxCeiling],
-    ['cache values, in bytes, up to #', limits.decodedBytesCeiling],
+    ['caches and buckets, in bytes, up to #', limits.decodedBytesCeiling],
     ['up to one day (default #)', linger],
     ['of each value, from 1 to #', limits.replicasMax],
     ['is pruned, from 1 to #', limits.clockEntriesCeiling],

@@ -51,7 +51,7 @@ export interface Change {
   readonly returnPrevious: boolean
 }
 
-const plainChange: Change = {
+export const plainChange: Change = {
   change: 'value',
   value: undefined,
   expires: 0,

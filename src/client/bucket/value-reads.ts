@@ -2,10 +2,8 @@
 // allocates no result object. It only handles last-write-wins values, which nearly all keys of a database
 // have.
 
-import { float64At } from '../../base/bytes.js'
 import { KeyWords } from '../../core/ring/hash.js'
-import { findLatest, ValuePlace } from '../../core/versions/encoded-object.js'
-import { expiresFlag } from '../../core/versions/object-layout.js'
+import { expiryOfLatest, findLatest, ValuePlace } from '../../core/versions/encoded-object.js'
 import { wall } from '../../runtime/threads/clock.js'
 import type { ObjectCopy } from '../../storage/buffer/object-copy.js'
 import { absent } from '../../storage/buffer/reader.js'
@@ -101,8 +99,7 @@ function valueIn(copy: ObjectCopy, place: ValuePlace): Uint8Array | null | undef
   const { bytes, valueStart, valueEnd } = copy
   const isFound = findLatest(bytes, valueStart, valueEnd, place)
   if (isFound !== true) return isFound === false ? null : undefined
-  const hasExpiry = ((bytes[valueStart + 2] as number) & expiresFlag) !== 0
-  // The expiry is stored just before the value.
-  if (hasExpiry && float64At(bytes, place.start - 8) <= wall()) return null
+  const expiresAt = expiryOfLatest(bytes, valueStart, place)
+  if (expiresAt !== 0 && expiresAt <= wall()) return null
   return isRaw(place.encoding, 'bytes') ? copy.view(place.start, place.end) : undefined
 }

@@ -13,7 +13,7 @@ import { invalidated, traced } from '../diagnostics.js'
 import { explainLoad } from '../explain.js'
 import { cacheBucket, describe, isBucketName } from '../keys.js'
 import { checkOneOf, checkOptions, noOptions, unsupported } from '../option-checks.js'
-import { encodeValue } from '../values/codec.js'
+import { encodeTransient } from '../values/codec.js'
 import type {
   Cache,
   CachedFunction,
@@ -26,9 +26,9 @@ import type {
   ManyLoader,
 } from './api.js'
 import { cachedFunction } from './cached-function.js'
-import { type CacheContext, stateOf } from './context.js'
+import { type CacheContext, type Call, stateOf } from './context.js'
 import { Entry, headBytes, kinds } from './entry.js'
-import { freshValue, get, notFresh, peek } from './hits.js'
+import { freshValue, freshValueOfBatch, get, notFresh, peek } from './hits.js'
 import { isPrefix, loaderKeyOf, tagName, tagNames } from './key-space.js'
 import { LoadBatch } from './load-batch.js'
 import { Misses } from './misses.js'
@@ -164,9 +164,20 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
           onClassified: batch.decisionCallback(),
         }
       })
-      return Promise.all(calls.map((call) => this.misses.serve(call).finally(call.onClassified)))
+      return Promise.all(calls.map((call) => this.serveInBatch(call)))
     }
     return traced('cache', this, 'getOrSetMany', run, keys)
+  }
+
+  private async serveInBatch(call: Call<T>): Promise<T> {
+    try {
+      const { mode = 'normal', signal } = call.options
+      const value =
+        mode === 'normal' && !signal?.aborted ? freshValueOfBatch(this.context, call.stored) : notFresh
+      return value === notFresh ? await this.misses.serve(call) : value
+    } finally {
+      call.onClassified()
+    }
   }
 
   private checkLoad(load: unknown, options: CacheGetOptions): void {
@@ -200,8 +211,13 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       const { prefixes } = keys
       const tags = tagNames(prefixes, checkTags(options.tags))
       const slots = slotsOf(tags)
-      const encoded = encodeValue(value, settings.codec, this.core.valueBytesMax - headBytes(slots.length))
       const { ttl = settings.ttl, stale = settings.stale, grace = settings.grace } = options
+      const encoded = encodeTransient(
+        value,
+        settings.codec,
+        this.core.valueBytesMax - headBytes(slots.length),
+      )
+      let entry: Entry | undefined
       await this.change(async (context) => {
         const { invalidations, leases } = context.tables
         const tier = context.tier()
@@ -217,7 +233,8 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
           number,
           slots,
         }
-        const entry = Entry.of(head, encoded)
+        // The first attempt copies the bytes synchronously. A second one takes them from that copy.
+        entry = Entry.of(head, entry?.encoded ?? encoded)
         await leases.forbidStoring(leaseKey)
         if (tier !== undefined) {
           await tier.write(text, tierWrite(value, head, [...tags, ...prefixes], false))

@@ -1,7 +1,7 @@
 // The fast path of a cache: reads that need neither a message nor a wait. Each function tries two levels:
 //
-// 1. The values that this thread has already decoded (decoded-values.ts). A hit costs one map lookup and a
-//    check that the entry in shared memory has not changed.
+// 1. The values that this thread has already decoded (decoded-values.ts). A hit costs one map lookup, a
+//    check that the entry in shared memory has not changed, and a copy of the value's objects and arrays.
 // 2. The entry in shared memory (entries.ts). A hit copies and decodes it, and offers the value to level 1.
 //
 // The functions take the stored key, which includes the namespace. A hit allocates nothing but its result.
@@ -46,6 +46,21 @@ export function freshValue<T>(
   if (isDueEarly(entry.expiresAt - wall, entry.loadMs))
     misses.refresh({ stored, loaderKey: loaderKeyOf(key), loader, options }, entry.createdAt)
   return value
+}
+
+/** The hit of `getOrSetMany`, which starts no early refresh. */
+export function freshValueOfBatch<T>(context: CacheContext<T>, stored: KeyInput): T | typeof notFresh {
+  const { counts, decoded, entries } = context
+  const index = decoded?.findFresh(stored)
+  if (decoded !== undefined && index !== undefined) {
+    counts.countHit()
+    return decoded.valueAt(index) as T
+  }
+
+  const entry = entries.find(stored)
+  if (entry === undefined || stateOf(context, entry, cacheWall()) !== 'fresh') return notFresh
+  counts.countHit()
+  return decode(context, stored, entry, 'fresh')
 }
 
 /** Resolves to a fresh or stale value. Asks the nodes only if shared memory cannot serve the key. */

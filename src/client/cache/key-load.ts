@@ -13,7 +13,7 @@ import type { Lease } from '../../runtime/threads/leases.js'
 import { within } from '../../runtime/threads/within.js'
 import { loadEnded } from '../diagnostics.js'
 import { checkOptions } from '../option-checks.js'
-import { type EncodedValue, encodeValue } from '../values/codec.js'
+import { type EncodedValue, encodeTransient } from '../values/codec.js'
 import type { KeepOptions, Load } from './api.js'
 import { Entry, headBytes, isInFuture, kinds } from './entry.js'
 import { tagNames } from './key-space.js'
@@ -44,7 +44,10 @@ export class KeyLoad<T> implements LoadInFlight {
   readonly ended: Promise<Outcome<T>>
   private readonly context: LoadContext<T>
   private readonly request: LoadRequest<T>
+  /** Its signal is created on first use, which takes microseconds. Most loaders never ask for it. */
   private readonly controller = new AbortController()
+  private cancellation: RingspunError | undefined
+  private rejectLoader: ((reason: RingspunError) => void) | undefined
   private onClassified: ((how: CallKind) => void) | undefined
   /** The number of waiting calls. */
   private calls = 0
@@ -78,11 +81,13 @@ export class KeyLoad<T> implements LoadInFlight {
    * not join this load.
    */
   get isCurrent(): boolean {
-    if (this.controller.signal.aborted || now() > this.dueAt + overdueMs) return false
+    if (this.cancellation !== undefined || now() > this.dueAt + overdueMs) return false
     return this.lease === undefined || this.context.tables.leases.isValid(this.lease)
   }
 
   cancel(reason: RingspunError): void {
+    this.cancellation ??= reason
+    this.rejectLoader?.(reason)
     this.controller.abort(reason)
   }
 
@@ -275,7 +280,6 @@ export class KeyLoad<T> implements LoadInFlight {
       this.decodedPrevious ??= { value: previous?.value }
       return this.decodedPrevious.value as T | undefined
     }
-    const { signal } = controller
     const { timeout } = context.settings
     this.dueAt = now() + timeout
     const { loaderKey: key, text, loader, options } = request
@@ -284,19 +288,21 @@ export class KeyLoad<T> implements LoadInFlight {
     const newerThan = mode === 'load' ? Number.POSITIVE_INFINITY : isEarly ? (previous?.expiresAt ?? 0) : 0
     const load: Load<T> = {
       key,
-      signal,
+      get signal() {
+        return controller.signal
+      },
       keep,
       get previous() {
         return show()
       },
     }
     return new Promise((resolve, reject) => {
-      signal.throwIfAborted()
+      if (this.cancellation !== undefined) throw this.cancellation
       const timer = setTimeout(() => {
         const reason = `the loader of ${JSON.stringify(key.slice(0, keyExcerptMax))} took longer than ${timeout} ms`
         this.cancel(new RingspunError('loader-timeout', reason, { timeout }))
       }, timeout)
-      signal.addEventListener('abort', () => reject(signal.reason), { once: true })
+      this.rejectLoader = reject
       const ended = (settle: () => void) => {
         clearTimeout(timer)
         settle()
@@ -344,10 +350,10 @@ export class KeyLoad<T> implements LoadInFlight {
     return { type: 'entry', entry: Entry.of(head, encoded), forTier }
   }
 
-  /** Returns undefined if the value is to be returned uncached. */
+  /** Returns undefined if the value is to be returned uncached. The bytes must be copied at once. */
   private encode(value: T, bytesMax: number): EncodedValue | undefined {
     try {
-      return encodeValue(value, this.context.settings.codec, bytesMax)
+      return encodeTransient(value, this.context.settings.codec, bytesMax)
     } catch (error) {
       if (this.tolerates(error)) return undefined
       throw withCacheRemedy(error)

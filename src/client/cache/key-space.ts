@@ -4,6 +4,7 @@
 // application key that starts with NUL is escaped with a second NUL. Keys that start with the bytes 0 and 1
 // are internal to the cache (entries.ts).
 
+import { codeAt } from '../../base/strings.js'
 import { hashKey } from '../../core/ring/hash.js'
 import type { LeaseKey } from '../../runtime/threads/leases.js'
 import type { KeyInput } from '../api.js'
@@ -44,16 +45,16 @@ export class KeySpace {
 
   /** Returns the key in the bucket. It shares no memory with the argument. */
   storedKey(key: KeyInput): KeyInput {
-    return typeof key === 'string' && this.prefix === '' && key.charCodeAt(0) !== 0 ? key : this.prefixed(key)
+    return typeof key === 'string' && this.prefix === '' && codeAt(key, 0) !== 0 ? key : this.prefixed(key)
   }
 
   private prefixed(key: KeyInput): KeyInput {
     const { prefix } = this
     if (typeof key === 'string') {
-      return prefix + (key.charCodeAt(0) === 0 ? `\0${key}` : key)
+      return prefix + (codeAt(key, 0) === 0 ? `\0${key}` : key)
     }
     const text = keyText(key)
-    return Buffer.from(prefix + (text.charCodeAt(0) === 0 ? `\0${text}` : text), 'latin1')
+    return Buffer.from(prefix + (codeAt(text, 0) === 0 ? `\0${text}` : text), 'latin1')
   }
 
   /** The inverse of `storedKey`. It names the namespace of a nested key, and ignores an internal key. */

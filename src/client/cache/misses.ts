@@ -52,7 +52,8 @@ export class Misses<T> {
     { stored, loaderKey, loader, options }: Omit<Call<T>, 'onClassified'>,
     newerThan: Millis,
   ): LoadRequest<T> {
-    return { ...this.context.keys.identify(stored), loaderKey, loader, options, newerThan }
+    const { key, text, leaseKey } = this.context.keys.identify(stored)
+    return { key, text, leaseKey, loaderKey, loader, options, newerThan }
   }
 
   private startLoad(

@@ -34,8 +34,8 @@ export class HomedSource<T> implements ResultSource<T> {
     this.key = key
   }
 
-  valuesOf(object: StoredObject | undefined, owned?: boolean): T[] {
-    return this.bucket.valuesOf(object, owned)
+  valuesOf(object: StoredObject | undefined, owned?: boolean, hash?: number): T[] {
+    return this.bucket.valuesOf(object, owned, hash)
   }
 
   token(context: Context, _hash: number, coordinator: NodeId): ContextToken {

@@ -8,7 +8,7 @@ import { codecOf } from '../../core/versions/mode.js'
 import type { Sibling } from '../../core/versions/object.js'
 import { checkNotTransferred } from '../call-arguments.js'
 import { describe } from '../keys.js'
-import { pack } from './pack.js'
+import { packTransient } from './pack.js'
 import { unpack } from './unpack.js'
 
 /** The stored IDs of the encodings. Never reuse one. */
@@ -24,11 +24,18 @@ const smallBytesMax = 512
 
 /** Encodes a value. It always returns a copy, because the caller may change the value before it is sent. */
 export function encodeValue(value: unknown, codec: 'auto' | 'bytes', bytesMax: number): EncodedValue {
+  const encoded = encodeTransient(value, codec, bytesMax)
+  const { encoding, bytes } = encoded
+  if (encoding === encodings.text) return encoded
+  return { encoding, bytes: bytes.length <= smallBytesMax ? copyBytes(bytes) : Buffer.from(bytes) }
+}
+
+/** Like `encodeValue`, for a caller that copies the bytes immediately. */
+export function encodeTransient(value: unknown, codec: 'auto' | 'bytes', bytesMax: number): EncodedValue {
   if (isBytes(value)) {
     checkLength(value.length, bytesMax)
     checkNotTransferred(value)
-    const bytes = value.length <= smallBytesMax ? copyBytes(value) : Buffer.from(value)
-    return { encoding: encodings.bytes, bytes }
+    return { encoding: encodings.bytes, bytes: value }
   }
   if (codec === 'bytes') {
     throw new RingspunError(
@@ -43,7 +50,7 @@ export function encodeValue(value: unknown, codec: 'auto' | 'bytes', bytesMax: n
       'the value contains a lone surrogate and cannot be encoded as UTF-8',
     )
   }
-  const bytes = isText ? Buffer.from(value, 'utf8') : pack(value, bytesMax)
+  const bytes = isText ? Buffer.from(value, 'utf8') : packTransient(value, bytesMax)
   checkLength(bytes.length, bytesMax)
   return { encoding: isText ? encodings.text : encodings.messagePack, bytes }
 }
@@ -84,13 +91,22 @@ function alignedDown(value: Uint8Array): Uint8Array {
   return viewIn(buffer, byteOffset - shift, byteOffset - shift + length)
 }
 
-/** Decodes a non-raw value from `start` to `end`. The result shares no memory with the stored bytes. */
-export function decodeBytes(bytes: Uint8Array, start: number, end: number, mode: number): unknown {
+/**
+ * Decodes a non-raw value from `start` to `end`. The result shares no memory with the stored bytes.
+ * `isCompact` trades time for memory, for a value that will be kept.
+ */
+export function decodeBytes(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  mode: number,
+  isCompact = false,
+): unknown {
   const encoding = codecOf(mode)
   if (encoding === encodings.text) return textOf(bytes, start, end)
   if (encoding === encodings.messagePack) {
     try {
-      return unpack(bytes, start, end)
+      return unpack(bytes, start, end, isCompact)
     } catch (error) {
       if (!(error instanceof Malformed)) throw error
       const reason = `the stored bytes are not MessagePack: ${error.message}`

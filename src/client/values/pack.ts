@@ -7,9 +7,10 @@
 
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
-import { isBytes } from '../../base/bytes.js'
+import { isBytes, viewOf, writeText } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
+import { codeAt } from '../../base/strings.js'
 import { checkNotTransferred } from '../call-arguments.js'
 import { describe } from '../keys.js'
 
@@ -17,7 +18,9 @@ const scratchBytes = 16 * 1024
 /** A larger scratch buffer is released once its value has been packed. */
 const scratchBytesKept = 1024 * 1024
 /** Shorter strings are written character by character, and longer ones by Node.js. */
-const shortText = 64
+const shortText = 32
+/** A string below this length is written before its size in bytes is known. That size fits in two bytes. */
+const mediumText = 4096
 /** The largest property count that fits in MessagePack's two-byte form. */
 const namesMax = 0xffff
 
@@ -45,7 +48,7 @@ class Packer {
     try {
       if (value === undefined) this.refuse('the value must not be undefined')
       this.write(value, 0)
-      return Buffer.from(this.bytes.subarray(0, this.at))
+      return viewOf(this.bytes, 0, this.at)
     } catch (error) {
       if (error === this.refusal) throw error
       const reason = `a getter, proxy or toJSON of the value threw an error: ${error instanceof Error ? error.message : describe(error)}`
@@ -153,27 +156,42 @@ class Packer {
 
   private text(text: string): void {
     const { length } = text
-    if (length >= shortText) return this.longText(text)
-    this.reserve(2 + length)
+    if (length >= shortText) return length < mediumText ? this.mediumText(text) : this.anyText(text)
+    this.reserve(1 + length)
     const { bytes } = this
-    const head = length < 0x20 ? 1 : 2
-    const start = this.at + head
+    const start = this.at + 1
     for (let i = 0; i < length; i++) {
-      const code = text.charCodeAt(i)
-      if (code >= 0x80) return this.longText(text)
+      const code = codeAt(text, i)
+      if (code >= 0x80) return this.anyText(text)
       bytes[start + i] = code
     }
-    if (head === 1) bytes[this.at] = 0xa0 | length
-    else {
-      bytes[this.at] = 0xd9
-      bytes[this.at + 1] = length
-    }
+    bytes[this.at] = 0xa0 | length
     this.at = start + length
   }
 
-  private longText(text: string): void {
-    // UTF-8 cannot encode a lone surrogate, which would come back as U+FFFD.
+  /** Takes one native call for ASCII, whereas `anyText` takes three. */
+  private mediumText(text: string): void {
+    const bytesMax = 3 * text.length
+    this.reserve(3 + bytesMax)
+    const start = this.at + (text.length < 0x100 ? 2 : 3)
+    const length = writeText(this.bytes, text, start, bytesMax)
+    if (length !== text.length) this.checkWellFormed(text)
+    if (length > this.bytesMax) this.tooLarge(length)
+    if (length < 0x100) this.head(0xd9, length, 1)
+    else {
+      if (text.length < 0x100) this.bytes.copyWithin(start + 1, start, start + length)
+      this.head(0xda, length, 2)
+    }
+    this.at += length
+  }
+
+  /** UTF-8 cannot encode a lone surrogate, which would come back as U+FFFD. */
+  private checkWellFormed(text: string): void {
     if (!text.isWellFormed()) this.refuse('the value must not contain a string with a lone surrogate')
+  }
+
+  private anyText(text: string): void {
+    this.checkWellFormed(text)
     const length = Buffer.byteLength(text)
     if (length > this.bytesMax) this.tooLarge(length)
     this.reserve(5 + length)
@@ -181,7 +199,7 @@ class Packer {
     else if (length < 0x100) this.head(0xd9, length, 1)
     else if (length < 0x10000) this.head(0xda, length, 2)
     else this.head(0xdb, length, 4)
-    this.at += this.bytes.write(text, this.at, length)
+    this.at += writeText(this.bytes, text, this.at, length)
   }
 
   private object(value: object, depth: number): void {
@@ -298,6 +316,11 @@ let idle: Packer | undefined
 
 /** Encodes a value as MessagePack in a new buffer. Throws `value-invalid` or `value-too-large`. */
 export function pack(value: unknown, bytesMax: number): Buffer {
+  return Buffer.from(packTransient(value, bytesMax))
+}
+
+/** Like `pack`, but returns a view that is valid only until this thread encodes or decodes another value. */
+export function packTransient(value: unknown, bytesMax: number): Buffer {
   // A getter of the value may call `put`, which then needs a second packer.
   const packer = idle ?? new Packer()
   idle = undefined

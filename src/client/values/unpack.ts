@@ -2,10 +2,14 @@
 // count never allocates more than the remaining bytes could fill. The supported extensions are the timestamp,
 // and the one that `pack` uses for undefined and holes.
 //
-// Invariant: the value shares no memory with the stored bytes.
+// Invariants: the value shares no memory with the stored bytes, and does not depend on the shapes that are
+// known (shapes.ts). A string keeps at most `windowBytes` of the value alive besides itself.
 
-import { Malformed, textOf } from '../../base/bytes.js'
+import { latin1Slice, Malformed, textOf } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
+import { codeAt, sliceOf } from '../../base/strings.js'
+import { Frequencies, frequencyMax, mix } from './frequencies.js'
+import { type Fields, learnShape, type NameNode, rootOf, type Shape, shapeSizeMax } from './shapes.js'
 
 const none: Uint8Array = Buffer.alloc(0)
 const { slice } = Uint8Array.prototype
@@ -18,24 +22,59 @@ let bytes = none
 let at = 0
 let end = 0
 
-const wordBytes = new Uint8Array(8)
-const words = new DataView(wordBytes.buffer)
+const noView: DataView = new DataView(none.buffer)
+/** A view of `bytes`. Most values come from the same buffer as the last one, so it is reused. */
+let view = noView
+/** An input in a larger allocation is released after the call. */
+const inputBytesKept = 256 * 1024
+let isInputKept = true
+
+/**
+ * A native call costs five times as much as slicing a string. ASCII strings are therefore cut from a window:
+ * the next bytes of the input, decoded as Latin-1. In V8, a slice keeps its window alive.
+ */
+const windowBytes = 512
+/** V8 copies a slice of up to this length. */
+const copiedLengthMax = 12
+let slicedLengthMax = 0
+let windowText = ''
+let windowStart = 0
+let windowEnd = 0
+
+/** Counts the objects that have no shape yet, by a hash of their names. */
+const unknownShapes = new Frequencies(11)
+/** The counts are halved after this many objects. */
+const objectsPerPeriod = 32_768
+let unknownObjects = 0
 
 /** A cache of recent property names, since most objects have the same ones. */
 const names: string[] = Array.from({ length: 1024 }, () => '')
 const nameLengthMax = 31
 
-/** Decodes the single value from `start` to `stop`. Throws `Malformed`. */
-export function unpack(stored: Uint8Array, start: number, stop: number): unknown {
-  bytes = stored
+/**
+ * Decodes the single value from `start` to `stop`. Throws `Malformed`. With `isCompact`, decoding is slower,
+ * but no string retains a window.
+ */
+export function unpack(stored: Uint8Array, start: number, stop: number, isCompact = false): unknown {
+  if (stored !== bytes) {
+    const { buffer } = stored
+    view = new DataView(buffer, stored.byteOffset, stored.length)
+    bytes = stored
+    isInputKept = buffer.byteLength <= inputBytesKept
+  }
   at = start
   end = stop
+  windowEnd = 0
+  slicedLengthMax = isCompact ? copiedLengthMax : windowBytes / 4
   try {
     const value = read(0)
     if (at !== end) throw new Malformed('bytes after the value')
     return value === hole ? undefined : value
   } finally {
-    bytes = none
+    if (!isInputKept) {
+      bytes = none
+      view = noView
+    }
   }
 }
 
@@ -52,14 +91,11 @@ function byte(): number {
 }
 
 function short(): number {
-  const from = take(2)
-  return ((bytes[from] as number) << 8) | (bytes[from + 1] as number)
+  return view.getUint16(take(2))
 }
 
 function long(): number {
-  const from = take(4)
-  const high = ((bytes[from] as number) << 8) | (bytes[from + 1] as number)
-  return high * 0x10000 + (((bytes[from + 2] as number) << 8) | (bytes[from + 3] as number))
+  return view.getUint32(take(4))
 }
 
 function read(depth: number): unknown {
@@ -77,7 +113,7 @@ function read(depth: number): unknown {
     case 0xc3:
       return true
     case 0xcb:
-      return word(8).getFloat64(0)
+      return view.getFloat64(take(8))
     case 0xcc:
       return byte()
     case 0xcd:
@@ -112,12 +148,12 @@ function readRareType(type: number): unknown {
     case 0xc6:
       return binary(long())
     case 0xca:
-      return word(4).getFloat32(0)
+      return view.getFloat32(take(4))
     // `pack` uses the 64-bit integer types only for bigints.
     case 0xcf:
-      return word(8).getBigUint64(0)
+      return view.getBigUint64(take(8))
     case 0xd3:
-      return word(8).getBigInt64(0)
+      return view.getBigInt64(take(8))
     case 0xd0:
       return (byte() << 24) >> 24
     case 0xd1:
@@ -135,19 +171,27 @@ function readRareType(type: number): unknown {
   }
 }
 
-/** Consumes the next bytes, and returns them in a DataView. */
-function word(width: 4 | 8): DataView {
-  const from = take(width)
-  for (let i = 0; i < width; i++) wordBytes[i] = bytes[from + i] as number
-  return words
-}
-
 function text(length: number): string {
   const from = take(length)
-  if (length > 1) return textOf(bytes, from, at)
-  // V8 caches single-character strings.
-  const code = bytes[from] as number
-  return length === 0 ? '' : code < 0x80 ? String.fromCharCode(code) : '\ufffd'
+  const to = from + length
+  if (length === 0) return ''
+  if (length > slicedLengthMax || !isAscii(view, from, to)) return textOf(bytes, from, to)
+  if (to > windowEnd) {
+    windowStart = from
+    windowEnd = Math.min(end, from + windowBytes)
+    windowText = latin1Slice(bytes, from, windowEnd)
+  }
+  return sliceOf(windowText, from - windowStart, to - windowStart)
+}
+
+function isAscii(input: DataView, from: number, to: number): boolean {
+  let bits = 0
+  if (to - from < 4) for (let i = from; i < to; i++) bits |= input.getUint8(i)
+  else {
+    bits = input.getInt32(to - 4, true)
+    for (let i = from; i < to - 4; i += 4) bits |= input.getInt32(i, true)
+  }
+  return (bits & 0x8080_8080) === 0
 }
 
 function binary(length: number): Buffer {
@@ -171,16 +215,64 @@ function array(length: number, depth: number): unknown[] {
   return items
 }
 
-function object(size: number, depth: number): object {
+function object(size: number, depth: number): Fields {
   checkNested(size * 2, depth)
-  const value: Record<string, unknown> = {}
+  if (size === 0) return {}
+  let node = rootOf(size)
+  if (node === undefined) return addProperties({}, size, size, depth)
+  const values = new Array<unknown>(size)
   for (let i = 0; i < size; i++) {
-    const key = name(depth)
-    const part = read(depth + 1)
-    // Assigning to __proto__ would change the prototype.
-    value[key === '__proto__' ? '__proto_' : key] = part === hole ? undefined : part
+    const next: NameNode | undefined = node.match(view, at, end)
+    if (next === undefined) return addProperties(partialObject(node, values, i), size - i, size, depth)
+    node = next
+    at += next.length
+    values[i] = propertyValue(depth)
   }
+  return (node.shape as Shape).create(values)
+}
+
+function propertyValue(depth: number): unknown {
+  const value = read(depth + 1)
+  return value === hole ? undefined : value
+}
+
+/** Returns an object with the `count` properties that lead to this node. */
+function partialObject({ parent, name }: NameNode, values: readonly unknown[], count: number): Fields {
+  if (parent === undefined) return {}
+  const value = partialObject(parent, values, count - 1)
+  value[name] = values[count - 1]
   return value
+}
+
+/** Reads the last `count` properties of an object without a shape, and learns the shape if it is frequent. */
+function addProperties(value: Fields, count: number, size: number, depth: number): Fields {
+  const mayLearn = size <= shapeSizeMax
+  let hash = size
+  for (let i = 0; i < count; i++) {
+    const from = at
+    const key = name(depth)
+    if (mayLearn) hash = mix(hash, hashOf(view, from, at))
+    // Assigning to __proto__ would change the prototype.
+    value[key === '__proto__' ? '__proto_' : key] = propertyValue(depth)
+  }
+  if (mayLearn && isFrequent(hash)) learnShape(Object.keys(value))
+  return value
+}
+
+function hashOf(input: DataView, from: number, to: number): number {
+  let hash = 0
+  let i = from
+  for (; i + 4 <= to; i += 4) hash = mix(hash, input.getInt32(i, true))
+  for (; i < to; i++) hash = mix(hash, input.getUint8(i))
+  return hash
+}
+
+function isFrequent(hash: number): boolean {
+  unknownObjects = (unknownObjects + 1) % objectsPerPeriod
+  if (unknownObjects === 0) unknownShapes.halve()
+  if (unknownShapes.count(hash) < frequencyMax) return false
+  unknownShapes.removeLast()
+  return true
 }
 
 function name(depth: number): string {
@@ -193,7 +285,7 @@ function name(depth: number): string {
   const known = names[place] as string
   if (known.length === length) {
     let i = 0
-    while (i < length && known.charCodeAt(i) === bytes[from + i]) i++
+    while (i < length && codeAt(known, i) === bytes[from + i]) i++
     if (i === length) return known
   }
   const fresh = textOf(bytes, from, at)
@@ -229,7 +321,7 @@ function date(length: number): Date {
     seconds = (high & 3) * 2 ** 32 + long()
   } else if (length === 12) {
     nanoseconds = long()
-    seconds = Number(word(8).getBigInt64(0))
+    seconds = Number(view.getBigInt64(take(8)))
   } else throw new Malformed('unknown length of a time')
   const value = new Date(seconds * 1000 + Math.floor(nanoseconds / 1_000_000))
   if (Number.isNaN(value.getTime())) throw new Malformed('a time out of range')

@@ -7,6 +7,7 @@
 // order.
 
 import { createHash } from 'node:crypto'
+import { codeAt } from '../../base/strings.js'
 
 /**
  * The hash function's 64-bit key, as its low and high words. Each is an integer with 0 <= x < 2^32. The seed
@@ -43,7 +44,7 @@ export class KeyWords {
     this.placed = placed
     this.reserve(head.length)
     for (let at = 0; at < head.length; at++) {
-      this.words[at >>> 2] = (this.words[at >>> 2] as number) | (head.charCodeAt(at) << (8 * (at & 3)))
+      this.words[at >>> 2] = (this.words[at >>> 2] as number) | (codeAt(head, at) << (8 * (at & 3)))
     }
     this.headRest = (head.length & 3) === 0 ? 0 : (this.words[head.length >>> 2] as number)
   }
@@ -65,7 +66,7 @@ export class KeyWords {
     let shift = (headLength & 3) * 8
     if (shift !== 0) {
       for (; shift < 32 && at < count; shift += 8) {
-        const code = key.charCodeAt(at++)
+        const code = codeAt(key, at++)
         all |= code
         word |= code << shift
       }
@@ -74,15 +75,15 @@ export class KeyWords {
       index++
     }
     for (; at + 4 <= count; at += 4) {
-      const c0 = key.charCodeAt(at)
-      const c1 = key.charCodeAt(at + 1)
-      const c2 = key.charCodeAt(at + 2)
-      const c3 = key.charCodeAt(at + 3)
+      const c0 = codeAt(key, at)
+      const c1 = codeAt(key, at + 1)
+      const c2 = codeAt(key, at + 2)
+      const c3 = codeAt(key, at + 3)
       all |= c0 | c1 | c2 | c3
       words[index++] = c0 | (c1 << 8) | (c2 << 16) | (c3 << 24)
     }
     for (word = 0, shift = 0; at < count; shift += 8) {
-      const code = key.charCodeAt(at++)
+      const code = codeAt(key, at++)
       all |= code
       word |= code << shift
     }

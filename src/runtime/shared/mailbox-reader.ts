@@ -2,7 +2,7 @@
 // messages from their pieces.
 
 import { assert } from '../../base/assert.js'
-import { freshBytes, int32At } from '../../base/bytes.js'
+import { freshBytes, int32At, setBytes, viewOf } from '../../base/bytes.js'
 import {
   frameHeader,
   headWord,
@@ -130,8 +130,8 @@ export class MailboxReader {
     const copy = freshBytes(length)
     const at = this.position & mask
     const first = Math.min(length, size - at)
-    bytes.copy(copy, 0, at, at + first)
-    if (first < length) bytes.copy(copy, first, 0, length - first)
+    setBytes(copy, viewOf(bytes, at, at + first), 0)
+    if (first < length) setBytes(copy, viewOf(bytes, 0, length - first), first)
     return copy
   }
 
