@@ -57,7 +57,7 @@ export const connectionOptions: readonly Option[] = [
 
 export interface DataConnection {
   /** The bytes of a backup, one frame at a time. If `bucket` is given, the backup holds only that bucket. */
-  frames(bucket?: string): AsyncGenerator<Buffer>
+  frames(bucket?: string, skipsCorrupt?: boolean): AsyncGenerator<Buffer>
   /** Looks up what the bucket accepts. `notes` are sentences about settings that had to be chosen. */
   prepareImport(
     bucket: string,
@@ -124,8 +124,9 @@ async function openServer(server: Server): Promise<DataConnection> {
   const send = (words: readonly (string | Uint8Array)[]): Promise<Reply> =>
     pipe.send(words).catch(asRingspunError)
   return {
-    async *frames(bucket) {
+    async *frames(bucket, skipsCorrupt) {
       const start = ['RS.BACKUP', ...(bucket === undefined ? [] : ['BUCKET', bucket])]
+      if (skipsCorrupt) start.push('SKIPCORRUPT')
       for (let words = start; ; words = ['RS.BACKUP', 'NEXT']) {
         const reply = await send(words)
         if (reply === null) return
@@ -218,7 +219,7 @@ async function attachToDirectory(
   if (cluster === undefined) return openServer(holder)
   let operator: DataConnection | undefined
   return {
-    frames: (bucket) => backupOf(cluster, bucket),
+    frames: (bucket, skipsCorrupt) => backupOf(cluster, bucket, skipsCorrupt),
     prepareImport: async (bucket, isExact) => {
       const isNew = isNewBucket(cluster, bucket)
       const found = {

@@ -8,7 +8,7 @@ import { lineOf } from '../server/import-export/format-entry.js'
 import { checkStoredBucket } from '../server/import-export/import-lines.js'
 import { writeAtomically } from '../storage/atomic-file.js'
 import { type BackupHead, type BackupRow, headOf, rowsIn } from '../storage/backup/contents.js'
-import { type Frame, FrameReader } from '../storage/backup/frames.js'
+import { type Frame, FrameReader, jsonOf } from '../storage/backup/frames.js'
 import { type Option, optionLines, readWithPositional, UsageError } from './arguments.js'
 import {
   checkBackup,
@@ -26,6 +26,7 @@ import { duration, plural } from './table.js'
 const options: readonly Option[] = [
   bucketOption,
   { name: 'backup', value: 'FILE', help: 'read the bucket from this backup instead of a cluster' },
+  { name: 'skip-corrupt', help: 'export the readable keys, instead of failing if some may be lost' },
   ...connectionOptions,
 ]
 
@@ -43,12 +44,21 @@ Examples:
   ringspun export --bucket users users.jsonl --dir ./data
   ringspun export --bucket users --backup shop.rsb | grep '"key":"ann"' | ringspun import --bucket users`
 
+interface Counts {
+  keys: number
+  /** The number of partitions in which --skip-corrupt has left out a range, if there are any. */
+  incompletePartitions?: number
+}
+
 async function exportBucket(args: readonly string[]): Promise<number> {
   const { given, word: file = '-' } = readWithPositional(args, options)
   if (given['bucket'] === undefined) throw new UsageError('missing --bucket, as in: export --bucket users')
   const bucket = checkStoredBucket(String(given['bucket']))
   const startedAt = performance.now()
-  const counted = { keys: 0 }
+  const skipsCorrupt = given['skip-corrupt'] === true
+  if (skipsCorrupt && given['backup'] !== undefined)
+    throw new UsageError('--skip-corrupt applies to a cluster, and cannot be combined with --backup')
+  const counted: Counts = { keys: 0 }
   const write = async (frames: AsyncIterable<Frame>) => {
     // JSON leaves some control characters unescaped, and a terminal would interpret them.
     const lines = linesOf(
@@ -63,7 +73,7 @@ async function exportBucket(args: readonly string[]): Promise<number> {
     if (given['backup'] !== undefined) await write(framesOfBackup(String(given['backup']), bucket))
     else {
       const connection = await openDataConnection(given)
-      await write(framesOf(connection.frames(bucket))).finally(() => connection.close())
+      await write(framesOf(connection.frames(bucket, skipsCorrupt))).finally(() => connection.close())
     }
   } catch (error) {
     // The reader closed the pipe early, as `head` does.
@@ -71,10 +81,14 @@ async function exportBucket(args: readonly string[]): Promise<number> {
     throw error
   }
   const ms = Math.round(performance.now() - startedAt)
+  const { incompletePartitions: incomplete } = counted
+  const warning = incomplete
+    ? `. Keys may be missing or outdated in ${plural(incomplete, 'corrupt partition')}`
+    : ''
   const text =
     given['json'] === true
       ? JSON.stringify({ ...counted, ms })
-      : `${plural(counted.keys, 'key')} exported from bucket ${bucket}, ${duration(ms)}`
+      : `${plural(counted.keys, 'key')} exported from bucket ${bucket}, ${duration(ms)}${warning}`
   // Standard output may be carrying the export.
   ;(file === '-' ? printError : print)([text])
   return 0
@@ -109,7 +123,7 @@ const chunkLength = 256 * 1024
 export async function* linesOf(
   frames: AsyncIterable<Frame>,
   bucket: string,
-  counted: { keys: number },
+  counted: Counts,
   escapeLine: (line: string) => string = (line) => line,
 ): AsyncGenerator<Buffer> {
   let head: BackupHead | undefined
@@ -121,6 +135,8 @@ export async function* linesOf(
       const reason = `bucket ${bucket} was cleared, or is kept in memory and its holder process was replaced, during the export: export it again`
       throw new RingspunError('unavailable', reason, { bucket })
     }
+    const skipped = frame.kind === 'end' ? jsonOf(frame)['skipped'] : undefined
+    if (typeof skipped === 'number') counted.incompletePartitions = skipped
     if (frame.kind !== 'objects' || head === undefined) continue
     for (const row of rowsIn(unpacked(frame, head))) {
       const line = liveLine(row, bucket, head)

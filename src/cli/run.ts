@@ -36,6 +36,8 @@ Commands:
   import    fill a bucket from JSON, CSV or a Redis server
   verify    compare all replicas and report differences
   accept-loss  continue with the readable data after all replicas of some keys were corrupt
+  check     verify the files of a closed data directory
+  salvage   save all that is readable in a corrupt data directory as a backup
   load      measure a cluster or a server under load, and check that no acknowledged write is missing
   paper     repeat the experiments of the Dynamo paper, and write a page with plots
   sim       run a simulated cluster with random faults, and check its guarantees
@@ -77,6 +79,8 @@ const commands: Readonly<Record<string, () => Promise<Command>>> = {
   export: async () => (await import('./export.js')).exportCommand,
   import: async () => (await import('./import.js')).importCommand,
   verify: async () => (await import('./compare.js')).verify,
+  check: async () => (await import('./salvage.js')).check,
+  salvage: async () => (await import('./salvage.js')).salvage,
   load: async () => (await import('./load.js')).load,
   paper: async () => (await import('./paper.js')).paper,
   sim: async () => (await import('./sim.js')).sim,

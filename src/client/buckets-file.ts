@@ -2,7 +2,7 @@
 
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
-import { corruptFile, type DataDirectory, bucketsFile as file } from '../storage/data-directory.js'
+import { corruptFile, type DirectoryFiles, bucketsFile as file } from '../storage/data-directory.js'
 import type { BucketProperties } from './api.js'
 import { isReservedName, isStoredName } from './keys.js'
 
@@ -36,7 +36,7 @@ export function hasQuorums({ n, r, w, dw }: Partial<BucketProperties>): boolean 
  * Reads the stored properties. A malformed file is refused, because falling back to defaults could weaken the
  * guarantees of writes.
  */
-export function readBuckets(directory: DataDirectory): Readonly<Record<string, StoredBucket>> {
+export function readBuckets(directory: DirectoryFiles): Readonly<Record<string, StoredBucket>> {
   const stored = directory.readJson(file)
   if (stored === undefined) {
     if (!directory.identity.needs.includes(generationsFeature)) return {}
@@ -56,6 +56,6 @@ export function readBuckets(directory: DataDirectory): Readonly<Record<string, S
   return stored as Readonly<Record<string, StoredBucket>>
 }
 
-export function corruptBucketsFile(directory: DataDirectory, how: string, cause?: unknown): RingspunError {
+export function corruptBucketsFile(directory: DirectoryFiles, how: string, cause?: unknown): RingspunError {
   return corruptFile(directory.path, file, how, cause)
 }

@@ -72,6 +72,8 @@ export interface ClusterCore {
   memoryOf(bucket: string): PoolUse | undefined
   /** Returns the number of partitions in which keys may be lost. */
   lostPartitions(): number
+  /** Whether a node is running with a store in which it has met corruption. */
+  hasCorruptStore(): boolean
   /**
    * Marks the data directory as containing data types, so that older versions refuse to open it. It is called
    * before the first operation, and returns undefined if the mark already exists or there is no directory.

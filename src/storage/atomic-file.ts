@@ -14,7 +14,10 @@ const writeTo = promisify(write)
 const sync = promisify(fsync)
 
 /** Replaces the file once the last chunk is on disk. Only the owner can read the new file. */
-export async function writeAtomically(path: string, pieces: AsyncIterable<Uint8Array>): Promise<void> {
+export async function writeAtomically(
+  path: string,
+  pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+): Promise<void> {
   const part = `${path}.part`
   let file: number
   try {

@@ -170,6 +170,40 @@ export function checkDataDirectory(path: string, wanted: WantedLayout, version: 
   checkDirectory(resolve(path), wanted, { version, features: featuresKnown })
 }
 
+export type DirectoryFiles = Pick<DataDirectory, 'path' | 'identity' | 'readJson'>
+
+export interface ClosedDirectory extends DirectoryFiles, Pick<DataDirectory, 'close'> {
+  nodePath(node: NodeId): string
+}
+
+/** Locks an existing directory for reading. It creates and repairs nothing, not even the lock file. */
+export function readDataDirectory(path: string, version: string): ClosedDirectory {
+  const dir = resolve(path)
+  if (!statSync(dir, { throwIfNoEntry: false })?.isDirectory()) throw invalid(dir, 'is not a directory')
+  if (readJson(dir, identityFile) === undefined)
+    throw invalid(dir, hasStores(dir) ? `has lost ${identityFile}. ${restoring}` : 'has no cluster')
+  const identity = readIdentity(dir, { version, features: featuresKnown })
+  for (let node = 1; node <= identity.nodes; node++) checkOwner(dir, identity, node)
+  const lock = isLockable(dir) ? takeLock(dir) : undefined
+  return {
+    path: dir,
+    identity,
+    readJson: (file) => readJson(dir, file),
+    nodePath: (node) => nodePath(dir, node),
+    close: () => lock !== undefined && unlockFile(lock),
+  }
+}
+
+/** False if the lock file is missing or read-only, as on a failing disk that the kernel has remounted. */
+function isLockable(dir: string): boolean {
+  try {
+    accessSync(join(dir, lockFileName), constants.W_OK)
+    return true
+  } catch {
+    return false
+  }
+}
+
 /** Whether no process has the directory open at this moment. */
 export function isDataDirectoryFree(path: string): boolean {
   const lock = takeLockOf(resolve(path))

@@ -84,6 +84,18 @@ export function openHighWater(path: string): HighWaterFile {
   return explained(path, () => open(path))
 }
 
+/** Returns the last valid update, without creating or changing the file. */
+export function readHighWater(path: string): Slot | undefined {
+  if (!existsSync(path)) return undefined
+  const file = openSync(path, 'r')
+  try {
+    const slots = [0, secondSlotAt].flatMap((position) => readSlot(file, position) ?? [])
+    return slots.sort((a, b) => b.sequence - a.sequence)[0]
+  } finally {
+    closeSync(file)
+  }
+}
+
 function explained<T>(path: string, task: () => T): T {
   try {
     return task()

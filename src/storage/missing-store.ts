@@ -31,6 +31,12 @@ export function hasStore(dir: string): boolean {
   return existsSync(join(dir, objectsFolder))
 }
 
+/** Returns the names of the stores in a node's directory, which may be missing. */
+export function storeFoldersIn(dir: string): string[] {
+  const names = statSync(dir, { throwIfNoEntry: false })?.isDirectory() ? readdirSync(dir) : []
+  return [...names.filter((name) => name === objectsFolder), ...asideNumbers(names).map(asideName)]
+}
+
 /** Whether any node of the data directory has a store, including one that was set aside. */
 export function hasStores(dir: string): boolean {
   const hasAny = (node: string) =>
@@ -76,7 +82,7 @@ export function spaceMissingToCopy(dirs: readonly string[]): number {
   return Math.max(0, needed - Math.min(...free))
 }
 
-function bytesIn(path: string): number {
+export function bytesIn(path: string): number {
   const found = statSync(path, { throwIfNoEntry: false })
   if (found?.isDirectory() !== true) return found?.size ?? 0
   return readdirSync(path).reduce((sum, name) => sum + bytesIn(join(path, name)), 0)

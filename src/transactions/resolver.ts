@@ -205,7 +205,7 @@ function isLockedBy(object: StoredObject | undefined, transaction: string): obje
 }
 
 /** Returns the object that a key would hold if it could be unlocked according to this record. */
-function withOutcome(
+export function withOutcome(
   key: Key,
   locked: StoredObject,
   record: CommitRecord | undefined,

@@ -14,6 +14,7 @@ export type BackupSource = ClusterHandle | ClusterOptions
 export interface BackupTask {
   readonly source: BackupSource
   readonly only: string | undefined
+  readonly skipsCorrupt?: boolean
 }
 
 type Open = (source: BackupSource) => Promise<BackedUp & { close(): Promise<void> }>
@@ -23,7 +24,7 @@ export function giveBackup(task: BackupTask & { readonly port: MessagePort }, op
 }
 
 async function* framesOf(
-  { source, only }: BackupTask,
+  { source, only, skipsCorrupt }: BackupTask,
   port: MessagePort,
   open: Open,
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
@@ -31,7 +32,7 @@ async function* framesOf(
   // The reader may have stopped, and may never ask for more.
   const unsubscribe = cluster.core.atClose(() => port.close())
   try {
-    return yield* backupOf(cluster, only)
+    return yield* backupOf(cluster, only, skipsCorrupt)
   } finally {
     unsubscribe()
     await cluster.close()

@@ -11,6 +11,7 @@ import { RingspunError } from '../../base/errors.js'
 import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Partition } from '../../base/units.js'
+import type { Scan, ScanAnswered } from '../../core/protocol/pages.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
 import { liveSiblings } from '../../core/versions/read.js'
@@ -57,31 +58,36 @@ const deflateOptions = { level: constants.Z_BEST_SPEED, chunkSize: 64 * 1024 }
 
 /**
  * Yields the bytes of a backup one frame at a time, at the pace of the consumer. With `only`, it backs up
- * just that bucket, even if it is memory-only.
+ * just that bucket, even if it is memory-only. `skipsCorrupt` leaves out the ranges that would fail it.
  */
 export async function* backupOf(
   cluster: BackedUp,
   only?: string,
+  skipsCorrupt = false,
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
   const { core, ring, options } = cluster
   if (only === undefined) checkDisk('a backup', core.diskless)
   const begun = new Date(wall()).toISOString()
   const writer = new FrameWriter()
+  const skipped = skipsCorrupt ? new Set<Partition>() : undefined
   const isRead = (name: string) => name === only || isPersistent(cluster, name)
   const snapshot = await openSnapshot(core, only, { timeout: snapshotMsMax })
   try {
-    const stored = await storedBuckets(cluster)
+    // The search for buckets could meet corruption in other buckets.
+    const stored = only !== undefined && cluster.hasBucket(only) ? [only] : await storedBuckets(cluster)
     const buckets =
       only === undefined ? await backedUp(cluster, stored) : [knownBucket(only, cluster, stored)]
     let keys = 0
-    for (const name of buckets) if (isRead(name)) keys += (await livePartitions(cluster, name)).keys
+    for (const name of buckets)
+      if (isRead(name) && !skipsCorrupt) keys += (await livePartitions(cluster, name)).keys
     const { hash, seed } = ring
     yield writer.head({ by: version, begun, keys, hash, seed, options: { ...keptOptions(options) } })
-    for (const name of buckets) yield* bucketFrames(cluster, name, isRead, String(seed), writer, snapshot)
+    for (const name of buckets)
+      yield* bucketFrames(cluster, name, isRead, String(seed), writer, { snapshot, skipped })
   } finally {
     snapshot.close()
   }
-  const { bytes, summary } = writer.end()
+  const { bytes, summary } = writer.end(skipped?.size)
   yield bytes
   return { ...summary, bytes: writer.size }
 }
@@ -112,13 +118,19 @@ export function keptOptions(options: Readonly<Record<string, unknown>>): Cluster
   return Object.fromEntries(keptNames.map((name) => [name, options[name]]))
 }
 
+interface Reading {
+  readonly snapshot: Snapshot
+  /** If set, corruption does not fail the backup, and the affected partitions are collected here. */
+  readonly skipped: Set<Partition> | undefined
+}
+
 async function* bucketFrames(
   cluster: BackedUp,
   name: string,
   isRead: (name: string) => boolean,
   seed: string,
   writer: FrameWriter,
-  snapshot: Snapshot,
+  reading: Reading,
 ): AsyncGenerator<Buffer, void> {
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
     const { core, ring } = cluster
@@ -152,7 +164,7 @@ async function* bucketFrames(
     if (creation === undefined || !isRead(name)) return
     const rows = new Rows()
     let isWhole = true
-    for await (const page of pagesOf(cluster, name, generation, snapshot)) {
+    for await (const page of pagesOf(cluster, name, generation, reading)) {
       // The nodes drop cleared keys immediately, so after a clear this page may be incomplete.
       isWhole = isSame()
       if (!isWhole) break
@@ -170,7 +182,7 @@ async function* bucketFrames(
  * Compresses synchronously. If the nodes were reading while this thread compresses, requests would find no
  * free CPU on a two-core machine.
  */
-function packed(rows: Rows): [packed: Uint8Array, count: number] {
+export function packed(rows: Rows): [packed: Uint8Array, count: number] {
   const { count } = rows
   return [deflateSync(rows.take(), deflateOptions), count]
 }
@@ -214,11 +226,12 @@ async function* pagesOf(
   cluster: BackedUp,
   name: string,
   generation: number,
-  snapshot: Snapshot,
+  { snapshot, skipped }: Reading,
 ): AsyncGenerator<readonly Row[]> {
   const { core } = cluster
   const prefix = bucketPrefix(name, generation)
   const partitions = await snapshot.step(name, async (view) => {
+    if (skipped !== undefined) return partitionsFrom(0, core.partitions)
     const live = (await livePartitions(cluster, name)).partitions
     return view.snapshot?.partitions(prefix, live) ?? live
   })
@@ -226,10 +239,40 @@ async function* pagesOf(
   for (const partition of partitions) {
     const question = { ...strictRead(cluster, name), partition, prefix, begunAt }
     let after = ''
-    for await (const { rows, next } of pagesWithRetries(core, threadTiming, question)) {
+    const pages = skipped
+      ? readablePages(core, question, skipped)
+      : pagesWithRetries(core, threadTiming, question)
+    for await (const { rows, next } of pages) {
       const span = { prefix, partition, after, last: next }
       yield await snapshot.step(name, (view) => visibleRows(core, view, span, rows, snapshotMsMax))
       after = next ?? ''
+    }
+  }
+}
+
+/**
+ * Yields the pages of a partition despite corruption. A node that meets a corrupt block rebuilds its store,
+ * and the retries outlast that. If it has no space to do so, the rest of the partition cannot be listed.
+ */
+async function* readablePages(
+  core: ClusterCore,
+  question: Omit<Scan, 'type' | 'after' | 'limit'>,
+  skipped: Set<Partition>,
+): AsyncGenerator<ScanAnswered> {
+  let scan: Scan = { type: 'scan', ...question, after: '', limit: limits.walkRowsMax }
+  for (;;) {
+    try {
+      const page = await readPageWithRetries(core, threadTiming, scan)
+      yield page
+      if (page.next === undefined) return
+      scan = { ...scan, after: page.next }
+    } catch (error) {
+      const { code } = error as RingspunError
+      const isLost = code === 'data-lost' && !scan.skipsLost
+      if (!isLost && !(code === 'unavailable' && core.hasCorruptStore())) throw error
+      skipped.add(question.partition)
+      if (!isLost) return
+      scan = { ...scan, skipsLost: true }
     }
   }
 }

@@ -24,7 +24,12 @@ import { describePlan, rebalance } from '../../core/ring/planning/rebalance.js'
 import { type Ring, ringFromJson, ringToJson } from '../../core/ring/ring.js'
 import { clearTimeout, setImmediate, setTimeout, wall } from '../../runtime/threads/clock.js'
 import type { Machine } from '../../runtime/threads/machine.js'
-import { corruptFile, type DataDirectory, ringFile } from '../../storage/data-directory.js'
+import {
+  corruptFile,
+  type DataDirectory,
+  type DirectoryFiles,
+  ringFile,
+} from '../../storage/data-directory.js'
 import type { JoinOptions, PlanOptions } from '../api-operator.js'
 import type { Plan } from '../api-reports.js'
 import { checkInteger, checkOptions, invalidOption, onUse } from '../option-checks.js'
@@ -43,7 +48,7 @@ export interface RingState {
 }
 
 /** Returns the stored ring, or undefined for a new directory. */
-export function readRing(directory: DataDirectory | undefined): RingState | undefined {
+export function readRing(directory: DirectoryFiles | undefined): RingState | undefined {
   if (directory === undefined) return undefined
   const { path, identity } = directory
   const found = directory.readJson(ringFile) as Record<string, unknown> | undefined

@@ -8,7 +8,7 @@ import type { Key } from '../../base/units.js'
 import type { DurableBucket } from '../../runtime/repair/ledger.js'
 import type { RepairOptions } from '../../runtime/threads/machine-options.js'
 import { type DamageRecord, damageFile, parseDamageRecord } from '../../storage/damage-record.js'
-import { corruptFile, type DataDirectory } from '../../storage/data-directory.js'
+import { corruptFile, type DataDirectory, type DirectoryFiles } from '../../storage/data-directory.js'
 import type { Buckets } from '../buckets.js'
 import { isCacheBucket } from '../keys.js'
 
@@ -17,7 +17,7 @@ const feature = 'repair'
 export function repairOptionsOf(directory: DataDirectory, buckets: Buckets): RepairOptions {
   const generationOf = (name: string) => buckets.generations.stored.get(name) ?? 0
   return {
-    record: readRecord(directory),
+    record: readDamageRecord(directory),
     write: (record) => writeRecord(directory, record),
     nodeDirectory: (node) => directory.nodeDirectory(node),
     isCleared: (prefix) => generationOfPrefix(prefix.slice(0, -1)) < generationOf(bucketOf(prefix as Key)),
@@ -34,7 +34,7 @@ export function repairOptionsOf(directory: DataDirectory, buckets: Buckets): Rep
   }
 }
 
-function readRecord(directory: DataDirectory): DamageRecord {
+export function readDamageRecord(directory: DirectoryFiles): DamageRecord {
   const json = directory.readJson(damageFile)
   if (json === undefined && directory.identity.needs.includes(feature))
     throw corruptFile(directory.path, damageFile, ': it is missing')

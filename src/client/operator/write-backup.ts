@@ -23,8 +23,9 @@ import type { BackupSource, BackupTask } from './backup-thread.js'
 export function backupInThread(
   cluster: Pick<Cluster, 'handle'>,
   only?: string,
+  skipsCorrupt = false,
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
-  return framesOf({ source: cluster.handle(), only })
+  return framesOf({ source: cluster.handle(), only, skipsCorrupt })
 }
 
 function framesOf(task: BackupTask): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {

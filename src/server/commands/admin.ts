@@ -177,14 +177,16 @@ const silentMsMax: Millis = 2_000
 const nothingYet = new Uint8Array(0)
 
 /**
- * RS.BACKUP [BUCKET name] starts a backup and replies with its first bytes. RS.BACKUP NEXT replies with the
- * following bytes, or null at the end.
+ * RS.BACKUP [BUCKET name [SKIPCORRUPT]] starts a backup and replies with its first bytes. RS.BACKUP NEXT
+ * replies with the following bytes, or null at the end.
  */
 async function backup(session: Session, args: Arguments): Promise<Reply> {
-  const bucket = args.length === 3 && word(args[1]) === 'BUCKET' ? String(args[2]) : undefined
+  const skipsCorrupt = args.length === 4 && word(args[3]) === 'SKIPCORRUPT'
+  const bucket =
+    (args.length === 3 || skipsCorrupt) && word(args[1]) === 'BUCKET' ? String(args[2]) : undefined
   if (bucket !== undefined || !flag(args, 'NEXT')) {
     cancelBackup(session)
-    backups.set(session, { frames: backupInThread(session.server.cluster, bucket) })
+    backups.set(session, { frames: backupInThread(session.server.cluster, bucket, skipsCorrupt) })
   }
   const open = backups.get(session)
   if (open === undefined)

@@ -87,10 +87,14 @@ export class FrameWriter {
     return this.frame('objects', packed, count)
   }
 
-  end(): { readonly bytes: Buffer; readonly summary: Summary } {
+  /** `skipped` is the number of partitions in which corrupt ranges were left out on request. */
+  end(skipped = 0): { readonly bytes: Buffer; readonly summary: Summary } {
     const { summary } = this.census
     const sha256 = this.digest.copy().digest('hex')
-    return { bytes: this.frame('end', jsonBytes({ ...summary, sha256 })), summary }
+    return {
+      bytes: this.frame('end', jsonBytes({ ...summary, sha256, ...(skipped > 0 && { skipped }) })),
+      summary,
+    }
   }
 
   private frame(kind: FrameKind, contents: Uint8Array, objects = 0): Buffer {

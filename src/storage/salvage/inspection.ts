@@ -6,6 +6,7 @@
 import { closeSync, openSync, readdirSync, readSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { viewOf } from '../../base/bytes.js'
+import { RingspunError } from '../../base/errors.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { Range } from '../redo-log/logged-store.js'
 import type { Row } from '../store.js'
@@ -145,6 +146,7 @@ export class StoreFile {
 
   /** The error for bytes that were intact when the store was opened, and no longer are. */
   changedError(): Error {
-    return new Error(`${this.name} changed, or became unreadable, while it was being read`)
+    const reason = `${this.name} changed, or became unreadable, while it was being read`
+    return new RingspunError('storage-unavailable', reason, { file: this.name })
   }
 }

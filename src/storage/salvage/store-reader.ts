@@ -1,6 +1,6 @@
 // Reads all that is readable in a closed store, however corrupt it is. It parses the files itself, because
-// both engines stop at the first fault, need an intact manifest or header, and discard data when they recover.
-// Opening verifies every file and determines the gaps. `rows` then merges three sources:
+// both engines stop at the first fault, need an intact manifest or header, and discard data when they
+// recover. Opening verifies every file and determines the gaps. `rows` then merges three sources:
 //
 //     engine     the tables or pages, with the engine's write-ahead log applied
 //     redo log   the objects that had not been flushed

@@ -1,5 +1,5 @@
-// The tolerant reader against files that the real engines wrote. A model knows every row. After any fault, the
-// reader must agree with the model outside its gaps, and must find the objects that are still intact.
+// The tolerant reader against files that the real engines wrote. A model knows every row. After any fault,
+// the reader must agree with the model outside its gaps, and must find the objects that are still intact.
 
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

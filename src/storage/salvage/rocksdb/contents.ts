@@ -1,4 +1,5 @@
-// Merges the tables and write-ahead logs of a RocksDB store. The change with the highest sequence number wins.
+// Merges the tables and write-ahead logs of a RocksDB store. The change with the highest sequence number
+// wins.
 //
 // Invariant: a table that the manifest does not list is read only if the manifest is unusable or outdated.
 // Otherwise it is the leftover of an interrupted flush or compaction.

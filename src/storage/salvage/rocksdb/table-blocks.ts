@@ -4,7 +4,8 @@
 //     block:  entries; offsets of the entries with a complete key (4 each), their count (4); 0, checksum (4)
 //     entry:  bytes shared with the previous key, length of the rest, length of the value; rest of key; value
 //
-// The first offset is 0, and no entry starts with two zeros. A block's end can thus be found without the index.
+// The first offset is 0, and no entry starts with two zeros. A block's end can thus be found without the
+// index.
 
 import { latin1Slice, Reader, viewOf } from '../../../base/bytes.js'
 import { limits } from '../../../base/limits.js'

@@ -145,20 +145,21 @@ class SqliteContents implements Contents {
 
   remnants(visit: (change: Change) => void): void {
     const { ring } = this.inspection
-    const found = (row: RowKey, value: Uint8Array) =>
-      visit({ row, sequence: 0, value: new Uint8Array(value) })
+    const carve = (bytes: Buffer) =>
+      carveObjects(ring, bytes, (row, at, length) =>
+        visit({ row, sequence: 0, value: new Uint8Array(bytes.subarray(at, at + length)) }),
+      )
     for (let index = 0; index < this.pages.imageCount; index++) {
       const page = this.pages.image(index)
+      // The page may hold part of a redo log record that is corrupt elsewhere.
+      carve(page)
       for (const type of [pageType.indexLeaf, pageType.indexInterior])
         for (const cell of possibleCells(page, type)) {
           const remnant = this.remnantIn(page, cell)
           if (remnant === undefined) continue
           const { row, value } = remnant
           if (isIntactObject(ring, row, value)) visit({ row, sequence: 0, value: this.lazy(index, cell) })
-          else if (row.startsWith(redoBounds.after))
-            carveObjects(ring, viewOf(value, 0, value.length), (name, at, length) =>
-              found(name, value.subarray(at, at + length)),
-            )
+          else if (row.startsWith(redoBounds.after)) carve(viewOf(value, 0, value.length))
         }
     }
   }
