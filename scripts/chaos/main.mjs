@@ -5,7 +5,7 @@
 //     --cycles N       the number of repetitions of each round
 //     --short          only a few repetitions, for CI
 //     --only TEXT      in the round `stages`, only the stages whose name contains TEXT
-//     --seed N         in the round `random-corruption`, the first seed
+//     --seed N         in the rounds `random-corruption` and `several-stores`, the first seed
 //     --store sqlite   use the SQLite store, which needs Node.js 22.13 or later
 //     --threads N      the `threads` option of the clusters that the rounds open in their own programs
 

@@ -17,6 +17,7 @@ import { randomCorruption } from './corruption.mjs'
 import { fullFileSystem } from './full-disk.mjs'
 import { retrying, whole } from './load.mjs'
 import { served } from './redis.mjs'
+import { severalStores } from './several-stores/round.mjs'
 import { staged } from './stages.mjs'
 import { blocked, heap, terminated, uncaught } from './threads.mjs'
 import {
@@ -394,6 +395,7 @@ export const rounds = {
   unwritable: [unwritable],
   corrupt: [corrupt, 3, 1],
   'random-corruption': [randomCorruption, 200, 3],
+  'several-stores': [severalStores, 200, 3],
   files: [files],
   clock: [clock, 8, 4],
 }
