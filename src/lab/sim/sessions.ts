@@ -263,6 +263,8 @@ export class Sessions {
     this.exactOperations.set(key, operation)
     const seen = condition === 'unchanged' ? exact.seenBy(client, key) : undefined
     const expected = seen?.id ?? ''
+    // After a clear, the client knows no version that the condition could refer to.
+    if (condition === 'unchanged' && expected === '') return
     const ids = new Set(expected === '' ? [] : [expected])
     const request = exact.begin(key, { isDelete, condition, expected })
     const write = this.write(operation, named, {
