@@ -127,7 +127,8 @@ function showShrunk(task: SeedsTask, isTraced: boolean): number {
   print([
     `${plan.nodes} nodes, ${plan.faults.length} faults, ${plan.operations.length} operations (after ${runs} runs)`,
     ...plan.faults.map(
-      ({ at, kind, node, ms }) => `  ${at.toFixed(0)} ms: ${kind} of node ${node}, ${ms.toFixed(0)} ms`,
+      ({ at, on, kind, node, ms }) =>
+        `  ${at.toFixed(0)} ms: ${kind} ${on ? `on the next ${on}` : `of node ${node}`}, ${ms.toFixed(0)} ms`,
     ),
     ...violations.map(({ check, at, text }) => `${at.toFixed(0)} ms: ${check}: ${text}`),
     commandOf(from, left),

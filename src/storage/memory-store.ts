@@ -25,6 +25,8 @@ export interface MemoryStore extends Store {
   peek(row: RowKey): Uint8Array | undefined
   /** Returns all rows between the two bounds, in order. */
   rowsWithin(after: RowKey, before: RowKey): readonly Row[]
+  /** The rows that would survive any power failure. For checkers. */
+  readonly synced: Pick<MemoryStore, 'peek' | 'rowsWithin'>
 }
 
 /** `schedule` must run tasks in order, and never synchronously. */
@@ -60,6 +62,18 @@ class SortedStore implements MemoryStore {
 
   peek(row: RowKey): Uint8Array | undefined {
     return this.rows.get(row)
+  }
+
+  get synced(): MemoryStore['synced'] {
+    return {
+      peek: (row) => (this.before.has(row) ? this.before : this.rows).get(row),
+      rowsWithin: (after, before) => {
+        const rows = this.rowsWithin(after, before).filter(({ row }) => !this.before.has(row))
+        for (const [row, value] of this.before)
+          if (value !== undefined && row > after && row < before) rows.push({ row, value })
+        return rows.sort((a, b) => (a.row < b.row ? -1 : 1))
+      },
+    }
   }
 
   commit(writes: readonly Write[], level: CommitLevel, done: Done): void {

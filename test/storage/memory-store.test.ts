@@ -33,6 +33,17 @@ describe('a process crash', () => {
 })
 
 describe('a power failure', () => {
+  it('keeps exactly the rows that `synced` shows, if it keeps none of the log', async () => {
+    const store = await fiveCommits()
+    await commit(store, [put('d', '1'), put('e', '1')], 'disk')
+    await commit(store, [remove('a'), put('b', '2'), put('c', '2'), remove('e')], 'os')
+    const { synced } = store
+    const left = store.crash('power')
+    expect(synced.rowsWithin('', 'e').map(({ row }) => row)).toEqual(['a', 'c', 'd'])
+    expect(synced.rowsWithin('a', 'z')).toEqual(left.rowsWithin('a', 'z'))
+    for (const row of 'abcde') expect(synced.peek(row)).toEqual(left.peek(row))
+  })
+
   it.each([
     [0, ['old', undefined, undefined]],
     [0.19, ['old', undefined, undefined]],

@@ -4,6 +4,11 @@
 
 export type CheckName =
   | 'an acknowledged write is lost'
+  | 'an acknowledgement is premature'
+  | 'an acknowledged copy is lost'
+  | 'a quorum is too small'
+  | 'a replica is misreported'
+  | 'a flushed object differs from its row'
   | 'a value from nowhere'
   | 'a refused write is seen'
   | 'a value that was replaced is back'
@@ -31,3 +36,6 @@ export type CheckName =
   | 'a range is wrong'
   | 'an invariant is broken'
   | 'the application says so'
+
+/** Reports a violation. */
+export type Fail = (check: CheckName, text: string) => void

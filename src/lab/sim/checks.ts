@@ -5,7 +5,8 @@
 // observable:
 // - here, for responses to clients and for conditions that must always hold (`checkLimits` runs once per
 //   virtual second)
-// - in invariant-checker.ts, for messages between actors
+// - in promises/, for what an acknowledgement or a read claims about the nodes
+// - in invariant-checker.ts, for other messages between actors
 // - in ending.ts, for the state after all faults have ended
 //
 // Then plant a bug that violates it (test/lab/sim/planted/), to show that the check can fail. If some faults
@@ -18,14 +19,21 @@ import type { ClientMessage, Envelope } from '../../core/protocol/envelope.js'
 import { partitionOf } from '../../core/ring/ring.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { decodeObject } from '../../core/versions/object-codec.js'
-import type { CheckName } from './check-name.js'
+import type { CheckName, Fail } from './check-name.js'
 import type { SimRequest } from './client.js'
+import { wrongFlushedObject } from './flushed-objects.js'
 import { InvariantChecker } from './invariant-checker.js'
 import { describe, Judge } from './judge.js'
 import { wrongList } from './list-check.js'
 import type { Nemesis } from './nemesis.js'
+import type { SimNode } from './node.js'
 import { type Found, idOf, Oracle, type SimWritten } from './oracle.js'
 import type { SimOperation } from './plan.js'
+import { DurabilityChecker } from './promises/durability.js'
+import { Inspector } from './promises/inspector.js'
+import { ReadQuorumChecker } from './promises/read-quorums.js'
+import { RelayChecker } from './promises/relays.js'
+import { ReplicaReadChecker } from './promises/replica-reads.js'
 import { heldBy, wrongAccount } from './recount.js'
 import type { World } from './world.js'
 
@@ -51,6 +59,10 @@ export class Checks {
   private readonly nemesis: Nemesis
   private readonly copies: number
   private readonly judge: Judge
+  private readonly durability: DurabilityChecker
+  private readonly replicaReads: ReplicaReadChecker
+  /** The number of rows that each node had flushed when its flushed objects were last checked. */
+  private readonly flushed = new Map<NodeId, number>()
   private readonly dots = new Map<string, string>()
   /** The number of consecutive seconds for which each node has been down. */
   private readonly downSeconds = new Map<NodeId, number>()
@@ -65,21 +77,21 @@ export class Checks {
     this.oracle = oracle
     this.nemesis = nemesis
     this.copies = copies
-    this.judge = new Judge(
-      oracle,
-      () => nemesis.clockIsTrue,
-      (check, text) => this.fail(check, text),
-    )
+    const fail: Fail = (check, text) => this.fail(check, text)
+    this.judge = new Judge(oracle, () => nemesis.clockIsTrue, fail)
     const { damages: dataLosses, counts } = nemesis
-    const invariants = new InvariantChecker(
-      world,
-      (check, text) => this.fail(check, text),
-      () => dataLosses.length === 0 && !counts.has('rot') && nemesis.ringIsFixed,
+    const nothingLost = () => dataLosses.length === 0 && !counts.has('rot') && nemesis.ringIsFixed
+    const inspector = new Inspector(world, oracle, this.judge)
+    this.durability = new DurabilityChecker(world, nemesis, inspector, fail)
+    this.replicaReads = new ReplicaReadChecker(world, nemesis, inspector, fail)
+    world.observers.push(
+      { arrived: (envelope) => this.watch(envelope), started: (node) => this.checkFlushed(node) },
+      new InvariantChecker(world, fail, nothingLost),
+      new ReadQuorumChecker(world, fail),
+      new RelayChecker(world, nemesis, fail),
+      this.durability,
+      this.replicaReads,
     )
-    world.watch = (envelope) => {
-      this.watch(envelope)
-      invariants.check(envelope)
-    }
   }
 
   fail(check: CheckName, text: string): void {
@@ -133,12 +145,25 @@ export class Checks {
     this.fail('a read missed what it must see', `${found.key}: found ${describe(found)}, missing ${names}`)
   }
 
+  /** Checks the result of a read of r replicas from shared memory. */
+  checkSharedRead(found: Found, object: StoredObject | undefined, r: number): void {
+    this.replicaReads.checkSharedRead(found, r)
+    this.checkRead(found, object, this.mustSee({ r, isStrict: true }, found.key), true)
+  }
+
+  /** Checks a write at the moment when its client learns that it has succeeded. */
+  checkAcknowledged(write: SimWritten): void {
+    this.durability.checkWrite(write)
+    this.replicaReads.noteWrite(write)
+    this.checkConditional(write)
+  }
+
   /**
    * Two puts with the condition `absent` may both succeed only if one followed a delete of the other. This
    * holds while all nodes stay up and all messages arrive.
    */
-  checkConditional(write: SimWritten): void {
-    if (!write.isFirst || write.fate !== 'ok' || !this.nemesis.isOnlyLate) return
+  private checkConditional(write: SimWritten): void {
+    if (!write.isFirst || !this.nemesis.isOnlyLate) return
     // Nodes do not store keys of a cleared generation, so every put finds such a key absent.
     if (this.oracle.isCleared(write.key)) return
     const writes = this.oracle.writesOf(write.key)
@@ -193,13 +218,20 @@ export class Checks {
 
   /** Advances the oracle's wall clock. Values that have expired by now may be absent. */
   noteWall(): void {
-    this.oracle.wallMax = Math.max(this.oracle.wallMax, this.world.wall())
+    this.oracle.noteWall(this.world.wall())
+  }
+
+  private checkFlushed(node: SimNode): void {
+    this.flushed.set(node.node, node.dispatcher?.journal?.counters.flushed ?? 0)
+    const wrong = wrongFlushedObject(node, this.world.ring)
+    if (wrong !== undefined) this.fail('a flushed object differs from its row', wrong)
   }
 
   /** Checks the conditions that must always hold. It is called once per virtual second. */
   checkLimits(): void {
     const { world } = this
     this.noteWall()
+    this.durability.checkHints()
     for (const simNode of world.nodes.values()) {
       const { node, dispatcher, storage, alive } = simNode
       const held = heldBy(simNode, world.ring)
@@ -211,6 +243,7 @@ export class Checks {
       this.downSeconds.set(node, seconds)
       if (seconds >= downSecondsMax && this.nemesis.counts.has('rot')) this.hadDoubleFault = true
       if (dispatcher === undefined || storage === undefined) continue
+      if (dispatcher.journal?.counters.flushed !== this.flushed.get(node)) this.checkFlushed(simNode)
       if (dispatcher.queued > queuedMax)
         this.fail('a limit is passed', `node ${node}: ${dispatcher.queued} messages are queued`)
       const { unflushedBytes, capacityBytes } = storage.memory

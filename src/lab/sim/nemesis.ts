@@ -1,9 +1,9 @@
-// The nemesis injects the faults of a plan. It starts each fault at its time, ends it after its duration, and
-// heals everything at the end of the run. It also records the faults that destroyed data, because they
-// determine what the checks can require.
+// The nemesis injects the faults of a plan. It starts each fault at its time or event (triggers.ts), ends it
+// after its duration, and heals everything at the end of the run. It also records the faults that destroyed
+// data, because they determine what the checks can require.
 //
 // To add a fault:
-// - Add its kind to `faultKinds` in plan.ts, and a case to `onNetwork`, `onDisk` or `begin` here.
+// - Add its kind to `faultKinds` in faults.ts, and a case to `onNetwork`, `onDisk` or `begin` here.
 // - If it has a duration, end it with `later`, and make `heal` end it early.
 // - If it destroys acknowledged data, record it in `damages`. Also add it to `budgetOfKind` in plan.ts, so
 //   that it is not combined with other faults that would destroy the last copy.
@@ -15,9 +15,12 @@ import type { Millis, NodeId } from '../../base/units.js'
 import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
 import { rebalance } from '../../core/ring/planning/rebalance.js'
 import { type DiskFaults, FaultyDisk, noDiskFaults } from './disk.js'
+import type { FaultKind, SimFault } from './faults.js'
+import { evictFlushed } from './flushed-objects.js'
 import { threadNetwork } from './network.js'
 import type { SimNode } from './node.js'
-import type { FaultKind, SimFault, SimPlan } from './plan.js'
+import type { SimPlan } from './plan.js'
+import { Triggers } from './triggers.js'
 import type { World } from './world.js'
 
 /** A fault that destroyed data. */
@@ -40,6 +43,7 @@ const delayingKinds: ReadonlySet<FaultKind> = new Set([
   'slow-disk',
   'audit',
   'clear',
+  'evict',
 ])
 
 export class Nemesis {
@@ -62,7 +66,10 @@ export class Nemesis {
   constructor(world: World, plan: SimPlan) {
     this.world = world
     this.plan = plan
-    for (const fault of plan.faults) world.schedule(fault.at, () => this.begin(fault))
+    const triggers = new Triggers((fault) => world.schedule(0, () => this.begin(fault)))
+    world.observers.push(triggers)
+    for (const fault of plan.faults)
+      world.schedule(fault.at, () => (fault.on === undefined ? this.begin(fault) : triggers.arm(fault)))
   }
 
   /** Returns a function that wraps a node's store with the faults of its disk. */
@@ -118,7 +125,8 @@ export class Nemesis {
     if (this.isOver) return
     const { world } = this
     this.counts.set(fault.kind, (this.counts.get(fault.kind) ?? 0) + 1)
-    world.note(`fault ${fault.index}: ${fault.kind} of node ${fault.node}, ${fault.ms.toFixed(0)} ms`)
+    const event = fault.on === undefined ? '' : `, on ${fault.on}`
+    world.note(`fault ${fault.index}: ${fault.kind} of node ${fault.node}, ${fault.ms.toFixed(0)} ms${event}`)
     const node = world.nodes.get(fault.node) as SimNode
     if (this.onNetwork(fault) || this.onDisk(fault)) return
     switch (fault.kind) {
@@ -139,6 +147,8 @@ export class Nemesis {
       case 'rollback':
         // Reaping takes up to four times `reapAfterMs`: the age of the tombstone, the search, and two waits.
         return this.restore(node, fault, 5 * this.plan.reapAfterMs + fault.ms)
+      case 'evict':
+        return world.threads.betweenTurns(fault.node, () => evictFlushed(node))
       case 'pause':
         return world.pause(fault.node, fault.ms)
       case 'jam':

@@ -58,6 +58,10 @@ export class Oracle {
     this.generation = generation
   }
 
+  noteWall(wall: Millis): void {
+    this.wallMax = Math.max(this.wallMax, wall)
+  }
+
   nextId(): string {
     return `v${++this.last}`
   }

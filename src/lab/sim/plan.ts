@@ -3,7 +3,7 @@
 // 2012). A plan is plain data, so a run can be repeated, and shrunk by omitting faults and operations. Each
 // of those has its own random stream, so omitting one does not change the others.
 //
-// New kinds of faults (`faultKinds`) and workloads (`styles`) start here. Plans draw from both lists, so
+// Plans draw from the lists of faults (`faultKinds` in faults.ts) and of workloads (`styles`), so
 // making a list longer changes the plan of every seed. To preserve the plans of known seeds, draw a new kind
 // from `laterRandom`, as `damage` and `restore` do.
 
@@ -13,7 +13,9 @@ import type { Level } from '../../core/protocol/write.js'
 import type { RingHash } from '../../core/ring/ring.js'
 import type { Conflicts } from '../../core/versions/object.js'
 import { exactPrefix } from './client.js'
+import { type FaultKind, faultKinds, type SimFault } from './faults.js'
 import { threadNetwork } from './network.js'
+import { drawTriggered } from './triggers.js'
 
 /**
  * The worst data loss that a run may cause. It determines which acknowledged writes must survive
@@ -30,53 +32,6 @@ export type Budget =
   | 'wipe'
   /** One node's disk returns flipped bits and errors. */
   | 'rot'
-
-export const faultKinds = [
-  'kill',
-  'away',
-  'process',
-  'power',
-  'wipe',
-  'pause',
-  'jam',
-  'clock',
-  'drift',
-  'split',
-  'cut',
-  'isolate',
-  'loss',
-  'duplication',
-  'reordering',
-  'tail',
-  'clog',
-  'slow-disk',
-  'stalled-disk',
-  'failing-disk',
-  'full-disk',
-  'rot',
-  'ring',
-  'audit',
-  'hold-hints',
-  'damage',
-  'restore',
-  'clear',
-  'rollback',
-] as const
-
-/** The kinds of faults, including operator requests that arrive at the worst possible moment. */
-export type FaultKind = (typeof faultKinds)[number]
-
-export interface SimFault {
-  readonly index: number
-  readonly at: Millis
-  readonly kind: FaultKind
-  readonly node: NodeId
-  readonly other: NodeId
-  /** The duration, or 0 for an instantaneous fault. */
-  readonly ms: Millis
-  /** Severity, in [0, 1). */
-  readonly amount: number
-}
 
 /**
  * The workloads that a plan mixes (workload.ts). Three others are added separately: `ranging` runs range
@@ -159,6 +114,8 @@ export interface SimPlan {
   /** The probability of taking a rare branch (`Turn.rarely`), or 0 for never. */
   readonly rare: number
   readonly exact: ExactPlan | undefined
+  /** Whether events trigger faults and reads. */
+  readonly triggers: boolean
   readonly faults: readonly SimFault[]
   readonly operations: readonly SimOperation[]
 }
@@ -177,6 +134,8 @@ export interface PlanOptions {
   readonly pageMs?: Millis | undefined
   /** The kinds of faults to inject. By default, the seed picks them. */
   readonly kinds?: readonly FaultKind[] | undefined
+  /** If false, events trigger no faults and no reads. The rest of the plan stays the same. */
+  readonly triggers?: boolean | undefined
   /**
    * A single style for all operations, with the options of its bucket in `bucket`. By default, styles are
    * mixed and each operation draws its own options.
@@ -203,6 +162,8 @@ const budgetOfKind: Readonly<Partial<Record<FaultKind, Budget>>> = {
   rollback: 'wipe',
   rot: 'rot',
 }
+
+const drawnSeparately: ReadonlySet<FaultKind> = new Set(['damage', 'restore', 'clear', 'rollback', 'evict'])
 
 export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
   const random = seededRandom(seed, 1)
@@ -240,6 +201,7 @@ export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
     delayMsMax: random() < 0.5 ? threadNetwork.delayMsMax : 0.1 + 20 * random() ** 2,
     commitMsMax: random() < 0.3 ? 0 : 50 * random() ** 2,
     rare: random() < 0.4 ? 0 : random() * 0.2,
+    triggers: options.triggers ?? true,
     gathers: laterRandom() < 0.3,
     hash: laterRandom() < 0.1 ? ('md5' as const) : ('halfsip' as const),
   }
@@ -253,6 +215,7 @@ export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
   const faultFreeMs = random() < 0.25 ? seconds * 500 : 0
   const faults = drawFaults(plan, kinds, bursts, 4 + randomBelow(random, 20))
   if (options.kinds === undefined && options.style !== 'application') faults.push(...drawClears(plan, bursts))
+  if (plan.triggers) faults.push(...drawTriggered(plan, options.kinds ?? [...kinds, 'evict'], bursts))
   const count = 150 + randomBelow(random, 200)
   const operations =
     options.style === 'exact' ? [] : drawOperations(plan, { bursts, strict, served, bold }, count, options)
@@ -290,7 +253,7 @@ function budgetOf(at: number, kinds: readonly FaultKind[] | undefined): Budget {
 function kindsOf(budget: Budget, random: Random, laterRandom: Random): FaultKind[] {
   const kinds: FaultKind[] = []
   for (const kind of faultKinds) {
-    if (kind === 'damage' || kind === 'restore' || kind === 'clear' || kind === 'rollback') continue
+    if (drawnSeparately.has(kind)) continue
     const weight = random() < 0.35 ? 0 : 1 + randomBelow(random, 4)
     const isWithin =
       budgetOfKind[kind] === undefined ||

@@ -4,9 +4,11 @@
 //     plan.ts       generates the cluster, faults and operations from a seed
 //     world.ts      the real actors, with a simulated clock, network.ts, disk.ts and node.ts
 //     nemesis.ts    injects the faults (start here to add a fault)
+//     triggers.ts   starts some of them on events, such as an acknowledgement
 //     workload.ts   the client operations, sent through sessions.ts (start here to add a workload)
 //     oracle.ts     the true history of all writes
 //     checks.ts     compares responses and nodes with that history (start here to add an invariant)
+//     promises/     checks acknowledgements and read quorums at the moment when they are made
 //     ending.ts     heals all faults and checks the final state
 //     shrink.ts     minimizes a failing plan
 
@@ -19,9 +21,10 @@ import { simBucket } from './client.js'
 import { Counting } from './counting.js'
 import type { Interruption } from './deciders.js'
 import { Ending } from './ending.js'
+import type { FaultKind } from './faults.js'
 import { Nemesis } from './nemesis.js'
 import { Oracle } from './oracle.js'
-import type { FaultKind, SimPlan } from './plan.js'
+import type { SimPlan } from './plan.js'
 import { Ranging } from './ranging.js'
 import { Sessions } from './sessions.js'
 import type { Timeline } from './timeline.js'
@@ -96,6 +99,7 @@ export function runPlan(plan: SimPlan, options: RunOptions = {}): RunOutcome {
   const ranging = new Ranging(sessions, checks)
   nemesis.processDied = () => sessions.processDied()
   nemesis.nodeLost = () => sessions.rereadLatestKeys()
+  if (plan.triggers) world.observers.push({ started: (node) => sessions.nodeStarted(node) })
   try {
     world.start()
     for (const operation of plan.operations) {

@@ -14,6 +14,7 @@ import { contextOf } from '../../core/versions/read.js'
 import type { Checks } from './checks.js'
 import { internalKey, keyIn, keyOf, type SimRequest, type SimWrite, simBucket } from './client.js'
 import { ExactHistories, type ExactSeen } from './exact.js'
+import type { SimNode } from './node.js'
 import { foundOf, Oracle, placedValue, type SimWritten } from './oracle.js'
 import { OtherHost } from './other-host.js'
 import type { SimOperation } from './plan.js'
@@ -178,7 +179,7 @@ export class Sessions {
     else if (response.type === 'put-failed')
       write.fate = errorTable[response.code]?.outcome === 'refused' ? 'refused' : 'unknown'
     this.outcomes[write.fate === 'open' ? 'unknown' : write.fate]++
-    this.checks.checkConditional(write)
+    if (write.fate === 'ok') this.checks.checkAcknowledged(write)
     this.checks.checkResponse(request, response, via)
   }
 
@@ -377,8 +378,7 @@ export class Sessions {
     if (found === undefined) return
     this.outcomes.glances++
     const { object } = found
-    const due = checks.mustSee({ r: operation.r, isStrict: true }, key)
-    checks.checkRead(foundOf(key, object), object, due, true)
+    checks.checkSharedRead(foundOf(key, object), object, operation.r)
   }
 
   /** Reads the latest keys repeatedly, so that some reads go to nodes that have just restarted. */
@@ -391,6 +391,21 @@ export class Sessions {
       world.schedule(rereadEveryMs * round, () => {
         for (const key of keys) this.read({ ...operation, key }, key, () => {})
       })
+    }
+  }
+
+  /**
+   * Reads the latest successful writes while a node that has lost data catches up. With r = 1, no other
+   * replica can hide its response. The intervals double, because the time to catch up varies widely.
+   */
+  nodeStarted({ verdict }: SimNode): void {
+    if (verdict?.amnesia !== true) return
+    const succeeded = [...this.oracle.writes.values()].filter(
+      ({ fate, key }) => fate === 'ok' && !Oracle.isExact(key),
+    )
+    for (const { key } of succeeded.slice(-rereadsMax)) {
+      for (let round = 0; round < rereadsMax; round++)
+        this.world.schedule(2 ** (round - 1), () => this.read({ ...rereadOperation, key }, key, () => {}))
     }
   }
 

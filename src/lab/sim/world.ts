@@ -36,6 +36,7 @@ import {
   type SimNodeWorld,
   seededDraws,
 } from './node.js'
+import type { Observer } from './observer.js'
 import { noticeMs, ThreadEnded, Threads } from './threads.js'
 import { Timeline } from './timeline.js'
 import { Transcript } from './transcript.js'
@@ -83,7 +84,8 @@ export class World implements SimNodeWorld {
   wallOffset: Millis = 0
   /** The seconds that the wall clock gains per second of virtual time. */
   wallDrift = 0
-  /** Called with every envelope that arrives. */
+  readonly observers: Observer[] = []
+  /** A test's callback for every envelope that arrives from another thread. */
   watch: ((envelope: Envelope) => void) | undefined
   /** Called with the node and ring updates that the client's thread receives. */
   news: DispatcherPorts['news'] | undefined
@@ -138,7 +140,10 @@ export class World implements SimNodeWorld {
     )
     this.client = new SimClient(
       this.ring,
-      (envelope) => this.deliverHere(envelope),
+      (envelope) => {
+        this.notifySent(envelope)
+        this.deliverHere(envelope)
+      },
       () => this.timeline.now,
     )
     this.members = new SimMembership(this, nodes)
@@ -189,7 +194,11 @@ export class World implements SimNodeWorld {
       peers: () => [],
       keepers: this.serving,
       deciders: this.decidersOf(undefined),
-      primaryCopies: (key, hash, n) => this.shared.primaryCopies(key, hash, n),
+      primaryCopies: (key, hash, n) => {
+        const objects = this.shared.primaryCopies(key, hash, n)
+        if (objects !== undefined) for (const each of this.observers) each.primariesRead?.(key, hash, objects)
+        return objects
+      },
       cores: this.cores,
       news: (message) => this.news?.(message),
     }
@@ -262,6 +271,7 @@ export class World implements SimNodeWorld {
       if (simNode.alive || processRestarts !== this.processRestarts) return
       simNode.begin(generation, () => {
         this.note(`node ${node} is up: ${simNode.verdict?.reason}`)
+        for (const each of this.observers) each.started?.(simNode)
         this.notifySupervisor({ type: 'node-ready', node, generation })
       })
     })
@@ -379,7 +389,15 @@ export class World implements SimNodeWorld {
     return this.postFrom(from.node, from.generation, envelope)
   }
 
+  private notifySent(envelope: Envelope): void {
+    if (this.observers.length === 0) return
+    splitRun(envelope, (part) => {
+      for (const each of this.observers) each.sent?.(part)
+    })
+  }
+
   private postFrom(from: NodeId, fromStartCount: number, envelope: Envelope): Posted {
+    this.notifySent(envelope)
     const to = envelope.to.node
     const node = this.nodes.get(to)
     if (to !== supervisorThread && (node === undefined || !node.alive)) return 'dead'
@@ -404,6 +422,7 @@ export class World implements SimNodeWorld {
     splitRun(envelope, (part) => {
       this.transcript.envelope(this.now(), part)
       this.watch?.(part)
+      if (part.to.kind !== 'client') for (const each of this.observers) each.arrived?.(part)
     })
     if (receiver === undefined) this.deliverHere(envelope)
     else {
@@ -422,6 +441,7 @@ export class World implements SimNodeWorld {
     const { message } = envelope
     if (envelope.to.kind === 'client') {
       this.transcript.envelope(this.now(), envelope)
+      for (const each of this.observers) each.arrived?.(envelope)
       this.client.respond(envelope)
     } else if (message.type === 'spawn') this.spawn(message.node)
     else if (message.type === 'persist-ring') {

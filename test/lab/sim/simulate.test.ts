@@ -83,8 +83,34 @@ describe('a run', () => {
     expect(part.operations).toEqual(whole.operations.filter(({ index }) => [5, 9, 11].includes(index)))
   })
 
+  it('keeps its timed faults and its operations without triggers', () => {
+    const [whole, timed] = [planOf(17), planOf(17, { triggers: false })]
+    expect(timed.faults.length).toBeLessThan(whole.faults.length)
+    expect(timed.faults).toEqual(whole.faults.filter(({ on }) => on === undefined))
+    expect(timed.operations).toEqual(whole.operations)
+  })
+
+  it('starts a triggered fault once, at the instant of its event', () => {
+    const plan = planOf(9, { kinds: [], style: 'register', seconds: 2 })
+    const fault = {
+      index: 0,
+      at: 0,
+      on: 'write-acknowledged',
+      kind: 'power',
+      node: 1,
+      other: 0,
+      ms: 0,
+      amount: 0,
+    } as const
+    const { lines, faults, violations } = runPlan({ ...plan, faults: [fault] }, { trace: true })
+    const acknowledgement = lines.find((line) => line.includes('client') && line.includes('put-answered'))
+    expect(lines).toContain(`${acknowledgement?.split(' ')[0]} the power fails`)
+    expect([...faults]).toEqual([['power', 1]])
+    expect(violations).toEqual([])
+  })
+
   it('finds no violation when rows are unreadable while cleared keys are dropped', () => {
-    expect(runPlan(planOf(2809)).violations).toEqual([])
+    expect(runPlan(planOf(2809, { triggers: false })).violations).toEqual([])
   })
 
   it('finds no violation for the first seeds', { timeout: 900_000 }, () => {

@@ -15,8 +15,9 @@ import { LockSearch } from '../../../transactions/lock-search.js'
 import { receiptsBucket, recordsBucket, snapshotsBucket } from '../../../transactions/ports.js'
 import { imageTag, markerTag } from '../../../transactions/snapshot-keys.js'
 import { Sweeper } from '../../../transactions/sweeper.js'
+import type { FaultKind } from '../faults.js'
 import { WaitingTimeline } from '../hosts/waiting-timeline.js'
-import { type ExactPlan, type FaultKind, type PlanOptions, planOf, type SimPlan } from '../plan.js'
+import { type ExactPlan, type PlanOptions, planOf, type SimPlan } from '../plan.js'
 import { worldWithFaults } from '../run.js'
 import { bankBucket, type ClientFaults, type Surroundings, steps, TransactionClient } from './client.js'
 import { checkHistory } from './history.js'
@@ -59,7 +60,12 @@ export async function runTransactions(
   options: TransactionsRunOptions,
 ): Promise<TransactionsOutcome> {
   // Short runs bring the operations close together, so that they conflict.
-  const drawn = planOf(seed, { ...options, seconds: options.seconds ?? 8 + (seed % 13), style: 'exact' })
+  const drawn = planOf(seed, {
+    ...options,
+    seconds: options.seconds ?? 8 + (seed % 13),
+    style: 'exact',
+    triggers: false,
+  })
   // A clear would erase the lists that the checker needs, and too many faults would let nothing commit.
   const faults = drawn.faults.filter(({ kind, index }) => kind !== 'clear' && index <= 2 + (seed % 11))
   const plan = { ...drawn, faults }
