@@ -1,6 +1,6 @@
 // Enables one planted bug at a time in a copy of the build, and runs seeds until a check detects it. This is
-// a worker thread, so that the patched modules are discarded with it. Each message names a bug, and the reply
-// is the result of the search.
+// a worker thread, so that the patched modules are discarded with it. Each message names a bug and its seeds,
+// and the reply is the result of the search.
 
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -8,9 +8,7 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { copyBuild, plant } from '../../../scripts/copy-build.mjs'
 import { bugs, switchOff, switchOn } from './planted/bugs.mjs'
 
-const { folder, seeds } = workerData
-/** Almost any seed finds most bugs. This seed and the next have short scenarios. */
-const firstSeed = 9
+const { folder } = workerData
 
 const dist = copyBuild(folder)
 await plant(dist, new URL('./planted/bugs.mjs', import.meta.url).href)
@@ -18,12 +16,12 @@ const load = (path) => import(pathToFileURL(join(dist, path)).href)
 const { planOf } = await load('lab/sim/plan.js')
 const { runPlan } = await load('lab/sim/run.js')
 
-function hunt(bug) {
+function hunt(bug, seeds) {
   const seen = {}
-  for (let tried = 0; tried < seeds; tried++) {
-    const seed = (((bug.near ?? firstSeed) - 1 + tried) % seeds) + 1
+  const options = { triggers: bug.breaks !== undefined, ...bug.focus }
+  for (const [tried, seed] of seeds.entries()) {
     const endsAt = ({ check }) => bug.found.includes(check)
-    for (const { check, text } of runPlan(planOf(seed, bug.focus), { endsAt }).violations) {
+    for (const { check, text } of runPlan(planOf(seed, options), { endsAt }).violations) {
       seen[check] ??= text
       if (bug.found.includes(check)) return { seeds: tried + 1, seed, check, text }
     }
@@ -35,13 +33,13 @@ function hunt(bug) {
  * Runs with no bug enabled, after all the others. State left behind by one bug could have helped to detect
  * the next.
  */
-function runWithoutBug() {
+function runWithoutBug([seed]) {
   switchOff()
-  return { seen: runPlan(planOf(firstSeed)).violations }
+  return { seen: runPlan(planOf(seed)).violations }
 }
 
-parentPort.on('message', (name) => {
+parentPort.on('message', ({ name, seeds }) => {
   const bug = bugs.find((each) => each.name === name)
   if (bug !== undefined) switchOn(bug)
-  parentPort.postMessage(bug === undefined ? runWithoutBug() : hunt(bug))
+  parentPort.postMessage(bug === undefined ? runWithoutBug(seeds) : hunt(bug, seeds))
 })

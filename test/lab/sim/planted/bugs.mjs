@@ -5,7 +5,12 @@
 //
 // - `focus` restricts the runs to certain kinds of faults or a certain number of replicas, for bugs that the
 //   usual mix triggers too rarely.
-// - `near` is the seed at which the search starts. Earlier seeds are tried last.
+// - `breaks` is 'durability' if a node acknowledges a copy that it does not store or keep, and 'quorum' if a
+//   request counts too few replicas, or ones that must not count. Any 20 consecutive seeds must find the bug.
+// - `near` is the seed at which the search for another bug starts. Earlier seeds are tried last.
+//
+// A bug without `breaks` gets triggered faults only if its `focus` sets `triggers`, so that a new trigger
+// does not invalidate its seed.
 
 import { clearBugs } from './clears.mjs'
 import { countBugs } from './counts.mjs'

@@ -1,5 +1,7 @@
 // Planted bugs that each omit one rule of the decider protocol (see bugs.mjs).
 
+import { misreported, tooFew } from './checks.mjs'
+
 const found = ['an exact bucket is not linearizable']
 const focus = {
   style: 'exact',
@@ -14,7 +16,7 @@ const term = 'actors/vnode/term.js'
 export const decidingBugs = [
   {
     name: 'before a decision the gateway reads one replica too few',
-    near: 103,
+    breaks: 'quorum',
     focus: { ...focus, kinds: ['isolate', 'cut', 'split', 'loss'], nodes: 3, seconds: 15 },
     file: 'actors/gateway/decided.js',
     of: 'responsesNeeded',
@@ -22,10 +24,11 @@ export const decidingBugs = [
       (responsesNeeded) =>
       (...all) =>
         Math.max(1, responsesNeeded(...all) - 1),
+    found: tooFew,
   },
   {
     name: 'before a decision the gateway reads the memory of only one replica',
-    near: 36,
+    breaks: 'quorum',
     focus: { ...focus, readsMemory: true },
     file: 'runtime/shared/shared-reads.js',
     of: 'SharedReads.primaryCopies',
@@ -33,24 +36,24 @@ export const decidingBugs = [
       function (...all) {
         return primaryCopies.apply(this, all)?.map((_copy, _slot, copies) => copies.at(-1))
       },
+    found: misreported,
   },
   { name: 'a decider answers after its term', near: 128, file: term, of: 'isInTerm', plant: always },
   {
     name: 'a put that may have been decided is sent again',
-    near: 23,
     file: 'actors/gateway/decided.js',
     of: 'deciderLost',
     plant: (deciderLost) => (state, request, pending, turn) =>
       deciderLost(state, request, { ...pending, mayHaveEffect: false }, turn),
+    focus: { ...focus, seconds: 15, triggers: true },
   },
   {
     name: 'a former replica keeps the word',
-    near: 13,
     file: term,
     of: 'releaseWord',
     plant: () => () => {},
     found: ['the cluster is not whole', ...found],
-    focus: { ...focus, kinds: ['ring', 'kill', 'pause'] },
+    focus: { ...focus, kinds: ['ring', 'kill', 'pause'], seconds: 15, triggers: true },
   },
   {
     name: 'a decider says that a key is absent as soon as it finds nothing',
@@ -61,9 +64,10 @@ export const decidingBugs = [
   },
   {
     name: 'plain puts pass the decider by',
-    near: 40,
+    breaks: 'quorum',
     file: 'core/protocol/write.js',
     of: 'isDecided',
     plant: (isDecided) => (put) => isDecided(put.exact ? { ...put, exact: false } : put),
+    found: tooFew,
   },
 ].map((bug) => ({ found, focus, ...bug }))

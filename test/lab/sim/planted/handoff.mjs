@@ -1,14 +1,15 @@
 // Planted bugs in hinted handoff, partition handoff and ring changes (see bugs.mjs).
 
 import { hintKey } from '../../../../dist/core/protocol/hint.js'
-import { differ, lost } from './checks.mjs'
+import { triggeredIndexes } from '../../../../dist/lab/sim/triggers.js'
+import { differ, lost, misreported, notKept, premature } from './checks.mjs'
 import { withInterceptedSend } from './intercept-send.mjs'
 
 export const placeBugs = [
   // -- hints ----------------------------------------------------------------------------------------------
   {
     name: 'a hint is deleted before it is confirmed',
-    near: 50,
+    breaks: 'durability',
     file: 'actors/hinted-handoff/deliver.js',
     of: 'rowsRead',
     plant: (rowsRead) => (state, envelope, message, turn) => {
@@ -19,27 +20,29 @@ export const placeBugs = [
       }
       withInterceptedSend(turn, say, () => rowsRead(state, envelope, message, turn))
     },
-    found: lost,
+    found: notKept,
   },
   {
     name: 'a hint that was not confirmed is deleted',
-    near: 50,
+    breaks: 'durability',
     file: 'actors/hinted-handoff/deliver.js',
     of: 'closeDelivery',
     plant: (closeDelivery) => (state, request, _isDone, turn) => closeDelivery(state, request, true, turn),
-    found: lost,
+    found: notKept,
+    focus: { kinds: ['away', 'full-disk'], seconds: 10 },
   },
   {
     name: 'a fallback acknowledges a hint that it does not keep',
+    breaks: 'durability',
     file: 'actors/hinted-handoff/hinted-handoff.js',
     of: 'storeHint',
     plant: () => (_state, envelope, message, turn) =>
       turn.send(envelope.from, { type: 'replicated', level: message.level }, envelope.request),
-    found: lost,
+    found: premature,
   },
   {
     name: 'a hint is deleted although it was written again on its way',
-    near: 35,
+    breaks: 'durability',
     file: 'actors/hinted-handoff/hinted-handoff.js',
     of: 'storeHint',
     plant: (storeHint) => (state, envelope, message, turn) => {
@@ -48,8 +51,9 @@ export const placeBugs = [
       storeHint(state, envelope, message, turn)
       if (delivery !== undefined) delivery.isStale = isStale
     },
-    found: ['a hint is gone before its owner has it', ...lost],
-    focus: { kinds: ['cut', 'isolate', 'tail', 'slow-disk', 'loss'], nodes: 5, style: 'hot', seconds: 10 },
+    found: ['a hint is gone before its owner has it', ...notKept],
+    // Timed pauses last so long that no hint would be delivered while the clients write.
+    focus: { kinds: ['pause'], faults: triggeredIndexes, style: 'register', copies: 2, nodes: 3, seconds: 5 },
   },
   {
     name: 'a fallback denies every hint',
@@ -66,37 +70,37 @@ export const placeBugs = [
   // -- handoff and the ring -------------------------------------------------------------------------------
   {
     name: 'the old owner does not forward writes during a transfer',
-    near: 32,
+    breaks: 'durability',
     file: 'actors/vnode/handoff/giver.js',
     of: 'forwardToReceivers',
     plant: () => () => {},
     found: differ,
-    focus: { kinds: ['ring', 'tail', 'clog'], copies: 1 },
+    focus: { kinds: ['ring'], copies: 1, seconds: 5 },
   },
   {
     name: 'an owner that has handed over still answers for the partition',
-    near: 16,
+    breaks: 'durability',
     file: 'actors/vnode/handoff/giver.js',
     of: 'successorFor',
     plant: () => () => undefined,
     found: lost,
-    focus: { kinds: ['ring'], copies: 1 },
+    focus: { kinds: ['ring'], copies: 1, seconds: 5 },
   },
   {
     name: 'a node that leaves a preference list passes on only objects with the fewest copies',
-    near: 53,
+    breaks: 'quorum',
     file: 'core/ring/transfers.js',
     of: 'transfersOf',
     plant:
       (transfersOf) =>
       (...all) =>
         transfersOf(...all).map((transfer) => ({ ...transfer, until: transfer.place + 1 })),
-    found: [...lost, 'two have won'],
-    focus: { kinds: ['ring'], copies: 3 },
+    found: misreported,
+    focus: { kinds: ['ring'], style: 'register', copies: 3, nodes: 5, seconds: 3 },
   },
   {
     name: 'a receiver ends a transfer before it has any objects',
-    near: 18,
+    breaks: 'durability',
     file: 'actors/vnode/handoff/receiver.js',
     of: 'copyObjects',
     plant:
@@ -106,24 +110,19 @@ export const placeBugs = [
         if (state.receiving?.walk !== undefined) state.receiving.walk.peers.length = 0
       },
     found: differ,
+    focus: { kinds: ['ring'], copies: 1, seconds: 5 },
   },
   {
     name: 'an answer of any actor on the receiver’s node counts as the receiver’s',
-    near: 169,
+    breaks: 'quorum',
     file: 'actors/vnode/handoff/giver.js',
     of: 'isFromSuccessor',
     plant:
       () =>
       (receiver, { from }) =>
         from.node === receiver,
-    found: lost,
-    focus: {
-      kinds: ['ring', 'ring', 'isolate', 'cut', 'away'],
-      style: 'register',
-      copies: 1,
-      nodes: 3,
-      seconds: 10,
-    },
+    found: misreported,
+    focus: { kinds: ['ring'], style: 'conditional', copies: 1, nodes: 3, seconds: 2 },
   },
   {
     name: 'suspected nodes do not get a new ring',

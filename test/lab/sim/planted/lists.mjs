@@ -50,7 +50,6 @@ export const listBugs = [
   },
   {
     name: 'lists miss what comes by repair, handoff and hints',
-    near: 9,
     file: 'runtime/turn.js',
     of: 'DispatcherTurn.putEncoded',
     plant: (putEncoded) =>

@@ -1,21 +1,21 @@
 // Planted bugs in reads, both via messages and from shared memory (see bugs.mjs).
 
 import { noteRead } from '../../../../dist/core/quorum/tally.js'
-import { differ, lost } from './checks.mjs'
+import { misreported, notKept, tooFew, wipedNode } from './checks.mjs'
 import { withInterceptedSend } from './intercept-send.mjs'
 
 export const readBugs = [
   {
     name: 'a read succeeds with one answer too few',
-    near: 8,
+    breaks: 'quorum',
     file: 'core/quorum/tally.js',
     of: 'readVerdict',
     plant: (readVerdict) => (tally) => readVerdict({ ...tally, r: tally.r - 1 }),
-    found: lost,
+    found: tooFew,
   },
   {
     name: 'a replica that is catching up answers as if it were complete',
-    near: 25,
+    breaks: 'quorum',
     file: 'actors/vnode/fetch.js',
     of: 'fetch',
     plant:
@@ -26,12 +26,12 @@ export const readBugs = [
         fetch(state, ...rest)
         state.complete = complete
       },
-    found: lost,
-    focus: { kinds: ['power', 'kill', 'slow-disk', 'wipe'], copies: 2 },
+    found: misreported,
+    focus: wipedNode,
   },
   {
     name: 'a copy that cannot be read is answered as absent',
-    near: 3,
+    breaks: 'quorum',
     file: 'actors/vnode/fetch.js',
     of: 'fetch',
     plant: (fetch) => (state, envelope, message, turn) => {
@@ -42,53 +42,53 @@ export const readBugs = [
           : send(to, said, request, deadline)
       withInterceptedSend(turn, say, () => fetch(state, envelope, message, turn))
     },
-    found: lost,
+    found: misreported,
   },
   {
     name: 'a copy that cannot be read counts as an answer',
-    near: 19,
+    breaks: 'quorum',
     file: 'actors/gateway/read.js',
     of: 'noteCorrupt',
     plant: (noteCorrupt) => (pending, index) => {
       noteCorrupt(pending, index)
       noteRead(pending.tally, index, true)
     },
-    found: lost,
+    found: tooFew,
   },
   {
     name: 'a read from memory asks one replica too few',
-    near: 11,
+    breaks: 'quorum',
     file: 'runtime/shared/shared-reads.js',
     of: 'SharedReads.read',
     plant: (read) =>
       function (sought, n, r, ...rest) {
         return read.call(this, sought, n, Math.max(1, r - 1), ...rest)
       },
-    found: lost,
+    found: tooFew,
   },
   {
     name: 'a read from memory takes replicas that differ for the same',
-    near: 47,
+    breaks: 'quorum',
     file: 'storage/buffer/reader.js',
     of: 'ObjectReader.matches',
     plant: (matches) =>
       function (...all) {
         return matches.apply(this, all) === undefined ? undefined : true
       },
-    found: lost,
+    found: tooFew,
   },
   {
     name: 'a read from memory uses nodes that do not serve',
-    near: 71,
+    breaks: 'quorum',
     file: 'runtime/shared/serving-table.js',
     of: 'ServingTable.isServed',
     plant: () => () => true,
-    found: lost,
-    focus: { kinds: ['wipe', 'restore'] },
+    found: misreported,
+    focus: wipedNode,
   },
   {
     name: 'memory still answers that keys are absent after an eviction',
-    near: 122,
+    breaks: 'durability',
     file: 'storage/buffer/live-entries.js',
     of: 'LiveEntries.evict',
     plant: (evict) =>
@@ -97,6 +97,7 @@ export const readBugs = [
         evict.call(this, slot, unit)
         this.hasAllRows = hasAllRows
       },
-    found: [...differ, 'an invariant is broken'],
+    found: [...misreported, ...notKept],
+    focus: { kinds: ['evict'] },
   },
 ]

@@ -3,12 +3,12 @@
 // docs/internals/correctness.md).
 
 import { entryState } from '../../../../dist/storage/buffer/layout.js'
-import { differ, lost } from './checks.mjs'
+import { differ, lost, misreported, notFlushed, notKept, premature, wipedNode } from './checks.mjs'
 
 export const recoveryBugs = [
   {
     name: 'catching up ends before it begins',
-    near: 1,
+    breaks: 'quorum',
     file: 'actors/vnode/catch-up.js',
     of: 'catchUpDue',
     plant:
@@ -17,7 +17,8 @@ export const recoveryBugs = [
         if (state.catchingUp !== undefined) state.catchingUp.peers.length = 0
         catchUpDue(state, ...rest)
       },
-    found: lost,
+    found: misreported,
+    focus: wipedNode,
   },
   {
     name: 'a sync sends no objects',
@@ -43,12 +44,12 @@ export const recoveryBugs = [
   },
   {
     name: 'leaves count as explained although no key was compared',
-    near: 20,
     file: 'actors/vnode/sync/compare-recent.js',
     of: 'takeExplained',
     plant: (takeExplained) => (ring, run, own, theirs) =>
       takeExplained(ring, run, { ...own, keys: [], remainders: theirs.remainders }, theirs),
     found: ['replicas differ', ...lost],
+    focus: { seconds: 15, triggers: true },
   },
   {
     name: 'a leaf of the tree is stale',
@@ -63,8 +64,10 @@ export const recoveryBugs = [
   },
   {
     name: 'the next life drops unflushed objects',
+    breaks: 'durability',
     file: 'storage/buffer/adopt.js',
     of: 'checkSlot',
+    focus: { kinds: ['kill'] },
     plant:
       (checkSlot) =>
       (table, slot, unit, ...rest) => {
@@ -72,32 +75,33 @@ export const recoveryBugs = [
         const isUnflushed = verdict === 'whole' && (table.state(unit) & entryState.unflushed) !== 0
         return isUnflushed ? 'corrupt' : verdict
       },
-    found: lost,
+    found: notKept,
   },
   {
     name: 'an empty node counts as complete',
-    near: 56,
+    breaks: 'quorum',
     file: 'storage/recovery.js',
     of: 'assess',
     plant: (assess) => (findings) => {
       const verdict = assess(findings)
       return findings.meta === undefined ? { ...verdict, lacksSince: undefined, amnesia: false } : verdict
     },
-    found: lost,
-    focus: { kinds: ['wipe'] },
+    found: misreported,
+    focus: wipedNode,
   },
   // -- the redo log ---------------------------------------------------------------------------------------
   {
     name: 'the log is not read',
-    near: 18,
+    breaks: 'durability',
     file: 'runtime/restart/replay-log.js',
     of: 'restoreRedo',
     plant: () => (_sources, done) => done(undefined, undefined),
-    found: lost,
+    found: notKept,
+    focus: { kinds: ['process', 'power'] },
   },
   {
     name: 'the journal releases answers before their batch',
-    near: 118,
+    breaks: 'durability',
     file: 'runtime/commit/journal.js',
     of: 'Journal.gate',
     plant: () =>
@@ -105,19 +109,20 @@ export const recoveryBugs = [
         this.persist(level)
         this.release(envelope)
       },
-    found: lost,
+    found: premature,
   },
   {
     name: 'an object that is overwritten during its flush counts as flushed',
+    breaks: 'durability',
     file: 'storage/buffer/unflushed-entries.js',
     of: 'UnflushedEntries.token',
     plant: () => () => 0,
-    found: differ,
-    near: 1,
-    focus: { kinds: ['power'] },
+    found: notFlushed,
+    focus: { kinds: ['slow-disk'], style: 'register', seconds: 30 },
   },
   {
     name: 'only the last page of the log is read',
+    breaks: 'durability',
     file: 'runtime/restart/replay-log.js',
     of: 'restoreRedo',
     plant: (restoreRedo) => (sources, done) => {
@@ -133,8 +138,8 @@ export const recoveryBugs = [
         done,
       )
     },
-    found: lost,
-    near: 107,
+    found: notKept,
+    focus: { kinds: ['process', 'power'] },
   },
   {
     name: 'a store that went back in time is merged with the other replicas',
@@ -146,7 +151,7 @@ export const recoveryBugs = [
   },
   {
     name: 'every third batch logs nothing',
-    near: 18,
+    breaks: 'durability',
     file: 'runtime/commit/record-encoder.js',
     of: 'RecordEncoder.take',
     plant: (take) =>
@@ -155,11 +160,11 @@ export const recoveryBugs = [
         this.taken = (this.taken ?? 0) + 1
         return this.taken % 3 === 0 ? undefined : logged
       },
-    found: lost,
+    found: premature,
   },
   {
     name: 'objects restored from the log count as flushed',
-    near: 45,
+    breaks: 'durability',
     file: 'runtime/restart/replay-log.js',
     of: 'RestoredRecords.object',
     plant: (object) =>
@@ -168,7 +173,7 @@ export const recoveryBugs = [
         const taken = this.memory.handOut(key, hash)
         if (taken !== undefined) this.memory.markFlushed(key, hash, taken.token)
       },
-    // The object is missing from one node, and from that node's key statistics.
-    found: [...differ, 'an account is wrong'],
+    found: notFlushed,
+    focus: { kinds: ['process', 'power'] },
   },
 ]

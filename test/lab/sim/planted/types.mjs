@@ -14,11 +14,10 @@ export const typeBugs = [
   },
   {
     name: 'an addition that is tried again counts twice',
-    near: 13,
     file: 'core/crdt/counter.js',
     of: 'add',
     plant: (add) => (items, name, operation, event) => add(items, name, { ...operation, id: '' }, event),
-    focus,
     found: wrong,
+    focus: { ...focus, seconds: 15, triggers: true },
   },
 ]

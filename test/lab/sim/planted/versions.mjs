@@ -1,7 +1,7 @@
 // Planted bugs in the ordering and identity of versions (see bugs.mjs).
 
 import { byDot } from '../../../../dist/core/versions/merge.js'
-import { back, differ, dots, lost } from './checks.mjs'
+import { back, differ, dots, lost, notKept } from './checks.mjs'
 
 const has = ({ siblings }, { dot }) =>
   siblings.some((each) => each.dot.actor === dot.actor && each.dot.counter === dot.counter)
@@ -34,7 +34,6 @@ const written = (change) => (write) => (local, context, sibling, conflicts, time
 export const versionBugs = [
   {
     name: 'a merge forgets what only the stored object has',
-    near: 9,
     file: 'core/versions/merge.js',
     of: 'merge',
     plant: merged((object, _local, incoming) => without(object, (sibling) => has(incoming, sibling))),
@@ -56,7 +55,6 @@ export const versionBugs = [
   },
   {
     name: 'a merge drops tombstones',
-    near: 153,
     file: 'core/versions/merge.js',
     of: 'merge',
     plant: merged((object, local) =>
@@ -74,11 +72,10 @@ export const versionBugs = [
   },
   {
     name: 'the first of two last-write-wins values wins',
-    near: 13,
     file: 'core/versions/merge.js',
     of: 'isLater',
     plant: (later) => (a, b) => (a.stamp === b.stamp ? later(a, b) : a.stamp < b.stamp),
-    found: differ,
+    found: [...differ, ...notKept],
   },
   {
     name: 'a context replaces nothing',

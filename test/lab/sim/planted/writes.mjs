@@ -1,23 +1,23 @@
 // Planted bugs in writes, from the gateway to the disk (see bugs.mjs).
 
 import { noteStored } from '../../../../dist/core/quorum/tally.js'
-import { back, differ, lost } from './checks.mjs'
+import { back, differ, lost, notKept, premature, tooFew } from './checks.mjs'
 
 export const writeBugs = [
   {
     name: 'acknowledged before it is durable',
-    near: 118,
+    breaks: 'durability',
     file: 'runtime/turn.js',
     of: 'DispatcherTurn.sendDurable',
     plant: (sendDurable) =>
       function (_level, ...rest) {
         sendDurable.call(this, 'memory', ...rest)
       },
-    found: lost,
+    found: premature,
   },
   {
     name: 'a copy that was split off its run goes to another partition',
-    near: 10,
+    breaks: 'durability',
     file: 'runtime/runs/split-run.js',
     of: 'partOfRun',
     plant: (partOfRun) => (envelope, partition, request, message) =>
@@ -26,58 +26,61 @@ export const writeBugs = [
   },
   {
     name: 'a copy stays in its run although its row is not in memory',
-    near: 3,
+    breaks: 'durability',
     file: 'runtime/runs/run-store.js',
     of: 'RunStore.mayStore',
     plant: () => () => true,
     found: [...lost, ...differ, 'an account is wrong'],
-    focus: { kinds: ['process', 'kill', 'slow-disk'], style: 'latest' },
+    focus: { kinds: ['evict'], style: 'ranging', seconds: 60 },
   },
   {
     name: 'a failed run is split into acknowledgements',
-    near: 51,
+    breaks: 'durability',
     file: 'core/protocol/run.js',
     of: 'eachResponse',
     plant: (eachResponse) => (run, visit) => eachResponse({ ...run, type: 'run-stored' }, visit),
-    found: lost,
+    found: [...premature, ...tooFew],
+    focus: { kinds: ['jam', 'full-disk'], style: 'latest', seconds: 10 },
   },
   {
     name: 'the filter of stored keys misses the rows of later batches',
-    near: 76,
+    breaks: 'durability',
     file: 'runtime/derived/stored-keys.js',
     of: 'StoredKeys.add',
     plant: () => () => {},
     found: [...lost, ...differ, 'an account is wrong'],
+    focus: { kinds: ['evict'] },
   },
   {
     name: 'written without fsync',
-    near: 5,
+    breaks: 'durability',
     file: 'lab/sim/disk.js',
     of: 'FaultyDisk.commit',
     plant: (commit) =>
       function (writes, _level, done) {
         commit.call(this, writes, 'os', done)
       },
-    found: lost,
+    found: premature,
   },
   {
     name: 'a write succeeds with one copy too few',
-    near: 43,
+    breaks: 'quorum',
     file: 'core/quorum/tally.js',
     of: 'writeVerdict',
     plant: (writeVerdict) => (tally) => writeVerdict({ ...tally, w: tally.w - 1 }),
-    found: lost,
+    found: tooFew,
   },
   {
     name: 'durable copies are not counted',
+    breaks: 'quorum',
     file: 'core/quorum/tally.js',
     of: 'writeVerdict',
     plant: (writeVerdict) => (tally) => writeVerdict({ ...tally, dw: 0 }),
-    found: lost,
-    near: 52,
+    found: tooFew,
   },
   {
     name: 'an incoming copy replaces the stored object',
+    breaks: 'durability',
     file: 'actors/vnode/replicate.js',
     of: 'storeCopy',
     plant: (storeCopy) => (partition, key, envelope, copy, turn) => {
@@ -89,34 +92,35 @@ export const writeBugs = [
       delete turn.locate
       return outcome
     },
-    found: differ,
+    found: notKept,
   },
   {
     name: 'an older last-write-wins copy is stored',
-    near: 25,
+    breaks: 'durability',
     file: 'core/versions/encoded-object.js',
     of: 'replaces',
     plant: () => () => true,
-    found: differ,
+    found: notKept,
+    focus: { kinds: ['reordering', 'tail'], style: 'latest', seconds: 10 },
   },
   {
     name: 'any copy counts as a durable one',
+    breaks: 'quorum',
     file: 'actors/vnode/coordinate.js',
     of: 'countCopy',
     plant: (countCopy) => (pending, index) => countCopy(pending, index, pending.level),
-    found: lost,
-    near: 145,
+    found: tooFew,
   },
   {
     name: 'the coordinator counts its own copy as durable before it is',
+    breaks: 'quorum',
     file: 'actors/vnode/coordinate.js',
     of: 'storeOwnCopy',
     plant: (storeOwnCopy) => (state, request, pending, slot, object, turn) => {
       storeOwnCopy(state, request, pending, slot, object, turn)
       noteStored(pending.tally, slot, true)
     },
-    found: lost,
-    near: 145,
+    found: tooFew,
   },
   {
     name: 'a put is refused after it was written',
