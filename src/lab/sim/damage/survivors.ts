@@ -40,7 +40,13 @@ export class Survivors {
   /** Call this after each damage. A drained store does not count, because it may be deleted. */
   takeStock(): void {
     const { ring, nodes, repairs } = this.world
-    const sources = repairs.ledger.record.repairs.flatMap((repair) => repair.sources)
+    // If the new store has bad blocks after the copy, the old one may be drained before anyone notices them.
+    const sources = repairs.ledger.record.repairs.flatMap((repair) => {
+      const damage = nodes.get(repair.node)?.damage
+      const isHidden =
+        damage !== undefined && damage.badRows.length > 0 && !damage.isKnown && !damage.isOutdated
+      return repair.stage === 'syncing' && isHidden ? [] : repair.sources
+    })
     const rows = [
       ...[...nodes.values()].flatMap(({ disk }) => readableRows(disk, ring)),
       ...sources.flatMap(({ name }) => repairs.setAside.get(name) ?? []),
