@@ -5,6 +5,7 @@ import { crc32 } from 'node:zlib'
 import { Malformed, Reader, Writer } from '../base/bytes.js'
 import type { Incarnation, Millis } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
+import { clockTimestamp } from '../core/versions/timestamp.js'
 import type { RowKey } from './store.js'
 
 export interface Meta {
@@ -33,9 +34,9 @@ export interface Meta {
   readonly purgedUntil?: Timestamp
 }
 
-/** Without a record, anything that the node has written may have been reaped. */
-export function purgedUntilOf(meta: Meta | undefined): Timestamp {
-  return meta?.purgedUntil ?? meta?.stampFloor ?? 0
+/** If an earlier release wrote the row, anything that was `reapAfterMs` old by then may have been reaped. */
+export function purgedUntilOf(meta: Meta | undefined, reapAfterMs: Millis = 0): Timestamp {
+  return meta?.purgedUntil ?? Math.max(0, (meta?.stampFloor ?? 0) - clockTimestamp(reapAfterMs))
 }
 
 /** Sorts before every object. */

@@ -3,7 +3,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { Malformed } from '../../src/base/bytes.js'
-import { decodeMeta, encodeMeta, type Meta } from '../../src/storage/meta.js'
+import { clockTimestamp } from '../../src/core/versions/timestamp.js'
+import { decodeMeta, encodeMeta, type Meta, purgedUntilOf } from '../../src/storage/meta.js'
 
 const whole = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 const meta: fc.Arbitrary<Meta> = fc.record({
@@ -19,6 +20,12 @@ const meta: fc.Arbitrary<Meta> = fc.record({
 })
 
 describe('the meta row', () => {
+  it('of an earlier release rules out reaping for the last reapAfterMs', () => {
+    const earlier = { stampFloor: clockTimestamp(5_000) } as Meta
+    expect(purgedUntilOf(earlier, 1_000)).toBe(clockTimestamp(4_000))
+    expect(purgedUntilOf({ ...earlier, purgedUntil: 7 }, 1_000)).toBe(7)
+  })
+
   it('survives a round trip', () => {
     fc.assert(
       fc.property(meta, (each) => {

@@ -4,7 +4,7 @@
 // Invariants: a change takes effect only once it is stored. A gap is recorded together with the loss that it
 // causes. No gap ends while any node has yet to read its sources.
 
-import type { NodeId } from '../../base/units.js'
+import type { Millis, NodeId } from '../../base/units.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { DamageRecord, Loss, Repair, RepairSource } from '../../storage/damage-record.js'
 import { purgedUntilOf } from '../../storage/meta.js'
@@ -23,6 +23,8 @@ export interface DurableBucket {
 export interface LedgerPorts {
   readonly ring: () => Ring
   readonly buckets: () => readonly DurableBucket[]
+  /** Needed only for stores that an earlier release wrote. */
+  readonly reapAfterMs?: Millis
   /** Stores the record durably, or throws. */
   readonly write: (record: DamageRecord) => void
 }
@@ -58,7 +60,7 @@ export class RepairLedger {
     const repairs = this.repairsWith(damages.map((damage) => this.repairFor(damage)))
     let { purgedUntil, stampFloor } = this.record
     for (const { meta, latestStamp } of damages) {
-      purgedUntil = Math.max(purgedUntil, purgedUntilOf(meta))
+      purgedUntil = Math.max(purgedUntil, purgedUntilOf(meta, this.ports.reapAfterMs))
       stampFloor = Math.max(stampFloor, latestStamp, meta?.stampFloor ?? 0)
     }
     this.store({ purgedUntil, stampFloor, repairs, losses: this.lossesWith(repairs, damages) })

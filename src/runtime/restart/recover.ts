@@ -12,7 +12,7 @@ import { latestTimestamp as latestStampOf, modeOf } from '../../core/versions/en
 import type { Timestamp } from '../../core/versions/object.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
-import { encodeMeta, type Meta, metaRow, purgedUntilOf } from '../../storage/meta.js'
+import { encodeMeta, type Meta, metaRow } from '../../storage/meta.js'
 import { type Adopted, assess, stampFloorOf, type Verdict } from '../../storage/recovery.js'
 import { redoBounds } from '../../storage/redo-log/redo-record.js'
 import { objectRow } from '../../storage/row-keys.js'
@@ -173,7 +173,7 @@ function nextMeta(sources: RecoverySources, { lacksSince }: Verdict): Meta {
   const last = Math.max(meta?.sequence ?? 0, highWater, peersSaw)
   const sequence = full === undefined ? last + 1 : last
   const stampFloor = stampFloorOf(meta, adopted, latestStamp, wall)
-  const purgedUntil = Math.max(sources.purgedUntil, purgedUntilOf(meta))
+  const purgedUntil = Math.max(sources.purgedUntil, meta?.purgedUntil ?? 0)
   return { incarnation, sequence, storedUntil, stampFloor, clean: false, lacksSince, peers, purgedUntil }
 }
 

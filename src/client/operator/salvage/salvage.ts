@@ -99,7 +99,10 @@ async function salvage(directory: ClosedDirectory, listener: SalvageListener): P
   }
   const nodes = await openNodes(directory, damage, { ring, onProgress })
   const readers = nodes.flatMap(({ stores }) => stores.map(({ reader }) => reader))
-  const purgedUntil = Math.max(damage.purgedUntil, ...readers.map(({ meta }) => purgedUntilOf(meta)))
+  const purgedUntil = Math.max(
+    damage.purgedUntil,
+    ...readers.map(({ meta }) => purgedUntilOf(meta, settings.reapAfterMs)),
+  )
   const coverage: Coverage = { ring, repairs: nodes, purgedUntil }
   const census = new Census(buckets, listener)
   try {
