@@ -92,11 +92,16 @@ async function deploy(app, traffic, modifiers, replacements, from) {
   }
   const { version } = JSON.parse(readFileSync(join(install(app, replacements, from), 'package.json'), 'utf8'))
   if (modifiers.includes('kill')) await killHolder()
+  writeFileSync(join(app, 'loops'), '')
   await pm2('reload', 'shop')
   await expect(`the holder runs ${version}`, () => holders().at(-1)[2] === version)
   if (!modifiers.includes('socket'))
     await expect('the workers share memory', async () => (await traffic.ask('sharesMemory')).result)
+  const sums = () => readFileSync(join(app, 'loops'), 'utf8').split('\n').slice(0, -1)
+  await expect('a loop continues after the handover', () => sums().length > 0)
   await sleep(1_000)
+  for (const sum of sums())
+    if (sum !== '0') traffic.problems.push(`a loop across the handover ended with: ${sum}`)
 }
 
 async function check(scenario) {
@@ -112,7 +117,7 @@ async function check(scenario) {
   const traffic = await startShop(app, modifiers.includes('socket') ? 'socket' : undefined)
   try {
     await sleep(2_000)
-    await deploy(app, traffic, modifiers, releases[commit === undefined ? release : 'patch'], root)
+    await deploy(app, traffic, modifiers, releases[commit === undefined ? release : 'current'], root)
     await deploy(app, traffic, modifiers, releases.current, old)
   } finally {
     await traffic.stop()

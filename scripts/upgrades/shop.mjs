@@ -1,6 +1,6 @@
 // One worker of the application that check-upgrades.mjs upgrades. A request /ACTION/ID runs one action.
 
-import { writeFileSync } from 'node:fs'
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { withBackend } from 'bullmq'
@@ -11,9 +11,10 @@ const { memory, timeout } = JSON.parse(process.env.SHOP)
 const waits = { timeout }
 const cluster = await Cluster.open({ dir: './data', nodes: 3, shared: { lingerMs: 0, memory } })
 const [accounts, totals] = ['accounts', 'totals'].map((name) => cluster.bucket(name, { exact: true }))
-const [orders, jobs] = ['orders', 'jobs'].map((name) =>
+const [orders, jobs, visits] = ['orders', 'jobs', 'visits'].map((name) =>
   cluster.bucket(name, { conflicts: 'last-write-wins' }),
 )
+const [map, set] = [visits.map('map'), visits.set('set')]
 const pages = cluster.cache('pages', { ttl: 600_000 })
 const { Queue, Worker } = withBackend(await bullmq(cluster))
 const queue = new Queue('mail', { connection, defaultJobOptions: { attempts: 5, removeOnComplete: true } })
@@ -32,6 +33,18 @@ const actions = {
   page: (id) => pages.getOrSet(`page ${id % 50}`, () => id % 50),
   order: async (id) => void (await orders.put(String(id), true, waits)),
   job: async (id) => void (await queue.add('mail', { id })),
+  counter: async () => void (await visits.counter('count').add(1, waits)),
+  /** The map and the set also get a negative ID, which must be gone again. */
+  async map(id) {
+    await map.put({ [id]: true, [-id]: true }, waits)
+    await map.delete(String(-id), waits)
+    return map.get(String(-id), waits)
+  },
+  async set(id) {
+    await set.add([String(id), String(-id)], waits)
+    await set.delete(String(-id), waits)
+    return (await set.has(String(-id), waits)) || undefined
+  },
   async transfer(id) {
     const keys = [
       [accounts, `${id % 20}`],
@@ -56,10 +69,40 @@ const actions = {
   },
   async stored() {
     const [transfer, lock] = (await totals.getMany(['transfers', 'locks'], waits)).map(({ value }) => value)
-    return { order: await idsIn(orders), job: await idsIn(jobs), transfer, lock }
+    return {
+      order: await idsIn(orders),
+      job: await idsIn(jobs),
+      transfer,
+      lock,
+      counter: await visits.counter('count').get(waits),
+      map: Object.keys(await map.all(waits)).map(Number),
+      set: (await set.all(waits)).map(Number),
+    }
   },
   sharesMemory: () => orders.getSync('0') !== undefined,
 }
+
+/**
+ * Starts to sum the accounts, and continues once another holder is serving. Transfers go on meanwhile, so the
+ * sum is 0 only if the loop keeps its snapshot.
+ */
+async function sumAcrossHandover() {
+  const holders = () => readFileSync('data/processes/log', 'utf8').split(' is serving ').length
+  const before = holders()
+  let [sum, count] = [0, 0]
+  for await (const { value } of accounts.entries(waits)) {
+    while (holders() === before) await sleep(100)
+    sum += value
+    count++
+  }
+  return count === 0 ? 'no accounts' : sum
+}
+
+// The file exists from the first deployment on.
+if (existsSync('loops'))
+  sumAcrossHandover()
+    .catch(({ message }) => message)
+    .then((result) => appendFileSync('loops', `${result}\n`))
 
 const server = createServer(async (request, response) => {
   const [, action, id] = request.url.split('/')

@@ -5,7 +5,17 @@ import { json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 /** The pause of each visitor between two of its requests. */
-const pausesMs = { page: 40, order: 60, transfer: 100, sum: 150, lock: 150, job: 200 }
+const pausesMs = {
+  page: 40,
+  order: 60,
+  transfer: 100,
+  sum: 150,
+  lock: 150,
+  job: 200,
+  counter: 100,
+  map: 200,
+  set: 200,
+}
 const expected = { page: (id) => id % 50, sum: () => 0 }
 
 export class Traffic {
