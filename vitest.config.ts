@@ -4,6 +4,7 @@ import { defineConfig } from 'vitest/config'
 
 const system = 'test/**/*.system.test.ts'
 const long = 'test/**/*.long.test.ts'
+const journeys = 'test/journeys/*.test.ts'
 /** CI retries a test on real threads only after a timeout. test/support/setup.ts adds that condition. */
 const retry = process.env.CI === undefined ? 0 : 2
 /**
@@ -39,7 +40,7 @@ export default defineConfig({
         test: {
           name: 'unit',
           include: ['test/**/*.test.ts'],
-          exclude: [...simulated, system, long],
+          exclude: [...simulated, system, long, journeys],
           isolate: false,
         },
       },
@@ -54,6 +55,16 @@ export default defineConfig({
       { extends: true, test: { name: 'clock', include: movesClock, retry } },
       // Each file gets its own process, because a test that times out can leave its load running.
       { extends: true, test: { name: 'long', include: [long], retry } },
+      // The journeys use default timeouts and look for stray files, so they run one at a time.
+      {
+        extends: true,
+        test: {
+          name: 'journeys',
+          include: [journeys],
+          globalSetup: ['./test/journeys/install.ts'],
+          fileParallelism: false,
+        },
+      },
     ],
     // The timeouts are generous, so that a busy machine does not fail a test.
     testTimeout: 180_000,

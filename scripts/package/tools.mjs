@@ -18,9 +18,9 @@ export function run(command, args, options = {}) {
 }
 
 /** Packs the existing build into `folder`. Returns npm's report, with the `path` of the tarball. */
-export function pack(folder) {
+export function pack(folder, checkout = root) {
   const [report] = JSON.parse(
-    run('npm', ['pack', '--json', '--ignore-scripts', '--pack-destination', folder]),
+    run('npm', ['pack', '--json', '--ignore-scripts', '--pack-destination', folder], { cwd: checkout }),
   )
   return { ...report, path: join(folder, report.filename) }
 }

@@ -1,72 +1,80 @@
-// Follows docs/getting-started.md as a reader would: saves its files, compiles them with its tsconfig.json,
-// and runs each step against the built package.
+// Follows the README and docs/getting-started.md as a reader would: saves their files, and types their
+// commands. Only the ports differ, because the servers take free ones.
 
-import { execFile, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { createInterface } from 'node:readline'
-import { promisify } from 'node:util'
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { blocksOf, promisedOutput, root, textOf } from './pages.js'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, test } from 'vitest'
+import { blocksOf, promisedOutput, textOf } from '../docs/pages.js'
+import { Project, privateCopy } from './project.js'
 
 const page = 'docs/getting-started.md'
-const files = new Map(blocksOf(page, 'ts').map((text) => [/^\/\/ (\w+)\.ts\n/.exec(text)?.[1], text]))
-let dir: string
+const files = Object.fromEntries(blocksOf(page, 'ts').map((text) => [/^\/\/ (\S+)\n/.exec(text)?.[1], text]))
+const [first] = blocksOf('README.md', 'js')
+const linesOf = (output) => output.trimEnd().split('\n')
+const click = (url) => fetch(`${url}/docs`, { redirect: 'manual' })
 
-async function node(...args: string[]): Promise<string> {
-  return (await promisify(execFile)(process.execPath, args, { cwd: dir })).stdout
+async function compiledTutorial(more = {}) {
+  const project = new Project(
+    { ...files, ...more, 'tsconfig.json': blocksOf(page, 'json').join('') },
+    privateCopy,
+  )
+  expect(await project.run('npx tsc')).toBe('')
+  return project
 }
 
-async function startServer() {
-  const server = spawn(process.execPath, ['dist/server.js', '0'], {
-    cwd: dir,
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  onTestFinished(() => void server.kill('SIGKILL'))
-  const [url] = (await once(createInterface(server.stdout), 'line')) as [string]
-  return { server, url }
-}
+test("the README's program runs on a new, an open and a closed directory", async () => {
+  const project = new Project({ 'first.mjs': first }, privateCopy)
+  for (const state of ['new', 'open', 'closed']) {
+    if (state === 'closed') await project.run('ringspun stop --dir ./data')
+    expect(linesOf(await project.run('node first.mjs')), state).toEqual(promisedOutput(first))
+  }
+})
 
-beforeAll(async () => {
-  dir = mkdtempSync(join(tmpdir(), 'ringspun-tutorial-'))
-  mkdirSync(join(dir, 'node_modules'))
-  symlinkSync(root, join(dir, 'node_modules/ringspun'), 'junction')
-  symlinkSync(join(root, 'node_modules/@types'), join(dir, 'node_modules/@types'), 'junction')
-  writeFileSync(join(dir, 'package.json'), '{ "type": "module" }')
-  writeFileSync(join(dir, 'tsconfig.json'), blocksOf(page, 'json').join(''))
-  for (const [name, text] of files) writeFileSync(join(dir, `${name}.ts`), text)
-  const errors = await node(join(root, 'node_modules/typescript/bin/tsc')).catch(({ stdout }) => stdout)
-  expect(errors).toBe('')
-}, 120_000)
-
-// The holder process exits when its directory is deleted.
-afterAll(() => rmSync(dir, { recursive: true, force: true, maxRetries: 20, retryDelay: 100 }))
+test("without its directory, the README's program writes no file", async () => {
+  const project = new Project({ 'first.mjs': first.replace(/open\(.+\)/, 'open()') })
+  expect(linesOf(await project.run('node first.mjs'))).toEqual(promisedOutput(first))
+  expect(linesOf(await project.run('ls -A'))).toEqual(['first.mjs', 'node_modules', 'package.json'])
+})
 
 test('the tutorial works from its first step to its last', async () => {
-  expect([...files.keys()]).toEqual(['store', 'shorten', 'add', 'list', 'title', 'server'])
-  for (const name of ['add', 'list', 'title']) {
-    const output = await node(`dist/${name}.js`)
-    expect(output.trimEnd().split('\n')).toEqual(promisedOutput(files.get(name) as string))
-  }
-  expect(await node('dist/add.js')).toMatch(/^false\nfalse\nfalse\n/)
+  expect(Object.keys(files).join(' ')).toBe('store.ts shorten.ts add.ts list.ts title.ts server.ts')
+  const project = await compiledTutorial()
+  for (const name of ['add', 'list', 'title'])
+    expect(linesOf(await project.run(`node dist/${name}.js`))).toEqual(promisedOutput(files[`${name}.ts`]))
+  expect(await project.run('node dist/add.js')).toMatch(/^false\nfalse\nfalse\n/)
 
-  const servers = [await startServer(), await startServer()]
-  for (const [index, { url }] of servers.entries()) {
-    const response = await fetch(`${url}/docs`, { redirect: 'manual' })
+  const servers = [project.start('node dist/server.js 0'), project.start('node dist/server.js 0')]
+  for (const [index, server] of servers.entries()) {
+    const [url] = await server.printed(/http:\S+/)
+    const response = await click(url)
     expect(response.headers.get('location')).toBe('https://example.com/docs')
     expect(await response.text()).toBe(`click ${index + 1}\n`)
     expect((await fetch(`${url}/`)).status).toBe(404)
   }
 
-  const outputs: string[] = []
-  for (const [, command = ''] of textOf(page).matchAll(/^ {4}npx ringspun (.+)$/gm))
-    outputs.push(await node(join(root, 'dist/cli/main.js'), ...command.split(' ')))
+  const outputs = []
+  for (const [, command] of textOf(page).matchAll(/^ {4}(npx ringspun .+)$/gm))
+    outputs.push(await project.run(command, { stderr: /^2 keys exported / }))
   expect(outputs).toEqual([expect.stringMatching(/\bup\b/), expect.stringContaining('example.com/blog')])
+  for (const server of servers) expect(await server.stop()).toBe(0)
+})
 
-  for (const { server } of servers) {
-    server.kill('SIGINT')
-    expect(await once(server, 'exit')).toEqual([0, null])
+test.each([
+  ['as it is', ''],
+  ['if it clears its cache at startup', 'await titles.clear()'],
+])("nodemon restarts the tutorial's server only after an edit, %s", async (_, line) => {
+  const project = await compiledTutorial({ 'store.ts': files['store.ts'] + line })
+  await project.run('node dist/add.js')
+  // The first start finds a closed directory, and the second an open one.
+  await project.run('ringspun stop --dir ./data')
+  const nodemon = project.start('nodemon dist/server.js 0')
+  for (const starts of [1, 2]) {
+    if (starts === 2) project.write('edited.js', '')
+    await nodemon.printed(new RegExp(`(starting \`[^]+?(http:|restarting)[^]*){${starts}}`))
+    // nodemon reacts to a change within a second. Only waiting can show that it does not.
+    await sleep(2_500)
+    const { stdout } = nodemon.output
+    expect(stdout.match(/starting `/g), stdout).toHaveLength(starts)
+    expect(await (await click(stdout.match(/http:\S+/g).at(-1))).text()).toBe(`click ${starts}\n`)
   }
-}, 300_000)
+  await nodemon.stop()
+})

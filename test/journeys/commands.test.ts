@@ -1,0 +1,114 @@
+// Runs every command on the directory of an application with default options, while it is open and while it
+// is closed. The server takes free ports, and the experiments, which last minutes, are shortened.
+
+import { expect, test } from 'vitest'
+import { Project, privateCopy, program } from './project.js'
+
+/** Each command line, with its standard output and the lines that it may write to standard error. */
+const onAnyDirectory = [
+  ['buckets', /users/],
+  ['keys users', /^ann$/m],
+  ['get users ann', /Oslo/],
+  ['export --bucket users', /"key":"ann".+Oslo/, /^1 key exported /],
+  ['import --bucket carts carts.jsonl', /1 key/],
+  ['backup shop.rsb', /2 keys/],
+]
+const onOpenDirectory = [
+  ['status', /\bup\b/],
+  ['explain get users ann', /node \d/],
+  ['ring', /partitions/],
+  ['nodes', /\bup\b/],
+  ['hints', /hints/],
+  ['repair', /\S/],
+  ['verify', /equal/],
+  ['plan join', /commit/],
+  ['commit', /transfers/],
+  ['transfers', /\S/],
+]
+const onClosedDirectory = [
+  ['check', /\S/],
+  ['salvage salvaged.rsb', /2 keys/],
+  ['accept-loss', /no loss to accept/],
+]
+const experiments = [
+  [
+    "load --workload cart --event '5s kill node 2'",
+    /\S/,
+    /^(writing up|warm-up|[\d.]+ m?s left|verifying|ringspun warn: node 2 ended)/,
+  ],
+  ['paper --quick --only fig-8', /ringspun-paper\.html/, /^fig-8: /],
+  ['sim --seeds 1', /\S/],
+  ['tune --seconds 1', /\S/],
+]
+
+async function runAll(project, commands, suffix = '') {
+  for (const [command, stdout, stderr] of commands)
+    expect.soft(await project.run(`ringspun ${command}${suffix}`, { stderr }), command).toMatch(stdout)
+}
+
+async function shop() {
+  const files = { 'shop.mjs': program('shop.mjs'), 'carts.jsonl': '{"key":"ann","value":["bread"]}\n' }
+  const project = new Project(files, privateCopy)
+  const application = project.start('node shop.mjs')
+  await application.printed(/ready/)
+  return { project, application }
+}
+
+/** An imported bucket has the application's default, so it keeps both of two concurrent writes. */
+async function expectSiblings(project) {
+  expect(await project.run('node shop.mjs tea jam')).toBe('bread jam tea\n')
+}
+
+test('every command has a journey', async () => {
+  const help = await new Project({}).run('npx ringspun --help')
+  const listed = [.../Commands:\n(.+?)\n\n/s.exec(help)[1].matchAll(/^ {2}(\S+)/gm)].map(([, name]) => name)
+  const tables = [...onAnyDirectory, ...onOpenDirectory, ...onClosedDirectory, ...experiments]
+  const covered = [...tables.map(([command]) => command.split(' ')[0]), 'top', 'restore', 'serve', 'stop']
+  expect(covered.sort()).toEqual(listed.sort())
+})
+
+test('the commands work while the application has the directory open', async () => {
+  const { project, application } = await shop()
+  const top = project.start('ringspun top --dir ./data')
+  await top.printed(/users/)
+  await top.stop()
+  await runAll(project, [...onAnyDirectory, ...onOpenDirectory], ' --dir ./data')
+  expect(await application.stop()).toBe(0)
+  await expectSiblings(project)
+})
+
+test('on a closed directory, each command works or says that it needs a running cluster', async () => {
+  const { project, application } = await shop()
+  expect(await application.stop()).toBe(0)
+  await runAll(project, onAnyDirectory, ' --dir ./data')
+  await expectSiblings(project)
+  await runAll(project, onClosedDirectory, ' --dir ./data')
+  for (const [command] of [...onOpenDirectory, ['top']])
+    await project.run(`ringspun ${command} --dir ./data`, {
+      code: 69,
+      stderr: /no process has \S+ open$|\(server-unreachable\)$/,
+    })
+  await runAll(
+    project,
+    [
+      ['restore shop.rsb', /2 keys/],
+      ['get users ann', /Oslo/],
+    ],
+    ' --dir ./new',
+  )
+})
+
+test("the README's server answers redis-cli and serves its dashboard", async () => {
+  const project = new Project({}, privateCopy)
+  const server = project.start('npx ringspun serve --dir ./data --http 0 --port 0', { stderr: /^\S+ info / })
+  const [, port, http] = await server.printed(/resp=127\.0\.0\.1:(\d+) .*http=(\S+)\n/)
+  expect(await project.run(`redis-cli -p ${port} set greeting hello`)).toBe('OK\n')
+  expect(await project.run(`redis-cli -p ${port} get greeting`)).toBe('hello\n')
+  expect(await (await fetch(`http://${http}/`)).text()).toContain('<title>')
+  await project.run('ringspun stop --dir ./data')
+  expect(await server.exited).toBe(0)
+})
+
+test('the experiments remove their temporary clusters', async () => {
+  await runAll(new Project({}, privateCopy), experiments)
+})

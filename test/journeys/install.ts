@@ -1,0 +1,43 @@
+// Runs once before the journeys: packs the build, and installs the tarball and the everyday tools as an
+// ordinary user. RINGSPUN_BUILD selects the build of another checkout.
+
+import { randomInt } from 'node:crypto'
+import { chownSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { emptyFolder, installing, pack, run } from '../../scripts/package/tools.mjs'
+
+const tools = [
+  'typescript@7',
+  '@types/node@20',
+  'nodemon@3',
+  'jest@30',
+  'jest-environment-jsdom@30',
+  'piscina@5',
+  'next@16',
+  'react@19',
+  'react-dom@19',
+]
+
+export default function install({ provide }) {
+  const folder = mkdtempSync(join(tmpdir(), 'ringspun-journeys-'))
+  // Root takes an ID that no account has, so every file with that owner was written by a journey.
+  const id = randomInt(50_000, 60_000)
+  const user = process.getuid?.() === 0 ? { uid: id, gid: id } : {}
+  const { path } = pack(folder, process.env.RINGSPUN_BUILD)
+  const installed = emptyFolder(folder, 'installed')
+  if (user.uid)
+    for (const each of [folder, installed, join(installed, 'package.json')]) chownSync(each, id, id)
+  // Settings of this account, or of the test runner, must not reach the programs.
+  const isInherited = ([name]) =>
+    !/^(npm_|XDG_|RINGSPUN_|VITEST|UV_|NODE_(?!EXTRA_CA)|\w+_COLOR$|CI$|TEST$)/.test(name)
+  const env = Object.fromEntries(Object.entries(process.env).filter(isInherited))
+  const registry = run('npm', ['config', 'get', 'registry']).trim()
+  run('npm', [...installing, '--registry', registry, path, ...tools], {
+    ...user,
+    cwd: installed,
+    env: { ...env, HOME: folder, TMPDIR: folder },
+  })
+  provide('installation', { folder, modules: join(installed, 'node_modules'), user, env })
+  return () => rmSync(folder, { recursive: true, force: true, maxRetries: 20 })
+}
