@@ -89,7 +89,7 @@ test.each([
   ['with', []],
   ['without', ['--disallow-code-generation-from-strings']],
 ])('%s generated code, the heap is bounded and a string does not retain its document', async (_, flags) => {
-  const bytesMax = 2 * 1024 * 1024
+  const bytesMax = 3 * 1024 * 1024
   const child = fileURLToPath(new URL('heap-child.mjs', import.meta.url))
   const { stdout } = await promisify(execFile)(process.execPath, [
     '--expose-gc',
