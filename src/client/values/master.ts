@@ -5,7 +5,7 @@
 // another copy.
 
 import { types } from 'node:util'
-import { type Fields, findShape, learnShape, objectOf, type Shape } from './shapes.js'
+import { type Fields, findShape, learnShape, objectOf, type Shape, templateSizeMax } from './shapes.js'
 
 export interface Master {
   /** The approximate memory that the master retains. */
@@ -20,7 +20,7 @@ const arrayBytes = 48
 const masterBytes = 80
 export const bufferBytes = 256
 /** An object without a shape asks for one each time it has been copied this often. */
-const copiesPerAttempt = 32
+const copiesPerAttempt = 8
 
 const { slice } = Uint8Array.prototype
 
@@ -111,15 +111,15 @@ class ObjectMaster implements Master {
   private template: Fields | undefined
   private slowCopies = 0
 
-  constructor(object: Fields, usesSpread: boolean) {
-    this.usesSpread = usesSpread
+  constructor(object: Fields, isProperty: boolean) {
     const names = Object.keys(object)
+    this.usesSpread = isProperty && names.length <= templateSizeMax
     this.shape = findShape(names)
     this.names = this.shape?.names ?? names
     this.values = Object.values(object)
     this.nested = snapshotNested(this.values, true)
     const namesBytes = this.shape === undefined ? partsBytes(names) : 0
-    const templateBytes = usesSpread ? boxBytes + slotBytes * names.length : 0
+    const templateBytes = this.usesSpread ? boxBytes + slotBytes * names.length : 0
     this.bytes = masterBytes + partsBytes(this.values) + namesBytes + templateBytes
   }
 
@@ -137,7 +137,7 @@ class ObjectMaster implements Master {
     const { shape } = this
     if (shape === undefined || shape.isRetired) return this.copyWithoutShape()
     if (!this.usesSpread) return shape.create(this.values)
-    this.template ??= shape.create(this.values)
+    this.template ??= shape.createTemplate(this.values)
     return shape.clone(this.template)
   }
 

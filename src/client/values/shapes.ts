@@ -15,6 +15,8 @@ type Spread = (object: Fields) => Fields
 /** An object with more properties, or with longer names, is treated as a dictionary. */
 export const shapeSizeMax = 250
 const nameLengthMax = 64
+/** `JSON.parse` puts a larger object into dictionary mode, which is slow to spread. */
+export const templateSizeMax = 127
 /** The most names that can follow the same prefix. The decoder tries them one by one. */
 const alternativesMax = 64
 /**
@@ -31,6 +33,7 @@ export class Shape {
   isRetired = false
   private construct: Constructor | undefined
   private spread: Spread | undefined
+  private nullsJson: string | undefined
   /** Without a constructor, this keeps alive the hidden classes that spare large objects dictionary mode. */
   example: Fields | undefined
 
@@ -45,7 +48,16 @@ export class Shape {
     return this.construct === undefined ? objectOf(this.names, values) : new this.construct(values)
   }
 
-  /** Returns a shallow copy of an object from `create`. A spread is fast while it sees only one shape. */
+  /**
+   * Like `create`, for `clone`. V8's fast spread needs an object that is laid out like a literal, which
+   * `JSON.parse` gives. Starting from nulls makes its hidden class independent of the values.
+   */
+  createTemplate(values: readonly unknown[]): Fields {
+    this.nullsJson ??= `{${this.names.map((name) => `${JSON.stringify(name)}:null`).join()}}`
+    return objectOf(this.names, values, JSON.parse(this.nullsJson))
+  }
+
+  /** Returns a shallow copy of a template. A spread is fast while it sees only one shape. */
   clone(object: Fields): Fields {
     this.spread ??= generate<Spread>(['o'], 'return {...o}') ?? spreadAny
     return this.spread(object)
@@ -55,13 +67,13 @@ export class Shape {
     this.isRetired = true
     this.construct = undefined
     this.spread = undefined
+    this.nullsJson = undefined
     this.example = undefined
   }
 }
 
-/** Creates an object without a constructor. No name may be `__proto__`. */
-export function objectOf(names: readonly string[], values: readonly unknown[]): Fields {
-  const object: Fields = {}
+/** Assigns the properties one by one. No name may be `__proto__`. */
+export function objectOf(names: readonly string[], values: readonly unknown[], object: Fields = {}): Fields {
   for (let i = 0; i < names.length; i++) object[names[i] as string] = values[i]
   return object
 }
