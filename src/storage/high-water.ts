@@ -30,6 +30,7 @@ import { crc32 } from 'node:zlib'
 import { RingspunError } from '../base/errors.js'
 import type { Incarnation } from '../base/units.js'
 import { stillHasName, syncDirectory } from './directories.js'
+import type { Meta } from './meta.js'
 import { isDiskFull } from './store.js'
 
 export interface HighWaterFile {
@@ -55,10 +56,10 @@ export interface HighWaterFile {
   close(): void
 }
 
-interface Slot {
+export interface Slot {
   readonly incarnation: Incarnation
   readonly sequence: number
-  /** The last batch that was fsynced. A store that ends before it is corrupt. */
+  /** The last batch that was fsynced, or 0 if an earlier release wrote the slot. See `syncedBatchOf`. */
   readonly synced: number
 }
 
@@ -94,6 +95,14 @@ export function readHighWater(path: string): Slot | undefined {
   } finally {
     closeSync(file)
   }
+}
+
+/** Returns a batch that is known to have been fsynced. A store that ends before it is corrupt. */
+export function syncedBatchOf(slot: Slot | undefined, meta: Meta | undefined): number {
+  if (slot === undefined || meta === undefined) return slot?.synced ?? 0
+  // In every release, an incarnation fsyncs its first batch before the file names that incarnation.
+  const missesIncarnation = slot.sequence > meta.sequence && slot.incarnation !== meta.incarnation
+  return Math.max(slot.synced, missesIncarnation ? meta.sequence + 1 : 0)
 }
 
 function explained<T>(path: string, task: () => T): T {
@@ -196,6 +205,6 @@ function readSlot(file: number, position: number): Slot | undefined {
   return {
     incarnation: slot.readDoubleLE(0),
     sequence,
-    synced: isExtended ? slot.readDoubleLE(20) : sequence,
+    synced: isExtended ? slot.readDoubleLE(20) : 0,
   }
 }

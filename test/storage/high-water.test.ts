@@ -75,7 +75,7 @@ describe('a high-water file', () => {
     expect(file.last).toEqual({ incarnation, sequence: 3, synced: 0 })
   })
 
-  it('remembers the last fsynced batch, and assumes the last batch if an earlier release wrote it', () => {
+  it('remembers the last fsynced batch, and assumes none if an earlier release wrote it', () => {
     const reopen = () => {
       const file = openHighWater(path)
       file.close()
@@ -92,7 +92,7 @@ describe('a high-water file', () => {
         .fill(0, 20, 32)
         .subarray(0, 4096 + 20),
     )
-    expect(reopen()).toMatchObject({ sequence: 3, synced: 3 })
+    expect(reopen()).toMatchObject({ sequence: 3, synced: 0 })
   })
 
   it('makes a note visible immediately, without a close or an fsync', () => {

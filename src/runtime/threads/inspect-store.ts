@@ -4,6 +4,7 @@
 
 import { join } from 'node:path'
 import type { Ring } from '../../core/ring/ring.js'
+import { type Slot, syncedBatchOf } from '../../storage/high-water.js'
 import { hasStore, objectsFolder } from '../../storage/missing-store.js'
 import { rollbackOf } from '../../storage/recovery.js'
 import { hasGapBetweenLogs, hasOldManifest } from '../../storage/rocksdb/overwritten.js'
@@ -19,17 +20,17 @@ export interface StoreFault {
 
 const outdated = (reason: string): StoreFault => ({ reason, isOutdated: true })
 
-/** `dir` is the node's directory, and `synced` is the last batch that is known to have been fsynced. */
+/** `dir` is the node's directory, and `mark` is the last update of its high-water file. */
 export async function inspectStore(
   dir: string,
   options: StoreOptions,
-  synced: number,
+  mark: Slot | undefined,
   ring: Ring,
 ): Promise<StoreFault | undefined> {
   const folder = join(dir, objectsFolder)
   if (!hasStore(dir)) return outdated('the store is missing')
   const wal = options.kind === 'sqlite' ? keepWal(folder) : undefined
-  const fault = await findFault(dir, options, synced, ring)
+  const fault = await findFault(dir, options, mark, ring)
   if (fault === undefined) wal?.discard()
   else wal?.putBack()
   return fault
@@ -38,7 +39,7 @@ export async function inspectStore(
 async function findFault(
   dir: string,
   options: StoreOptions,
-  synced: number,
+  mark: Slot | undefined,
   ring: Ring,
 ): Promise<StoreFault | undefined> {
   const lostBatches = new Error('its logs have lost batches that were fsynced')
@@ -50,8 +51,13 @@ async function findFault(
     const store = await openReadOnly(dir, { ...options, stopsAtCorruption: true }, lostBatches)
     const meta = await readMeta(store).finally(() => closeStore(store))
     if (isRocksDB && meta?.clean && hasGapBetweenLogs(folder, ring)) return overwritten
-    const rollback = rollbackOf({ meta, mayBeEmpty: false }, synced)
-    return rollback === undefined ? undefined : outdated(rollback)
+    const rollback = rollbackOf({ meta, mayBeEmpty: false }, syncedBatchOf(mark, meta))
+    if (rollback !== undefined) return outdated(rollback)
+    // An earlier release did not record whether the lost batches were fsynced. A strict open accepts the torn
+    // tail that a power failure leaves, and throws if the log is corrupt elsewhere.
+    if (isRocksDB && mark?.synced === 0 && (meta?.sequence ?? 0) < mark.sequence)
+      await closeStore(await openReadOnly(dir, options, lostBatches))
+    return undefined
   } catch (error) {
     if (error === lostBatches) return outdated(lostBatches.message)
     // The writable open explains the failures of the environment, such as missing permissions.

@@ -15,7 +15,13 @@ import { endOf } from '../../core/versions/lifetime.js'
 import { ownerOf, setOwner } from '../../storage/buffer/layout.js'
 import { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { createFaultyStore, type Fault } from '../../storage/faulty-store.js'
-import { type HighWaterFile, highWaterFile, openHighWater } from '../../storage/high-water.js'
+import {
+  type HighWaterFile,
+  highWaterFile,
+  openHighWater,
+  type Slot,
+  syncedBatchOf,
+} from '../../storage/high-water.js'
 import type { Meta } from '../../storage/meta.js'
 import { objectsFolder } from '../../storage/missing-store.js'
 import type { Adopted, Verdict } from '../../storage/recovery.js'
@@ -74,7 +80,7 @@ export class NodeData {
   private readonly ring: Ring
   private store: Store | undefined
   private highWater: HighWater = noHighWater
-  private highWaterFound: number | undefined
+  private highWaterFound: Slot | undefined
   /** True if this node has never written to its store, because the cluster's first open was interrupted. */
   private isUnused = false
   private meta: Meta | undefined
@@ -84,8 +90,6 @@ export class NodeData {
   private corruption: Error | undefined
   /** Set while the store is too corrupt to be opened. */
   private fault: StoreFault | undefined
-  /** The last batch that the high-water file records as fsynced. */
-  private synced = 0
   private readonly hasEnded: () => boolean
   /** True if every unflushed object in memory is in the store's redo log. */
   private isLogged: boolean
@@ -155,12 +159,11 @@ export class NodeData {
     if (dir === undefined) await this.useStore(openLentRows(this.task.rows as LentRows))
     else {
       const highWater = openHighWater(`${dir}/${highWaterFile}`)
-      this.highWaterFound = highWater.last?.sequence
-      this.synced = highWater.last?.synced ?? 0
+      this.highWaterFound = highWater.last
       this.isUnused = highWater.isUnused
       this.highWater = highWater
       if (!mayBeEmpty && !this.isUnused)
-        this.fault = await inspectStore(dir, this.storeOptions, this.synced, this.ring)
+        this.fault = await inspectStore(dir, this.storeOptions, highWater.last, this.ring)
       try {
         if (this.fault === undefined) await this.openIn(dir)
       } catch (error) {
@@ -203,7 +206,8 @@ export class NodeData {
     if (store !== undefined) await closeStore(store)
     const rows = await this.readDamaged(objectsFolder)
     const survey = await rows.survey(this.ring).finally(() => rows.close())
-    return this.fault?.isOutdated || (survey.meta?.sequence ?? 0) < this.synced ? asOutdated(survey) : survey
+    const synced = syncedBatchOf(this.highWaterFound, survey.meta)
+    return this.fault?.isOutdated || (survey.meta?.sequence ?? 0) < synced ? asOutdated(survey) : survey
   }
 
   private readDamaged(folder: string): Promise<DamagedRows> {
@@ -261,14 +265,14 @@ export class NodeData {
     const { task, ring, memory } = this
     for (;;) {
       if (task.hasPredecessor) this.adopted ??= adoptMemory(memory)
-      const { meta, corruption, full, adopted, highWaterFound: highWater } = this
+      const { meta, corruption, full, adopted, highWaterFound } = this
       const store = this.store as Store
       const outcome = await new Promise<Recovered | NotRecovered>((resolve) => {
         const newborn = task.newborn || (this.isUnused && meta === undefined && sequenceSeen === 0)
         const found = {
           adopted,
           meta,
-          highWater,
+          highWater: highWaterFound?.sequence,
           peersSaw: sequenceSeen,
           latestStamp,
           corruption,

@@ -8,7 +8,7 @@ import { limits } from '../../../base/limits.js'
 import type { NodeId } from '../../../base/units.js'
 import type { DamageRecord, Repair } from '../../../storage/damage-record.js'
 import type { ClosedDirectory } from '../../../storage/data-directory.js'
-import { highWaterFile, readHighWater } from '../../../storage/high-water.js'
+import { highWaterFile, readHighWater, syncedBatchOf } from '../../../storage/high-water.js'
 import { isDrained, objectsFolder, storeFoldersIn } from '../../../storage/missing-store.js'
 import { lastSeenOf } from '../../../storage/recovery.js'
 import { everyRow, type RowRanges } from '../../../storage/row-ranges.js'
@@ -79,7 +79,9 @@ function assessNode(
   const current = source !== undefined && readers.has(source) ? source : objectsFolder
   const reader = readers.get(current) as StoreReader
   if (!isCopying)
-    reader.expectBatch(Math.max(1, peersSaw, readHighWater(join(dir, highWaterFile))?.synced ?? 0))
+    reader.expectBatch(
+      Math.max(1, peersSaw, syncedBatchOf(readHighWater(join(dir, highWaterFile)), reader.meta)),
+    )
   const faults = reader.faults.map(({ file, reason }) => ({ file: join(current, file), reason }))
   if (repair !== undefined) faults.push({ file: objectsFolder, reason: 'a repair has not finished yet' })
   const isAbandoned = (name: string) =>
