@@ -13,6 +13,7 @@ import { removeDirectory, syncDirectory } from './directories.js'
 export const objectsFolder = 'objects'
 /** The most corrupt stores kept per node, so that a failing disk does not fill up with them. */
 const corruptStoresMax = 3
+const wipedFolder = `${objectsFolder}.wiped`
 const drainedFile = 'DRAINED'
 /** The space that a new store needs in addition to its rows. */
 const spareBytes = 16 * 1024 * 1024
@@ -56,6 +57,17 @@ export function setAside(dir: string, name: string): void {
   if (existsSync(join(dir, name)) || !hasStore(dir)) return
   renameWithRetry(join(dir, objectsFolder), join(dir, name))
   syncDirectory(dir)
+}
+
+/** Renames the closed store in a node's directory, so that a crash cannot leave half of it in place. */
+export function markWiped(dir: string): void {
+  removeWipedStore(dir)
+  setAside(dir, wipedFolder)
+}
+
+/** Deletes the rest of a store whose wipe was interrupted. */
+export function removeWipedStore(dir: string): void {
+  if (existsSync(join(dir, wipedFolder))) removeDirectory(join(dir, wipedFolder))
 }
 
 /** Whether the repair that read this set-aside store has finished. */

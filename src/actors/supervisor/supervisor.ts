@@ -127,6 +127,8 @@ function nodeResponsive(state: SupervisorState, node: NodeId, turn: Turn): void 
 
 /** Marks the node as `full`. It keeps that state until it restarts, even while it is slow. */
 function nodeFull(state: SupervisorState, node: NodeId, turn: Turn): void {
+  // A node without space for its first start may be down for days, so its peers must not wait for it.
+  if (!state.nodes.has(node)) recordOf(state, node).state = 'failed'
   changeState(state, node, 'slow', 'full', turn)
   changeState(state, node, 'up', 'full', turn)
 }

@@ -10,16 +10,19 @@ import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { Loss, Repair } from '../../storage/damage-record.js'
+import { purgedUntilOf } from '../../storage/meta.js'
 import {
   markDrained,
+  markWiped,
   nextAsideName,
   removeOldStores,
+  removeWipedStore,
   setAside,
   spaceMissingToCopy,
 } from '../../storage/missing-store.js'
 import { lastSeenOf, rollbackOf } from '../../storage/recovery.js'
-import { StoreCorruption } from '../../storage/store.js'
-import { type Damage, RepairLedger } from '../repair/ledger.js'
+import { isDiskFull, StoreCorruption } from '../../storage/store.js'
+import { type Damage, pendingRepairOf, RepairLedger } from '../repair/ledger.js'
 import { LostKeys } from '../repair/lost-keys.js'
 import { asOutdated, type Survey } from '../repair/survey.js'
 import type { StatusTable } from '../shared/status-table.js'
@@ -33,6 +36,7 @@ export const repairMsMax: Millis = 2 ** 31 - 1
 const announceMsMax: Millis = 10_000
 /** The pause before another attempt at a step for which the disk had no space. */
 const retryMs: Millis = 1_000
+const noSpace = 'the disk has no space for a repaired copy of it'
 const unreadableRows = 'some rows of its store cannot be read'
 
 interface MachineParts {
@@ -58,6 +62,10 @@ export class StoreRepairs {
   private readonly corrupt = new Map<NodeId, string>()
   /** The nodes for which a check is running, or has to wait before it is repeated. */
   private readonly nextCheck = new Map<NodeId, Millis>()
+  /** The nodes that the cluster opened without, because the disk has no space to repair their stores. */
+  private readonly postponed = new Set<NodeId>()
+  /** The errors of the repairs that were refused for lack of space. */
+  private readonly refusals = new WeakSet<Error>()
   private announced: readonly Loss[] | undefined
   private announcement: Promise<unknown> = Promise.resolve()
 
@@ -72,14 +80,49 @@ export class StoreRepairs {
   }
 
   /** A wipe is deliberate, so any loss that it causes counts as accepted. */
-  noteWipe(node: NodeId): void {
+  wipe(node: NodeId, deleteData: () => void): void {
     this.corrupt.delete(node)
-    this.ledger.noteRefill(node)
+    this.postponed.delete(node)
+    try {
+      // After a crash, a store that is missing without a record, or is half deleted, would count as corrupt.
+      this.ledger.noteRefill(node)
+      markWiped(this.options.nodeDirectory(node))
+    } catch (error) {
+      if (!isDiskFull(error as Error)) throw error
+      // Only the deletion can make space for the record.
+      deleteData()
+      return this.ledger.noteRefill(node)
+    }
+    deleteData()
+  }
+
+  isPostponed(node: NodeId): boolean {
+    return this.postponed.has(node)
+  }
+
+  /**
+   * Stops a node whose repair has failed for lack of space, so that the cluster can open without it. Throws
+   * the error if it has another cause, or if no majority of the nodes would be left.
+   */
+  postpone(node: NodeId, error: Error): void {
+    const isCopying = pendingRepairOf(this.ledger.record, node) !== undefined
+    const needsSpace = this.refusals.has(error) || (isCopying && isDiskFull(error))
+    if (!needsSpace || 2 * (this.postponed.size + 1) >= this.machine.ring().nodes.length) throw error
+    this.postponed.add(node)
+    this.machine.reports.reportKept(node, noSpace)
+    this.machine.kill(node, error)
+  }
+
+  /** Returns whether the node's repair was postponed. Throws if the disk still has no space for it. */
+  endPostponement(node: NodeId): boolean {
+    if (this.postponed.has(node)) this.requireSpace([node], 'its store is corrupt')
+    return this.postponed.delete(node)
   }
 
   /** Sets the node's closed store aside, if the ledger says so and that is still to be done. */
   resume(node: NodeId): void {
     const repair = this.ledger.repairOf(node)
+    if (repair !== undefined) removeWipedStore(this.options.nodeDirectory(node))
     const source = repair?.stage === 'copying' ? repair.sources.at(-1) : undefined
     if (source !== undefined) setAside(this.options.nodeDirectory(node), source.name)
   }
@@ -101,7 +144,19 @@ export class StoreRepairs {
       const isRefilling = meta?.lacksSince === 0 && meta.purgedUntil === undefined
       if (isRefilling && !isFull && ledger.repairOf(node) === undefined) ledger.noteRefill(node)
     }
-    await this.replace(damages)
+    try {
+      await this.replace(damages)
+    } catch (error) {
+      if (acceptsLoss || !this.refusals.has(error as Error)) throw error
+      const { status } = this.machine
+      for (const { node, meta, latestStamp } of damages) {
+        this.postpone(node, error as Error)
+        // The ledger has no record of this store yet, but the other nodes need its timestamps.
+        status.setCounter(node, 'stampFloor', Math.max(latestStamp, meta?.stampFloor ?? 0))
+        status.setCounter(node, 'purgedUntil', purgedUntilOf(meta, this.options.reapAfterMs))
+      }
+      await this.announceLosses()
+    }
   }
 
   private async scrub(own: OpenedNode): Promise<OpenedNode> {
@@ -120,12 +175,8 @@ export class StoreRepairs {
   private async replace(damages: readonly FoundDamage[]): Promise<void> {
     const { ledger, machine, options } = this
     if (damages.length > 0) {
-      const obstacle = this.lackOfSpace(damages.map(({ node }) => node))
-      if (obstacle !== undefined)
-        throw new RingspunError(
-          'storage-unavailable',
-          `a store is corrupt (${listOf(damages)}), and ${obstacle}`,
-        )
+      const nodes = damages.map(({ node }) => node)
+      this.requireSpace(nodes, `a store is corrupt (${listOf(damages)})`)
       ledger.noteDamage(damages)
     }
     for (const { node, source, reason } of damages) {
@@ -174,8 +225,16 @@ export class StoreRepairs {
 
   private hasSpace(node: NodeId): boolean {
     if (this.lackOfSpace([node]) === undefined) return true
-    this.machine.reports.reportKept(node, 'the disk has no space for a repaired copy of it')
+    this.machine.reports.reportKept(node, noSpace)
     return false
+  }
+
+  private requireSpace(nodes: readonly NodeId[], problem: string): void {
+    const obstacle = this.lackOfSpace(nodes)
+    if (obstacle === undefined) return
+    const refusal = new RingspunError('storage-unavailable', `${problem}, and ${obstacle}`)
+    this.refusals.add(refusal)
+    throw refusal
   }
 
   private lackOfSpace(nodes: readonly NodeId[]): string | undefined {
@@ -264,7 +323,7 @@ export class StoreRepairs {
     return (
       ledger.mayFinish(repair) &&
       machine.status.isComplete(repair.node) &&
-      ![...machine.incarnations.keys()].some((node) => this.hasMetCorruption(node))
+      ![...machine.incarnations.keys()].some((node) => this.hasMetCorruption(node) || this.isPostponed(node))
     )
   }
 
