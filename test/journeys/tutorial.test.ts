@@ -64,6 +64,10 @@ test.each([
 ])("nodemon restarts the tutorial's server only after an edit, %s", async (_, line) => {
   const project = await compiledTutorial({ 'store.ts': files['store.ts'] + line })
   await project.run('node dist/add.js')
+  // The first counter ever is recorded in the directory's list of features, which restarts nodemon once.
+  const server = project.start('node dist/server.js 0')
+  await (await click((await server.printed(/http:\S+/))[0])).text()
+  await server.stop()
   // The first start finds a closed directory, and the second an open one.
   await project.run('ringspun stop --dir ./data')
   const nodemon = project.start('nodemon dist/server.js 0')
@@ -74,7 +78,7 @@ test.each([
     await sleep(2_500)
     const { stdout } = nodemon.output
     expect(stdout.match(/starting `/g), stdout).toHaveLength(starts)
-    expect(await (await click(stdout.match(/http:\S+/g).at(-1))).text()).toBe(`click ${starts}\n`)
+    expect(await (await click(stdout.match(/http:\S+/g).at(-1))).text()).toBe(`click ${starts + 1}\n`)
   }
   await nodemon.stop()
 })
