@@ -22,7 +22,8 @@ export const privateCopy = /^home\/\.cache\/ringspun\//
 /** The files that the tools write for themselves. */
 const toolFiles = [/^home\/\.npm\//, /^home\/\.config\//, /^tmp\/(node-compile-cache|jest_\w+)\//]
 
-export const program = (name) => readFileSync(new URL(`programs/${name}`, import.meta.url), 'utf8')
+export const program = (name) =>
+  readFileSync(new URL(`../../scripts/package/journeys/${name}`, import.meta.url), 'utf8')
 
 export class Project {
   #installation = inject('installation')

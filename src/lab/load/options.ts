@@ -133,7 +133,9 @@ export interface LoadOptions {
   readonly onPhase?: (phase: Phase) => void
   /** Called once per second with that second's metrics. */
   readonly onRow?: OnRow
-  /** Called before any write if the run may evict other data or fail. The run waits for a returned promise. */
+  /**
+   * Called before any write if the run may evict other data or fail. The run waits for a returned promise.
+   */
   readonly onWarning?: (warning: string) => unknown
   /** Stops the run early. The report is still returned. */
   readonly signal?: AbortSignal

@@ -103,7 +103,9 @@ export interface Workload {
   readonly length?: number
   /** This client's part of the run's `requests`. By default, the clients have equal parts. */
   readonly requestShare?: number | undefined
-  /** Makes an operation wait for the thread's earlier ones on its key. Its value must not change meanwhile. */
+  /**
+   * Makes an operation wait for the thread's earlier ones on its key. Its value must not change meanwhile.
+   */
   readonly isOrdered?: boolean
   /** Set this if the workload adds keys beyond the initial ones, so that its size is not known in advance. */
   readonly grows?: boolean

@@ -79,7 +79,9 @@ interface YcsbSettings {
   /** Replaces the mix's share of reads, if the user has set this parameter. */
   readonly reads: number
   readonly keys: Popularity | 'latest'
-  /** For `hot-spot` and `exponential`: the fraction of the keys that are popular, and their share of draws. */
+  /**
+   * For `hot-spot` and `exponential`: the fraction of the keys that are popular, and their share of draws.
+   */
   readonly skew?: readonly [keys: number, draws: number]
   readonly exponent: number
   readonly size: string | Draw

@@ -40,7 +40,7 @@ export class Survivors {
   /** Call this after each damage. A drained store does not count, because it may be deleted. */
   takeStock(): void {
     const { ring, nodes, repairs } = this.world
-    // If the new store has bad blocks after the copy, the old one may be drained before anyone notices them.
+    // If the new store has bad blocks after the copy, the old one may be drained before a read finds them.
     const sources = repairs.ledger.record.repairs.flatMap((repair) => {
       const damage = nodes.get(repair.node)?.damage
       const isHidden =
