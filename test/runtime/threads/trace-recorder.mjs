@@ -25,10 +25,10 @@ let trace
 /** Returns the patches for scripts/copy-build.mjs. Traces are written to `dir`. */
 export function plants(dir) {
   const recover = (recover) =>
-    async function (sequenceSeen, ...others) {
+    async function (facts) {
       keepMemory(this.task, dir)
-      life = { peersSaw: sequenceSeen, logFrom: await firstRow(this.store, redoBounds) }
-      const recovered = await recover.call(this, sequenceSeen, ...others)
+      life = { peersSaw: facts.sequenceSeen, logFrom: await firstRow(this.store, redoBounds) }
+      const recovered = await recover.call(this, facts)
       const { task, memory, meta, highWaterFound: highWater } = this
       life = { ...life, verdict: recovered.verdict, task, memory, meta, highWater }
       return recovered
@@ -71,7 +71,7 @@ function recorded(Host, ports, dir) {
     copies: task.copies,
     peersSaw,
     metaSequence: meta?.sequence ?? 0,
-    highWater: highWater ?? 0,
+    highWater: highWater?.sequence ?? 0,
     logFrom,
     predecessor: task.hasPredecessor ? { wasComplete: task.wasComplete } : undefined,
     verdict,
@@ -230,7 +230,7 @@ class Trace {
 
   wrap(host) {
     const { receive, step, journal, lists } = host
-    const { drain } = journal
+    const { drain, flushAll } = journal
     const { declare } = lists
     lists.declare = (declared, wall) =>
       this.enter({ t: 'declare', declared, wall }, () => declare.call(lists, declared, wall))
@@ -245,6 +245,8 @@ class Trace {
       if (++this.turns % digestEveryTurns === 0) this.note({ t: 'digest', parts: this.look() })
       this.flush()
     }
+    // The repair of a wiped node ends with a flush.
+    journal.flushAll = (done) => this.enter({ t: 'flush' }, () => flushAll.call(journal, done))
     journal.drain = (done) => {
       this.note({ t: 'digest', parts: this.look() })
       this.enter({ t: 'drain' }, () => drain.call(journal, done))

@@ -11,6 +11,7 @@ import { supervisorThread } from '../../../dist/core/protocol/address.js'
 import { decodeEnvelope, encodeEnvelope } from '../../../dist/core/protocol/codec.js'
 import type { Envelope } from '../../../dist/core/protocol/envelope.js'
 import { type Ring, type RingJson, ringFromJson, ringToJson } from '../../../dist/core/ring/ring.js'
+import { SimRepairs } from '../../../dist/lab/sim/damage/repairs.js'
 import { type NodeDraws, SimNode, type SimNodeWorld } from '../../../dist/lab/sim/node.js'
 import type { Posted } from '../../../dist/runtime/ports.js'
 import { createDeciderTable, DeciderTable } from '../../../dist/runtime/shared/decider-table.js'
@@ -55,7 +56,7 @@ export interface LifeLine {
 
 type Line =
   | { readonly t: 'declare'; readonly declared: DeclaredIndexes; readonly wall: number }
-  | { readonly t: 'new' | 'step' | 'drain' | 'end' }
+  | { readonly t: 'new' | 'step' | 'flush' | 'drain' | 'end' }
   | { readonly t: 'receive'; readonly bytes: string }
   | ({ readonly t: 'answer' } & Answer)
   | ({ readonly t: 'call' } & Call)
@@ -117,6 +118,7 @@ export class Replay implements SimNodeWorld {
   readonly rarely = undefined
   /** The load never changes the n of a bucket. */
   readonly replicasWanted = undefined
+  readonly repairs = new SimRepairs(this)
   readonly draws: NodeDraws
   readonly members: SimNodeWorld['members']
   private life: LifeLine
@@ -249,6 +251,7 @@ export class Replay implements SimNodeWorld {
       host.step()
     } else if (line.t === 'answer') this.store?.answer(line)
     else if (line.t === 'declare') host.lists?.declare(line.declared, line.wall)
+    else if (line.t === 'flush') host.journal?.flushAll(() => {})
     else if (line.t === 'drain') host.journal?.drain(() => {})
     else throw this.fault(`the thread did more: ${JSON.stringify(line)}`)
     this.take('end')
@@ -309,13 +312,12 @@ export class Replay implements SimNodeWorld {
     return this.begun ? this.take('wall').value : this.life.stampFloor / 2048
   }
 
-  scheduleFor(_node: number, delay: number, run: () => void): void {
-    this.schedule(delay, run)
-  }
-
-  schedule(_delay: number, run: () => void): void {
+  scheduleFor(_node: number, _delay: number, run: () => void): void {
     this.tasks.push(run)
   }
+
+  /** Only the watch over repairs uses this timer. Here, the trace decides when a node restarts. */
+  schedule(): void {}
 
   pump(): void {
     for (let task = this.tasks.shift(); task !== undefined; task = this.tasks.shift()) task()
@@ -355,7 +357,7 @@ export class Replay implements SimNodeWorld {
   }
 
   /** This is the node's last call before it creates its dispatcher. */
-  wrapStore(_node: number, store: SimNode['disk'] | object): HeldStore {
+  wrapStore(): HeldStore {
     this.begun = true
     this.take('new')
     this.noted = this.inside.highWater
@@ -369,7 +371,7 @@ export class Replay implements SimNodeWorld {
       )
       return line.number
     }
-    this.store = new HeldStore(store as MemoryStore, called, () => this.pump(), this.counts)
+    this.store = new HeldStore(this.disk, called, () => this.pump(), this.counts)
     return this.store
   }
 }
