@@ -82,7 +82,7 @@ export async function commandReference(): Promise<string> {
   const overview = await helpOf()
   const list = overview.split('Commands:\n')[1]?.split('\n\n')[0] ?? ''
   const sections = [`\`\`\`text\n${overview}\`\`\``]
-  for (const [, name = ''] of list.matchAll(/^ {2}(\w+)/gm))
+  for (const [, name = ''] of list.matchAll(/^ {2}([\w-]+)/gm))
     sections.push(`## ${name}\n\n\`\`\`text\n${await helpOf(name)}\`\`\``)
   return sections.join('\n\n')
 }
