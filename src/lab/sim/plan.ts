@@ -479,7 +479,8 @@ function drawOperations(plan: Drawn, pace: Pace, count: number, options: PlanOpt
       style,
       key: `${isLatest ? 'l' : 's'}.${name}${randomBelow(random, keysOf[style])}`,
       w,
-      r: bucket.r ?? 1 + randomBelow(random, plan.copies),
+      // The seed may have drawn fewer replicas than the given r.
+      r: Math.min(bucket.r ?? 1 + randomBelow(random, plan.copies), plan.copies),
       dw: bucket.dw ?? (isDurable ? 1 + randomBelow(random, w) : 0),
       level: random() < 0.7 ? 'disk' : 'os',
       isStrict: random() < pace.strict,
