@@ -59,7 +59,7 @@ export function readHints(
     .filter((node) => !hintReads.some((other) => other.node === node && other.slot === slot))
     .slice(0, fallbacksMax)
   for (const node of fallbacks) {
-    hintReads.push({ node, slot, hasResponded: false, hasHint: false, failed: false })
+    hintReads.push({ node, slot, hasResponded: false, hasHint: false, failed: false, wasRefused: false })
     const query = { type: 'fetch-hint', owner, key, hash } as const
     turn.send(singleAddress('hinted-handoff', node), query, request, envelope.deadline)
   }
@@ -90,11 +90,12 @@ export function hintFetched(state: GatewayState, envelope: Envelope, message: Hi
 }
 
 /** Fails all pending hint reads from the node, because its error does not say which hint it concerns. */
-export function hintReadsFailed(pending: PendingRead, node: NodeId): void {
+export function hintReadsFailed(pending: PendingRead, node: NodeId, wasRefused = false): void {
   for (const read of pending.hintReads) {
     if (read.node !== node || read.hasResponded) continue
     read.hasResponded = true
     read.failed = true
+    read.wasRefused = wasRefused
   }
   countHints(pending)
 }
@@ -127,7 +128,9 @@ function countHints(pending: PendingRead): void {
     // An unreadable hint may be the only copy of a write. A read with r = n must then fail, whereas a read
     // with a smaller r returns what the other replicas have.
     const mayMissWrite = tally.r === tally.n && reads.some(({ failed }) => failed)
-    const free = mayMissWrite ? undefined : reads.find(({ node }) => !used.has(node))
+    const free = mayMissWrite
+      ? undefined
+      : reads.find(({ node, wasRefused }) => !wasRefused && !used.has(node))
     if (free === undefined) noteReadFailed(tally, slot)
     else {
       used.add(free.node)
