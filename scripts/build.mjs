@@ -57,7 +57,7 @@ const dist = pathToFileURL(`${root}/dist/`).href
 /** The modules that few programs load. */
 const lazy = ['client/home/create-replicator.js', 'monitor/http-server.js']
 /** They stay outside the bundles, as does the one whose errors the command line recognizes by class. */
-const apart = [...lazy, 'cli/arguments.js']
+const apart = [...lazy, 'cli/terminal/arguments.js']
 /** The entry point shares these modules with the library (src/entry.ts). */
 const common = ['base/errors.js', 'base/system/real-time.js']
 const modulesApart = (file, more) => ({
@@ -122,7 +122,7 @@ await bundle('runtime/threads/node-thread.js', 'node-rest.cjs', 'cjs')
 await bundle('processes/holder-program.js', 'holder.cjs', 'cjs')
 await bundle('processes/holder.js', 'holder-rest.cjs', 'cjs')
 await bundle('monitor/operator-program.js', 'operator.cjs', 'cjs')
-await bundle('cli/serve.js', 'serve.js', 'esm')
+await bundle('cli/serve/serve.js', 'serve.js', 'esm')
 
 // The bundle of the charts replaces their module. Node and browsers load the same file.
 const charts = await rolldown({
@@ -157,7 +157,7 @@ await page.close()
 for (const name of ['index.html', 'page.css'])
   cpSync(`${root}/src/monitor/page/${name}`, `${root}/dist/monitor/page/${name}`)
 
-// The files of the private copy (src/installation.ts).
+// The files of the private copy (src/base/installation/installation.ts).
 const graph = await rolldown({
   input: lazy.map((name) => `${root}/dist/${name}`),
   platform: 'node',

@@ -17,7 +17,7 @@ export function copyBuild(home) {
   const program =
     "exports.live = async (task) => (await import('./runtime/threads/node-thread.js')).live(task)\n"
   writeFileSync(join(dist, 'node.cjs'), program)
-  writeFileSync(join(dist, 'serve.js'), "export { serve } from './cli/serve.js'\n")
+  writeFileSync(join(dist, 'serve.js'), "export { serve } from './cli/serve/serve.js'\n")
   return dist
 }
 

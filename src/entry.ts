@@ -9,12 +9,12 @@ import { runInThisContext } from 'node:vm'
 import * as errors from './base/errors.js'
 import { runtime } from './base/system/node-process.js'
 import * as realTime from './base/system/real-time.js'
+import { version } from './base/version.js'
 import { libraryProgram, programList } from './program.js'
-import { version } from './version.js'
 
 export { RingspunError } from './base/errors.js'
+export { version } from './base/version.js'
 export { checkMerge } from './core/versions/merge-function.js'
-export { version } from './version.js'
 
 type Library = typeof import('./index.js')
 

@@ -2,6 +2,7 @@
 
 export { type ErrorCode, type ErrorDetails, type Outcome, RingspunError } from './base/errors.js'
 export type { Millis, NodeId } from './base/units.js'
+export { version } from './base/version.js'
 export type {
   AnyCluster,
   AttachedCluster,
@@ -26,7 +27,7 @@ export type {
   UpdateResult,
   WriteOptions,
   WriteResult,
-} from './client/api.js'
+} from './client/api/api.js'
 export type {
   BucketEvent,
   ChannelMessage,
@@ -34,7 +35,7 @@ export type {
   Watchable,
   WatchedKeys,
   WatchOptions,
-} from './client/api-events.js'
+} from './client/api/events.js'
 export type {
   FieldOf,
   IndexedValue,
@@ -47,7 +48,7 @@ export type {
   RangePage,
   RangeResult,
   Ranges,
-} from './client/api-listings.js'
+} from './client/api/listings.js'
 export type {
   Admin,
   AttachedAdmin,
@@ -56,7 +57,7 @@ export type {
   Faults,
   JoinOptions,
   PlanOptions,
-} from './client/api-operator.js'
+} from './client/api/operator.js'
 export type {
   ChangeReport,
   ClusterStatus,
@@ -71,7 +72,7 @@ export type {
   RingReport,
   StatusOptions,
   TransferReport,
-} from './client/api-reports.js'
+} from './client/api/reports.js'
 export type {
   Cache,
   CachedFunction,
@@ -126,4 +127,3 @@ export type { OpenedCluster, OpenOptions, SharedClusterOptions } from './process
 export { Cluster } from './processes/open.js'
 export type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from './replication/home.js'
 export type { HomeSettings } from './replication/replicator.js'
-export { version } from './version.js'

@@ -165,7 +165,7 @@ async function power(here, image, cycles) {
 /** Cuts the power right after a backup to the same disk, and after removals from a cache that is kept. */
 async function powerAfterRemovals(here, image) {
   const { Cluster } = await import('../../dist/index.js')
-  const { checkBackup } = await import('../../dist/cli/backup-file.js')
+  const { checkBackup } = await import('../../dist/cli/recovery/backup-file.js')
   const tally = new Tally('a power cut after a backup, and after removals from a cache')
   const [copy, there] = [join(folder(), 'copy'), folder()]
   const withCache = async (disk, use) => {

@@ -71,7 +71,7 @@ export async function caches() {
   const { Entry, kinds } = await load('client/cache/entry')
   const { KeySpace, tagName } = await load('client/cache/key-space')
   const { encodeFailure } = await load('client/cache/loader-error')
-  const { cacheBucket, databaseBucket, outcomesBucket } = await load('client/keys')
+  const { cacheBucket, databaseBucket, outcomesBucket } = await load('client/arguments/keys')
   const table = await load('runtime/shared/invalidations')
   const tier = await load('adapters/redis-tier/record')
   const head = { createdAt: time, loadMs: 2, ttl: 3, stale: 4, grace: 5, number: 6, slots: [7, 8] }
@@ -107,7 +107,7 @@ export async function caches() {
 export async function queues() {
   const folder = 'adapters/bullmq-queue'
   const { keyOf } = await load(`${folder}/records`)
-  const { queueIndexes } = await load('client/internal-buckets')
+  const { queueIndexes } = await load('client/catalog/internal-buckets')
   const samples = { 'queue: indexes': JSON.stringify(queueIndexes) }
   for (const kind of literalsOf(`${folder}/records`, 'Kind'))
     samples[`queue: ${kind} key`] = hex(keyOf(kind, 'mail', '7'))

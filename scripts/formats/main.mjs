@@ -13,7 +13,7 @@ import * as stored from './stored.mjs'
 import { sharedTables } from './tables.mjs'
 
 const { record } = parseArgs({ options: { record: { type: 'boolean' } } }).values
-const { compatibility } = await load('version')
+const { compatibility } = await load('base/version')
 
 /** A sample may change only if `version` is raised. With `mayGrow`, a new sample needs no new version. */
 const formats = [

@@ -1,4 +1,4 @@
-// Compares the CSV parser of src/server/import-export/rows.ts with csv-parse and Papa Parse: CPU time on
+// Compares the CSV parser of src/tables/rows.ts with csv-parse and Papa Parse: CPU time on
 // three kinds of input, and the handling of malformed rows. docs/internals/dependencies.md has the
 // conclusions.
 //
@@ -9,7 +9,7 @@ import { createRequire } from 'node:module'
 import { resolve } from 'node:path'
 import { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
-import { RowParser } from '../../dist/server/import-export/rows.js'
+import { RowParser } from '../../dist/tables/rows.js'
 
 const load = createRequire(resolve(process.argv[2] ?? '.', 'package.json'))
 const { parse } = load('csv-parse')

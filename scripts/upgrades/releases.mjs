@@ -81,7 +81,15 @@ function patch(folder, replacements) {
 
 /** Returns the first commit with today's client protocol, which every later one must run beside. */
 export function oldestCompatibleCommit() {
-  const search = ['log', '-1', '--format=%h', '-GclientProtocol: [0-9]', '--', 'src/version.ts']
+  const search = [
+    'log',
+    '-1',
+    '--follow',
+    '--format=%h',
+    '-GclientProtocol: [0-9]',
+    '--',
+    'src/base/version.ts',
+  ]
   return execFileSync('git', search, { cwd: root, encoding: 'utf8' }).trim()
 }
 

@@ -4,7 +4,7 @@
 // Invariant: calls reach the bucket in the order in which they were made. If the promise is rejected, every
 // call fails with its error.
 
-import type { Bucket } from '../client/api.js'
+import type { Bucket } from '../client/api/api.js'
 import type { Counter } from '../client/types/api.js'
 
 const requests = [

@@ -2,8 +2,8 @@
 // the queues' bucket, so it works in any process and does not load BullMQ.
 
 import type { Millis } from '../base/units.js'
-import type { Bucket, Cluster } from '../client/api.js'
-import { holdsQueues } from '../client/internal-buckets.js'
+import type { Bucket, Cluster } from '../client/api/api.js'
+import { holdsQueues } from '../client/catalog/internal-buckets.js'
 
 /** The lists of the index that make up each state. A job that is ending has not finished yet. */
 const listsOfState = {

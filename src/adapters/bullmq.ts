@@ -2,7 +2,7 @@
 
 import type { BackendFactory } from 'bullmq'
 import { RingspunError } from '../base/errors.js'
-import type { Cluster } from '../client/api.js'
+import type { Cluster } from '../client/api/api.js'
 import { connectionThatRefusesRedis, markAsGuarded, warnOfDefaultRedis } from './bullmq-connection.js'
 import { RingspunBackend } from './bullmq-queue/backend.js'
 import { openStore } from './bullmq-queue/open-bucket.js'

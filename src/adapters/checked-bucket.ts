@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { RingspunError, withRemedy } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
-import type { Bucket } from '../client/api.js'
+import type { Bucket } from '../client/api/api.js'
 import { expiresMax } from '../client/bucket/change.js'
 import { threadWall } from '../runtime/threads/clock.js'
 import { type AdapterBucket, awaitedBucket } from './awaited-bucket.js'

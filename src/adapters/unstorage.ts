@@ -1,7 +1,7 @@
 // The `ringspun/unstorage` entry point, which makes a bucket a driver for unstorage, and thus for Nitro's
 // storage and caches.
 
-import type { PutOptions } from '../client/api.js'
+import type { PutOptions } from '../client/api/api.js'
 import { type BucketSource, checkedBucket } from './checked-bucket.js'
 import { checkPeerVersion } from './peer-versions.js'
 

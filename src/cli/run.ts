@@ -5,10 +5,10 @@
 import { closest } from '../base/closest.js'
 import { type ErrorCode, RingspunError } from '../base/errors.js'
 import { stackLines } from '../base/printable.js'
+import { version } from '../base/version.js'
 import { serveProgram } from '../program.js'
-import { version } from '../version.js'
-import { UsageError } from './arguments.js'
-import { print, printError } from './output.js'
+import { UsageError } from './terminal/arguments.js'
+import { print, printError } from './terminal/output.js'
 
 const help = `ringspun ${version}: a replicated, durable key-value store inside a Node.js process
 
@@ -58,33 +58,33 @@ interface Command {
 }
 
 const commands: Readonly<Record<string, () => Promise<Command>>> = {
-  serve: async () => ((await import(serveProgram().href)) as typeof import('./serve.js')).serve,
-  stop: async () => (await import('./stop.js')).stop,
-  status: async () => (await import('./status.js')).status,
-  top: async () => (await import('./top.js')).top,
-  buckets: async () => (await import('./inspect.js')).buckets,
-  keys: async () => (await import('./inspect.js')).keys,
-  get: async () => (await import('./inspect.js')).get,
-  explain: async () => (await import('./explain.js')).explain,
-  ring: async () => (await import('./ring.js')).ring,
-  nodes: async () => (await import('./ring.js')).nodes,
-  plan: async () => (await import('./members.js')).plan,
-  commit: async () => (await import('./members.js')).commit,
-  transfers: async () => (await import('./members.js')).transfers,
-  hints: async () => (await import('./hints.js')).hints,
-  repair: async () => (await import('./compare.js')).repair,
-  'accept-loss': async () => (await import('./accept-loss.js')).acceptLoss,
-  backup: async () => (await import('./backup.js')).backup,
-  restore: async () => (await import('./restore.js')).restore,
-  export: async () => (await import('./export.js')).exportCommand,
-  import: async () => (await import('./import.js')).importCommand,
-  verify: async () => (await import('./compare.js')).verify,
-  check: async () => (await import('./salvage.js')).check,
-  salvage: async () => (await import('./salvage.js')).salvage,
-  load: async () => (await import('./load.js')).load,
-  paper: async () => (await import('./paper.js')).paper,
-  sim: async () => (await import('./sim.js')).sim,
-  tune: async () => (await import('./tune.js')).tune,
+  serve: async () => ((await import(serveProgram().href)) as typeof import('./serve/serve.js')).serve,
+  stop: async () => (await import('./admin/stop.js')).stop,
+  status: async () => (await import('./admin/status.js')).status,
+  top: async () => (await import('./admin/top.js')).top,
+  buckets: async () => (await import('./data/inspect.js')).buckets,
+  keys: async () => (await import('./data/inspect.js')).keys,
+  get: async () => (await import('./data/inspect.js')).get,
+  explain: async () => (await import('./admin/explain.js')).explain,
+  ring: async () => (await import('./admin/ring.js')).ring,
+  nodes: async () => (await import('./admin/ring.js')).nodes,
+  plan: async () => (await import('./admin/members.js')).plan,
+  commit: async () => (await import('./admin/members.js')).commit,
+  transfers: async () => (await import('./admin/members.js')).transfers,
+  hints: async () => (await import('./admin/hints.js')).hints,
+  repair: async () => (await import('./admin/compare.js')).repair,
+  'accept-loss': async () => (await import('./recovery/accept-loss.js')).acceptLoss,
+  backup: async () => (await import('./recovery/backup.js')).backup,
+  restore: async () => (await import('./recovery/restore.js')).restore,
+  export: async () => (await import('./data/export.js')).exportCommand,
+  import: async () => (await import('./data/import.js')).importCommand,
+  verify: async () => (await import('./admin/compare.js')).verify,
+  check: async () => (await import('./recovery/salvage.js')).check,
+  salvage: async () => (await import('./recovery/salvage.js')).salvage,
+  load: async () => (await import('./lab/load.js')).load,
+  paper: async () => (await import('./lab/paper.js')).paper,
+  sim: async () => (await import('./lab/sim.js')).sim,
+  tune: async () => (await import('./lab/tune.js')).tune,
 }
 
 export async function run(args: readonly string[]): Promise<void> {

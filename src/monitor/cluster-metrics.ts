@@ -1,6 +1,6 @@
 // The metrics of a cluster: their names, their meaning, and where each value comes from.
 
-import type { HomeStatus, NodeStatus } from '../client/api-reports.js'
+import type { HomeStatus, NodeStatus } from '../client/api/reports.js'
 import { sliceReasons } from '../runtime/background/admission.js'
 import {
   type CounterName,

@@ -2,8 +2,8 @@
 // last five seconds.
 
 import { limits } from '../base/limits.js'
-import type { AttachedCluster } from '../client/api.js'
-import type { NodeStatus } from '../client/api-reports.js'
+import type { AttachedCluster } from '../client/api/api.js'
+import type { NodeStatus } from '../client/api/reports.js'
 import { movedPartitions, type WithCounters } from '../client/operator/status.js'
 import { preferenceList } from '../core/ring/preference.js'
 import type { Ring } from '../core/ring/ring.js'

@@ -2,11 +2,11 @@
 // it.
 
 import { RingspunError } from '../base/errors.js'
-import type { AttachedCluster, Cluster } from '../client/api.js'
-import { describe } from '../client/keys.js'
-import type { Shape } from '../client/option-checks.js'
-import { checkFlag, checkOptions, integer, onUse, satisfying } from '../client/option-checks.js'
-import { writeError } from '../client/standard-error.js'
+import type { AttachedCluster, Cluster } from '../client/api/api.js'
+import { describe } from '../client/arguments/keys.js'
+import type { Shape } from '../client/arguments/option-checks.js'
+import { checkFlag, checkOptions, integer, onUse, satisfying } from '../client/arguments/option-checks.js'
+import { writeError } from '../client/cluster/standard-error.js'
 import { Passwords } from '../server/passwords.js'
 import { TlsIdentity } from '../server/tls-identity.js'
 import { familiesOf } from './cluster-metrics.js'

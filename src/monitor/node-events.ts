@@ -1,6 +1,6 @@
 // Describes what happened to the nodes between two samples, as sentences for the dashboard.
 
-import type { NodeStatus } from '../client/api-reports.js'
+import type { NodeStatus } from '../client/api/reports.js'
 
 type Seen = Pick<NodeStatus, 'node' | 'generation' | 'state'>
 

@@ -6,9 +6,9 @@
 // to explain a request.
 
 import type { RingspunError } from '../base/errors.js'
+import { findProgram } from '../base/installation/installation.js'
 import type { Millis } from '../base/units.js'
-import type { Cluster } from '../client/api.js'
-import { findProgram } from '../installation.js'
+import type { Cluster } from '../client/api/api.js'
 import type { OperatorService } from '../processes/operator.js'
 import { dashboardModule } from '../program.js'
 import { operatorTable } from '../server/commands/table.js'

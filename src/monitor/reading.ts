@@ -3,9 +3,9 @@
 
 import { type StatsFs, statfs } from 'node:fs'
 import { limits } from '../base/limits.js'
-import type { AttachedCluster } from '../client/api.js'
-import type { ClusterStatus } from '../client/api-reports.js'
-import { cacheBucket, isCacheBucket } from '../client/keys.js'
+import type { AttachedCluster } from '../client/api/api.js'
+import type { ClusterStatus } from '../client/api/reports.js'
+import { cacheBucket, isCacheBucket } from '../client/arguments/keys.js'
 import type { WithCounters } from '../client/operator/status.js'
 import { sliceReasons } from '../runtime/background/admission.js'
 import type { Counters, Group } from '../runtime/shared/counters.js'

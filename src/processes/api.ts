@@ -1,7 +1,7 @@
 // The public types of a cluster that several processes share.
 
 import type { Millis } from '../base/units.js'
-import type { AnyCluster, Cluster, ClusterOptions } from '../client/api.js'
+import type { AnyCluster, Cluster, ClusterOptions } from '../client/api/api.js'
 
 /** Options for `Cluster.open` when several processes on one machine share the cluster. */
 export interface SharedClusterOptions extends ClusterOptions {

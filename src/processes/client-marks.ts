@@ -8,8 +8,8 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { RingspunError } from '../base/errors.js'
+import { clientProtocol, version } from '../base/version.js'
 import { lockFile, unlockFile } from '../storage/file-lock.js'
-import { clientProtocol, version } from '../version.js'
 
 const markName = /^client-(\d+)-[0-9a-f]+$/
 const triesMax = 3

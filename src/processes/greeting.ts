@@ -11,7 +11,7 @@ import type { Socket } from 'node:net'
 import { RingspunError } from '../base/errors.js'
 import { runtime } from '../base/system/node-process.js'
 import type { MemoryName } from '../base/system/shared-pages.js'
-import { clientProtocol, memoryFormat, messageVersion, version } from '../version.js'
+import { clientProtocol, memoryFormat, messageVersion, version } from '../base/version.js'
 
 interface PeerInfo {
   readonly ringspun: string

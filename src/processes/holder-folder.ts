@@ -25,11 +25,11 @@ import { tmpdir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 import { RingspunError, withRemedy } from '../base/errors.js'
 import { renameWithRetry } from '../base/system/rename.js'
-import type { ClusterOptions } from '../client/api.js'
-import { type ClusterSettings, checkClusterOptions } from '../client/options.js'
+import { version } from '../base/version.js'
+import type { ClusterOptions } from '../client/api/api.js'
+import { type ClusterSettings, checkClusterOptions } from '../client/arguments/options.js'
 import { checkDataDirectory, processesDirectory } from '../storage/data-directory.js'
 import { makeDirectory } from '../storage/directories.js'
-import { version } from '../version.js'
 
 /** The longest path that fits in a socket address. */
 const socketPathBytesMax = 103

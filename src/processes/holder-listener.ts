@@ -9,7 +9,7 @@ import { chmodSync, existsSync, renameSync, unlinkSync, writeFileSync } from 'no
 import { createServer, type Server, type Socket } from 'node:net'
 import { join } from 'node:path'
 import type { Millis } from '../base/units.js'
-import type { Cluster } from '../client/api.js'
+import type { Cluster } from '../client/api/api.js'
 import type { AttachPort, LogLevel, Route, ToAttached } from '../client/attach/handle.js'
 import { isDiskFull } from '../storage/store.js'
 import { protocolsInUse } from './client-marks.js'

@@ -3,18 +3,23 @@
 
 import { resolve } from 'node:path'
 import { RingspunError } from '../base/errors.js'
+import { keepPrograms } from '../base/installation/installation.js'
 import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
-import type { AnyCluster, Cluster as ClusterApi, ClusterHandle, ClusterOptions } from '../client/api.js'
+import type { AnyCluster, Cluster as ClusterApi, ClusterHandle, ClusterOptions } from '../client/api/api.js'
+import { describe } from '../client/arguments/keys.js'
+import { checkOptions, integer, invalidOption, oneOf, type Shape } from '../client/arguments/option-checks.js'
+import {
+  absoluteModule,
+  type ClusterSettings,
+  defaultNames,
+  logToStandardError,
+} from '../client/arguments/options.js'
 import { attach } from '../client/attach/attached-cluster.js'
-import type { LocalCluster } from '../client/cluster.js'
-import { describe } from '../client/keys.js'
-import type { Overrides } from '../client/last-options.js'
-import { openCluster } from '../client/open-cluster.js'
-import { checkOptions, integer, invalidOption, oneOf, type Shape } from '../client/option-checks.js'
-import { absoluteModule, type ClusterSettings, defaultNames, logToStandardError } from '../client/options.js'
-import { checkStreams } from '../client/stream-check.js'
-import { keepPrograms } from '../installation.js'
+import type { LocalCluster } from '../client/cluster/cluster.js'
+import type { Overrides } from '../client/cluster/last-options.js'
+import { openCluster } from '../client/cluster/open-cluster.js'
+import { checkStreams } from '../client/cluster/stream-check.js'
 import type { OpenedCluster, OpenOptions, SharedClusterOptions } from './api.js'
 import { checkOpening, openAloneFolder, openHolderFolder, removeAloneFolder } from './holder-folder.js'
 import { HolderListener } from './holder-listener.js'

@@ -6,9 +6,9 @@
 import { createRequire } from 'node:module'
 import type { Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
-import type { Cluster } from '../client/api.js'
+import { findProgram } from '../base/installation/installation.js'
+import type { Cluster } from '../client/api/api.js'
 import type { LogLevel } from '../client/attach/handle.js'
-import { findProgram } from '../installation.js'
 import { operatorProgram } from '../program.js'
 
 type Log = (level: LogLevel, text: string) => void

@@ -1,9 +1,9 @@
 // Opens a cluster for `ringspun serve`, which also acts as the holder for other processes. Any holder that
 // they have spawned is shut down first, and its clients reattach to the server.
 
-import type { ClusterOptions } from '../client/api.js'
-import type { LocalCluster } from '../client/cluster.js'
-import { openCluster } from '../client/open-cluster.js'
+import type { ClusterOptions } from '../client/api/api.js'
+import type { LocalCluster } from '../client/cluster/cluster.js'
+import { openCluster } from '../client/cluster/open-cluster.js'
 import { checkOpening, openHolderFolder } from './holder-folder.js'
 import { HolderListener } from './holder-listener.js'
 import { type OfferedMemory, offerMemories } from './mapped-memories.js'

@@ -6,12 +6,12 @@
 // and subscriptions), and nothing that was created through another handle.
 
 import type { Millis } from '../base/units.js'
-import type { BucketProperties } from '../client/api.js'
+import type { BucketProperties } from '../client/api/api.js'
 import { AttachedCluster } from '../client/attach/attached-cluster.js'
 import type { Attachment } from '../client/attach/attachment.js'
 import type { ReopenedCache } from '../client/cache/cache.js'
-import type { ClusterCore } from '../client/core.js'
-import { LeftoverOptions } from '../client/leftover-options.js'
+import { LeftoverOptions } from '../client/catalog/leftover-options.js'
+import type { ClusterCore } from '../client/cluster/core.js'
 import { pollUntil } from '../runtime/threads/poll-until.js'
 import { within } from '../runtime/threads/within.js'
 import type { SharedClusterOptions } from './api.js'

@@ -11,8 +11,8 @@ import type { Socket } from 'node:net'
 import { types } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
 import type { Millis } from '../base/units.js'
+import { isPlainObject } from '../client/arguments/call-arguments.js'
 import type { AttachPort } from '../client/attach/handle.js'
-import { isPlainObject } from '../client/call-arguments.js'
 import { clearTimeout, setTimeout } from '../runtime/threads/clock.js'
 
 const headBytes = 4

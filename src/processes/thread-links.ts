@@ -6,7 +6,7 @@
 // option that belongs to an attachment.
 
 import { realpathSync, statSync } from 'node:fs'
-import { release } from '../version.js'
+import { release } from '../base/version.js'
 import { HolderLink, type Opening } from './holder-link.js'
 import type { SharedCluster } from './shared-cluster.js'
 

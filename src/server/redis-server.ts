@@ -1,5 +1,5 @@
 // The Redis protocol server (RESP2 and RESP3), over TCP or TLS. It uses the cluster's public API
-// (client/api.ts).
+// (client/api/api.ts).
 //
 // Invariant: if a TLS identity is configured, the port accepts only TLS. The Unix socket never uses TLS.
 
@@ -7,9 +7,9 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls'
 import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
-import type { Cluster, GetResult } from '../client/api.js'
+import type { Cluster, GetResult } from '../client/api/api.js'
 import type { ValueReads } from '../client/bucket/value-reads.js'
-import { openDatabase, openNamed, readsOfDatabase, type WithDatabases } from '../client/databases.js'
+import { openDatabase, openNamed, readsOfDatabase, type WithDatabases } from '../client/catalog/databases.js'
 import { ClientWarnings } from './client-warnings.js'
 import { cancelBackup } from './commands/admin.js'
 import type { ByteBucket, CommandTable, ServerState, Session, Statistics } from './commands/command.js'

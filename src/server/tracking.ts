@@ -8,10 +8,10 @@
 // missed, all keys are invalidated.
 
 import { RingspunError } from '../base/errors.js'
-import type { Cluster } from '../client/api.js'
+import type { Cluster } from '../client/api/api.js'
+import { databaseBucket, databasesMax } from '../client/arguments/keys.js'
+import { timeoutOf } from '../client/arguments/option-checks.js'
 import type { PutResult } from '../client/bucket/results.js'
-import { databaseBucket, databasesMax } from '../client/keys.js'
-import { timeoutOf } from '../client/option-checks.js'
 import type { BucketWatch, KeyEvent } from '../client/watch/bucket-watches.js'
 import { eventsOf } from '../client/watch/messaging.js'
 import { within } from '../runtime/threads/within.js'

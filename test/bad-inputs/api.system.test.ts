@@ -4,7 +4,7 @@
 
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { type BucketOptions, Cluster, type ClusterOptions, type PutOptions } from '../../dist/index.js'
-import { keyText } from '../../src/client/keys.js'
+import { keyText } from '../../src/client/arguments/keys.js'
 import { decodeValue, encodings } from '../../src/client/values/codec.js'
 import { createRing, hashOf, partitionOf } from '../../src/core/ring/ring.js'
 import { expectRefused, small } from '../client/helpers.js'

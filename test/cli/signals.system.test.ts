@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { expect, test } from 'vitest'
 
-const handler = new URL('../../dist/cli/signals.js', import.meta.url).href
+const handler = new URL('../../dist/cli/terminal/signals.js', import.meta.url).href
 
 /** Runs `afterFirst` when the first signal arrives. The process stays alive while `alive` is armed. */
 function signalled(signal: string, afterFirst: string) {

@@ -6,7 +6,7 @@ import { promisify } from 'node:util'
 import { withBackend } from 'bullmq'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { bullmq, connection as noConnection } from '../../dist/adapters/bullmq.js'
-import { sendCommand } from '../../dist/cli/send-command.js'
+import { sendCommand } from '../../dist/cli/connect/send-command.js'
 import { Cluster, type ClusterStatus } from '../../dist/index.js'
 import { Connection, expectRefused, ringspun, serve, temporary } from './helpers.js'
 

@@ -2,7 +2,7 @@
 // ones, and puts a broken guarantee first.
 
 import { describe, expect, it } from 'vitest'
-import { renderReport } from '../../src/cli/tune-report.js'
+import { renderReport } from '../../src/cli/lab/tune-report.js'
 import { choose, type StalenessCheck, type Targets } from '../../src/lab/tune/check.js'
 import { matrix } from '../lab/tune/round-matrix.js'
 

@@ -2,7 +2,7 @@
 
 import { expect } from 'vitest'
 import type { Key } from '../../src/base/units.js'
-import type { LocalCluster } from '../../src/client/cluster.js'
+import type { LocalCluster } from '../../src/client/cluster/cluster.js'
 import { transactionsOf } from '../../src/client/transactions/ports.js'
 import { encodeValue } from '../../src/client/values/codec.js'
 import type { Cluster } from '../../src/index.js'

@@ -4,7 +4,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { checkBackup } from '../../src/cli/backup-file.js'
+import { checkBackup } from '../../src/cli/recovery/backup-file.js'
 import { backupOf } from '../../src/client/operator/backup.js'
 import { readJson, writeJson } from '../../src/storage/json-files.js'
 import { sharedDirectory } from '../processes/members.js'

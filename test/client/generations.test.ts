@@ -3,7 +3,7 @@
 
 import { expect, test } from 'vitest'
 import { limits } from '../../src/base/limits.js'
-import { BucketGenerations } from '../../src/client/bucket-generations.js'
+import { BucketGenerations } from '../../src/client/catalog/bucket-generations.js'
 import { createGenerations, Generations } from '../../src/runtime/shared/generations.js'
 
 function start(inMemory: readonly string[] = []) {

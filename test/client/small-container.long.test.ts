@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { writeBufferBytesFor } from '../../src/base/system/machine-memory.js'
-import { nodeLimits } from '../../src/client/bucket-memory.js'
+import { nodeLimits } from '../../src/client/catalog/bucket-memory.js'
 import { openCluster, temporary } from '../runtime/threads/cluster-helpers.js'
 
 async function runIn(dir: string, values: number) {

@@ -4,8 +4,8 @@
 import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
 import { limits } from '../../src/base/limits.js'
-import { memoryDefault, nodesDefault } from '../../src/client/default-sizes.js'
-import { checkClusterOptions } from '../../src/client/options.js'
+import { memoryDefault, nodesDefault } from '../../src/client/arguments/default-sizes.js'
+import { checkClusterOptions } from '../../src/client/arguments/options.js'
 import { textOf } from './pages.js'
 
 const sizes = { KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 }
@@ -30,9 +30,9 @@ const cluster = checkClusterOptions({ dir: 'data', nodes: 3, memory })
 const { n, r, w, dw, ttl, clockEntries } = cluster.defaults
 const cache = (name: string) => inSource('client/cache/settings', name)
 const parser = (name: string) => inSource('server/resp/parser', name)
-const timeout = inSource('client/option-checks', 'timeoutMsDefault')
+const timeout = inSource('client/arguments/option-checks', 'timeoutMsDefault')
 const linger = inSource('processes/open', 'lingerMsDefault')
-const overhead = inSource('client/default-sizes', 'nodeOverheadBytes')
+const overhead = inSource('client/arguments/default-sizes', 'nodeOverheadBytes')
 const rangeLimit = inSource('client/bucket/range-query', 'limitDefault')
 
 test('every default in the API reference, other than 0, is the value in the code', () => {
@@ -50,7 +50,7 @@ test('every default in the API reference, other than 0, is the value in the code
     'CacheOptions.jitter': cache('jitter'),
     'CacheOptions.timeout': cache('timeout'),
     'CacheOptions.retryAfter': cache('retryAfter'),
-    'ClusterOptions.partitions': inSource('client/open-cluster', 'partitionsDefault'),
+    'ClusterOptions.partitions': inSource('client/cluster/open-cluster', 'partitionsDefault'),
     'ClusterOptions.memory': memory,
     'ClusterOptions.valueBytesMax': cluster.valueBytesMax,
     'ClusterOptions.decodedBytesMax': cluster.decodedBytesMax,
@@ -86,7 +86,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
   'docs/operations/upgrading.md': [
     ['replaced # after the last process', inSource('processes/succession', 'settledMs')],
     ['process has run for #', inSource('processes/succession', 'provenMs')],
-    ['unused for #', inSource('base/system/private-copy', 'unusedMsMax')],
+    ['unused for #', inSource('base/installation/private-copy', 'unusedMsMax')],
   ],
   'docs/concepts.md': [
     ['of each key | #', n],

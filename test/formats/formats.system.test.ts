@@ -56,7 +56,7 @@ it('a changed code, offset, key or field fails the check, which names the versio
       'memoryFormat: "leases: waitlist"',
     ],
     ['dist/transactions/snapshot-keys.js', "'i'", "'j'", 'clientProtocol: "snapshot: image key"'],
-    ['dist/client/internal-buckets.js', 'ringspun.locks', 'other.locks', 'clientProtocol: "lock"'],
+    ['dist/client/catalog/internal-buckets.js', 'ringspun.locks', 'other.locks', 'clientProtocol: "lock"'],
     ['src/adapters/bullmq-queue/records.ts', 'lockMs?', 'leaseMs?', 'clientProtocol: "queue: job.lockMs"'],
     ['dist/core/versions/object-layout.js', 'typeShift = 4', 'typeShift = 5', 'not change: "object: set"'],
   ]

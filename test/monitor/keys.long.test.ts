@@ -1,7 +1,7 @@
 // Tests the dashboard's key browser against a real cluster, and in a real browser.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { openDatabase } from '../../dist/client/databases.js'
+import { openDatabase } from '../../dist/client/catalog/databases.js'
 import { ClusterKeys } from '../../dist/monitor/cluster-keys.js'
 import { startMonitor } from '../../dist/monitor/http-server.js'
 import { labelOf } from '../../dist/monitor/key-labels.js'

@@ -1,6 +1,6 @@
 // A cluster backed by a Map, for tests of the Redis protocol. It holds one replica of each key, supports
 // last-write-wins and siblings with contexts, and has a hook that delays or fails operations. Its results and
-// errors match those in client/api.ts.
+// errors match those in client/api/api.ts.
 
 import { refusalCodes } from '../../src/actors/vnode/operations.js'
 import { RingspunError } from '../../src/base/errors.js'
@@ -17,11 +17,11 @@ import type {
   ScanPage,
   WriteOptions,
   WriteResult,
-} from '../../src/client/api.js'
-import type { RangeOptions, RangeResult } from '../../src/client/api-listings.js'
-import type { ClusterStatus, Comparison, Plan } from '../../src/client/api-reports.js'
+} from '../../src/client/api/api.js'
+import type { RangeOptions, RangeResult } from '../../src/client/api/listings.js'
+import type { ClusterStatus, Comparison, Plan } from '../../src/client/api/reports.js'
 import type { KeyCount } from '../../src/client/bucket/count.js'
-import type { WithDatabases } from '../../src/client/databases.js'
+import type { WithDatabases } from '../../src/client/catalog/databases.js'
 import { plainValue } from '../../src/client/types/handles.js'
 import type { Held } from '../../src/client/types/typed-keys.js'
 import { apply, withExpiry } from '../../src/core/crdt/apply.js'

@@ -6,11 +6,11 @@
  * matching entry.
  */
 export const layers = [
-  'src/version.ts',
+  'src/base/version.ts',
   'src/base/system',
   'src/base',
   'src/program.ts',
-  'src/installation.ts',
+  'src/base/installation',
   'src/core/ring',
   'src/core/crdt',
   'src/core/versions',
@@ -32,9 +32,10 @@ export const layers = [
   'src/client/testing',
   'src/processes',
   'src/adapters',
-  'src/server/import-export',
+  'src/tables',
+  'src/import-export',
+  'src/redis-client',
   'src/server',
-  'src/server/redis-client',
   'src/monitor/charts',
   'src/monitor',
   'src/lab/sim/home',
@@ -61,7 +62,7 @@ export function layerOf(path: string): Layer | undefined {
 }
 
 const pureLayers: readonly Layer[] = [
-  'src/version.ts',
+  'src/base/version.ts',
   'src/base',
   'src/core/ring',
   'src/core/crdt',
@@ -163,21 +164,22 @@ export const guardedModules: Readonly<Record<string, readonly Layer[]>> = {
   'fs-native-extensions': ['src/storage'],
   // src/storage/buffer reads the kernel's settings for huge pages.
   'node:fs': [
-    'src/installation.ts',
+    'src/base/installation',
     'src/base/system',
     'src/storage/buffer',
     'src/storage',
     'src/processes',
-    'src/server/import-export',
-    'src/server/redis-client',
+    'src/tables',
+    'src/import-export',
+    'src/redis-client',
     'src/lab/load',
     'src/monitor',
     'src/lab/paper',
     'src/cli',
   ],
   'node:fs/promises': ['src/storage', 'src/cli'],
-  'node:net': ['src/base/system', 'src/processes', 'src/server', 'src/server/redis-client', 'src/cli'],
-  'node:tls': ['src/server'],
+  'node:net': ['src/base/system', 'src/processes', 'src/server', 'src/redis-client', 'src/cli'],
+  'node:tls': ['src/server', 'src/redis-client'],
   'node:http': ['src/monitor'],
   'node:https': ['src/monitor'],
   'node:child_process': ['src/processes', 'src/cli'],

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { errorTable } from '../../src/base/errors.js'
 import { limits } from '../../src/base/limits.js'
-import { version } from '../../src/version.js'
+import { version } from '../../src/base/version.js'
 import {
   defaultExportAllowed,
   fileLinesMax,
@@ -450,7 +450,7 @@ describe('single sources of truth', () => {
 
   it('the command line prints through one file, which escapes user data', () => {
     // A backup or an export on standard output is data for another program, and stays unchanged.
-    const allowed = ['src/cli/output.ts', 'src/cli/backup-file.ts']
+    const allowed = ['src/cli/terminal/output.ts', 'src/cli/recovery/backup-file.ts']
     const commands = src.filter(({ path }) => path.startsWith('src/cli/') && !allowed.includes(path))
     const direct = commands.filter(({ text }) => /\bstd(out|err)\)?\.write\(/.test(text))
     expectNone(direct.map(({ path }) => `${path}:1 writes to the terminal: call a function of output.ts`))

@@ -1,5 +1,5 @@
-// Applies the current quorums of a managed bucket (client/managed-quorums.ts) to a request, because its
-// client may have created it before they changed.
+// Applies the current quorums of a managed bucket (client/catalog/managed-quorums.ts) to a request, because
+// its client may have created it before they changed.
 
 import type { Key } from '../../base/units.js'
 import type { Tally } from '../../core/protocol/count.js'

@@ -1,10 +1,10 @@
-// Opens the bucket of the queues, whose properties come from client/internal-buckets.ts, and repairs a bucket
-// that got the application's defaults.
+// Opens the bucket of the queues, whose properties come from client/catalog/internal-buckets.ts, and repairs
+// a bucket that got the application's defaults.
 //
 // Invariant: the bucket keeps an inherited `ttl` until no record has it, so an interrupted repair resumes.
 
 import { RingspunError, withRemedy } from '../../base/errors.js'
-import type { Cluster } from '../../client/api.js'
+import type { Cluster } from '../../client/api/api.js'
 import { inChunks, JobStore } from './store.js'
 
 type Opener = Pick<Cluster, 'bucket' | 'options'> & Partial<Pick<Cluster, 'buckets'>>

@@ -8,8 +8,8 @@ import { randomUUID } from 'node:crypto'
 import type { RingspunError } from '../../base/errors.js'
 import { retry } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
-import type { Bucket, Cluster } from '../../client/api.js'
-import { queueIndexes } from '../../client/internal-buckets.js'
+import type { Bucket, Cluster } from '../../client/api/api.js'
+import { queueIndexes } from '../../client/catalog/internal-buckets.js'
 import { queueClock } from './clock.js'
 
 const pauses = { pauseMsMin: 50, pauseMsMax: 50 }

@@ -5,7 +5,7 @@
 // channel without subscribers; a new subscriber announces itself on a common channel.
 
 import type { Millis } from '../../base/units.js'
-import type { Cluster } from '../../client/api.js'
+import type { Cluster } from '../../client/api/api.js'
 import { isDue } from './clock.js'
 
 const announcements = 'bullmq'

@@ -1,4 +1,5 @@
-// Loads packages lazily, from the private copy if the installed files have changed (src/installation.ts).
+// Loads packages lazily, from the private copy if the installed files have changed
+// (src/base/installation/installation.ts).
 
 import { createRequire } from 'node:module'
 

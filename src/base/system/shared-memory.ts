@@ -18,7 +18,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { clientProtocol, memoryFormat } from '../../version.js'
+import { clientProtocol, memoryFormat } from '../version.js'
 import { createFenceFile, type FenceFile, fenceBytes, removeFenceFile } from './fence-file.js'
 import { nodeProcess, runtime } from './node-process.js'
 import {

@@ -20,13 +20,13 @@ import type { PortRouter } from '../../runtime/threads/port-router.js'
 import type { SharedState } from '../../runtime/threads/shared-state.js'
 import { within } from '../../runtime/threads/within.js'
 import type { Activity } from '../../transactions/activity.js'
-import type { AttachedCluster, BucketProperties } from '../api.js'
-import { Buckets } from '../buckets.js'
-import { ClientThread } from '../client-thread.js'
+import type { AttachedCluster, BucketProperties } from '../api/api.js'
+import { type ClusterSettings, publicOptions } from '../arguments/options.js'
+import { Buckets } from '../catalog/buckets.js'
+import { type GatePorts, refusesWrite } from '../catalog/write-gate.js'
+import { ClientThread } from '../cluster/client-thread.js'
 import type { HomeLink, HomeState } from '../home/home-link.js'
 import { writesEnded } from '../operator/bucket-changes.js'
-import { type ClusterSettings, publicOptions } from '../options.js'
-import { type GatePorts, refusesWrite } from '../write-gate.js'
 import { BucketFollower } from './bucket-follower.js'
 import type {
   AttachPort,
@@ -470,7 +470,7 @@ const fields = ['key', 'prefix', 'after'] as const
 
 /**
  * Rewrites a waiting request for the new nodes. A bucket may have a different generation there, because it
- * was cleared in the meantime or is kept only in memory (client/bucket-generations.ts).
+ * was cleared in the meantime or is kept only in memory (client/catalog/bucket-generations.ts).
  */
 function renewedMessage(message: Message, generations: Generations): Message {
   const known: Readonly<Record<string, unknown>> = { ...message }

@@ -3,18 +3,18 @@
 
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
 import type { NodeId } from '../../base/units.js'
+import { memoryFormat as format, version } from '../../base/version.js'
 import type { NodesChanged } from '../../core/protocol/nodes.js'
 import type { RingJson } from '../../core/ring/ring.js'
 import type { HomedKey } from '../../replication/home.js'
 import type { RelayStart, RelayToClient, RelayToHolder } from '../../runtime/relay/messages.js'
 import type { SharedState, Wire } from '../../runtime/threads/shared-state.js'
 import type { Resumption } from '../../transactions/activity.js'
-import { memoryFormat as format, version } from '../../version.js'
-import type { BucketProperties, ClusterHandle } from '../api.js'
+import type { BucketProperties, ClusterHandle } from '../api/api.js'
+import { describe } from '../arguments/keys.js'
+import type { ClusterSettings } from '../arguments/options.js'
 import type { Secret } from '../bucket/context-token.js'
 import type { HomeState } from '../home/home-link.js'
-import { describe } from '../keys.js'
-import type { ClusterSettings } from '../options.js'
 
 /** The channel between an attached thread and the owning thread: a MessagePort or an interprocess socket. */
 export interface AttachPort {
@@ -74,7 +74,7 @@ export interface Welcome {
   readonly ring: RingJson
   readonly nodes: NodesChanged | undefined
   readonly buckets: readonly GivenBucket[]
-  /** The buckets that accept no writes (client/write-gate.ts). */
+  /** The buckets that accept no writes (client/catalog/write-gate.ts). */
   readonly frozen: readonly string[]
   readonly dropped: readonly string[]
   /** These three are missing if the holder process runs version 0.1.0. */

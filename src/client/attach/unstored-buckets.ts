@@ -7,10 +7,10 @@
 import { RingspunError } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
-import type { BucketProperties } from '../api.js'
-import type { Buckets } from '../buckets.js'
-import { isPlainCache } from '../internal-buckets.js'
-import { refusedPut } from '../write-gate.js'
+import type { BucketProperties } from '../api/api.js'
+import type { Buckets } from '../catalog/buckets.js'
+import { isPlainCache } from '../catalog/internal-buckets.js'
+import { refusedPut } from '../catalog/write-gate.js'
 import type { Failure } from './handle.js'
 
 type Given = Partial<BucketProperties>

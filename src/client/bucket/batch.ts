@@ -2,7 +2,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import { describe } from '../keys.js'
+import { describe } from '../arguments/keys.js'
 
 /** The maximum number of requests that one batch has in flight. Any more would only wait in mailboxes. */
 export const windowMax = limits.gatherMessagesMax

@@ -7,7 +7,7 @@
 import { isTemporary, RingspunError } from '../../base/errors.js'
 import { type Bounds, end } from '../../core/indexing/pages.js'
 import { firstOrdered, keyAt, type TermType, termsOfType, typeOfTerm } from '../../core/indexing/terms.js'
-import type { ClusterCore } from '../core.js'
+import type { ClusterCore } from '../cluster/core.js'
 import type { GivenTerm, Query } from './range-query.js'
 
 /** Returns the first entry within the bounds. */

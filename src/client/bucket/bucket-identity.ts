@@ -4,8 +4,8 @@
 // Invariant: the object writes to the new bucket only if that keeps the guarantees of the dropped one.
 
 import { RingspunError } from '../../base/errors.js'
-import type { BucketProperties } from '../api.js'
-import type { ClusterCore } from '../core.js'
+import type { BucketProperties } from '../api/api.js'
+import type { ClusterCore } from '../cluster/core.js'
 
 /** Any change of these properties alters which values a bucket keeps. */
 const mustBeEqual = ['conflicts', 'ttl', 'durability', 'memory', 'home'] as const

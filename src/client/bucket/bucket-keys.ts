@@ -8,9 +8,9 @@ import { limits } from '../../base/limits.js'
 import type { Key } from '../../base/units.js'
 import { KeyWords } from '../../core/ring/hash.js'
 import type { Generations } from '../../runtime/shared/generations.js'
-import type { KeyInput } from '../api.js'
-import type { ClusterCore } from '../core.js'
-import { keyText } from '../keys.js'
+import type { KeyInput } from '../api/api.js'
+import { keyText } from '../arguments/keys.js'
+import type { ClusterCore } from '../cluster/core.js'
 
 export class BucketKeys {
   /** The key that `prepare` last packed and hashed. It is overwritten by the next call. */

@@ -5,8 +5,8 @@ import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import type { Put } from '../../core/protocol/write.js'
 import { wall } from '../../runtime/threads/clock.js'
-import type { DeleteOptions, PutOptions, WriteOptions } from '../api.js'
-import { describe } from '../keys.js'
+import type { DeleteOptions, PutOptions, WriteOptions } from '../api/api.js'
+import { describe } from '../arguments/keys.js'
 import {
   checkFlag,
   checkOptions,
@@ -16,7 +16,7 @@ import {
   onUse,
   requestShape,
   unsupported,
-} from '../option-checks.js'
+} from '../arguments/option-checks.js'
 
 /** A date in 1973. Anything earlier is a mistake, such as a duration, or seconds instead of milliseconds. */
 export const expiresMin: Millis = 100_000_000_000

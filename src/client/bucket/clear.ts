@@ -1,14 +1,14 @@
 // Clears a whole bucket by incrementing one number. The owning thread starts the bucket's next generation
-// (client/buckets.ts), after which no request in any thread reads an earlier one. The nodes drop the old keys
-// later (runtime/background/drops.ts).
+// (client/catalog/buckets.ts), after which no request in any thread reads an earlier one. The nodes drop the
+// old keys later (runtime/background/drops.ts).
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { within } from '../../runtime/threads/within.js'
-import type { PrefixOptions } from '../api.js'
-import type { ClusterCore } from '../core.js'
-import { prefixText } from '../keys.js'
-import { checkOptions, timeoutOf } from '../option-checks.js'
+import type { PrefixOptions } from '../api/api.js'
+import { prefixText } from '../arguments/keys.js'
+import { checkOptions, timeoutOf } from '../arguments/option-checks.js'
+import type { ClusterCore } from '../cluster/core.js'
 import type { BucketIdentity } from './bucket-identity.js'
 import { countReachable } from './count.js'
 import { prefixShape } from './scan.js'

@@ -7,8 +7,8 @@ import { limits } from '../../base/limits.js'
 import type { NodeId } from '../../base/units.js'
 import { decodeContext } from '../../core/versions/context-codec.js'
 import type { Context } from '../../core/versions/object.js'
-import type { ContextToken } from '../api.js'
-import { describe } from '../keys.js'
+import type { ContextToken } from '../api/api.js'
+import { describe } from '../arguments/keys.js'
 
 export type Secret = readonly [number, number]
 

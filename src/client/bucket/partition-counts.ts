@@ -5,9 +5,9 @@ import { isTemporary } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, Partition } from '../../base/units.js'
 import type { TallyAnswered } from '../../core/protocol/count.js'
-import type { BucketProperties, RequestOptions } from '../api.js'
-import type { ClusterCore } from '../core.js'
-import { timeoutOf } from '../option-checks.js'
+import type { BucketProperties, RequestOptions } from '../api/api.js'
+import { timeoutOf } from '../arguments/option-checks.js'
+import type { ClusterCore } from '../cluster/core.js'
 
 /** Nodes respond immediately. If one does not, it is hung, and the partitions are scanned on the others. */
 const countMsMax: Millis = 1_000

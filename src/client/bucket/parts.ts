@@ -2,8 +2,8 @@
 
 import type { Key } from '../../base/units.js'
 import type { Put } from '../../core/protocol/write.js'
-import type { BucketProperties, KeyInput, WriteOptions, WriteResult } from '../api.js'
-import type { ClusterCore } from '../core.js'
+import type { BucketProperties, KeyInput, WriteOptions, WriteResult } from '../api/api.js'
+import type { ClusterCore } from '../cluster/core.js'
 import type { WriteReader } from '../requests/requests.js'
 import type { BucketIdentity } from './bucket-identity.js'
 import type { BucketKeys } from './bucket-keys.js'

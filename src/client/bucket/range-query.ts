@@ -7,10 +7,10 @@ import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import { type Bounds, boundsAfter, end } from '../../core/indexing/pages.js'
 import { type Field, fieldOf, firstOrdered, prefixTermOf, termsOf } from '../../core/indexing/terms.js'
-import type { KeyInput, KeyTypes, RequestOptions } from '../api.js'
-import type { RangeBounds, RangeOptions } from '../api-listings.js'
-import type { Indexes } from '../indexes.js'
-import { describe, keyText } from '../keys.js'
+import type { KeyInput, KeyTypes, RequestOptions } from '../api/api.js'
+import type { RangeBounds, RangeOptions } from '../api/listings.js'
+import type { Indexes } from '../arguments/indexes.js'
+import { describe, keyText } from '../arguments/keys.js'
 import {
   checkFlag,
   checkInteger,
@@ -19,7 +19,7 @@ import {
   integer,
   onUse,
   timeoutOf,
-} from '../option-checks.js'
+} from '../arguments/option-checks.js'
 import { pageShape, prefixShape, type Scanned } from './scan.js'
 
 export const boundsShape = { ...prefixShape, index: onUse, equals: onUse, from: onUse, to: onUse }

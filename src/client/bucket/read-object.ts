@@ -12,9 +12,9 @@ import { liveSiblings } from '../../core/versions/read.js'
 import type { FoundObject } from '../../runtime/shared/shared-reads.js'
 import { wall } from '../../runtime/threads/clock.js'
 import { absent } from '../../storage/buffer/reader.js'
-import type { BucketProperties, KeyInput, RequestOptions } from '../api.js'
-import type { ClusterCore } from '../core.js'
-import { timeoutOf } from '../option-checks.js'
+import type { BucketProperties, KeyInput, RequestOptions } from '../api/api.js'
+import { timeoutOf } from '../arguments/option-checks.js'
+import type { ClusterCore } from '../cluster/core.js'
 import type { BucketKeys } from './bucket-keys.js'
 
 export type { FoundObject }

@@ -21,9 +21,8 @@ import type {
   RequestOptions,
   ScanOptions,
   ScanPage,
-} from '../api.js'
-import type { ClusterCore, PartitionCursor } from '../core.js'
-import { prefixText, userKey } from '../keys.js'
+} from '../api/api.js'
+import { prefixText, userKey } from '../arguments/keys.js'
 import {
   checkFlag,
   checkInteger,
@@ -33,7 +32,8 @@ import {
   onUse,
   requestShape,
   timeoutOf,
-} from '../option-checks.js'
+} from '../arguments/option-checks.js'
+import type { ClusterCore, PartitionCursor } from '../cluster/core.js'
 import { pageOf, visibleRows } from '../transactions/locked-keys.js'
 import { withIsolation } from '../transactions/reads.js'
 import type { Timing } from '../watch/event-clock.js'

@@ -7,7 +7,7 @@ import { expiryOfLatest, findLatest, ValuePlace } from '../../core/versions/enco
 import { wall } from '../../runtime/threads/clock.js'
 import type { ObjectCopy } from '../../storage/buffer/object-copy.js'
 import { absent } from '../../storage/buffer/reader.js'
-import type { ClusterCore } from '../core.js'
+import type { ClusterCore } from '../cluster/core.js'
 import { isRaw } from '../values/codec.js'
 import { BucketKeys } from './bucket-keys.js'
 

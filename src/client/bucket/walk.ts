@@ -10,9 +10,9 @@ import { keysIn } from '../../core/protocol/key-list.js'
 import type { PageForm, ScanAnswered } from '../../core/protocol/pages.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { now } from '../../runtime/threads/clock.js'
-import type { Bucket, KeyTypes, ListedEntry, PrefixOptions, ScanOptions } from '../api.js'
-import type { ClusterCore, PartitionCursor } from '../core.js'
-import { checkInteger, checkOptions, copyWaitOptions } from '../option-checks.js'
+import type { Bucket, KeyTypes, ListedEntry, PrefixOptions, ScanOptions } from '../api/api.js'
+import { checkInteger, checkOptions, copyWaitOptions } from '../arguments/option-checks.js'
+import type { ClusterCore, PartitionCursor } from '../cluster/core.js'
 import { isolatedLoop, type LoopStep } from '../transactions/reads.js'
 import {
   entryMaker,

@@ -1,7 +1,7 @@
 // The state that a cache (cache.ts) uses to serve a call.
 
 import type { Millis } from '../../base/units.js'
-import type { KeyInput } from '../api.js'
+import type { KeyInput } from '../api/api.js'
 import type { CacheGetOptions, Loader } from './api.js'
 import type { PersistedInvalidations } from './entries.js'
 import type { Entry, EntryState } from './entry.js'

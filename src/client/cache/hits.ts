@@ -7,8 +7,8 @@
 // The functions take the stored key, which includes the namespace. A hit allocates nothing but its result.
 
 import { cacheWall, lastHitWall } from '../../runtime/threads/clock.js'
-import type { KeyInput } from '../api.js'
-import type { ClusterCore } from '../core.js'
+import type { KeyInput } from '../api/api.js'
+import type { ClusterCore } from '../cluster/core.js'
 import type { CacheGetOptions, Hit, Loader } from './api.js'
 import { type CacheContext, stateOf } from './context.js'
 import { isDueEarly } from './early-refresh.js'

@@ -7,9 +7,9 @@
 import { codeAt } from '../../base/strings.js'
 import { hashKey } from '../../core/ring/hash.js'
 import type { LeaseKey } from '../../runtime/threads/leases.js'
-import type { KeyInput } from '../api.js'
+import type { KeyInput } from '../api/api.js'
+import { keyText } from '../arguments/keys.js'
 import type { Secret } from '../bucket/context-token.js'
-import { keyText } from '../keys.js'
 
 export interface StoredKey {
   /** The key in the bucket. */

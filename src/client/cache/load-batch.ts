@@ -5,8 +5,8 @@
 import { types } from 'node:util'
 import { RingspunError } from '../../base/errors.js'
 import { setImmediate } from '../../runtime/threads/clock.js'
-import { isPlainObject } from '../call-arguments.js'
-import { describe } from '../keys.js'
+import { isPlainObject } from '../arguments/call-arguments.js'
+import { describe } from '../arguments/keys.js'
 import type { KeepOptions, Load, LoadedMany, Loader, ManyLoader } from './api.js'
 
 interface Waiting<T> {

@@ -3,7 +3,7 @@
 
 import type { Millis } from '../../base/units.js'
 import { cacheWall } from '../../runtime/threads/clock.js'
-import type { ClusterCore } from '../core.js'
+import type { ClusterCore } from '../cluster/core.js'
 import { type CacheContext, type Call, stateOf } from './context.js'
 import { abortedCall, type CallKind, KeyLoad, untilAborted } from './key-load.js'
 import type { LoadRequest } from './outcome.js'

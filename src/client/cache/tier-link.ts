@@ -9,7 +9,7 @@ import type { Millis } from '../../base/units.js'
 import type { How } from '../../runtime/shared/invalidations.js'
 import { cacheWall, clearTimeout, setTimeout } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
-import { tierFailed } from '../diagnostics.js'
+import { tierFailed } from '../cluster/diagnostics.js'
 import type { Load, Loader, Tier, TierEntry, TierSetOptions } from './api.js'
 import type { Head } from './entry.js'
 

@@ -2,7 +2,7 @@
 // replicator (host-home.ts), and other threads forward their calls to it (attach/attachment.ts).
 
 import type { HomedKey } from '../../replication/home.js'
-import type { HomeStatus } from '../api-reports.js'
+import type { HomeStatus } from '../api/reports.js'
 import type { Secret } from '../bucket/context-token.js'
 
 /** The home's state that changes while the cluster is open. */

@@ -4,7 +4,7 @@
 // Invariant: a write that fails with `home-pending` has happened on this host and reaches the home later.
 
 import { limits } from '../../base/limits.js'
-import type { ClusterCore } from '../core.js'
+import type { ClusterCore } from '../cluster/core.js'
 
 /** The size of an object in the home apart from its key and value: the clock, dots and timestamps. */
 const headBytesMax = 4 * 1024

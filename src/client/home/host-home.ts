@@ -5,9 +5,9 @@
 
 import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
+import { findProgram } from '../../base/installation/installation.js'
 import { importModule } from '../../base/system/import-module.js'
 import type { Millis } from '../../base/units.js'
-import { findProgram } from '../../installation.js'
 import { replicatorModule } from '../../program.js'
 import type { HomedKey } from '../../replication/home.js'
 import { type HostRecord, hostText, parseHostText } from '../../replication/record.js'
@@ -21,9 +21,9 @@ import {
   wall,
 } from '../../runtime/threads/clock.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
-import type { HomeStatus } from '../api-reports.js'
+import type { HomeStatus } from '../api/reports.js'
+import type { ClusterSettings } from '../arguments/options.js'
 import type { Secret } from '../bucket/context-token.js'
-import type { ClusterSettings } from '../options.js'
 import type { HomeLink, HomeState } from './home-link.js'
 import { ClusterCopies, type HostCluster } from './local-copies.js'
 import type { CheckedHomeSettings } from './settings.js'

@@ -8,8 +8,8 @@ import { importModule } from '../../base/system/import-module.js'
 import type { Millis } from '../../base/units.js'
 import type { Home } from '../../replication/home.js'
 import type { HomeSettings } from '../../replication/replicator.js'
-import { describe } from '../keys.js'
-import type { Shape } from '../option-checks.js'
+import { describe } from '../arguments/keys.js'
+import type { Shape } from '../arguments/option-checks.js'
 import {
   checkFlag,
   checkOptions,
@@ -18,7 +18,7 @@ import {
   onUse,
   orNull,
   shortName,
-} from '../option-checks.js'
+} from '../arguments/option-checks.js'
 
 const methods = [
   'join',

@@ -10,10 +10,10 @@ import { retry, sleep, timeLeft } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import { now, threadClock } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
+import { describe, keyText } from '../arguments/keys.js'
 import { UpdateWaitlist } from '../bucket/update-waitlist.js'
-import type { ClusterCore } from '../core.js'
-import { locksBucket } from '../internal-buckets.js'
-import { describe, keyText } from '../keys.js'
+import { locksBucket } from '../catalog/internal-buckets.js'
+import type { ClusterCore } from '../cluster/core.js'
 import { type LockLease, pollMsMax } from './lease.js'
 
 /** However short the timeout is, the nodes have this long from the call to respond. */

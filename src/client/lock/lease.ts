@@ -9,8 +9,8 @@ import type { Key, Millis } from '../../base/units.js'
 import type { Context, StoredObject } from '../../core/versions/object.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import { type ExactKeys, isLive, type Value, valueIn } from '../../transactions/exact-keys.js'
-import { locksBucket } from '../internal-buckets.js'
-import { keyText } from '../keys.js'
+import { keyText } from '../arguments/keys.js'
+import { locksBucket } from '../catalog/internal-buckets.js'
 import { encodings } from '../values/codec.js'
 
 export const ttlDefault: Millis = 10_000

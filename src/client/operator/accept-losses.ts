@@ -3,8 +3,8 @@
 
 import type { Millis } from '../../base/units.js'
 import { pollUntil } from '../../runtime/threads/poll-until.js'
-import type { ClusterOptions } from '../api.js'
-import { openCluster } from '../open-cluster.js'
+import type { ClusterOptions } from '../api/api.js'
+import { openCluster } from '../cluster/open-cluster.js'
 
 /** How long the nodes may sync with each other. They continue when the directory is next opened. */
 const syncMsMax: Millis = 600_000

@@ -5,7 +5,7 @@
 import { sendChunks } from '../../runtime/threads/background-thread.js'
 import type { MessagePort } from '../../runtime/threads/rendezvous.js'
 import type { Summary } from '../../storage/backup/frames.js'
-import type { ClusterHandle, ClusterOptions } from '../api.js'
+import type { ClusterHandle, ClusterOptions } from '../api/api.js'
 import { type BackedUp, backupOf } from './backup.js'
 
 /** A handle to attach to, or the options with which to open a shared cluster. */

@@ -9,12 +9,12 @@ import { RingspunError, withRemedy } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { pollUntil } from '../../runtime/threads/poll-until.js'
 import { KeyedMutex } from '../../transactions/keyed-mutex.js'
-import type { NodeStatus } from '../api-reports.js'
-import type { Buckets } from '../buckets.js'
-import { copyBucket } from '../copy-bucket.js'
-import type { ClusterCore } from '../core.js'
-import { locksBucket } from '../internal-buckets.js'
-import { checkBucketName } from '../keys.js'
+import type { NodeStatus } from '../api/reports.js'
+import { checkBucketName } from '../arguments/keys.js'
+import type { Buckets } from '../catalog/buckets.js'
+import { copyBucket } from '../catalog/copy-bucket.js'
+import { locksBucket } from '../catalog/internal-buckets.js'
+import type { ClusterCore } from '../cluster/core.js'
 
 /** How long a change waits for the writes in flight, and then for the nodes to settle. */
 export const settleMsMax: Millis = 10_000

@@ -5,11 +5,11 @@ import { timeLeft } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import { type AuditAnswered, addReports, emptyReport } from '../../core/protocol/sync.js'
 import { now, threadClock } from '../../runtime/threads/clock.js'
-import type { RequestOptions } from '../api.js'
-import type { Comparison } from '../api-reports.js'
-import type { ClusterCore } from '../core.js'
-import { splitKey } from '../keys.js'
-import { checkFlag, checkOptions, onUse, requestShape, timeoutOf } from '../option-checks.js'
+import type { RequestOptions } from '../api/api.js'
+import type { Comparison } from '../api/reports.js'
+import { splitKey } from '../arguments/keys.js'
+import { checkFlag, checkOptions, onUse, requestShape, timeoutOf } from '../arguments/option-checks.js'
+import type { ClusterCore } from '../cluster/core.js'
 
 /** The number of partitions that are compared concurrently. */
 const parallelMax = 4

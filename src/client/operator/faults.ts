@@ -5,8 +5,8 @@ import type { Millis, NodeId } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
 import type { Links } from '../../runtime/threads/links.js'
 import type { Machine } from '../../runtime/threads/machine.js'
-import type { Faults } from '../api-operator.js'
-import { checkInteger, checkNode } from '../option-checks.js'
+import type { Faults } from '../api/operator.js'
+import { checkInteger, checkNode } from '../arguments/option-checks.js'
 
 export class LocalFaults implements Faults {
   private readonly machine: Machine

@@ -5,8 +5,8 @@ import type { Key, NodeId } from '../../base/units.js'
 import { type Decisions, describeDecision } from '../../runtime/shared/decisions.js'
 import { clearInterval, setInterval, wall } from '../../runtime/threads/clock.js'
 import type { MachineEvents } from '../../runtime/threads/machine-options.js'
-import type { ClusterSettings } from '../options.js'
-import { areDecisionsLogged } from '../standard-error.js'
+import type { ClusterSettings } from '../arguments/options.js'
+import { areDecisionsLogged } from '../cluster/standard-error.js'
 
 type LoggedEvents = Pick<
   MachineEvents,

@@ -30,9 +30,9 @@ import {
   type DirectoryFiles,
   ringFile,
 } from '../../storage/data-directory.js'
-import type { JoinOptions, PlanOptions } from '../api-operator.js'
-import type { Plan } from '../api-reports.js'
-import { checkInteger, checkOptions, invalidOption, onUse } from '../option-checks.js'
+import type { JoinOptions, PlanOptions } from '../api/operator.js'
+import type { Plan } from '../api/reports.js'
+import { checkInteger, checkOptions, invalidOption, onUse } from '../arguments/option-checks.js'
 
 /** The delay from adopting a ring without a node to stopping the node. By then, all threads use that ring. */
 const leaveMs: Millis = 10_000

@@ -9,8 +9,8 @@ import type { DurableBucket } from '../../runtime/repair/ledger.js'
 import type { RepairOptions } from '../../runtime/threads/machine-options.js'
 import { type DamageRecord, damageFile, parseDamageRecord } from '../../storage/damage-record.js'
 import { corruptFile, type DataDirectory, type DirectoryFiles } from '../../storage/data-directory.js'
-import type { Buckets } from '../buckets.js'
-import { isCacheBucket } from '../keys.js'
+import { isCacheBucket } from '../arguments/keys.js'
+import type { Buckets } from '../catalog/buckets.js'
 
 const feature = 'repair'
 

@@ -2,18 +2,18 @@
 // it.
 
 import type { Millis, NodeId } from '../../base/units.js'
+import { version } from '../../base/version.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { Counters } from '../../runtime/shared/counters.js'
 import type { StatusTable } from '../../runtime/shared/status-table.js'
 import { now } from '../../runtime/threads/clock.js'
 import { silenceMax } from '../../runtime/threads/heartbeat-timer.js'
-import { version } from '../../version.js'
-import type { ClusterStatus, NodeStatus, StatusOptions } from '../api-reports.js'
-import type { ClientThread } from '../client-thread.js'
-import type { ClusterCore } from '../core.js'
-import { checkFlag, checkOptions, noOptions, onUse } from '../option-checks.js'
-import type { ClusterSettings } from '../options.js'
+import type { ClusterStatus, NodeStatus, StatusOptions } from '../api/reports.js'
+import { checkFlag, checkOptions, noOptions, onUse } from '../arguments/option-checks.js'
+import type { ClusterSettings } from '../arguments/options.js'
+import type { ClientThread } from '../cluster/client-thread.js'
+import type { ClusterCore } from '../cluster/core.js'
 
 /** The private properties that a cluster provides for the monitor. */
 export interface WithCounters {

@@ -6,7 +6,7 @@ import { bucketOf } from '../../base/internal-key.js'
 import type { Key } from '../../base/units.js'
 import type { Message } from '../../core/protocol/envelope.js'
 import type { Put } from '../../core/protocol/write.js'
-import { splitKey } from '../keys.js'
+import { splitKey } from '../arguments/keys.js'
 
 /** The number of characters of a key that a message shows. `details` contains the whole key. */
 const shownMax = 60

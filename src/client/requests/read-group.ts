@@ -8,7 +8,7 @@
 
 import { KeyWords } from '../../core/ring/hash.js'
 import type { SharedReads } from '../../runtime/shared/shared-reads.js'
-import type { BucketProperties, GetResult, ReadOptions } from '../api.js'
+import type { BucketProperties, GetResult, ReadOptions } from '../api/api.js'
 import type { Meter } from './meter.js'
 import type { Pace } from './pace.js'
 

@@ -1,8 +1,8 @@
 // The public types of `cluster.update`.
 
 import type { Millis } from '../../base/units.js'
-import type { KeyInput, RequestOptions } from '../api-listings.js'
-import type { Explanation } from '../api-reports.js'
+import type { KeyInput, RequestOptions } from '../api/listings.js'
+import type { Explanation } from '../api/reports.js'
 
 /** A key of a transaction: an exact bucket of the cluster, and a key in it. */
 export type TransactionKey<T = unknown> = readonly [

@@ -19,8 +19,8 @@ import { readNote, storesFingerprint, takeNote, writeNote } from '../../storage/
 import { LockSearch } from '../../transactions/lock-search.js'
 import { receiptsBucket, recordsBucket, snapshotsBucket } from '../../transactions/ports.js'
 import { Sweeper, sweepEveryMs } from '../../transactions/sweeper.js'
-import type { Buckets } from '../buckets.js'
-import type { ClusterCore } from '../core.js'
+import type { Buckets } from '../catalog/buckets.js'
+import type { ClusterCore } from '../cluster/core.js'
 import { transactionsOf } from './ports.js'
 
 const file = 'transactions.json'

@@ -14,7 +14,7 @@ import { now, wall } from '../../runtime/threads/clock.js'
 import { isLive, valueIn } from '../../transactions/exact-keys.js'
 import type { ReadView } from '../../transactions/isolated-read.js'
 import type { Row, Span } from '../../transactions/snapshot.js'
-import type { ClusterCore } from '../core.js'
+import type { ClusterCore } from '../cluster/core.js'
 import { transactionsOf } from './ports.js'
 
 /** Returns the response to the request, or undefined if it is a write that can now be sent again. */

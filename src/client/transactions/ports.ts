@@ -14,12 +14,12 @@ import { clearTimeout, now, setTimeout, wall } from '../../runtime/threads/clock
 import type { Activity } from '../../transactions/activity.js'
 import type { Quorums, TransactionEvent, TransactionPorts, Waitlist } from '../../transactions/ports.js'
 import { Transactions } from '../../transactions/transactions.js'
+import { userKey } from '../arguments/keys.js'
 import { BucketKeys } from '../bucket/bucket-keys.js'
 import { countPartitions, partitionsFrom } from '../bucket/partition-counts.js'
 import { type FoundObject, readUnconfirmed } from '../bucket/read-object.js'
 import { UpdateWaitlist } from '../bucket/update-waitlist.js'
-import type { ClusterCore } from '../core.js'
-import { userKey } from '../keys.js'
+import type { ClusterCore } from '../cluster/core.js'
 
 const byCore = new WeakMap<ClusterCore, Transactions>()
 

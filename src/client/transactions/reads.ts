@@ -11,9 +11,9 @@ import type { Snapshot } from '../../transactions/snapshot.js'
 import { lostSnapshot } from '../../transactions/snapshot-registration.js'
 import type { Versions } from '../../transactions/transaction.js'
 import { currentView, plainView } from '../../transactions/view.js'
-import type { BucketProperties, RequestOptions } from '../api.js'
-import type { ClusterCore } from '../core.js'
-import { timeoutOf } from '../option-checks.js'
+import type { BucketProperties, RequestOptions } from '../api/api.js'
+import { timeoutOf } from '../arguments/option-checks.js'
+import type { ClusterCore } from '../cluster/core.js'
 import { transactionsOf } from './ports.js'
 
 interface Isolated {

@@ -7,7 +7,7 @@ import type { Millis } from '../../base/units.js'
 import { clearTimeout, setTimeout } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
 import { Transaction, type TransactionCall, type TransactionOutcome } from '../../transactions/transaction.js'
-import type { ClusterCore } from '../core.js'
+import type { ClusterCore } from '../cluster/core.js'
 import { transactionsOf } from './ports.js'
 
 export async function runTransaction(

@@ -12,13 +12,9 @@ import { now, wall } from '../../runtime/threads/clock.js'
 import { holdsDataType, isLive, type Value, valueIn } from '../../transactions/exact-keys.js'
 import type { Writes } from '../../transactions/records.js'
 import type { TransactionCall, TransactionOutcome, Versions } from '../../transactions/transaction.js'
-import type { KeyInput, PutOptions } from '../api.js'
-import { ClusterBucket } from '../bucket/bucket.js'
-import { expiryShape, valueChange } from '../bucket/change.js'
-import { copyKey } from '../call-arguments.js'
-import type { ClusterCore } from '../core.js'
-import { explainTransaction } from '../explain.js'
-import { describe, keyText } from '../keys.js'
+import type { KeyInput, PutOptions } from '../api/api.js'
+import { copyKey } from '../arguments/call-arguments.js'
+import { describe, keyText } from '../arguments/keys.js'
 import {
   callable,
   checkFlag,
@@ -27,7 +23,11 @@ import {
   requestShape,
   satisfying,
   timeoutOf,
-} from '../option-checks.js'
+} from '../arguments/option-checks.js'
+import { ClusterBucket } from '../bucket/bucket.js'
+import { expiryShape, valueChange } from '../bucket/change.js'
+import type { ClusterCore } from '../cluster/core.js'
+import { explainTransaction } from '../requests/explain.js'
 import { keyFailure } from '../requests/failure.js'
 import { decodeValue, encodeValue } from '../values/codec.js'
 import type { TransactionOptions, TransactionResult, TransactionWrite, TransactionWrites } from './api.js'

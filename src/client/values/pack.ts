@@ -11,8 +11,8 @@ import { isBytes, viewOf, writeText } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { codeAt } from '../../base/strings.js'
-import { checkNotTransferred } from '../call-arguments.js'
-import { describe } from '../keys.js'
+import { checkNotTransferred } from '../arguments/call-arguments.js'
+import { describe } from '../arguments/keys.js'
 
 const scratchBytes = 16 * 1024
 /** A larger scratch buffer is released once its value has been packed. */

@@ -1,5 +1,5 @@
 // The messages for explaining a request. A client asks its own thread and all nodes to record the messages
-// for one key, makes the request, and collects the recordings (client/explain.ts).
+// for one key, makes the request, and collects the recordings (client/requests/explain.ts).
 //
 //     client --explain--> dispatcher of every node --explained--> client      once to start, once to stop
 

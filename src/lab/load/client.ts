@@ -5,7 +5,7 @@
 import { RingspunError } from '../../base/errors.js'
 import type { Random } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
-import type { BucketProperties } from '../../client/api.js'
+import type { BucketProperties } from '../../client/api/api.js'
 import type { Schedule } from './arrivals.js'
 import { ClientLoop, type PartResult, type Quota, type ReportSecond } from './client-loop.js'
 import type { IntervalRecorder } from './histogram-log.js'

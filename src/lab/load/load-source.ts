@@ -1,7 +1,7 @@
 // The dashboard's data source during a load run. It shows the throughput and latencies that the clients
 // measure, followed by the cluster's own metrics if the cluster runs in this process.
 
-import type { Cluster } from '../../client/api.js'
+import type { Cluster } from '../../client/api/api.js'
 import { ClusterSource } from '../../monitor/cluster-source.js'
 import type { Family } from '../../monitor/exposition.js'
 import { count, duration } from '../../monitor/format-number.js'

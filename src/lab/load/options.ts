@@ -5,8 +5,8 @@ import type { RecordableHistogram } from 'node:perf_hooks'
 import { RingspunError } from '../../base/errors.js'
 import { type Random, seededRandom } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
-import type { BucketProperties } from '../../client/api.js'
-import type { Shape } from '../../client/option-checks.js'
+import type { BucketProperties } from '../../client/api/api.js'
+import type { Shape } from '../../client/arguments/option-checks.js'
 import {
   callable,
   checkFlag,
@@ -19,8 +19,8 @@ import {
   onUse,
   orNull,
   satisfying,
-} from '../../client/option-checks.js'
-import { isRedisUrl, parseRedisUrl } from '../../server/redis-client/address.js'
+} from '../../client/arguments/option-checks.js'
+import { isRedisUrl, parseRedisUrl } from '../../redis-client/address.js'
 import { type Arrivals, checkArrivals, Schedule } from './arrivals.js'
 import { type LoadEvent, parseEvent } from './events.js'
 import type { Row } from './report.js'

@@ -4,9 +4,9 @@
 // Invariant: the ledger learns of every read and write before it is sent, and again when it has completed.
 
 import type { Millis } from '../../base/units.js'
-import { describe } from '../../client/keys.js'
+import { describe } from '../../client/arguments/keys.js'
+import type { Receiver } from '../../redis-client/pipe.js'
 import { now, setTimeout } from '../../runtime/threads/clock.js'
-import type { Receiver } from '../../server/redis-client/pipe.js'
 import { type Ledger, Ticket } from './ledger/ledger.js'
 import type { WriteSample } from './ledger/write-sample.js'
 import type { OutageMeter } from './outages.js'

@@ -1,7 +1,7 @@
 // The results of a run, as plain data.
 
 import type { Millis } from '../../base/units.js'
-import type { BucketProperties } from '../../client/api.js'
+import type { BucketProperties } from '../../client/api/api.js'
 import type { Arrivals } from './arrivals.js'
 import type { Kind, Latencies, Percentile, Versions } from './measured.js'
 import type { Payload } from './payload.js'

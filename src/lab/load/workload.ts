@@ -4,7 +4,7 @@
 import { RingspunError } from '../../base/errors.js'
 import type { Random } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
-import type { BucketProperties } from '../../client/api.js'
+import type { BucketProperties } from '../../client/api/api.js'
 
 /**
  * One request, or a short sequence of requests that a user waits for as a unit. Several operations may share

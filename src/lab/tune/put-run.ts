@@ -2,7 +2,7 @@
 
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Millis } from '../../base/units.js'
-import type { Bucket, ContextToken } from '../../client/api.js'
+import type { Bucket, ContextToken } from '../../client/api/api.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { PutTiming } from './predict.js'
 

@@ -3,7 +3,7 @@
 
 import { sleep } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
-import type { Bucket, ClusterHandle } from '../../client/api.js'
+import type { Bucket, ClusterHandle } from '../../client/api/api.js'
 import { Cluster } from '../../processes/open.js'
 import { now, setImmediate, threadClock } from '../../runtime/threads/clock.js'
 import { AcknowledgedWrites } from './put-run.js'

@@ -8,7 +8,7 @@
 import { createRequire } from 'node:module'
 import { MessageChannel } from 'node:worker_threads'
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
-import { findProgram } from '../../installation.js'
+import { findProgram } from '../../base/installation/installation.js'
 import type { MessagePort } from './rendezvous.js'
 import { threadFlags } from './thread-flags.js'
 

@@ -3,7 +3,7 @@
 // Invariant: a string that Redis rejects as a number is rejected here too.
 
 import type { Millis } from '../../base/units.js'
-import type { PutOptions, ReadOptions, WriteOptions } from '../../client/api.js'
+import type { PutOptions, ReadOptions, WriteOptions } from '../../client/api/api.js'
 import { expiresMax, expiresMin } from '../../client/bucket/change.js'
 import { wall } from '../../runtime/threads/clock.js'
 import type { Arguments, Command } from './command.js'

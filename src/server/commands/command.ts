@@ -5,7 +5,7 @@
 // throws becomes an error reply (errors.ts).
 
 import type { Millis } from '../../base/units.js'
-import type { Bucket, Cluster, GetResult } from '../../client/api.js'
+import type { Bucket, Cluster, GetResult } from '../../client/api/api.js'
 import type { ValueReads } from '../../client/bucket/value-reads.js'
 import type { ChannelListener } from '../../client/watch/subscriptions.js'
 import type { ClientWarnings } from '../client-warnings.js'

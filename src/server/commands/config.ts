@@ -3,7 +3,7 @@
 // value.
 
 import { globMatches } from '../../base/glob.js'
-import { databasesMax } from '../../client/keys.js'
+import { databasesMax } from '../../client/arguments/keys.js'
 import { error, map, ok, type Reply } from '../resp/reply.js'
 import { type Arguments, type Command, type Session, trackedKeysMax } from './command.js'
 import { CommandError, printable, wrongArity } from './errors.js'

@@ -1,7 +1,7 @@
 // Connection commands: PING, ECHO, HELLO, AUTH, SELECT, QUIT, RESET and TIME. Commands that change the
 // protocol, the database or the user run alone.
 
-import { databasesMax } from '../../client/keys.js'
+import { databasesMax } from '../../client/arguments/keys.js'
 import type { Verdict } from '../passwords.js'
 import { error, map, ok, pong, type Reply, simple } from '../resp/reply.js'
 import { integer, word } from './arguments.js'

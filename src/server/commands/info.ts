@@ -2,8 +2,8 @@
 // `keyspace` section may have to read the databases, and many clients send INFO when they connect, so it is
 // included only by name or with ALL.
 
-import type { ClusterStatus } from '../../client/api-reports.js'
-import { countDatabase, databasesInUse, propertiesOfDatabase } from '../../client/databases.js'
+import type { ClusterStatus } from '../../client/api/reports.js'
+import { countDatabase, databasesInUse, propertiesOfDatabase } from '../../client/catalog/databases.js'
 import type { Reply } from '../resp/reply.js'
 import { word } from './arguments.js'
 import type { Arguments, Command, Session } from './command.js'

@@ -2,7 +2,7 @@
 // name a gigabyte of values, so the reader reserves memory before it reads (reply-budget.ts).
 
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises'
-import type { GetResult } from '../../client/api.js'
+import type { GetResult } from '../../client/api/api.js'
 import type { Batches, ClusterBucket } from '../../client/bucket/bucket.js'
 import type { Arguments, Session } from './command.js'
 import { CommandError } from './errors.js'

@@ -2,9 +2,9 @@
 // with the context followed by each sibling, or with an empty array if the key is absent. RS.PUT and RS.DEL
 // reply with the new context (Dynamo 4.1).
 
-import type { BucketProperties, WriteResult } from '../../client/api.js'
-import { propertiesOf, setDatabase } from '../../client/databases.js'
-import { isDatabaseBucket } from '../../client/keys.js'
+import type { BucketProperties, WriteResult } from '../../client/api/api.js'
+import { isDatabaseBucket } from '../../client/arguments/keys.js'
+import { propertiesOf, setDatabase } from '../../client/catalog/databases.js'
 import { map, ok, type Reply } from '../resp/reply.js'
 import { integer, namedOptions, readOptions, word, writeOptions } from './arguments.js'
 import type { Arguments, Command, Session } from './command.js'

@@ -6,10 +6,10 @@
 
 import { isBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
-import type { GetResult, PutOptions, WriteResult } from '../../client/api.js'
+import type { GetResult, PutOptions, WriteResult } from '../../client/api/api.js'
+import { noOptions } from '../../client/arguments/option-checks.js'
 import type { ClusterBucket } from '../../client/bucket/bucket.js'
 import type { PlainPut } from '../../client/bucket/writes.js'
-import { noOptions } from '../../client/option-checks.js'
 import { wall } from '../../runtime/threads/clock.js'
 import { error, ok, type Reply, replyBytes } from '../resp/reply.js'
 import { instant, integer, isExpiryUnit, word } from './arguments.js'

@@ -1,5 +1,5 @@
 // The frames of a backup. docs/internals/backup-format.md specifies the format for other programs. The
-// frames are written and compressed by client/operator/backup.ts, and read by cli/backup-file.ts.
+// frames are written and compressed by client/operator/backup.ts, and read by cli/recovery/backup-file.ts.
 //
 //     ringspun backup 1 LF     the number is the format version
 //     each frame:              u32 content length, u8 kind, u32 object count, u32 CRC-32 of the contents,

@@ -14,8 +14,13 @@ import { createRequire, syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { idOf, isUnchanged, listDependencies, listPrograms } from '../../../src/base/system/package-files.js'
-import { findCopy, keepCopy, openCopiesFolder } from '../../../src/base/system/private-copy.js'
+import {
+  idOf,
+  isUnchanged,
+  listDependencies,
+  listPrograms,
+} from '../../../src/base/installation/package-files.js'
+import { findCopy, keepCopy, openCopiesFolder } from '../../../src/base/installation/private-copy.js'
 
 const id = '0123456789abcdef'
 

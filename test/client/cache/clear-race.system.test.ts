@@ -2,7 +2,7 @@
 // those two writes. This test performs that read itself, at exactly that point.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { BucketGenerations } from '../../../src/client/bucket-generations.js'
+import { BucketGenerations } from '../../../src/client/catalog/bucket-generations.js'
 import { Generations } from '../../../src/runtime/shared/generations.js'
 import { openSmall } from '../helpers.js'
 

@@ -2,7 +2,7 @@
 // the test itself copies objects between them.
 
 import { describe, expect, test, vi } from 'vitest'
-import type { LocalCluster } from '../../../dist/client/cluster.js'
+import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
 import { ClusterCopies } from '../../../dist/client/home/local-copies.js'
 import type { StoredObject } from '../../../dist/core/versions/object.js'
 import type { BucketOptions, ClusterOptions } from '../../../dist/index.js'

@@ -3,8 +3,8 @@
 import { resolve } from 'node:path'
 import { expect, test } from 'vitest'
 import { limits } from '../../../src/base/limits.js'
-import { Buckets } from '../../../src/client/buckets.js'
-import { checkClusterOptions } from '../../../src/client/options.js'
+import { checkClusterOptions } from '../../../src/client/arguments/options.js'
+import { Buckets } from '../../../src/client/catalog/buckets.js'
 
 const settings = checkClusterOptions({ dir: './data', home: './home.mjs' })
 

@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { onTestFinished } from 'vitest'
-import { ReplyReader } from '../../../dist/server/resp/reply-reader.js'
+import { ReplyReader } from '../../../dist/redis-client/reply-reader.js'
 
 interface Request {
   readonly data: Map<string, string>

@@ -12,8 +12,8 @@ import { judgeServiceLevel, parseServiceLevel } from '../../../src/lab/load/serv
 import { parseClusterUrl } from '../../../src/lab/load/targets/in-process.js'
 import { Totals } from '../../../src/lab/load/totals.js'
 import { parseWorkload } from '../../../src/lab/load/workload-source.js'
+import { nameOf, parseRedisUrl } from '../../../src/redis-client/address.js'
 import { now } from '../../../src/runtime/threads/clock.js'
-import { nameOf, parseRedisUrl } from '../../../src/server/redis-client/address.js'
 
 const refused = (reason) =>
   expect.objectContaining({ code: 'option-invalid', message: expect.stringMatching(reason) })

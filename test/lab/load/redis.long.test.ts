@@ -6,7 +6,7 @@ import { pipeline } from 'node:stream'
 import { Redis, type RedisOptions } from 'ioredis'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type LoadOptions, type LoadReport, runLoad } from '../../../dist/lab/load/index.js'
-import { slotOf } from '../../../dist/server/redis-client/router.js'
+import { slotOf } from '../../../dist/redis-client/router.js'
 import { hasRedis, startRedis, startRedisCluster } from '../../adapters/redis-servers.js'
 
 const host = '127.0.0.1'

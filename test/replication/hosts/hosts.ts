@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, vi } from 'vitest'
-import type { HomeStatus } from '../../../dist/client/api-reports.js'
+import type { HomeStatus } from '../../../dist/client/api/reports.js'
 
 /** Generous, since the machine may be busy. */
 const settleMsMax = 90_000

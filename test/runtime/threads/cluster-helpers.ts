@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
-import type { LocalCluster } from '../../../dist/client/cluster.js'
+import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
 import { Cluster, type ClusterOptions, RingspunError } from '../../../dist/index.js'
 
 export const quick: ClusterOptions = {

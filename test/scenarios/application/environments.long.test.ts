@@ -7,14 +7,14 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { memoryDefault, nodesDefault } from '../../../src/client/default-sizes.js'
+import { memoryDefault, nodesDefault } from '../../../src/client/arguments/default-sizes.js'
 import { threadFlags } from '../../../src/runtime/threads/thread-flags.js'
 import { temporary } from '../../runtime/threads/cluster-helpers.js'
 import { withoutSlowWarnings } from '../../support/slow-warnings.js'
 
 const program = fileURLToPath(new URL('./environments.mjs', import.meta.url))
 const command = fileURLToPath(new URL('../../../dist/cli/main.cjs', import.meta.url))
-const standardError = new URL('../../../dist/client/standard-error.js', import.meta.url)
+const standardError = new URL('../../../dist/client/cluster/standard-error.js', import.meta.url)
 const MiB = 1024 * 1024
 
 /** Starts an application in a child process, with piped standard streams. */

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import { seededRandom } from '../../../dist/base/random.js'
-import type { LocalCluster } from '../../../dist/client/cluster.js'
+import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
 import type { Cluster, ClusterOptions } from '../../../dist/index.js'
 import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 

@@ -3,7 +3,7 @@
 // only two seconds.
 
 import { expect, test } from 'vitest'
-import type { LocalCluster } from '../../../dist/client/cluster.js'
+import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
 import { type Bucket, RingspunError } from '../../../dist/index.js'
 import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 

@@ -16,7 +16,7 @@ import {
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
-import { checkBackup } from '../../../dist/cli/backup-file.js'
+import { checkBackup } from '../../../dist/cli/recovery/backup-file.js'
 import { copyBuild, plant } from '../../../scripts/copy-build.mjs'
 import { Connection, expectRefused, ringspun, serve } from '../../cli/helpers.js'
 import { contexts, unpackFormat3 } from '../../fixtures/format-3.js'

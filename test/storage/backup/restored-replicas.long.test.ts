@@ -11,7 +11,7 @@ const golden = fileURLToPath(new URL('../../fixtures/backup-1.rsb', import.meta.
 test('all replicas are equal after a restore onto five nodes', async () => {
   const dist = await buildWithoutAntiEntropy(temporary())
   const { Cluster } = await import(`${dist}/index.js`)
-  const { restoreTo } = await import(`${dist}/cli/restore.js`)
+  const { restoreTo } = await import(`${dist}/cli/recovery/restore.js`)
   const dir = join(temporary(), 'new')
   const options = { ...quick, nodes: 5, partitions: 8 }
   await restoreTo(dir, golden, options)

@@ -10,10 +10,10 @@ import type { ClosedDirectory } from '../../../storage/data-directory.js'
 import { bucketBounds } from '../../../storage/row-keys.js'
 import { intersectionOf, type RowRanges } from '../../../storage/row-ranges.js'
 import { unionOf } from '../../../storage/salvage/gaps.js'
-import type { BucketProperties } from '../../api.js'
-import { everyBucket, type FileSummary, readBuckets } from '../../buckets-file.js'
-import { fitDefaults } from '../../given-properties.js'
-import { isCacheBucket } from '../../keys.js'
+import type { BucketProperties } from '../../api/api.js'
+import { isCacheBucket } from '../../arguments/keys.js'
+import { everyBucket, type FileSummary, readBuckets } from '../../catalog/buckets-file.js'
+import { fitDefaults } from '../../catalog/given-properties.js'
 
 export interface ClosedBucket {
   readonly name: string

@@ -10,9 +10,9 @@ import type {
   Cluster,
   ClusterHandle,
   ClusterOptions,
-} from '../../../client/api.js'
-import type { RedisAddress } from '../../../server/redis-client/address.js'
-import type { Receiver } from '../../../server/redis-client/pipe.js'
+} from '../../../client/api/api.js'
+import type { RedisAddress } from '../../../redis-client/address.js'
+import type { Receiver } from '../../../redis-client/pipe.js'
 import type { Action, LoadEvent } from '../events.js'
 import type { ServerReport } from '../report.js'
 import type { Command } from '../workload.js'

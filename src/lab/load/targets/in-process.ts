@@ -13,9 +13,9 @@ import type {
   BucketProperties,
   Cluster,
   ClusterOptions,
-} from '../../../client/api.js'
+} from '../../../client/api/api.js'
+import type { Receiver } from '../../../redis-client/pipe.js'
 import { now, threadClock } from '../../../runtime/threads/clock.js'
-import type { Receiver } from '../../../server/redis-client/pipe.js'
 import { type Action, checkEvents } from '../events.js'
 import {
   type Connection,

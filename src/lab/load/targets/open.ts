@@ -2,8 +2,8 @@
 // on demand.
 
 import { RingspunError } from '../../../base/errors.js'
-import type { BucketProperties, Cluster, ClusterOptions } from '../../../client/api.js'
-import { withoutCredentials } from '../../../server/redis-client/address.js'
+import type { BucketProperties, Cluster, ClusterOptions } from '../../../client/api/api.js'
+import { withoutCredentials } from '../../../redis-client/address.js'
 import type { Address, Connection, Target, TargetInput, TargetSettings } from './connection.js'
 
 export async function openTarget(input: TargetInput, settings: TargetSettings): Promise<Target> {

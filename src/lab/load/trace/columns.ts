@@ -6,7 +6,7 @@
 import { closest } from '../../../base/closest.js'
 import { RingspunError } from '../../../base/errors.js'
 import { limits } from '../../../base/limits.js'
-import { type Row, type Sample, shown } from '../../../server/import-export/rows.js'
+import { type Row, type Sample, shown } from '../../../tables/rows.js'
 import {
   detectTable,
   filledCells,
@@ -18,9 +18,9 @@ import {
   type Table,
   type TableRules,
   usualWidth,
-} from '../../../server/import-export/table.js'
-import { TableReader } from '../../../server/import-export/table-reader.js'
-import type { Fault } from '../../../server/import-export/text.js'
+} from '../../../tables/table.js'
+import { TableReader } from '../../../tables/table-reader.js'
+import type { Fault } from '../../../tables/text.js'
 import { inferColumns, kindOf } from './infer-columns.js'
 import { type Columns, columnsAdvice, type Role, roles } from './requests.js'
 

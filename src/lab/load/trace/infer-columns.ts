@@ -3,7 +3,7 @@
 // Invariant: a column that could be the time is never used as the key or as a changing size.
 
 import { limits } from '../../../base/limits.js'
-import type { Row } from '../../../server/import-export/rows.js'
+import type { Row } from '../../../tables/rows.js'
 import { type Columns, isNumber, operationOf } from './requests.js'
 
 /** `ordered` numbers are constant or move in one direction, which times do, but so can sizes and keys. */

@@ -1,6 +1,6 @@
 // The workload parameters that describe the format of a trace file.
 
-import { quotings } from '../../../server/import-export/rows.js'
+import { quotings } from '../../../tables/rows.js'
 import { choice, integer, text, type ValuesOf } from '../workloads/parameters.js'
 import type { TraceOptions } from './trace.js'
 

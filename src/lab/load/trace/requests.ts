@@ -2,8 +2,8 @@
 
 import { limits } from '../../../base/limits.js'
 import type { Millis } from '../../../base/units.js'
-import { type Row, shown, utf8Of } from '../../../server/import-export/rows.js'
-import type { Fault } from '../../../server/import-export/text.js'
+import { type Row, shown, utf8Of } from '../../../tables/rows.js'
+import type { Fault } from '../../../tables/text.js'
 
 export const roles = ['key', 'size', 'operation', 'ttl', 'count'] as const
 export type Role = (typeof roles)[number]

@@ -7,9 +7,9 @@
 import { crc32 } from 'node:zlib'
 import { RingspunError } from '../../../base/errors.js'
 import type { Millis } from '../../../base/units.js'
-import { peekSample, sampleOf } from '../../../server/import-export/rows.js'
-import type { LayoutOptions } from '../../../server/import-export/table.js'
-import { type Fault, readText } from '../../../server/import-export/text.js'
+import { peekSample, sampleOf } from '../../../tables/rows.js'
+import type { LayoutOptions } from '../../../tables/table.js'
+import { type Fault, readText } from '../../../tables/text.js'
 import { detectTrace, type TraceTable } from './columns.js'
 import { readCount, readRequest, type TraceOperation, type TraceRequest } from './requests.js'
 

@@ -5,7 +5,7 @@
 import { closest } from '../../../base/closest.js'
 import { RingspunError } from '../../../base/errors.js'
 import type { Random } from '../../../base/random.js'
-import { describe } from '../../../client/keys.js'
+import { describe } from '../../../client/arguments/keys.js'
 import type { Workload, WorkloadKind, WorkloadSettings } from '../workload.js'
 
 export interface Parameter<T> {

@@ -5,7 +5,7 @@
 import { RingspunError } from '../../../base/errors.js'
 import { sleep } from '../../../base/retry.js'
 import type { Millis, NodeId } from '../../../base/units.js'
-import type { LocalCluster } from '../../../client/cluster.js'
+import type { LocalCluster } from '../../../client/cluster/cluster.js'
 import { now, threadClock } from '../../../runtime/threads/clock.js'
 import { runLoad } from '../../load/load.js'
 import type { LoadReport, Row } from '../../load/report.js'

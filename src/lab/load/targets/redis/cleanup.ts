@@ -4,11 +4,11 @@
 // only after everything else has been tried.
 
 import { retry } from '../../../../base/retry.js'
+import type { Pipe } from '../../../../redis-client/pipe.js'
+import { type Reply, ReplyError } from '../../../../redis-client/reply-reader.js'
+import type { Word } from '../../../../redis-client/request-writer.js'
+import type { Router } from '../../../../redis-client/router.js'
 import { threadClock } from '../../../../runtime/threads/clock.js'
-import type { Pipe } from '../../../../server/redis-client/pipe.js'
-import type { Word } from '../../../../server/redis-client/request-writer.js'
-import type { Router } from '../../../../server/redis-client/router.js'
-import { type Reply, ReplyError } from '../../../../server/resp/reply-reader.js'
 
 const deletesAtOnce = 512
 const triesMax = 4

@@ -3,11 +3,11 @@
 // Invariant: no probe changes any data, and a command that a server denied is not sent to it again.
 
 import type { Millis } from '../../../../base/units.js'
+import { nameOf, type RedisAddress } from '../../../../redis-client/address.js'
+import type { Pipe } from '../../../../redis-client/pipe.js'
+import { ReplyError } from '../../../../redis-client/reply-reader.js'
+import { type Router, type SlotRange, slotOf } from '../../../../redis-client/router.js'
 import { now } from '../../../../runtime/threads/clock.js'
-import { nameOf, type RedisAddress } from '../../../../server/redis-client/address.js'
-import type { Pipe } from '../../../../server/redis-client/pipe.js'
-import { type Router, type SlotRange, slotOf } from '../../../../server/redis-client/router.js'
-import { ReplyError } from '../../../../server/resp/reply-reader.js'
 import type { Observations } from '../connection.js'
 import { ServerHistory } from './server-history.js'
 

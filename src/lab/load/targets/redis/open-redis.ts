@@ -1,9 +1,9 @@
 // A Redis protocol server as a target. Events also work on a ringspun server, provided that it allows faults.
 
 import { RingspunError } from '../../../../base/errors.js'
-import { nameOf, parseRedisUrl } from '../../../../server/redis-client/address.js'
-import type { Pipe } from '../../../../server/redis-client/pipe.js'
-import { openRouter } from '../../../../server/redis-client/router.js'
+import { nameOf, parseRedisUrl } from '../../../../redis-client/address.js'
+import type { Pipe } from '../../../../redis-client/pipe.js'
+import { openRouter } from '../../../../redis-client/router.js'
 import { type Action, checkEvents, type LoadEvent } from '../../events.js'
 import type { RedisTargetAddress, Target, TargetSettings } from '../connection.js'
 import { lastChangeDone } from '../in-process.js'

@@ -4,11 +4,11 @@
 // Invariant: only keys that start with the run's prefix are touched, unless a command template names others.
 
 import type { Millis } from '../../../../base/units.js'
-import type { BucketProperties } from '../../../../client/api.js'
-import type { Pipe, Receiver } from '../../../../server/redis-client/pipe.js'
-import type { Word } from '../../../../server/redis-client/request-writer.js'
-import { openRouter, type Router } from '../../../../server/redis-client/router.js'
-import type { Reply } from '../../../../server/resp/reply-reader.js'
+import type { BucketProperties } from '../../../../client/api/api.js'
+import type { Pipe, Receiver } from '../../../../redis-client/pipe.js'
+import type { Reply } from '../../../../redis-client/reply-reader.js'
+import type { Word } from '../../../../redis-client/request-writer.js'
+import { openRouter, type Router } from '../../../../redis-client/router.js'
 import type { Command } from '../../workload.js'
 import {
   type Connection,

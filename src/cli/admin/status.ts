@@ -1,0 +1,170 @@
+// `ringspun status`: shows the state and throughput of the nodes of a running server. It sends RS.STATUS
+// twice, one second apart, to get current rates rather than averages over the uptime.
+
+import { setTimeout as pause } from 'node:timers/promises'
+import type { QueuesStatus } from '../../adapters/bullmq-status.js'
+import type { ClusterStatus, HomeStatus } from '../../client/api/reports.js'
+import { describeDecision } from '../../runtime/shared/decisions.js'
+import { sendCommand, serverOf, serverOptions } from '../connect/send-command.js'
+import { type Option, optionLines, readArguments } from '../terminal/arguments.js'
+import { print, printJson } from '../terminal/output.js'
+import { bytes, duration, table } from '../terminal/table.js'
+
+const options: readonly Option[] = [
+  { name: 'verbose', help: 'also show the last 1,000 decisions of all threads, with their reasons' },
+  ...serverOptions,
+]
+
+const help = `Usage: ringspun status [OPTIONS]
+
+Shows the nodes of a running application or server: state, number of starts, partitions, whether their data is complete,
+objects and bytes in memory, bytes not yet in the store, hints for other nodes, queued messages, operations
+per second, and the longest event loop delay. Also shows the BullMQ queues, with their jobs by state.
+
+Options:
+${optionLines(options)}`
+
+const sampleMs = 1000
+
+async function showStatus(args: readonly string[]): Promise<number> {
+  const given = readArguments(args, options)
+  const server = serverOf(given)
+  const verbose = given['verbose'] === true ? ['VERBOSE'] : []
+  const first = (await sendCommand(server, ['RS.STATUS', ...verbose])) as ClusterStatus
+  if (given['json'] === true) {
+    printJson({ ...first, ...(await readQueues(server)) })
+    return 0
+  }
+  await pause(sampleMs)
+  const second = (await sendCommand(server, ['RS.STATUS'])) as ClusterStatus
+  print([...render(first, second), ...queueLines(await readQueues(server)), ...decisionLines(first)])
+  return 0
+}
+
+interface Queues {
+  readonly queues?: QueuesStatus['queues']
+  readonly queuesIncomplete?: string | undefined
+}
+
+/** An older server does not know RS.QUEUES, so its status is shown without queues. */
+async function readQueues(server: ReturnType<typeof serverOf>): Promise<Queues> {
+  try {
+    const { queues, incomplete } = (await sendCommand(server, ['RS.QUEUES'])) as QueuesStatus
+    return { queues, queuesIncomplete: incomplete }
+  } catch (error) {
+    const { message } = error as Error
+    return message.includes('unknown command') ? {} : { queuesIncomplete: message }
+  }
+}
+
+function queueLines({ queues = [], queuesIncomplete }: Queues): string[] {
+  const titles = [
+    'bucket',
+    'queue',
+    'waiting',
+    'active',
+    'delayed',
+    'waiting for children',
+    'completed',
+    'failed',
+  ]
+  const rows = queues.map(
+    ({ bucket, name, waiting, active, delayed, waitingChildren, completed, failed }) => [
+      bucket,
+      name,
+      ...[waiting, active, delayed, waitingChildren, completed, failed].map((count) =>
+        count.toLocaleString('en'),
+      ),
+    ],
+  )
+  return [
+    ...(rows.length === 0 ? [] : ['', ...table(titles, rows)]),
+    ...(queuesIncomplete === undefined ? [] : ['', `the list of queues is incomplete: ${queuesIncomplete}`]),
+  ]
+}
+
+/** Describes replication between hosts: the keys not yet uploaded, and how far this host is behind. */
+function homeLines({
+  connected,
+  owedKeys,
+  oldestOwedMs,
+  behindMs,
+  clockSkewMs,
+  lastError,
+}: HomeStatus): string[] {
+  const since = owedKeys === 0 ? '' : ` (oldest ${duration(oldestOwedMs)})`
+  const behind = `this host is ${behindMs} ms behind, its clock is ${Math.abs(clockSkewMs)} ms ${clockSkewMs < 0 ? 'behind' : 'ahead'}`
+  const line = `home ${connected ? 'connected' : 'unreachable'}  ${owedKeys.toLocaleString('en')} keys to upload${since}  ${behind}`
+  return lastError === undefined ? [line] : [line, `home: ${lastError}`]
+}
+
+function decisionLines({ decisions }: ClusterStatus): string[] {
+  if (decisions === undefined) return []
+  const lines = decisions.map((each) => `${new Date(each.at).toISOString()} ${describeDecision(each)}`)
+  return ['', ...(lines.length === 0 ? ['no decisions yet'] : lines)]
+}
+
+function render(first: ClusterStatus, second: ClusterStatus): string[] {
+  const seconds = Math.max(0.001, (second.uptimeMs - first.uptimeMs) / 1000)
+  const { n, r, w, dw, durability, partitions, epoch, id, home, lostPartitions: lost } = second
+  const head = [
+    `cluster ${id}  ringspun ${second.version}  up ${duration(second.uptimeMs)}`,
+    `n=${n} r=${r} w=${w} dw=${dw} durability=${durability}  ${partitions} partitions, ring epoch ${epoch}`,
+    ...(home === undefined ? [] : homeLines(home)),
+    ...(lost > 0 ? [`keys may be lost in ${lost} of the partitions: see ringspun accept-loss --help`] : []),
+    '',
+  ]
+  const titles = [
+    'node',
+    'state',
+    'starts',
+    'partitions',
+    'complete',
+    'objects',
+    'memory',
+    'unflushed',
+    'hints',
+    'queued',
+    'puts/s',
+    'copies/s',
+    'gets/s',
+    'fsyncs/s',
+    'delay',
+  ]
+  const rows = second.nodes.map((node) => {
+    // A node may have joined or left between the two samples.
+    const before = first.nodes.find((each) => each.node === node.node) ?? node
+    const rate = (name: 'puts' | 'gets' | 'replications' | 'fsyncs') =>
+      Math.max(0, Math.round((node[name] - before[name]) / seconds)).toLocaleString('en')
+    return [
+      String(node.node),
+      node.state,
+      String(node.generation),
+      String(node.partitions),
+      node.complete ? 'yes' : 'no',
+      node.objects.toLocaleString('en'),
+      bytes(node.bufferBytes),
+      bytes(node.dirtyBytes),
+      node.hints.toLocaleString('en'),
+      String(node.queued),
+      rate('puts'),
+      rate('replications'),
+      rate('gets'),
+      rate('fsyncs'),
+      `${node.loopDelayMs} ms`,
+    ]
+  })
+  return [...head, ...table(titles, rows), ...second.nodes.flatMap(buildLines)]
+}
+
+function buildLines({
+  node,
+  listsBuilding = 0,
+  listsBuiltPercent,
+}: ClusterStatus['nodes'][number]): string[] {
+  if (listsBuilding === 0) return []
+  const indexes = listsBuilding === 1 ? 'an index' : `${listsBuilding} indexes`
+  return [`node ${node} is building ${indexes}: ${listsBuiltPercent}% done`]
+}
+
+export const status = { run: showStatus, help }

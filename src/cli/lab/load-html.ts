@@ -1,0 +1,122 @@
+// Renders one or more load runs as a self-contained HTML report, and reads earlier runs to compare with.
+//
+// Invariant: every string from a report is escaped, because keys, commands and errors may contain markup.
+
+import { readFileSync } from 'node:fs'
+import { printable } from '../../base/printable.js'
+import { formatArrivals } from '../../lab/load/arrivals.js'
+import type { LoadReport } from '../../lab/load/report.js'
+import { escaped, htmlPage, htmlTable, picture } from '../../monitor/charts/html.js'
+import { UsageError } from '../terminal/arguments.js'
+import { eventsOf, letterOf, plotsOf } from './load-plots.js'
+import { milliseconds, percent, perSecond } from './load-progress.js'
+import { notesOf, operationTable, payloadTable, stepTable, targetLines, verdictLines } from './load-report.js'
+
+const text = (data: string) => escaped(printable(data))
+
+/** `origin` says when and where the report was written. */
+export function renderHtml(reports: readonly LoadReport[], origin: string): string {
+  const nameOf = ({ workload, target }: LoadReport, run: number) =>
+    text(`${reports.length === 1 ? '' : `${letterOf(run)}: `}${workload} on ${target}`)
+  const events = eventsOf(reports).map((event, at) => `(${at + 1}) ${event.text}`)
+  const content = [
+    `<p class="quiet">${text(origin)}</p>`,
+    ...reports.map((report, run) => {
+      const lines = [`<strong>${nameOf(report, run)}</strong>`, ...verdictLines(report).map(text)]
+      return `<p class="verdict${report.verdict === 'passed' ? '' : ' not'}">${lines.join('<br>')}</p>`
+    }),
+    summary(reports),
+    ...plotsOf(reports).flatMap((plot) => [
+      `<h2>${text(plot.title)}</h2>`,
+      picture(plot),
+      ...(plot.marks?.length ? [`<p class="quiet">Events: ${text(events.join(' · '))}</p>`] : []),
+    ]),
+    ...reports.map((report, run) => `<h2>${nameOf(report, run)}</h2>\n${details(report)}`),
+  ]
+  return htmlPage('Load report', content.join('\n'))
+}
+
+type Metric = readonly [
+  name: string,
+  of: (report: LoadReport) => number | undefined,
+  format: (value: number) => string,
+]
+
+const metrics: readonly Metric[] = [
+  ['Highest rate within the SLA', ({ search }) => search?.rate, perSecond],
+  ['Operations per second', (report) => report.perSecond, perSecond],
+  ['p50 latency (ms)', ({ latencies }) => latencies.all.p50, milliseconds],
+  ['p99 latency (ms)', ({ latencies }) => latencies.all.p99, milliseconds],
+  ['p99.9 latency (ms)', ({ latencies }) => latencies.all.p999, milliseconds],
+  ['Maximum latency (ms)', ({ latencies }) => latencies.all.max, milliseconds],
+  ['Failed operations', ({ failed }) => failed, perSecond],
+  ['Longest outage (ms)', ({ outages }) => outages?.longestMs, perSecond],
+  ['Hit ratio', ({ hitRatio }) => hitRatio, (share) => percent(share, 2)],
+  ['Generator busy', ({ generator }) => generator.busy, (share) => percent(share, 0)],
+]
+
+/** Shows each run's main figures, and their ratio to the first run. */
+function summary(reports: readonly LoadReport[]): string {
+  const letters = reports.map((_, run) => letterOf(run))
+  const titles =
+    reports.length === 1 ? ['Result'] : [...letters, ...letters.slice(1).map((each) => `${each} / A`)]
+  const rows = metrics.flatMap(([name, of, format]) => {
+    const values = reports.map(of)
+    if (values.every((value) => value === undefined)) return []
+    const [first, ...others] = values
+    const ratios = others.map((value) =>
+      first && value !== undefined ? `${(value / first).toFixed(2)}×` : '–',
+    )
+    return [[name, ...values.map((value) => (value === undefined ? '–' : format(value))), ...ratios]]
+  })
+  return htmlTable(['Metric', ...titles], rows)
+}
+
+function details(report: LoadReport): string {
+  const { seconds, threads, inFlight, keys, seed, arrivals, bucket } = report
+  const settings = {
+    seconds: Number(seconds.toFixed(2)),
+    threads,
+    'in flight': inFlight,
+    keys,
+    seed,
+    rate: arrivals === undefined ? 'unlimited (closed loop)' : formatArrivals(arrivals),
+  }
+  const listOf = (title: string, values: object = {}) => {
+    const items = Object.entries(values).map(
+      ([name, value]) => `${name} ${typeof value === 'object' ? JSON.stringify(value) : value}`,
+    )
+    return items.length === 0 ? [] : [`<p class="quiet">${title}: ${text(items.join(' · '))}</p>`]
+  }
+  const target = targetLines(report).map(text).join('<br>')
+  const examples =
+    report.verdict === 'passed' ? [] : [...(report.check?.examples ?? []), ...report.wrongExamples]
+  return [
+    ...(target === '' ? [] : [`<p class="quiet">${target}</p>`]),
+    ...listOf('Run', settings),
+    ...listOf('Workload', report.parameters),
+    ...listOf('Bucket', bucket),
+    ...[operationTable(report), payloadTable(report), stepTable(report)].flatMap(({ titles, rows }) =>
+      rows.length === 0 ? [] : htmlTable(titles, rows),
+    ),
+    `<ul>${[...notesOf(report), ...examples].map((line) => `<li>${text(line)}</li>`).join('')}</ul>`,
+  ].join('\n')
+}
+
+/** Reads the output of `ringspun load --json`. */
+export function readReports(path: string): LoadReport[] {
+  let json: string
+  try {
+    json = readFileSync(path, 'utf8')
+  } catch (error) {
+    throw new UsageError(`cannot read the run to compare with: ${(error as Error).message}`)
+  }
+  try {
+    const { reports } = JSON.parse(json) as { reports: LoadReport[] }
+    // Rendering uses every field that matters, so an unusable file fails now instead of after the run.
+    renderHtml(reports, '')
+    return reports.map((report) => ({ ...report, target: `${report.target} (from ${path})` }))
+  } catch {
+    throw new UsageError(`${path} is not the output of this version's ringspun load --json`)
+  }
+}

@@ -1,0 +1,78 @@
+// The progress of `ringspun load` goes to standard error. On a terminal, one line is redrawn in place.
+// Otherwise, a new line is printed every second.
+
+import type { ClientSettings, Phase } from '../../lab/load/options.js'
+import type { Row } from '../../lab/load/report.js'
+import { withoutCredentials } from '../../redis-client/address.js'
+import { canShowProgress, clearProgress, printError, showProgress } from '../terminal/output.js'
+import { duration } from '../terminal/table.js'
+
+/** Formats milliseconds with about three digits. */
+export function milliseconds(ms: number): string {
+  if (ms >= 100) return String(Math.round(ms))
+  return ms.toFixed(ms >= 10 ? 1 : ms >= 1 ? 2 : 3)
+}
+
+export function perSecond(rate: number): string {
+  return Math.round(rate).toLocaleString('en-US')
+}
+
+export function percent(share: number, digits: number): string {
+  return `${(100 * share).toFixed(digits)} %`
+}
+
+export class LoadProgress {
+  private readonly targets: readonly string[]
+  private readonly isQuiet: boolean
+  private readonly settings: ClientSettings
+  /** The progress of each target's current run. */
+  private readonly done = new Map<number, { ms: number; operations: number }>()
+
+  constructor(targets: readonly string[], settings: ClientSettings, isQuiet: boolean) {
+    this.targets = targets.map(withoutCredentials)
+    this.isQuiet = isQuiet
+    this.settings = settings
+  }
+
+  show(target: number, { second, ms, operations, perSecond: rate, latencies, failed }: Row): void {
+    const before = second > 0 ? this.done.get(target) : undefined
+    const done = { ms: ms + (before?.ms ?? 0), operations: operations + (before?.operations ?? 0) }
+    this.done.set(target, done)
+    const { hasDuration, durationMs } = this.settings
+    const position = hasDuration
+      ? `${duration(Math.max(0, durationMs - done.ms))} left`
+      : `${perSecond(done.operations)} done`
+    const { p50, p99, p999 } = latencies
+    const shown = [
+      ...(this.targets.length === 1 ? [] : [this.targets[target] ?? '']),
+      second < 0 ? 'warm-up' : position,
+      `${perSecond(rate)}/s`,
+      `p50 ${milliseconds(p50)}`,
+      `p99 ${milliseconds(p99)}`,
+      `p99.9 ${milliseconds(p999)} ms`,
+      ...(failed === 0 ? [] : [`${failed} failed`]),
+    ]
+    this.say(shown.join('  '))
+  }
+
+  /** Shows a phase that has no per-second rows. A workload may write fewer initial keys than `keys`, or 0. */
+  showPhase(target: number, phase: Phase): void {
+    const { keys, reuse } = this.settings
+    if (phase === 'measure') return
+    const shown =
+      phase === 'write'
+        ? `${reuse ? 'reusing' : 'writing'} up to ${perSecond(keys)} keys`
+        : 'verifying the written keys'
+    this.say(this.targets.length === 1 ? shown : `${this.targets[target]}  ${shown}`)
+  }
+
+  say(text: string): void {
+    if (this.isQuiet) return
+    if (canShowProgress()) showProgress(text)
+    else printError([text])
+  }
+
+  end(): void {
+    if (!this.isQuiet) clearProgress()
+  }
+}

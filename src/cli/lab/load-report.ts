@@ -1,0 +1,241 @@
+// Formats the output of `ringspun load`: the progress display, tables and notes, the verdict, and a CSV
+// file with one row per second.
+
+import type { Latencies } from '../../lab/load/measured.js'
+import type { Check, LoadReport, ServerReport, Step, Verdict } from '../../lab/load/report.js'
+import { bytes, table } from '../terminal/table.js'
+import { milliseconds, percent, perSecond } from './load-progress.js'
+
+const targetWidth = 26
+const lineWidth = 100
+
+interface Table {
+  readonly titles: readonly string[]
+  readonly rows: readonly (readonly string[])[]
+}
+
+const latencyTitles = ['MEAN', 'P50', 'P99', 'P99.9', 'P99.99', 'MAX']
+const operationTitles = ['OPERATION', 'PER SECOND', ...latencyTitles]
+
+export function render(reports: readonly LoadReport[]): string[] {
+  const isAlone = reports.length === 1
+  const rows = reports.flatMap((report) => {
+    const { target } = report
+    const shown = target.length > targetWidth ? `${target.slice(0, targetWidth - 1)}…` : target
+    return operationTable(report).rows.map((row) => (isAlone ? row : [shown, ...row]))
+  })
+  const sections = reports.flatMap((report) => {
+    const tables = [payloadTable(report), stepTable(report)].filter((each) => each.rows.length > 0)
+    return [
+      '',
+      ...(isAlone ? [] : [`on ${report.target}`]),
+      ...tables.flatMap((each) => [...table(each.titles, each.rows), '']),
+      ...targetLines(report),
+      ...notesOf(report),
+      ...verdictLines(report).flatMap(foldWarning),
+    ]
+  })
+  return [...table(isAlone ? operationTitles : ['TARGET', ...operationTitles], rows), ...sections]
+}
+
+/** Moves the remedy of a long warning to its own line. A problem stays on one line, for scripts to find. */
+function foldWarning(line: string): string[] {
+  const [, warning, remedy] = /^(WARNING: .*:) (.*)$/.exec(line) ?? []
+  return warning === undefined || line.length <= lineWidth ? [line] : [warning, `  ${remedy}`]
+}
+
+/** Returns the worst verdict of the runs. A run against `empty:` counts only if it failed or is alone. */
+export function verdictOf(reports: readonly LoadReport[]): Verdict {
+  if (reports.some(({ verdict }) => verdict === 'failed')) return 'failed'
+  if (reports.some(({ problems }) => problems.length > 0)) return 'not-verified'
+  return reports.some(({ verdict }) => verdict === 'passed') ? 'passed' : 'not-verified'
+}
+
+export function exitCodeOf(reports: readonly LoadReport[]): number {
+  if (reports.every(({ problems }) => problems.length === 0)) return 0
+  return verdictOf(reports) === 'failed' ? 1 : 2
+}
+
+export function problemLines({ verdict, problems }: LoadReport): string[] {
+  return problems.map((problem) => `${verdict === 'failed' ? 'FAILED' : 'NOT VERIFIED'}: ${problem}`)
+}
+
+export function verdictLines(report: LoadReport): string[] {
+  const { verdict, problems, warnings } = report
+  const summary =
+    verdict === 'passed'
+      ? "PASSED: every checked read met the target's guarantees"
+      : 'NOT VERIFIED: the target stores nothing'
+  return [
+    ...(problems.length === 0 ? [summary] : problemLines(report)),
+    ...warnings.map((warning) => `WARNING: ${warning}`),
+  ]
+}
+
+/** Has one row per step of a stepped rate or per trial of a search, and otherwise none. */
+export function stepTable({ steps = [], search }: LoadReport): Table {
+  const titles = ['RATE', 'PER SECOND', 'FAILED', 'UNSENT', 'P50', 'P99', 'P99.9', 'MAX', 'GENERATOR BUSY']
+  const row = ({ latencies: { p50, p99, p999, max }, ...step }: Step) => [
+    ...[step.rate, step.perSecond, step.failed, step.unsent].map(perSecond),
+    ...[p50, p99, p999, max].map(milliseconds),
+    percent(step.busy, 0),
+  ]
+  if (search === undefined) return { titles, rows: steps.map(row) }
+  return {
+    titles: [...titles, 'SLA'],
+    rows: search.trials.map((trial) => [...row(trial), trial.holds ? 'met' : 'missed']),
+  }
+}
+
+export function operationTable({ latencies, failedByType, seconds, perSecond: rate }: LoadReport): Table {
+  const { all, ...kinds } = latencies
+  const row = (kind: string, of: Latencies, each: number) => [
+    kind,
+    perSecond(each),
+    ...[of.mean, of.p50, of.p99, of.p999, of.p9999, of.max].map(milliseconds),
+  ]
+  const entries = Object.entries(kinds) as [string, Latencies][]
+  const share = (of: Latencies) => (all.count === 0 ? 0 : (rate * of.count) / all.count)
+  const own = entries.filter(([, of]) => of.count > 0).map(([kind, of]) => row(kind, of, share(of)))
+  for (const kind of Object.keys(failedByType))
+    if (!(kind in kinds)) own.push([kind, '0', ...latencyTitles.map(() => '-')])
+  return {
+    titles: operationTitles,
+    rows: seconds === 0 || own.length === 1 ? own : [...own, row('all', all, rate)],
+  }
+}
+
+/** Shows the means per operation. A report that an earlier version saved has no payloads. */
+export function payloadTable({ payloads = {}, latencies, perSecond: rate }: LoadReport): Table {
+  const rows = Object.entries(latencies).flatMap(([type, { count }]) => {
+    if (payloads[type] === undefined) return []
+    const { hits, misses, records, bytesRead, bytesWritten } = payloads[type]
+    const found =
+      hits + misses === 0 ? ['-', '-'] : [percent(hits / (hits + misses), 1), (records / count).toFixed(2)]
+    const throughput = ((bytesRead + bytesWritten) * rate) / latencies.all.count
+    return [[type, ...found, ...[bytesRead / count, bytesWritten / count, throughput].map(perSecond)]]
+  })
+  return {
+    titles: ['PER OPERATION', 'HITS', 'RECORDS', 'BYTES READ', 'BYTES WRITTEN', 'BYTES PER SECOND'],
+    rows,
+  }
+}
+
+function serverLines(server: ServerReport): string[] {
+  const { address, product = 'an unknown server', version, runId, memoryBytes, memoryBytesMax } = server
+  const { evictionPolicy, keys, deniedCommands } = server
+  const state = [
+    keys !== undefined && `${perSecond(keys)} keys`,
+    memoryBytes !== undefined && `${bytes(memoryBytes)} used`,
+    memoryBytesMax !== undefined &&
+      (memoryBytesMax === 0 ? 'no memory limit' : `limit ${bytes(memoryBytesMax)}`),
+    evictionPolicy && `policy ${evictionPolicy}`,
+    deniedCommands.length > 0 && `no access to ${deniedCommands.join(' or ')}`,
+  ].filter(Boolean)
+  return [
+    `${address} is ${product}${version ? ` ${version}` : ''}${runId ? `, run ID ${runId}` : ''}`,
+    ...(state.length === 0 ? [] : [`  before the run: ${state.join(', ')}`]),
+  ]
+}
+
+export function targetLines({ servers = [], connections, pipeline, keysKept, prefix }: LoadReport): string[] {
+  const lines = servers.flatMap(serverLines)
+  const depth = pipeline === undefined ? '' : `; pipeline depth: ${pipeline}`
+  if (connections !== undefined) lines.push(`connections per thread and server: ${connections}${depth}`)
+  if (keysKept) lines.push(`the keys that start with ${prefix} stay on the target`)
+  return lines
+}
+
+export function notesOf(report: LoadReport): string[] {
+  const { note, operations, failed, errors, unsent, lateness, check, versions, events, sla } = report
+  const { processor, generator, hitRatio, search, errorExamples } = report
+  const counts = `${operations.toLocaleString('en-US')} operations measured, ${failed.toLocaleString('en-US')} failed`
+  const from = report.arrivals === undefined ? '' : ', from when an operation was due'
+  const lines = [`${counts}; latencies in milliseconds${from}`]
+  if (note !== undefined) lines.unshift(...note.split('\n').filter((line) => line !== ''))
+  for (const [code, count] of Object.entries(errors))
+    lines.push(`  ${code}: ${count.toLocaleString('en-US')} (${errorExamples[code]?.slice(0, 200)})`)
+  if (hitRatio !== undefined) lines.push(`hit ratio ${percent(hitRatio, 2)}`)
+  const { none, one, two, more } = versions
+  const reads = none + one + two + more
+  if (reads > 0) {
+    const share = (count: number) => percent(count / reads, 3)
+    lines.push(
+      `reads with no version ${share(none)}, one ${share(one)}, two ${share(two)}, more ${share(more)}`,
+    )
+  }
+  if (processor.clients !== undefined) {
+    const all = report.target.startsWith('cluster')
+      ? `, ${processor.process.toFixed(1)} µs including the nodes`
+      : ''
+    lines.push(`each operation takes ${processor.clients.toFixed(2)} µs of CPU time in client threads${all}`)
+  }
+  lines.push(`the generator was ${percent(generator.busy, 0)} busy, in its busiest client thread`)
+  if (unsent > 0) lines.push(`${unsent.toLocaleString('en-US')} operations were due but never sent`)
+  if (lateness !== undefined) {
+    lines.push(
+      `the generator was late by ${milliseconds(lateness.p99)} ms at p99; the latencies include this delay`,
+    )
+  }
+  for (const { second, text, ms, error } of events) {
+    lines.push(`at ${second} s: ${text}: ${error ?? outcomeOf(text, ms)}`)
+  }
+  for (const { text, holds, ms } of sla) {
+    if (holds) lines.push(`${text} is met: ${milliseconds(ms)} ms`)
+  }
+  if (search?.rate !== undefined)
+    lines.push(`the highest rate that meets the service level is ${perSecond(search.rate)} per second`)
+  return check === undefined ? lines : [...lines, ...checkLines(check)]
+}
+
+function checkLines(check: Check): string[] {
+  const [reads, stale, corrupt] = [check.reads, check.staleReads, check.corruptReads].map(perSecond)
+  const lines = [checkLine(check), `${reads} reads checked: ${stale} stale, ${corrupt} corrupt`]
+  if (check.untrackedReads > 0)
+    lines.push(`${perSecond(check.untrackedReads)} more reads were of keys outside the verified sample`)
+  if (check.crowded > 0)
+    lines.push(`${perSecond(check.crowded)} keys were not checked, because too many writes were unresolved`)
+  if (check.overwritten > 0) {
+    const keys = check.overwritten.toLocaleString('en-US')
+    lines.push(`in ${keys} keys, a concurrent write overwrote another writer's change; siblings prevent this`)
+  }
+  return lines
+}
+
+/** A stall or an isolation lasts for a while, so it is reported as started rather than done. */
+function outcomeOf(event: string, ms: number): string {
+  return /\b(stall|isolate)\b/i.test(event) ? 'started' : `done in ${milliseconds(ms)} ms`
+}
+
+function checkLine({
+  writes,
+  keys,
+  lost,
+  uncertain,
+  unreadable,
+  unverifiable,
+  evictions,
+  examples,
+}: Check): string {
+  const written = `${writes.toLocaleString('en-US')} acknowledged writes (incl. setup and warm-up)`
+  const all = `${written}, ${keys.toLocaleString('en-US')} keys read back`
+  if (lost > 0 || unreadable > 0 || unverifiable > 0) return all
+  if (uncertain === 0) return `${all}: none is missing`
+  const reason = evictions > 0 ? `the target evicted ${evictions} values` : (examples[0] ?? '')
+  return `${all}: ${uncertain} uncertain (${reason})`
+}
+
+export function csvOf(reports: readonly LoadReport[]): string {
+  const titles =
+    'target,second,ms,operations,failed,per_second,mean_ms,p50_ms,p99_ms,p99.9_ms,p99.99_ms,max_ms'
+  const lines = reports.flatMap(({ target, rows }) =>
+    rows.map(({ second, ms, operations, failed, perSecond: rate, latencies, versions }) => {
+      const { mean, p50, p99, p999, p9999, max } = latencies
+      const times = [mean, p50, p99, p999, p9999, max].map((each) => each.toFixed(4))
+      const counts = [versions.none, versions.one, versions.two, versions.more]
+      const name = /[",\n]/.test(target) ? `"${target.replaceAll('"', '""')}"` : target
+      return [name, second, ms.toFixed(0), operations, failed, rate.toFixed(1), ...times, ...counts].join(',')
+    }),
+  )
+  return `${[`${titles},versions_none,versions_one,versions_two,versions_more`, ...lines].join('\n')}\n`
+}

@@ -1,0 +1,286 @@
+// `ringspun load`: runs a workload against a cluster or a server, shows its progress, and prints a table of
+// results. The exit code gives the verdict.
+
+import { writeFileSync } from 'node:fs'
+import { extname } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import { version } from '../../base/version.js'
+import type { LoadOptions } from '../../lab/load/options.js'
+import type { LoadReport } from '../../lab/load/report.js'
+import { type Http, httpOptions, readHttp } from '../serve/http.js'
+import {
+  type Arguments,
+  integerOption,
+  listOption,
+  type Option,
+  optionLines,
+  readArguments,
+  UsageError,
+} from '../terminal/arguments.js'
+import {
+  canShowProgress,
+  clearProgress,
+  print,
+  printError,
+  printJson,
+  showProgress,
+} from '../terminal/output.js'
+import { onStopSignal } from '../terminal/signals.js'
+import { LoadPage } from './load-page.js'
+import { LoadProgress } from './load-progress.js'
+import { csvOf, exitCodeOf, render, verdictOf } from './load-report.js'
+import { checkWritable, describeMachine } from './report-file.js'
+
+const options: readonly Option[] = [
+  {
+    name: 'target',
+    value: 'URL',
+    help: 'redis://HOST:PORT, cluster: or empty:; repeat it to alternate between targets',
+    default: 'cluster:',
+    isRepeatable: true,
+  },
+  {
+    name: 'workload',
+    value: 'NAME',
+    help: 'workload name, YCSB file or module, optionally followed by :PARAMETER=VALUE,...',
+    default: 'ycsb-a',
+  },
+  {
+    name: 'command',
+    value: 'TEXT',
+    help: "a Redis command template with an optional weight, such as '9 GET __key__'; repeatable",
+    isRepeatable: true,
+  },
+  { name: 'list', help: 'list the workloads and their parameters' },
+  { name: 'seconds', value: 'S', help: 'how long to measure each target', default: '10' },
+  { name: 'requests', value: 'N', help: 'end the run after N operations' },
+  { name: 'one-pass', help: 'end the run after one pass through the trace' },
+  { name: 'warm-up', value: 'S', help: 'warm-up time before measuring starts', default: '1' },
+  { name: 'threads', value: 'T', help: 'client threads', default: '1' },
+  { name: 'in-flight', value: 'N', help: 'operations in flight per thread', default: '64' },
+  { name: 'connections', value: 'N', help: 'connections from each thread to each server', default: '1' },
+  { name: 'pipeline', value: 'N', help: 'operations in flight per connection, instead of --in-flight' },
+  { name: 'rate', value: 'R', help: 'operations per second, regardless of response times (open loop)' },
+  { name: 'keys', value: 'K', help: 'keys that exist before the run', default: '10000' },
+  {
+    name: 'prefix',
+    value: 'TEXT',
+    help: 'start all keys with TEXT, followed by ringspun-load:',
+    default: 'random',
+  },
+  { name: 'keep', help: 'leave the keys under --prefix on the target' },
+  { name: 'reuse', help: 'use the keys that an earlier run kept under --prefix, and keep them' },
+  { name: 'seed', value: 'N', help: 'the same seed gives the same random numbers', default: '1' },
+  {
+    name: 'event',
+    value: 'TEXT',
+    help: "a fault or membership change, such as '10s kill node 2'; repeatable",
+    isRepeatable: true,
+  },
+  {
+    name: 'sla',
+    value: 'TEXT',
+    help: 'exit with 1 unless this service level is met, such as p99.9=20ms@5000rps; repeatable',
+    isRepeatable: true,
+  },
+  { name: 'search', help: 'find the highest rate that meets every --sla' },
+  { name: 'no-verify', help: 'do not check reads, which saves CPU time' },
+  { name: 'scale', help: 'estimate the throughput on 4, 16 and 64 cores' },
+  ...httpOptions,
+  { name: 'csv', value: 'FILE', help: 'write one CSV row per second' },
+  { name: 'html', value: 'FILE', help: 'write a self-contained report with charts' },
+  { name: 'compare', value: 'FILE', help: 'add an earlier run, saved from --json, to the --html report' },
+  { name: 'hdr-log', value: 'FILE', help: 'write latency histograms in the HdrHistogram log format' },
+  { name: 'json', help: 'print JSON, and no progress' },
+  { name: 'help', help: 'show this help' },
+]
+
+const help = `Usage: ringspun load [--target URL] [--workload NAME] [OPTIONS]
+
+Measures throughput and latency, and checks every read against the acknowledged writes. A target is one of:
+  cluster:                 a new cluster in this process; cluster:?nodes=4&dir=./data&w=3 sets options of Cluster.open
+  redis://HOST:PORT        ringspun serve, Redis, Valkey or a Redis Cluster. The run uses its own keys and deletes them
+  rediss://default@HOST    a server with TLS (&ca=FILE names the CA), with the password in RINGSPUN_PASSWORD
+  unix:///PATH             a server on a Unix socket
+  empty:                   responds immediately, to measure the generator itself
+
+Options:
+${optionLines(options)}
+
+Rates: 5000 (at random intervals), fixed:5000, 1000..8000 (ramp), 1000,2000,4000 (steps), sine:1000..8000/60s
+Events: kill, wipe, stall, isolate, heal, join, leave: '10s stall node 2 for 500ms'
+Placeholders in commands: __key__ (a key of the run), __data__ (a value), __rand_int__ (a number below --keys)
+
+Examples:
+  ringspun load --seconds 30 --event '10s kill node 2'
+  ringspun load --target redis://127.0.0.1:6379 --target redis://127.0.0.1:7379
+  ringspun load --sla p99.9=20ms@5000rps
+  ringspun load --workload ycsb-a:reads=0.9,size=100..4000 --search --sla p99.9=20ms --html report.html
+
+Exit codes: 0 passed; 1 failed; 2 not verified; 64 invalid options; 69 no server.`
+
+function secondsOption(given: Arguments, name: string, min: number): number | undefined {
+  const text = given[name]
+  if (text === undefined) return undefined
+  const value = Number(text)
+  if (typeof text === 'string' && /^\d+(\.\d+)?$/.test(text) && value >= min && value <= 86_400) return value
+  throw new UsageError(`--${name} must be a number from ${min} to 86400, got ${String(text)}`)
+}
+
+/**
+ * Returns the highest rate that any service level specifies, which is the default for --rate. Service levels
+ * for a single operation type are ignored, because their rate is only a part of the total.
+ */
+function rateOfLevels(levels: readonly string[]): string | undefined {
+  const rates = levels.map((level) => Number(/^[^:]*@([\d.]+)/.exec(level)?.[1] ?? 0))
+  const most = Math.max(0, ...rates)
+  return most === 0 ? undefined : String(most)
+}
+
+type CommonOptions = Omit<LoadOptions, 'target'>
+
+/** Omits the options that the user did not give, because their defaults depend on the others. */
+function loadOptions(given: Arguments): CommonOptions {
+  const sla = listOption(given, 'sla')
+  const all: { readonly [Name in keyof CommonOptions]: CommonOptions[Name] | undefined } = {
+    workload: given['workload']?.toString(),
+    commands: listOption(given, 'command'),
+    requests: integerOption(given, 'requests', 1, Number.MAX_SAFE_INTEGER),
+    onePass: given['one-pass'] === true,
+    seconds: secondsOption(given, 'seconds', 0.1),
+    warmUpSeconds: secondsOption(given, 'warm-up', 0),
+    seed: integerOption(given, 'seed', 0, 2 ** 32 - 1),
+    threads: integerOption(given, 'threads', 1, 64),
+    inFlight: integerOption(given, 'in-flight', 1, 65_536),
+    connections: integerOption(given, 'connections', 1, 256),
+    pipeline: integerOption(given, 'pipeline', 1, 65_536),
+    prefix: given['prefix']?.toString(),
+    keep: given['keep'] === true,
+    reuse: given['reuse'] === true,
+    arrivals: given['rate']?.toString() ?? rateOfLevels(sla),
+    keys: integerOption(given, 'keys', 1, 100_000_000),
+    events: listOption(given, 'event'),
+    sla,
+    verify: given['no-verify'] !== true,
+    histogramLog: given['hdr-log']?.toString(),
+  }
+  return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined))
+}
+
+const conflicts = { scale: ['http', 'search', 'html', 'hdr-log', 'one-pass', 'prefix'], search: ['http'] }
+
+function checkConflicts(given: Arguments): void {
+  for (const [name, others] of Object.entries(conflicts)) {
+    const other = others.find((each) => given[name] !== undefined && given[each] !== undefined)
+    if (other !== undefined) throw new UsageError(`--${other} cannot be combined with --${name}`)
+  }
+  if (given['compare'] !== undefined && given['html'] === undefined)
+    throw new UsageError('--compare needs --html, which names the file for the comparison')
+}
+
+async function run(args: readonly string[]): Promise<number> {
+  const given = readArguments(args, options)
+  if (given['list'] === true) return list()
+  checkConflicts(given)
+  const targets = listOption(given, 'target')
+  const common = loadOptions(given)
+  const isJson = given['json'] === true
+  const http = readHttp(given)
+  if (given['scale'] === true) {
+    const { showScale } = await import('./load-scale.js')
+    const interruption = new AbortController()
+    const removeHandler = onStopSignal(() => interruption.abort())
+    return showScale(targets, { ...common, signal: interruption.signal }, isJson).finally(removeHandler)
+  }
+  const [csv, html, compare] = ['csv', 'html', 'compare'].map((name) => given[name]?.toString())
+  for (const path of [csv, html]) if (path !== undefined) checkWritable(path)
+  const earlier = compare === undefined ? [] : (await import('./load-html.js')).readReports(compare)
+  const mode = { isQuiet: isJson, isSearch: given['search'] === true, http }
+  const reports = await measure(targets.length === 0 ? ['cluster:'] : targets, common, mode)
+  const exitCode = exitCodeOf(reports)
+  if (isJson) printJson({ holds: exitCode === 0, verdict: verdictOf(reports), reports })
+  else print(render(reports))
+  if (csv !== undefined) writeFileSync(csv, csvOf(reports))
+  if (html !== undefined) {
+    const { renderHtml } = await import('./load-html.js')
+    const origin = `Written by ringspun ${version} on ${new Date().toUTCString()}. Generator: ${describeMachine()}.`
+    writeFileSync(html, renderHtml([...earlier, ...reports], origin))
+  }
+  return exitCode
+}
+
+/** Gives each target after the first its own file: `run.hlog`, `run-2.hlog` and so on. */
+function numbered(path: string, target: number): string {
+  const extension = extname(path)
+  return target === 0 ? path : `${path.slice(0, path.length - extension.length)}-${target + 1}${extension}`
+}
+
+const cancelSeconds = 5
+
+/** On a terminal, the user gets time to cancel the run before it writes. */
+async function warn(warning: string, signal: AbortSignal): Promise<void> {
+  clearProgress()
+  printError([`WARNING: ${warning}`])
+  if (!canShowProgress()) return
+  showProgress(`starting in ${cancelSeconds} seconds; press Ctrl+C to cancel`)
+  await pause(cancelSeconds * 1000, undefined, { signal }).catch(() => {})
+}
+
+/** Runs the load. The first Ctrl+C stops it and still produces a report. The second exits immediately. */
+async function measure(
+  targets: readonly string[],
+  common: CommonOptions,
+  { isQuiet, isSearch, http }: { isQuiet: boolean; isSearch: boolean; http: Http | undefined },
+): Promise<LoadReport[]> {
+  const { runByTurns, searchRate } = await import('../../lab/load/index.js')
+  const { checkLoadOptions } = await import('../../lab/load/options.js')
+  const { client } = checkLoadOptions({ ...common, target: targets[0] as string })
+  const progress = new LoadProgress(targets, client, isQuiet)
+  const interruption = new AbortController()
+  const removeHandler = onStopSignal(() => {
+    const rest = client.keep
+      ? 'the written keys'
+      : 'and deleting the written keys (press Ctrl+C again to leave them)'
+    progress.say(`stopping early: verifying ${rest}`)
+    interruption.abort()
+  })
+  const page = new LoadPage(http)
+  const runs = targets.map(
+    (target, at): LoadOptions => ({
+      ...common,
+      ...(common.histogramLog && { histogramLog: numbered(common.histogramLog, at) }),
+      target,
+      signal: interruption.signal,
+      onPhase: (phase) => progress.showPhase(at, phase),
+      onWarning: (warning) => warn(warning, interruption.signal),
+      onRow: (row) => {
+        progress.show(at, row)
+        page.show(at, row)
+      },
+    }),
+  )
+  try {
+    if (!isSearch) return await runByTurns(runs, (opened) => page.open(opened))
+    const reports: LoadReport[] = []
+    for (const each of runs) reports.push(await searchRate(each))
+    return reports
+  } finally {
+    progress.end()
+    await page.close()
+    removeHandler()
+  }
+}
+
+async function list(): Promise<number> {
+  const { workloads } = await import('../../lab/load/workload-source.js')
+  const { commandsWorkload } = await import('../../lab/load/workloads/commands.js')
+  const all = { ...workloads, [commandsWorkload.name]: commandsWorkload }
+  const lines = Object.entries(all).flatMap(([name, { about, parameters = {} }]) => [
+    `${name.padEnd(12)}${about}`,
+    ...Object.entries(parameters).map(([parameter, meaning]) => `${' '.repeat(14)}${parameter}: ${meaning}`),
+  ])
+  print(lines)
+  return 0
+}
+
+export const load = { run, help }

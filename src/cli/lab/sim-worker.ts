@@ -1,0 +1,70 @@
+// Runs a range of seeds for `ringspun sim` on a worker thread, and returns the results as plain data.
+
+import { runDamage } from '../../lab/sim/damage/run-damage.js'
+import { hostsPlanOf } from '../../lab/sim/hosts/plan.js'
+import { runHosts } from '../../lab/sim/hosts/run-hosts.js'
+import { planOf } from '../../lab/sim/plan.js'
+import { runPlan } from '../../lab/sim/run.js'
+import { runTransactions } from '../../lab/sim/transactions/run-transactions.js'
+
+export interface SeedsTask {
+  readonly from: number
+  readonly to: number
+  /** The number of hosts. Undefined means a single cluster without a home. */
+  readonly hosts: number | undefined
+  /** Whether the clients run transactions instead of the usual workloads. */
+  readonly transactions: boolean
+  /** Whether to damage the stores instead of running the usual workloads. */
+  readonly damage: boolean
+  readonly nodes: number | undefined
+  readonly copies: number | undefined
+  readonly seconds: number | undefined
+  readonly faults: ReadonlySet<number> | undefined
+  readonly operations: ReadonlySet<number> | undefined
+}
+
+export interface SeedResult {
+  readonly seed: number
+  readonly check: string | undefined
+  readonly text: string | undefined
+  readonly virtualMs: number
+  readonly events: number
+  readonly digest: string
+  readonly faults: ReadonlyMap<string, number>
+  readonly rare: ReadonlyMap<string, { taken: number; seen: number }>
+  readonly outcomes: Readonly<Record<string, number>>
+}
+
+export async function runSeeds(task: SeedsTask): Promise<SeedResult[]> {
+  if (task.hosts !== undefined || task.transactions || task.damage) return runWaitingSeeds(task)
+  const results: SeedResult[] = []
+  for (let seed = task.from; seed <= task.to; seed++) {
+    const { violations, virtualMs, events, digest, faults, rare, outcomes } = runPlan(planOf(seed, task))
+    const { check, text } = violations[0] ?? {}
+    results.push({ seed, check, text, virtualMs, events, digest, faults, rare, outcomes })
+  }
+  return results
+}
+
+/** Resolves after all pending microtasks have run. */
+const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+
+/** Runs a seed of one of the special simulations: several hosts, transactions, or corrupt stores. */
+export function runWaiting(seed: number, task: SeedsTask, trace: boolean) {
+  const { hosts } = task
+  if (task.damage) return runDamage(seed, { ...task, trace })
+  return hosts === undefined
+    ? runTransactions(seed, { ...task, settle, trace })
+    : runHosts(hostsPlanOf(seed, { ...task, hosts }), { settle, trace })
+}
+
+async function runWaitingSeeds(task: SeedsTask): Promise<SeedResult[]> {
+  const results: SeedResult[] = []
+  for (let seed = task.from; seed <= task.to; seed++) {
+    const outcome = await runWaiting(seed, task, false)
+    const { violations, virtualMs, events, digest, faults, outcomes } = outcome
+    const { check, text } = violations[0] ?? {}
+    results.push({ seed, check, text, virtualMs, events, digest, faults, rare: new Map(), outcomes })
+  }
+  return results
+}

@@ -1,0 +1,217 @@
+// Formats the output of `ringspun tune`: the recommended setting in words and as a line of code, the
+// predictions and measurements, and the alternative settings.
+
+import type { Millis } from '../../base/units.js'
+import {
+  type Choice,
+  type Nearest,
+  type StalenessCheck,
+  slowest,
+  survivedNodes,
+  type Targets,
+} from '../../lab/tune/check.js'
+import type { MatrixRow, QuorumMatrix } from '../../lab/tune/matrix.js'
+import { isStrict, type Setting } from '../../lab/tune/settings.js'
+import { brokenIn, type TuneReport } from '../../lab/tune/tune.js'
+import { table } from '../terminal/table.js'
+
+interface Disk {
+  readonly dir: string
+  /** Whether the directory is on an in-memory file system. */
+  readonly isInMemory: boolean
+  /** The system's one-minute load average before the measurement. */
+  readonly load?: number | undefined
+}
+
+export function renderReport({ matrix, choice, checks }: TuneReport, targets: Targets, disk: Disk): string[] {
+  const { nodes, cores, puts, gets } = matrix
+  const counts = `${puts.toLocaleString('en')} puts and ${gets.toLocaleString('en')} gets`
+  const broken = brokenIn(checks)
+  const copies = choice.row?.n ?? Math.min(3, nodes)
+  const rows = matrix.rows.filter(({ n }) => n === copies)
+  const afterMs = targets.stale?.afterMs ?? 0
+  return [
+    ...(broken.length > 0 ? brokenGuarantee(broken) : []),
+    ...(choice.row === undefined
+      ? noSetting(choice, targets, matrix)
+      : recommended(choice.row, targets, matrix)),
+    '',
+    'Staleness: reads that miss a write, by time since its acknowledgement. A second thread reads half of the writes;',
+    'the prediction is based on the other half:',
+    '',
+    ...checksTable(checks),
+    '',
+    `Read latency with n = ${copies}, and how many nodes may be down:`,
+    '',
+    ...readsTable(rows),
+    '',
+    `Write latency, and for each r the share of reads that miss a write ${since(afterMs)} its acknowledgement:`,
+    '',
+    ...writesTable(rows, matrix.staleAfterMs.indexOf(afterMs)),
+    '',
+    `Measured: ${counts}, four at a time, on ${count(nodes, 'node')} and ${count(cores, 'core')}, in ${disk.dir}. "~" is predicted.`,
+    `One-way delay: a put takes ${time(matrix.oneWay.write.p50)} to reach a replica, and its acknowledgement ${time(matrix.oneWay.acknowledge.p50)} to return. Reads need no messages.`,
+    ...notes(matrix, disk),
+  ]
+}
+
+function brokenGuarantee(broken: readonly StalenessCheck[]): string[] {
+  const settings = broken.map(nameOf).join('; ')
+  return [
+    `A GUARANTEE IS BROKEN: reads missed acknowledged writes although r + w > n (${settings}).`,
+    'This is a bug in ringspun, unless a node was down during the run. Please report it with this output.',
+    '',
+  ]
+}
+
+function recommended(row: MatrixRow, targets: Targets, { conflicts, staleAfterMs }: QuorumMatrix): string[] {
+  const { n, r, w, dw, reads, writes, survived } = row
+  const allowed = targets.p999Ms === undefined ? '' : ` Your target is ${time(targets.p999Ms)}.`
+  return [
+    `Use ${quorumsOf(row)}:`,
+    '',
+    `    cluster.bucket('NAME', { conflicts: '${conflicts}', n: ${n}, r: ${r}, w: ${w}, dw: ${dw} })`,
+    '',
+    `- Latency: p99.9 is ${time(reads.p999)} for reads and ${time(writes.p999)} for writes.${allowed}`,
+    `- Staleness: ${stalenessOf(row, targets, staleAfterMs)}`,
+    `- Availability: reads succeed with ${down(survived.reads)}, writes with ${down(survived.writes)}.`,
+    `- Durability: ${durabilityOf(dw)}`,
+  ]
+}
+
+function quorumsOf({ n, r, w, dw }: Setting): string {
+  if (n === 1) return `one replica${dw === 0 ? '' : ', which is on disk before a write is acknowledged'}`
+  const disk = dw === 0 ? 'but not for the disk' : `${dw} of them on disk`
+  return `${n} replicas. A read waits for ${r} of them, and a write waits for ${w}, ${disk}`
+}
+
+function stalenessOf(row: MatrixRow, { stale }: Targets, staleAfterMs: readonly Millis[]): string {
+  if (isStrict(row)) return 'no read misses an acknowledged write, because r + w > n.'
+  const afterMs = stale?.afterMs ?? 0
+  const share = percent(row.stale[staleAfterMs.indexOf(afterMs)] as number)
+  const allowed = stale === undefined ? '' : ` Your target is ${percent(stale.share)}.`
+  return `${share} of reads miss a write ${since(afterMs)} its acknowledgement.${allowed}`
+}
+
+function durabilityOf(dw: number): string {
+  return dw === 0
+    ? 'kill -9 loses about the last 20 ms of writes, and a power failure the last second. A write with dw: 1 waits for the disk and is not lost.'
+    : 'an acknowledged write survives kill -9 and a power failure.'
+}
+
+function noSetting({ nearest, keepsOthers }: Choice, targets: Targets, matrix: QuorumMatrix): string[] {
+  return [
+    'No setting meets all targets.',
+    keepsOthers
+      ? 'If you relax one target and keep the others, these settings come closest:'
+      : 'Relaxing a single target is not enough. These settings come closest to each target alone:',
+    '',
+    ...nearest.map((each) => `- ${targetText(each.wish, targets)}: ${nearestText(each, targets, matrix)}`),
+  ]
+}
+
+function targetText(wish: Nearest['wish'], { p999Ms = 0, stale, survive }: Targets): string {
+  if (wish === 'p999Ms') return `--p99.9 ${time(p999Ms, '')}`
+  if (wish === 'survive') return `--survive ${survive}`
+  return `--stale ${percent(stale?.share ?? 0, '')}@${time(stale?.afterMs ?? 0, '')}`
+}
+
+function nearestText({ wish, row }: Nearest, targets: Targets, { staleAfterMs }: QuorumMatrix): string {
+  const at = staleAfterMs.indexOf(targets.stale?.afterMs ?? 0)
+  const reached = {
+    p999Ms: `p99.9 is ${time(slowest(row))}`,
+    survive: `requests succeed with ${down(survivedNodes(row))}`,
+    stale: `${percent(row.stale[at] as number)} of reads are stale`,
+  }
+  return `${reached[wish]} with ${nameOf(row)}`
+}
+
+function checksTable(checks: readonly StalenessCheck[]): string[] {
+  const titles = ['n', 'r', 'w', 'dw', 'after', 'predicted', 'measured', '95 % interval', 'reads']
+  const rows = checks.flatMap(({ n, r, w, dw, shares }) =>
+    shares.map(({ afterMs, predicted, measured, interval: [low, high], reads }, index) => [
+      ...(index === 0 ? [n, r, w, dw].map(String) : ['', '', '', '']),
+      time(afterMs),
+      percent(predicted),
+      reads === 0 ? 'no read' : percent(measured),
+      reads === 0 ? '' : `${percent(low)} to ${percent(high)}`,
+      reads.toLocaleString('en'),
+    ]),
+  )
+  return table(titles, rows)
+}
+
+function readsTable(rows: readonly MatrixRow[]): string[] {
+  const cells = rows
+    .filter(({ w, dw }) => w === 1 && dw === 0)
+    .map(({ r, reads, survived }) => [String(r), time(reads.p50), time(reads.p999), String(survived.reads)])
+  return table(['r', 'p50', 'p99.9', 'nodes down'], cells)
+}
+
+function writesTable(rows: readonly MatrixRow[], at: number): string[] {
+  const cells = rows
+    .filter(({ r }) => r === 1)
+    .map(({ w, dw, writes, isMeasured, survived }) => {
+      const mark = isMeasured ? '' : '~'
+      const same = rows.filter((row) => row.w === w && row.dw === dw)
+      return [
+        ...[w, dw].map(String),
+        `${mark}${time(writes.p50)}`,
+        `${mark}${time(writes.p999)}`,
+        String(survived.writes),
+        ...same.map((row) => (isStrict(row) ? '0' : `~${percent(row.stale[at] as number)}`)),
+      ]
+    })
+  const quorums = rows.filter(({ w, dw }) => w === 1 && dw === 0).map(({ r }) => `r=${r}`)
+  return table(['w', 'dw', 'p50', 'p99.9', 'nodes down', ...quorums], cells)
+}
+
+/** With fewer puts than this, the p99.9 says little more than the slowest put does. */
+const putsMin = 2_000
+
+function notes(
+  { puts, failures, warnings, rows, cores }: QuorumMatrix,
+  { isInMemory, load = 0 }: Disk,
+): string[] {
+  const measured = new Set(
+    rows.filter(({ isMeasured }) => isMeasured).map(({ n, w, dw }) => `${n} ${w} ${dw}`),
+  )
+  const each = Math.round(puts / measured.size)
+  return [
+    isInMemory &&
+      'This directory is in memory, not on a disk: set --dir to a directory on the disk that you will use.',
+    load > cores / 2 &&
+      `Other programs kept this machine busy (a load of ${load.toFixed(1)} on ${count(cores, 'core')}): measure again when it is idle.`,
+    warnings.length > 0 &&
+      `The cluster logged ${count(warnings.length, 'warning')}: nodes waited for a CPU or for the disk.`,
+    each < putsMin &&
+      `Each p99.9 is based on about ${each.toLocaleString('en')} puts: raise --seconds for a more reliable result.`,
+    failures > 0 && `${failures.toLocaleString('en')} requests failed.`,
+  ].filter((note) => note !== false)
+}
+
+function nameOf({ n, r, w, dw }: Setting): string {
+  return `n ${n}, r ${r}, w ${w}, dw ${dw}`
+}
+
+function down(nodes: number): string {
+  return nodes <= 0 ? 'no node down' : `${count(nodes, 'node')} down`
+}
+
+function count(number: number, noun: string): string {
+  return `${number} ${noun}${number === 1 ? '' : 's'}`
+}
+
+function since(afterMs: Millis): string {
+  return afterMs === 0 ? 'right after' : `${time(afterMs)} after`
+}
+
+/** Formats a time with at most three significant digits. `blank` goes before the unit. */
+function time(ms: Millis, blank = ' '): string {
+  if (ms >= 1000) return `${Number((ms / 1000).toPrecision(3))}${blank}s`
+  return `${Number(ms.toPrecision(ms >= 100 ? 3 : 2))}${blank}ms`
+}
+
+function percent(share: number, blank = ' '): string {
+  return `${Number((100 * share).toPrecision(2))}${blank}%`
+}

@@ -1,0 +1,281 @@
+// `ringspun serve`: runs a cluster in this process and serves it over the Redis protocol. It prints one line
+// to standard output when it is ready, and logs to standard error.
+//
+// SIGTERM, SIGINT and SIGHUP shut the cluster down gracefully. A second signal exits immediately, which loses
+// no more data than a crash would.
+
+import { sleep } from '../../base/retry.js'
+import type { ClusterOptions } from '../../client/api/api.js'
+import { writeError } from '../../client/cluster/standard-error.js'
+import { ClusterSource } from '../../monitor/cluster-source.js'
+import type { ServerCounts } from '../../monitor/reading.js'
+import { serveDirectory } from '../../processes/serve-directory.js'
+import { threadClock } from '../../runtime/threads/clock.js'
+import { tryToListen } from '../../server/listen.js'
+import { connectionsDefault, type RedisServer, startRedisServer } from '../../server/redis-server.js'
+import { storeKinds } from '../../storage/store.js'
+import {
+  choiceOption,
+  integerOption,
+  type Option,
+  optionLines,
+  readArguments,
+  UsageError,
+} from '../terminal/arguments.js'
+import { print } from '../terminal/output.js'
+import { onStopSignal } from '../terminal/signals.js'
+import { type Access, accessOptions, readAccess } from './access.js'
+import { fewerConnections } from './file-limit.js'
+import { httpOptions, isLoopback, openMonitor, readHttp } from './http.js'
+import { freeSocket } from './stale-socket.js'
+
+const options: readonly Option[] = [
+  { name: 'dir', value: 'DIR', help: 'data directory, created if it does not exist', default: './data' },
+  {
+    name: 'nodes',
+    value: 'K',
+    help: 'number of nodes; fixed when DIR is created',
+    default: 'cores, 3 to 16',
+  },
+  {
+    name: 'threads',
+    value: 'T',
+    help: 'worker threads for the nodes; 0 runs them in the main thread',
+    default: 'one per node',
+  },
+  { name: 'n', value: 'N', help: 'replicas of each key, on N different nodes', default: '3' },
+  { name: 'r', value: 'R', help: 'replicas that must respond to a read', default: '2' },
+  { name: 'w', value: 'W', help: 'replicas that must store a write', default: '2' },
+  { name: 'dw', value: 'DW', help: 'replicas that must store a write durably', default: '1' },
+  {
+    name: 'durability',
+    value: 'LEVEL',
+    help: 'durability level: memory, os (written to a file) or disk (fsync)',
+    default: 'disk',
+  },
+  {
+    name: 'conflicts',
+    value: 'MODE',
+    help: 'conflict resolution for new buckets: siblings or last-write-wins',
+    default: 'siblings',
+  },
+  {
+    name: 'partitions',
+    value: 'Q',
+    help: 'partitions of the ring; fixed when DIR is created',
+    default: '256',
+  },
+  {
+    name: 'store',
+    value: 'ENGINE',
+    help: 'storage engine, rocksdb or sqlite; fixed when DIR is created',
+    default: 'rocksdb if it loads',
+  },
+  {
+    name: 'memory',
+    value: 'MIB',
+    help: 'memory for objects on each node, in MiB, up to 4095',
+    default: '256, or less',
+  },
+  {
+    name: 'value-max',
+    value: 'BYTES',
+    help: 'maximum value size in bytes, up to 67108864',
+    default: '1048576',
+  },
+  {
+    name: 'reap-after',
+    value: 'SECONDS',
+    help: 'how long tombstones of deleted and expired keys are kept; 0 keeps them forever',
+    default: '600',
+  },
+  { name: 'home', value: 'FILE', help: 'module that exports the home, for replication between hosts' },
+  {
+    name: 'host',
+    value: 'HOST',
+    help: 'address to listen on; for remote clients, also set --password-file and --tls-cert',
+    default: '127.0.0.1',
+  },
+  { name: 'port', value: 'PORT', help: 'port to listen on; 0 picks a free port', default: '7379' },
+  { name: 'socket', value: 'PATH', help: 'also listen on this Unix socket' },
+  ...accessOptions,
+  ...httpOptions,
+  { name: 'http-keys', help: 'show keys and values in the dashboard; requires --password-file' },
+  { name: 'faults', help: 'allow RS.FAULT, which kills, stalls, wipes and isolates nodes' },
+  { name: 'quiet', help: 'log warnings and errors only' },
+  { name: 'help', help: 'show this help' },
+]
+
+const help = `Usage: ringspun serve [OPTIONS]
+
+Runs a cluster of K nodes in this process and serves it over the Redis protocol (RESP2 and RESP3).
+Programs on this machine can use the same cluster with Cluster.open({ dir: DIR, shared: true }).
+When the server is ready, it prints one line:
+  ringspun ready resp=HOST:PORT nodes=K pid=PID [socket=PATH] [http=HOST:PORT]
+
+Options:
+${optionLines(options)}
+
+Which failures a write survives depends on n, w, dw and durability (see docs/reference/guarantees.md). Common choices:
+  a safe store    the defaults: 3 replicas, one of them on disk before the write is acknowledged
+  a fast store    --dw 0: writes do not wait for the disk
+  a cache         --durability memory --dw 0: nothing is written to disk
+
+Examples:
+  ringspun serve
+  ringspun serve --dir /var/lib/ringspun --nodes 4 --port 7379
+  ringspun serve --durability memory --dw 0 --memory 1024
+  ringspun serve --host 0.0.0.0 --password-file password --tls-cert cert.pem --tls-key key.pem
+
+Exit codes: 0 after SIGTERM, SIGINT or SIGHUP; 64 invalid options; 69 port in use; 74 disk failure, or DIR is gone;
+75 another process has DIR open; 78 DIR was created with different settings.`
+
+function clusterOptions(args: readonly string[]) {
+  const given = readArguments(args, options)
+  const memory = integerOption(given, 'memory', 4, 4095)
+  const reapAfter = integerOption(given, 'reap-after', 0, 31_536_000)
+  const chosen = {
+    nodes: integerOption(given, 'nodes', 1, 64),
+    n: integerOption(given, 'n', 0, 1000),
+    r: integerOption(given, 'r', 0, 1000),
+    w: integerOption(given, 'w', 0, 1000),
+    dw: integerOption(given, 'dw', 0, 1000),
+    partitions: integerOption(given, 'partitions', 1, 65_536),
+    store: choiceOption(given, 'store', storeKinds),
+    durability: choiceOption(given, 'durability', ['memory', 'os', 'disk']),
+    conflicts: choiceOption(given, 'conflicts', ['siblings', 'last-write-wins']),
+    memory: memory === undefined ? undefined : memory * 1024 * 1024,
+    threads: integerOption(given, 'threads', 0, 64),
+    reapAfterMs: reapAfter === undefined ? undefined : reapAfter * 1000,
+    valueBytesMax: integerOption(given, 'value-max', 1, 64 * 1024 * 1024),
+    home: given['home'] === undefined ? undefined : String(given['home']),
+  }
+  const present = Object.fromEntries(Object.entries(chosen).filter(([, value]) => value !== undefined))
+  const cluster: ClusterOptions & Required<Pick<ClusterOptions, 'dir' | 'log'>> = {
+    ...present,
+    dir: String(given['dir'] ?? './data'),
+    log: logTo(given['quiet'] === true),
+  }
+  const host = String(given['host'] ?? '127.0.0.1')
+  const port = integerOption(given, 'port', 0, 65_535) ?? 7379
+  const socket = given['socket'] === undefined ? undefined : String(given['socket'])
+  const showsKeys = given['http-keys'] === true
+  if (showsKeys && (given['http'] === undefined || given['password-file'] === undefined))
+    throw new UsageError('--http-keys needs --http PORT and --password-file FILE')
+  return {
+    cluster,
+    host,
+    port,
+    socket,
+    http: readHttp(given, { host, port }),
+    showsKeys,
+    access: readAccess(given, cluster.log as Log),
+    faults: given['faults'] === true,
+  }
+}
+
+type Log = NonNullable<ClusterOptions['log']>
+
+function logTo(quiet: boolean): Log {
+  return (level, text) => {
+    if (quiet && level === 'info') return
+    writeError(`${new Date().toISOString()} ${level} ${text}`)
+  }
+}
+
+/** Warns if the server is reachable from other machines but has no password or no TLS. */
+function warnIfExposed(host: string, { passwords, tls }: Access, log: Log): void {
+  if (isLoopback(host)) return
+  const where = host === '' ? 'all addresses of this machine' : host
+  if (passwords === undefined && tls?.needsClientCertificates !== true) {
+    const remedy = tls === undefined ? '--password-file, --tls-cert and --tls-key' : '--password-file'
+    log(
+      'warn',
+      `listening on ${where} without a password: every client that can connect can read and write all data. Set ${remedy}`,
+    )
+  } else if (tls === undefined) {
+    log(
+      'warn',
+      `listening on ${where} without TLS: the network can read the password and all data. Set --tls-cert and --tls-key`,
+    )
+  }
+}
+
+/** How long the server keeps running after its data directory is lost, so that clients receive the error. */
+const lostDirectoryLingerMs = 1_000
+
+/** How long the process waits at exit for its remaining output to be read. */
+const outputDrainMsMax = 1_000
+
+async function serveUntilSignal(args: readonly string[]): Promise<number> {
+  const { cluster: settings, host, port, socket, http, showsKeys, access, faults } = clusterOptions(args)
+  const { log } = settings
+  warnIfExposed(host, access, log)
+  if (socket !== undefined) await freeSocket(socket)
+  // The ports are tested before the data directory is created, so that a port conflict leaves no new
+  // directory.
+  await tryToListen(host, port, socket)
+  if (http !== undefined) await tryToListen(http.host, http.port, undefined)
+  // The handlers are installed before the nodes start, so that an early signal also shuts them down
+  // gracefully.
+  const signal = new Promise<string>((resolve) => onStopSignal(resolve))
+  const served = await serveDirectory(settings)
+  const { cluster } = served
+  const lost = new Promise<Error>((resolve) => {
+    cluster.directoryLost = resolve
+  })
+  const connectionsMax = fewerConnections(connectionsDefault)
+  if (connectionsMax !== undefined) {
+    log('warn', `accepting at most ${connectionsMax} connections because of the open file limit (ulimit -n)`)
+  }
+  const server = await startRedisServer({
+    cluster,
+    host,
+    port,
+    ...(socket !== undefined && { socket }),
+    ...(connectionsMax !== undefined && { connectionsMax }),
+    ...access,
+    faults,
+    openFigures: () => {
+      const source = new ClusterSource(title, cluster, () => countsOf(server))
+      return () => ({ title: source.title, ...source.sample() })
+    },
+    valueBytesMax: cluster.options.valueBytesMax,
+    log,
+  }).catch(failAfterClosing(served))
+  const title = `ringspun serve, ${server.host}:${server.port}`
+  const source = new ClusterSource(title, cluster, () => countsOf(server), showsKeys)
+  const monitor = await openMonitor(http, source, log, access).catch(failAfterClosing(server, served))
+  const { nodes } = cluster.options
+  const also = `${socket === undefined ? '' : ` socket=${socket}`}${monitor === undefined ? '' : ` http=${monitor.host}:${monitor.port}`}`
+  print([`ringspun ready resp=${server.host}:${server.port} nodes=${nodes} pid=${process.pid}${also}`])
+  const reason = await Promise.race([signal, served.stopped, lost])
+  if (typeof reason === 'string') log('info', `${reason}: closing the cluster`)
+  else await sleep(threadClock, lostDirectoryLingerMs)
+  await monitor?.close()
+  await server.close()
+  await served.close()
+  if (typeof reason !== 'string') throw reason
+  log('info', 'the cluster is closed')
+  // Output that is never read would keep this process alive.
+  setTimeout(() => process.exit(), outputDrainMsMax).unref()
+  return 0
+}
+
+/**
+ * Returns an error handler that closes the resources in order and then rethrows. An open resource would keep
+ * the process alive.
+ */
+function failAfterClosing(...open: readonly { close(): Promise<void> }[]) {
+  return async (error: unknown): Promise<never> => {
+    for (const each of open) await each.close()
+    throw error
+  }
+}
+
+function countsOf({ connections, statistics }: RedisServer): ServerCounts {
+  const { connections: accepted, connectionsRejected: rejected, ...others } = statistics
+  return { connections, accepted, rejected, ...others }
+}
+
+export const serve = { run: serveUntilSignal, help }

@@ -1,0 +1,57 @@
+// Everything that the command line prints for people goes through this file.
+//
+// Invariant: each line is escaped by `printable`, so user data can neither control the terminal nor add a
+// line of its own.
+
+import { printable } from '../../base/printable.js'
+
+const clearLine = '\r\x1b[K'
+
+function textOf(lines: readonly string[]): string {
+  return `${lines.map(printable).join('\n')}\n`
+}
+
+/** Prints to standard output. */
+export function print(lines: readonly string[]): void {
+  process.stdout.write(textOf(lines))
+}
+
+/** Prints to standard error. */
+export function printError(lines: readonly string[]): void {
+  process.stderr.write(textOf(lines))
+}
+
+export function printJson(value: unknown): void {
+  print(JSON.stringify(value, null, 2).split('\n'))
+}
+
+/** Whether standard error is a terminal, where `showProgress` can redraw a line. */
+export function canShowProgress(): boolean {
+  return process.stderr.isTTY === true
+}
+
+/** Replaces the progress line. It does nothing when standard error is not a terminal. */
+export function showProgress(text: string): void {
+  const width = (process.stderr.columns || 80) - 1
+  if (canShowProgress()) process.stderr.write(`${clearLine}${printable(text).slice(0, width)}`)
+}
+
+export function clearProgress(): void {
+  showProgress('')
+}
+
+/** Switches to the terminal's alternate screen and hides the cursor. */
+export function enterFullScreen(): void {
+  process.stdout.write('\x1b[?1049h\x1b[?25l')
+}
+
+export function leaveFullScreen(): void {
+  process.stdout.write('\x1b[?25h\x1b[?1049l')
+}
+
+/** Redraws the alternate screen with as much of the lines as fits. */
+export function drawFullScreen(lines: readonly string[]): void {
+  const { columns = 80, rows = 24 } = process.stdout
+  const shown = lines.slice(0, rows - 1).map((line) => `${printable(line).slice(0, columns)}\x1b[K\n`)
+  process.stdout.write(`\x1b[H${shown.join('')}\x1b[J`)
+}

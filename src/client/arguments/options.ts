@@ -1,0 +1,341 @@
+// The options of clusters and buckets: their shapes (option-checks.ts), the constraints between them, and
+// their defaults.
+
+import { resolve } from 'node:path'
+import { RingspunError } from '../../base/errors.js'
+import { limits } from '../../base/limits.js'
+import type { Millis } from '../../base/units.js'
+import type { Ring } from '../../core/ring/ring.js'
+import { type StoreKind, storeKinds } from '../../storage/store.js'
+import type { BucketOptions, BucketProperties, Cluster, ClusterOptions, ReadOptions } from '../api/api.js'
+import { checkMemory } from '../catalog/bucket-memory.js'
+import { checkDisk, type Diskless, withoutDirectory } from '../cluster/diskless.js'
+import { areDecisionsLogged, writeError } from '../cluster/standard-error.js'
+import { memoryDefault, nodesDefault } from './default-sizes.js'
+import { checkIndexed, checkIndexes } from './indexes.js'
+import { describe } from './keys.js'
+import {
+  callable,
+  checkFlag,
+  checkInteger,
+  checkOneOf,
+  checkOptions,
+  integer,
+  nonEmptyString,
+  noOptions,
+  oneOf,
+  onUse,
+  orNull,
+  requestShape,
+  type Shape,
+  timeoutOf,
+  unsupported,
+} from './option-checks.js'
+
+const MiB = 1024 * 1024
+
+/** Checks that `min <= value <= max`. `bound` names the option that `max` comes from. */
+function checkQuorum(name: string, value: unknown, min: number, max: number, bound: string): number {
+  if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value
+  const reason = `${name} must be an integer from ${min} to ${bound} (${max}), got ${describe(value)}`
+  throw new RingspunError('quorum-invalid', reason, { option: name, min, max })
+}
+
+function checkR(value: unknown, n: number): number {
+  return checkQuorum('r', value, 1, n, 'n')
+}
+
+export function checkW(value: unknown, n: number): number {
+  return checkQuorum('w', value, 1, n, 'n')
+}
+
+export function checkDw(value: unknown, w: number): number {
+  return checkQuorum('dw', value, 0, w, 'w')
+}
+
+export function checkPr(value: unknown, r: number): number {
+  return checkQuorum('pr', value, 0, r, 'r')
+}
+
+export function checkPw(value: unknown, w: number): number {
+  return checkQuorum('pw', value, 0, w, 'w')
+}
+
+/** Checks that a write to an exact bucket uses the bucket's w, with all w durable. Returns the write's pw. */
+export function checkExactWrite(w: number, dw: number, properties: BucketProperties): number {
+  if (w === properties.w && dw === w) return w
+  const reason = `a write to an exact bucket must use the bucket's w (${properties.w}) for both w and dw, got w ${w} and dw ${dw}`
+  throw new RingspunError('quorum-invalid', reason, { option: w === properties.w ? 'dw' : 'w' })
+}
+
+/** An exact bucket keeps one value, durable on w replicas, and every read must overlap the last write. */
+function checkExact(properties: BucketProperties): BucketProperties {
+  const { conflicts, durability, n, r, w, dw } = properties
+  let needed: string | undefined
+  if (conflicts !== 'last-write-wins') needed = "conflicts 'last-write-wins'"
+  else if (durability === 'memory') needed = "durability 'os' or 'disk'"
+  else if (dw !== w) needed = `dw = w (${w})`
+  else if (r + w <= n) needed = `r + w > n (${n})`
+  if (needed === undefined) return { ...properties, exact: true }
+  throw new RingspunError('option-invalid', `an exact bucket needs ${needed}`, { option: 'exact' })
+}
+
+function isHomed(home: unknown): boolean {
+  if (home === 'used') {
+    const reason =
+      "home 'used', for hosts that hold only what they use, does not exist yet: use 'all' or 'none'"
+    throw new RingspunError('option-invalid', reason, { option: 'home' })
+  }
+  return home !== undefined && checkOneOf('home', home, ['all', 'none']) === 'all'
+}
+
+/**
+ * A bucket with a home must be persistent. The host records on disk how far it has consumed the home's
+ * changes, so those changes must be on disk too.
+ */
+function checkHomed(properties: BucketProperties): BucketProperties {
+  const { exact, durability } = properties
+  let reason: string | undefined
+  if (exact)
+    reason = 'an exact bucket cannot have a home, because each key is decided by one node on one host'
+  else if (durability === 'memory') reason = "a bucket with a home needs durability 'os' or 'disk'"
+  if (reason === undefined) return { ...properties, home: 'all' }
+  throw new RingspunError('option-invalid', reason, { option: 'home' })
+}
+
+/** Applies `given` over `base` and validates the result. An out-of-range quorum is refused, not adjusted. */
+export function checkProperties(
+  given: Partial<BucketProperties>,
+  base: BucketProperties,
+  nodes: number,
+  diskless: Diskless | undefined,
+): BucketProperties {
+  const n = checkQuorum('n', given.n ?? base.n, 1, Math.min(nodes, limits.replicasMax), 'nodes')
+  const wanted = checkOneOf('durability', given.durability ?? base.durability, ['memory', 'os', 'disk'])
+  // An exact bucket must never evict. Without a directory, it uses the nodes' stores, which are then in
+  // memory.
+  const isExactInMemory =
+    given.exact === true && diskless?.code === withoutDirectory.code && wanted !== 'disk'
+  const durability = isExactInMemory ? 'os' : wanted
+  if (durability !== 'memory' && !isExactInMemory) checkDisk(`durability '${durability}'`, diskless)
+  const conflicts = checkOneOf('conflicts', given.conflicts ?? base.conflicts, [
+    'siblings',
+    'last-write-wins',
+  ])
+  const checked: BucketProperties = {
+    conflicts,
+    n,
+    r: checkR(given.r ?? base.r, n),
+    w: checkW(given.w ?? base.w, n),
+    dw: checkDw(given.dw ?? base.dw, given.w ?? base.w),
+    durability,
+    clockEntries: checkInteger(
+      'clockEntries',
+      given.clockEntries ?? base.clockEntries,
+      1,
+      limits.clockEntriesCeiling,
+    ),
+    ttl: checkInteger('ttl', given.ttl ?? base.ttl, 0, limits.bucketTtlMsMax),
+    ...(given.memory !== undefined && { memory: checkMemory(given.memory) }),
+    ...(given.indexes !== undefined && checkIndexed(given.indexes, conflicts)),
+  }
+  const effective = checkFlag('exact', given.exact) ? checkExact(checked) : checked
+  return isHomed(given.home) ? checkHomed(effective) : effective
+}
+
+/** The options of `getSync`, and of reading counters, maps and sets. */
+const readShape = { ...requestShape, r: onUse, pr: onUse, explain: unsupported, home: unsupported }
+export const getManyShape = { ...readShape, home: checkFlag }
+export const getShape = { ...getManyShape, explain: checkFlag }
+
+/** Checks the options of a read and returns its r. */
+export function readQuorum(
+  options: ReadOptions,
+  { n, r: defaultR }: BucketProperties,
+  shape: Shape = readShape,
+): number {
+  if (options === noOptions) return defaultR
+  checkOptions(options, shape, 'get')
+  timeoutOf(options)
+  const r = options.r === undefined ? defaultR : checkR(options.r, n)
+  if (options.pr !== undefined) checkPr(options.pr, r)
+  return r
+}
+
+/** The properties that buckets inherit from their cluster. `checkProperties` validates them. */
+const defaultsShape = {
+  conflicts: onUse,
+  n: onUse,
+  r: onUse,
+  w: onUse,
+  dw: onUse,
+  durability: onUse,
+  clockEntries: onUse,
+  ttl: onUse,
+}
+
+export const defaultNames = Object.keys(defaultsShape) as readonly (keyof typeof defaultsShape)[]
+
+export function defaultsOf(
+  from: BucketProperties | Cluster['options'],
+): Pick<BucketProperties, keyof typeof defaultsShape> {
+  return Object.fromEntries(defaultNames.map((name) => [name, from[name]])) as unknown as BucketProperties
+}
+
+export const bucketShape: Shape<BucketOptions<never>> = {
+  ...defaultsShape,
+  memory: onUse,
+  exact: onUse,
+  home: onUse,
+  indexes: onUse,
+  merge: callable(),
+  codec: oneOf('auto', 'bytes'),
+}
+
+export function checkBucketOptions<T>(options: BucketOptions<T>): Partial<BucketProperties> {
+  checkOptions(options, bucketShape, 'bucket')
+  const { merge: _merge, codec: _codec, ...properties } = options
+  const { indexes } = properties
+  return indexes === undefined ? properties : { ...properties, indexes: checkIndexes(indexes) }
+}
+
+const clusterShape: Shape<ClusterOptions & { readonly shared: unknown }> = {
+  dir: nonEmptyString('the path of a directory'),
+  shared: onUse,
+  nodes: orNull(integer(1, limits.nodesMax)),
+  threads: integer(0, limits.nodesMax),
+  partitions: integer(1, limits.partitionsMax),
+  hash: oneOf('halfsip', 'md5'),
+  store: oneOf(...storeKinds),
+  memory: onUse,
+  valueBytesMax: onUse,
+  decodedBytesMax: integer(0, limits.decodedBytesCeiling),
+  routing: orNull(oneOf('client', 'server')),
+  log: callable(),
+  reapAfterMs: orNull(integer(0, limits.reapAfterMsMax)),
+  gossipEveryMs: orNull(integer(10, 3_600_000)),
+  home: onUse,
+  ...defaultsShape,
+}
+
+export interface ClusterSettings {
+  readonly dir: string | undefined
+  /** Undefined if the nodes have stores on disk. */
+  readonly diskless: Diskless | undefined
+  readonly nodes: number
+  readonly threads: number | undefined
+  readonly partitions: number | undefined
+  readonly hash: 'halfsip' | 'md5' | undefined
+  /** The store that was asked for; in an open cluster, the store in use. */
+  readonly store: StoreKind | undefined
+  readonly memory: number
+  readonly valueBytesMax: number
+  readonly decodedBytesMax: number
+  readonly reapAfterMs: Millis
+  readonly gossipEveryMs: Millis
+  readonly routing: 'client' | 'server'
+  /** Undefined without a home. `module` exports the home's settings, unless they were passed directly. */
+  readonly home: { readonly module: string | undefined } | undefined
+  readonly log: NonNullable<ClusterOptions['log']>
+  readonly defaults: BucketProperties
+}
+
+export function checkClusterOptions(options: ClusterOptions): ClusterSettings {
+  checkOptions(options, clusterShape, 'Cluster.open')
+  const { dir, partitions, hash } = options
+  const nodes = options.nodes ?? nodesDefault(options.n, options.threads)
+  // The defaults adapt to the given options, so that n <= nodes, r <= n, w <= n and dw <= w.
+  const n = options.n ?? Math.min(3, nodes)
+  const majority = typeof n === 'number' ? Math.min(2, n) : 2
+  const w = options.w ?? majority
+  const durability = options.durability ?? (dir === undefined ? 'memory' : 'disk')
+  const base: BucketProperties = {
+    conflicts: options.conflicts ?? 'siblings',
+    n,
+    r: options.r ?? majority,
+    w,
+    dw: options.dw ?? (durability === 'memory' ? 0 : 1),
+    durability,
+    clockEntries: options.clockEntries ?? limits.clockEntriesMax,
+    ttl: options.ttl ?? 0,
+  }
+  const memory = checkInteger(
+    'memory',
+    options.memory ?? memoryDefault(nodes, options.valueBytesMax),
+    4 * MiB,
+    4095 * MiB,
+  )
+  const valueBytesMax = checkInteger(
+    'valueBytesMax',
+    options.valueBytesMax ?? Math.min(limits.valueBytesMaxDefault, memory / 16),
+    1,
+    limits.valueBytesMaxCeiling,
+  )
+  if (valueBytesMax > memory / 16) {
+    const reason = `memory must be at least 16 times valueBytesMax (${16 * valueBytesMax}), got ${memory}`
+    throw new RingspunError('option-invalid', reason, { option: 'memory', valueBytesMax, memory })
+  }
+  const diskless = dir === undefined ? withoutDirectory : undefined
+  return {
+    dir,
+    diskless,
+    nodes,
+    threads: options.threads,
+    partitions,
+    hash,
+    store: dir === undefined ? undefined : options.store,
+    memory,
+    valueBytesMax,
+    decodedBytesMax: options.decodedBytesMax ?? limits.decodedBytesDefault,
+    reapAfterMs: options.reapAfterMs ?? limits.reapAfterMsDefault,
+    gossipEveryMs: options.gossipEveryMs ?? 1_000,
+    routing: options.routing ?? 'client',
+    home: homeOf(options),
+    log: options.log ?? logToStandardError,
+    defaults: checkProperties({}, base, nodes, diskless),
+  }
+}
+
+/** Makes a module path absolute: the next process to run the nodes may have a different working directory. */
+export function absoluteModule(path: string): string {
+  return path.startsWith('file:') ? path : resolve(path)
+}
+
+function homeOf({ dir, home }: ClusterOptions): ClusterSettings['home'] {
+  if (home === undefined) return undefined
+  if (dir !== undefined) return { module: typeof home === 'string' ? absoluteModule(home) : undefined }
+  throw new RingspunError(
+    'option-invalid',
+    'a cluster with a home needs a data directory: set the option dir',
+    {
+      option: 'home',
+    },
+  )
+}
+
+export function logToStandardError(level: 'info' | 'warn' | 'error', text: string): void {
+  if (level !== 'info' || areDecisionsLogged()) writeError(`ringspun ${level}: ${text}`)
+}
+
+/** Returns the effective options, for `cluster.options`. */
+export function publicOptions(settings: ClusterSettings, ring: Ring): Cluster['options'] {
+  const { dir, nodes, memory, valueBytesMax, decodedBytesMax } = settings
+  const { reapAfterMs, gossipEveryMs, routing, home, store, threads } = settings
+  const { partitions, hash } = ring
+  return {
+    dir,
+    nodes,
+    partitions,
+    hash,
+    memory,
+    valueBytesMax,
+    decodedBytesMax,
+    reapAfterMs,
+    gossipEveryMs,
+    routing,
+    ...defaultsOf(settings.defaults),
+    ...(threads !== undefined && { threads }),
+    ...(store !== undefined && { store }),
+    ...(home?.module !== undefined && { home: home.module }),
+  }
+}

@@ -1,0 +1,142 @@
+// Manages bucket generations in the owning thread, the only thread that starts new ones
+// (runtime/shared/generations.ts). Clears that are called together share one write of buckets.json.
+//
+// Invariant: a clear is acknowledged once its generation is on disk and then in shared memory, where every
+// request reads it, and once clients without shared memory have confirmed it. After a crash, the bucket is
+// either unchanged or cleared.
+
+import { generationMax } from '../../base/internal-key.js'
+import type { Generations } from '../../runtime/shared/generations.js'
+import { setImmediate } from '../../runtime/threads/clock.js'
+
+/**
+ * A memory-only bucket is empty after a restart, whatever its generation. The file may therefore run this
+ * many generations ahead, so that it is written only once per this many clears.
+ */
+const aheadMax = 1_000
+
+interface Waiting {
+  readonly bucket: string
+  readonly resolve: (isCleared: boolean) => void
+  readonly reject: (error: unknown) => void
+}
+
+export interface GenerationFile {
+  isInMemory(bucket: string): boolean
+  /** A bucket with a home cannot be cleared by generation, because other hosts must receive each deletion. */
+  hasHome(bucket: string): boolean
+  /**
+   * Writes the `stored` generations of all buckets, and returns once they are on disk. `isRoutine` is true
+   * for a clear that the application may repeat at every start: one in memory, or not the bucket's first.
+   */
+  write(isRoutine: boolean): void
+}
+
+export class BucketGenerations {
+  /** The generation of each bucket in buckets.json, as of the next write. */
+  readonly stored = new Map<string, number>()
+  private readonly file: GenerationFile
+  /**
+   * Resolves when all clients without shared memory have received the generations. Returns undefined if there
+   * are no such clients.
+   */
+  confirm: () => Promise<unknown> | undefined = () => undefined
+  private shared: Generations | undefined
+  private waiting: Waiting[] = []
+
+  constructor(file: GenerationFile) {
+    this.file = file
+  }
+
+  /** Publishes the stored generations to all threads. */
+  share(generations: Generations): void {
+    for (const [bucket, generation] of this.stored) generations.set(bucket, generation)
+    this.shared = generations
+  }
+
+  /** Called when a bucket's objects become durable. The file must then have their exact generation. */
+  becomesDurable(bucket: string): void {
+    const generation = this.shared?.of(bucket) ?? 0
+    if (generation > 0) this.stored.set(bucket, generation)
+  }
+
+  /** Returns the bucket's next generation, or undefined if the shared table has no room for it. */
+  following(bucket: string): number | undefined {
+    const generation = (this.shared?.of(bucket) ?? 0) + 1
+    return (generation === 1 && !this.shared?.room) || generation > generationMax ? undefined : generation
+  }
+
+  /** Call this once the generation is on disk. */
+  publish(bucket: string, generation: number): void {
+    this.shared?.set(bucket, generation)
+  }
+
+  /**
+   * Clears a bucket by starting its next generation. Resolves to false, with no effect, if the bucket has a
+   * home or the shared table has no room for the generation.
+   */
+  begin(bucket: string): Promise<boolean> {
+    if (this.waiting.length === 0) setImmediate(() => this.beginAll())
+    return new Promise((resolve, reject) => this.waiting.push({ bucket, resolve, reject }))
+  }
+
+  private beginAll(): void {
+    const { waiting } = this
+    this.waiting = []
+    try {
+      const begun = this.beginGenerations(new Set(waiting.map(({ bucket }) => bucket)))
+      const resolveAll = () => {
+        for (const { bucket, resolve } of waiting) resolve(begun.has(bucket))
+      }
+      const confirmed = this.confirm()
+      if (confirmed === undefined) resolveAll()
+      else void confirmed.then(resolveAll)
+    } catch (error) {
+      for (const { reject } of waiting) reject(error)
+    }
+  }
+
+  private beginGenerations(buckets: ReadonlySet<string>): ReadonlyMap<string, number> {
+    const { shared, stored, file } = this
+    const begun = new Map<string, number>()
+    if (shared === undefined) return begun
+    const before = new Map(stored)
+    let { room } = shared
+    let isStored = true
+    let isRoutine = false
+    for (const bucket of buckets) {
+      if (file.hasHome(bucket)) continue
+      const generation = this.following(bucket)
+      if (generation === undefined || (generation === 1 && --room < 0)) continue
+      begun.set(bucket, generation)
+      const isInMemory = file.isInMemory(bucket)
+      if (isInMemory && generation <= (stored.get(bucket) ?? 0)) continue
+      stored.set(bucket, generation + (isInMemory ? aheadMax : 0))
+      isStored = false
+      isRoutine ||= isInMemory || generation > 1
+    }
+    if (!isStored) this.write(before, isRoutine)
+    for (const [bucket, generation] of begun) shared.set(bucket, generation)
+    return begun
+  }
+
+  /**
+   * Writes the file, and tries to restore `before` if that fails. A failed write may leave either version,
+   * and the next open must find the generations that the threads continue to use.
+   */
+  private write(before: ReadonlyMap<string, number>, isRoutine: boolean): void {
+    const { stored, file } = this
+    try {
+      file.write(isRoutine)
+    } catch (error) {
+      stored.clear()
+      for (const [bucket, generation] of before) stored.set(bucket, generation)
+      try {
+        file.write(false)
+      } catch {
+        // The first error already describes the problem with the disk.
+      }
+      throw error
+    }
+  }
+}

@@ -1,0 +1,54 @@
+// Sends the nodes those bucket properties that they need outside requests.
+
+import type { Millis, NodeId } from '../../base/units.js'
+import { wall } from '../../runtime/threads/clock.js'
+import type { RemoteControl } from '../../runtime/threads/control.js'
+import type { Machine } from '../../runtime/threads/machine.js'
+import { declaredIndexes } from '../arguments/indexes.js'
+import type { Buckets } from './buckets.js'
+
+const controlMsMax: Millis = 10_000
+
+export class NodeSettings {
+  private readonly machine: Machine
+  private readonly buckets: Buckets
+  private readonly nodes: () => readonly NodeId[]
+
+  constructor(machine: Machine, buckets: Buckets, nodes: () => readonly NodeId[]) {
+    this.machine = machine
+    this.buckets = buckets
+    this.nodes = nodes
+  }
+
+  sendAll(nodes: readonly NodeId[] = this.nodes()): void {
+    this.sendReplicaCounts(nodes)
+    this.sendMemoryLimits(nodes)
+    this.sendIndexes(nodes)
+  }
+
+  /** Sends each bucket's n to the nodes, which copy existing values if it was raised. */
+  sendReplicaCounts(nodes: readonly NodeId[] = this.nodes()): void {
+    const wanted = this.buckets.copiesChanged()
+    this.callNodes(nodes, (control) => control.wantReplicas(wanted))
+  }
+
+  sendIndexes(nodes: readonly NodeId[] = this.nodes()): void {
+    const declared = declaredIndexes(this.buckets.allGiven())
+    this.callNodes(nodes, (control) => control.declareIndexes(declared, wall()))
+  }
+
+  /** Tells the nodes how much of their memory each bucket may use. */
+  sendMemoryLimits(nodes: readonly NodeId[] = this.nodes()): void {
+    const wanted = this.buckets.memoryLimits(this.nodes().length)
+    this.callNodes(nodes, (control) => control.limitMemory(wanted))
+  }
+
+  /** Makes a control call to each node. Failures are ignored: a node that is down is updated on restart. */
+  private callNodes(nodes: readonly NodeId[], call: Parameters<RemoteControl['call']>[0]): void {
+    for (const node of nodes)
+      this.machine
+        .control(node)
+        ?.call(call, controlMsMax)
+        .catch(() => {})
+  }
+}

@@ -1,0 +1,338 @@
+// The components that each application thread needs to use a cluster: a dispatcher with a gateway, mailboxes
+// to all nodes, the table of requests in flight, and shared-memory reads. The owning thread creates them in
+// cluster.ts, and other threads in attach/attachment.ts.
+
+import { randomBytes } from 'node:crypto'
+import { availableParallelism } from 'node:os'
+import { GatewayRotation } from '../../actors/gateway/rotation.js'
+import { seededRandom } from '../../base/random.js'
+import type { NodeId } from '../../base/units.js'
+import { singleAddress } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
+import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
+import { travelMsOf } from '../../core/protocol/reap.js'
+import { hashOf, packAndHash, type Ring } from '../../core/ring/ring.js'
+import type { Timestamp } from '../../core/versions/object.js'
+import { Dispatcher } from '../../runtime/dispatcher.js'
+import type { DispatcherPorts, IncarnationInfo } from '../../runtime/ports.js'
+import type { ClientRelay } from '../../runtime/relay/client-relay.js'
+import { DeciderTable } from '../../runtime/shared/decider-table.js'
+import { Decisions, withDecisions } from '../../runtime/shared/decisions.js'
+import { Generations } from '../../runtime/shared/generations.js'
+import { Homes } from '../../runtime/shared/homes.js'
+import { ServingTable } from '../../runtime/shared/serving-table.js'
+import { sharedActivity } from '../../runtime/shared/shared-activity.js'
+import { SharedReads } from '../../runtime/shared/shared-reads.js'
+import { StatusTable } from '../../runtime/shared/status-table.js'
+import { followClock, now, wall } from '../../runtime/threads/clock.js'
+import type { HeartbeatTimer } from '../../runtime/threads/heartbeat-timer.js'
+import { newIncarnation } from '../../runtime/threads/incarnation.js'
+import { Links } from '../../runtime/threads/links.js'
+import { Loop } from '../../runtime/threads/loop.js'
+import { pollUntil } from '../../runtime/threads/poll-until.js'
+import type { PortRouter } from '../../runtime/threads/port-router.js'
+import { Recorder } from '../../runtime/threads/recorder.js'
+import { keepOnThread, type SharedState } from '../../runtime/threads/shared-state.js'
+import { Transport } from '../../runtime/threads/transport.js'
+import { Activity } from '../../transactions/activity.js'
+import type { ClusterSettings } from '../arguments/options.js'
+import { DecodedMemory } from '../cache/decoded-values.js'
+import { CacheTables } from '../cache/tables.js'
+import { memoryUse } from '../catalog/bucket-memory.js'
+import type { HomeLink } from '../home/home-link.js'
+import { logDecisions } from '../operator/logged-events.js'
+import { Flow } from '../requests/flow.js'
+import { Meter } from '../requests/meter.js'
+import { Pace } from '../requests/pace.js'
+import { ReadGroup } from '../requests/read-group.js'
+import { Requests } from '../requests/requests.js'
+import { passLock } from '../transactions/locked-keys.js'
+import { HotValues } from '../values/hot-values.js'
+import { DecodeMemo } from '../values/memo.js'
+import { ClientEvents } from '../watch/client-events.js'
+import type { ClusterCore } from './core.js'
+
+interface ClientThreadOptions {
+  readonly shared: SharedState
+  readonly thread: NodeId
+  /** How many times this thread number has been used, which identifies this incarnation. */
+  readonly generation: number
+  readonly messageBytesMax: number
+  readonly exchange: PortRouter
+  readonly ring: Ring
+  readonly settings: ClusterSettings
+  readonly isSupervisor: boolean
+  readonly propertiesOf: ClusterCore['propertiesOf']
+  readonly creationOf: ClusterCore['creationOf']
+  readonly beginGeneration: ClusterCore['beginGeneration']
+  readonly declareTypes: ClusterCore['declareTypes']
+  readonly declareTransactional: ClusterCore['declareTransactional']
+  readonly activity?: Activity | undefined
+  readonly home: HomeLink | undefined
+  /** Receives envelopes for recipients outside the dispatcher, other than the client. */
+  readonly outside?: (envelope: Envelope) => void
+  /** Sees every request before it is sent. If it returns true, it has taken the request over. */
+  readonly intercept?: (envelope: Envelope) => boolean
+  readonly more?: Partial<DispatcherPorts>
+  /** The heartbeat timer with which the owning thread monitors the nodes. */
+  readonly pulse?: HeartbeatTimer
+  /** Set if a process cannot map cluster memory. `shared` is then a local copy and `routing` is 'server'. */
+  readonly relay?: ClientRelay | undefined
+}
+
+export class ClientThread {
+  readonly dispatcher: Dispatcher
+  readonly transport: Transport
+  readonly core: ClusterCore
+  readonly status: StatusTable
+  readonly decisions: Decisions
+  private readonly loop: Loop
+  private readonly options: ClientThreadOptions
+  private readonly gateways = new GatewayRotation()
+  private readonly events: ClientEvents
+  private readonly endLog: () => void = () => {}
+  private isStopped = false
+
+  constructor(options: ClientThreadOptions) {
+    const { shared, thread, generation, messageBytesMax, ring, exchange, relay, settings } = options
+    this.options = options
+    followClock(shared.clock)
+    this.status = new StatusTable(shared.status, shared.counters)
+    this.decisions = new Decisions(shared.decisions)
+    this.transport =
+      relay?.transport(generation, messageBytesMax) ??
+      new Transport(shared, thread, generation, messageBytesMax, exchange)
+    const meter = new Meter(this.status.counters, thread)
+    const requests = this.makeRequests(meter)
+    const generations = new Generations(shared.generations)
+    this.events = new ClientEvents({
+      thread,
+      send: (envelope) => this.deliver(envelope),
+      requests,
+      generations,
+      rOf: (bucket) => options.propertiesOf(bucket).r,
+      aliveNodes: () => this.status.runningNodes().map(({ node }) => node),
+    })
+    this.dispatcher = new Dispatcher(this.ports(requests), { supervisor: options.isSupervisor })
+    const reads = settings.routing === 'client' ? this.sharedReads() : undefined
+    const pace = new Pace()
+    const caches = new CacheTables(shared, this.status, thread, generation, relay)
+    this.core = {
+      requests,
+      shared: reads,
+      group: reads && new ReadGroup(reads, pace, meter),
+      ...decodedValues(reads, generations, caches, settings.decodedBytesMax),
+      generations,
+      homes: new Homes(shared.homes),
+      activity: this.makeActivity(),
+      meter,
+      caches,
+      events: this.events,
+      pace,
+      flow: new Flow(),
+      secret: ring.seed,
+      valueBytesMax: settings.valueBytesMax,
+      home: options.home,
+      diskless: settings.diskless,
+      partitions: ring.partitions,
+      observed: this.observed(),
+      atClose: (end) => this.events.atClose(end),
+      hash: (key) => hashOf(ring, key),
+      hashKey: (words, key) => packAndHash(ring, words, key),
+      propertiesOf: options.propertiesOf,
+      creationOf: options.creationOf,
+      memoryOf: (bucket) =>
+        relay === undefined
+          ? memoryUse(shared.memories, (this.dispatcher.gateway.ring ?? ring).nodes, bucket)
+          : relay.memoryOf(bucket),
+      ...this.nodeConditions(),
+      beginGeneration: options.beginGeneration,
+      declareTypes: options.declareTypes,
+      declareTransactional: options.declareTransactional,
+    }
+    const failed = (error: Error) => {
+      const text = `the client's dispatcher stopped: ${error.stack ?? error.message}`
+      settings.log('error', withDecisions(text, this.decisions))
+      requests.close()
+    }
+    this.loop = new Loop(shared, thread, this.dispatcher, this.transport, failed, options.pulse)
+    if (relay !== undefined) {
+      relay.arrived = () => this.loop.wake()
+      relay.joined = (wire) => this.transport.connect(wire)
+    }
+    this.notifyActors({ type: 'ring-changed', ring })
+    if (options.isSupervisor) this.endLog = logDecisions(this.decisions, settings.log)
+  }
+
+  private nodeConditions(): Pick<ClusterCore, 'hasCorruptStore' | 'lostPartitions' | 'areRequestsLate'> {
+    return {
+      hasCorruptStore: () => this.status.greatest('damagesMet') > 0,
+      lostPartitions: () => this.status.greatest('lostPartitions'),
+      areRequestsLate: () => this.status.greatest('lateUntil') > now(),
+    }
+  }
+
+  private makeActivity(): Activity {
+    const { shared, thread, generation, relay, activity = new Activity() } = this.options
+    const isAttached = () => !this.isStopped && this.status.isAlive(thread, generation)
+    return activity.use(relay?.activity ?? sharedActivity(shared, thread, isAttached))
+  }
+
+  private makeRequests(meter: Meter): Requests {
+    const { thread, intercept } = this.options
+    const requests = new Requests(thread, meter, {
+      deliver: (envelope) => {
+        if (intercept?.(envelope) !== true) this.deliver(envelope)
+      },
+      gateway: () => this.gateway(),
+      ended: (gateway, isInTime) => this.gateways.ended(this.dispatcher.gateway, gateway, isInTime, now()),
+    })
+    requests.passLock = (message, deadline) => passLock(this.core, message, deadline)
+    return requests
+  }
+
+  private observed(): ClusterCore['observed'] {
+    const { record } = new Recorder(this.transport, this.options.thread)
+    return { record, decisions: this.decisions, gateway: () => this.dispatcher.gateway }
+  }
+
+  private ports(requests: Requests): DispatcherPorts {
+    const { shared, thread, settings, outside, more } = this.options
+    return {
+      thread,
+      now,
+      wall,
+      random: seededRandom(randomBytes(4).readUInt32LE(0)),
+      post: (envelope) => this.transport.post(envelope),
+      outside: (envelope) => {
+        if (envelope.to.kind !== 'client') outside?.(envelope)
+        else if (envelope.request === 0) this.events.receive(envelope)
+        else requests.receive(envelope)
+      },
+      wake: () => this.loop.wake(),
+      fatal: () => {},
+      viewReceived: () => {},
+      count: (what, by) => this.status.counters.add(thread, what, by),
+      note: (text, detail) => this.decisions.note(thread, wall(), text, detail),
+      antiEntropyEveryMs: 0,
+      travelMsMax: travelMsOf(settings.reapAfterMs),
+      reapAfterMs: 0,
+      incarnationInfo: new ClientIncarnation(this.status),
+      storage: undefined,
+      peers: () => [],
+      keepers: new ServingTable(shared.serving, shared.partitions),
+      deciders: new DeciderTable(shared.deciders),
+      primaryCopies: (key, hash, n) => this.core.shared?.primaryCopies(key, hash, n),
+      cores: availableParallelism(),
+      ...more,
+      news: (message) => {
+        if (message.type === 'nodes-changed') this.events.nodesChanged(message)
+        more?.news?.(message)
+      },
+    }
+  }
+
+  private sharedReads(): SharedReads {
+    const { shared, thread } = this.options
+    const links = new Links(shared.links)
+    return new SharedReads(this.dispatcher.gateway, {
+      serving: new ServingTable(shared.serving, shared.partitions),
+      status: this.status,
+      memoryOf: (node) => shared.memories[node],
+      now,
+      isCut: (node) => links.isCut(thread, node),
+      bind: keepOnThread,
+    })
+  }
+
+  /** Notifies this thread's actors of changed node states or a new ring. */
+  notifyActors(message: NodesChanged | RingChanged): void {
+    const self = singleAddress('host', this.options.thread)
+    this.receive({ to: self, from: self, request: 0, deadline: 0, message })
+  }
+
+  /** Passes an envelope to an actor in this thread. */
+  receive(envelope: Envelope): void {
+    this.dispatcher.receive(envelope)
+    this.loop.wake()
+  }
+
+  /** Sends an envelope to an actor in this thread or on a node. */
+  deliver(envelope: Envelope): void {
+    this.transport.endIdle()
+    if (envelope.to.node === this.options.thread) this.dispatcher.receive(envelope)
+    else this.dispatcher.send(envelope)
+    this.loop.wakeNow()
+  }
+
+  /**
+   * Picks the gateway for a request: this thread's own with routing 'client', or the healthy nodes in
+   * round-robin order with 'server'.
+   */
+  private gateway(): NodeId {
+    const { settings, thread } = this.options
+    if (settings.routing === 'client') return thread
+    const isAlive = (node: NodeId) => this.status.isAlive(node, this.status.generation(node))
+    return this.gateways.next(this.dispatcher.gateway, now(), isAlive) ?? thread
+  }
+
+  /** Refuses new requests, and waits up to `msMax` for those in flight. */
+  async finishRequests(msMax: number): Promise<void> {
+    const { requests } = this.core
+    this.events.close()
+    let areTiersWritten = false
+    const written = () => {
+      areTiersWritten = true
+    }
+    void this.core.caches.close(requests.refuseNew()).then(written, written)
+    await pollUntil(() => !requests.isBusy && areTiersWritten, msMax)
+    requests.close()
+  }
+
+  /** Waits up to `msMax` for the responses to requests that were already sent. */
+  finishSent(msMax: number): Promise<boolean> {
+    return pollUntil(() => this.core.requests.unanswered === 0, msMax)
+  }
+
+  /** Drains the remaining messages from the mailboxes. */
+  drainMailboxes(msMax: number): Promise<void> {
+    return this.loop.settle(msMax)
+  }
+
+  stop(): void {
+    this.isStopped = true
+    this.endLog()
+    this.events.close()
+    this.loop.stop()
+  }
+}
+
+/** The incarnation of an application thread, which creates versions but stores nothing. */
+class ClientIncarnation implements IncarnationInfo {
+  readonly incarnation = newIncarnation()
+  readonly catchUp = undefined
+  private readonly status: StatusTable
+
+  constructor(status: StatusTable) {
+    this.status = status
+  }
+
+  /** No earlier incarnation of any node has used a later timestamp. */
+  get stampFloor(): Timestamp {
+    return this.status.greatest('stampFloor')
+  }
+}
+
+/** Creates the two users of a thread's decoded values, which share one limit. */
+function decodedValues(
+  reads: SharedReads | undefined,
+  generations: Generations,
+  { invalidations }: CacheTables,
+  bytesMax: number,
+): Pick<ClusterCore, 'decoded' | 'memo'> {
+  const hot = new HotValues(bytesMax)
+  return {
+    decoded: reads && new DecodedMemory(reads, generations, invalidations, hot),
+    memo: new DecodeMemo(hot),
+  }
+}

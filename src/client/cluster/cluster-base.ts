@@ -1,0 +1,126 @@
+// The cluster methods that are available in every thread, whether the nodes belong to this thread, another
+// thread or another process.
+
+import type { Ring } from '../../core/ring/ring.js'
+import type { Counters } from '../../runtime/shared/counters.js'
+import type { AttachedCluster, Bucket, BucketOptions, BucketProperties, RequestOptions } from '../api/api.js'
+import type { ChannelMessage } from '../api/events.js'
+import type { ClusterStatus, Comparison, StatusOptions } from '../api/reports.js'
+import { checkBucketName } from '../arguments/keys.js'
+import { checkBucketOptions } from '../arguments/options.js'
+import { ClusterBucket } from '../bucket/bucket.js'
+import { printed } from '../bucket/results.js'
+import type { CacheOptions } from '../cache/api.js'
+import { type OpenedCache, openCache } from '../cache/open-cache.js'
+import type { Buckets } from '../catalog/buckets.js'
+import { locksBucket } from '../catalog/internal-buckets.js'
+import type { LeftoverOptions } from '../catalog/leftover-options.js'
+import type { HeldLock, LockOptions } from '../lock/api.js'
+import { Locks } from '../lock/lock.js'
+import type { WithCounters } from '../operator/status.js'
+import type { TransactionOptions } from '../transactions/api.js'
+import { type Change, updateKeys } from '../transactions/update.js'
+import { publish, subscribe } from '../watch/messaging.js'
+import type { ClientThread } from './client-thread.js'
+import type { ClusterCore } from './core.js'
+
+export abstract class ClusterBase implements AttachedCluster, WithCounters {
+  abstract readonly options: AttachedCluster['options']
+  abstract readonly core: ClusterCore
+  abstract readonly ring: Ring
+  protected abstract readonly buckets_: Buckets
+  protected abstract readonly client: ClientThread
+  /** Undefined in attached threads, which often leave the options to the thread that opened the cluster. */
+  protected leftovers: LeftoverOptions | undefined
+  private locks: Locks | undefined;
+
+  /** A summary for `console.log`. The full object is large, and contains the secret that signs contexts. */
+  [printed](): object {
+    return { options: this.options }
+  }
+
+  bucket<T = unknown>(name: string, options: BucketOptions<T> = {}): Bucket<T> {
+    checkBucketName(name)
+    const bucket = this.storedBucket(name, options)
+    this.leftovers?.noteOptions(name, options)
+    return bucket
+  }
+
+  /** Opens a bucket by its stored name, which may be a reserved name. */
+  storedBucket<T>(name: string, options: BucketOptions<T>): ClusterBucket<T> {
+    this.useBucket(name, checkBucketOptions(options))
+    return new ClusterBucket<T>(this.core, name, options)
+  }
+
+  /** Applies a bucket's properties, which take effect in this thread immediately. */
+  protected abstract useBucket(name: string, properties: Partial<BucketProperties>): void
+
+  cache<T>(name: string, options: CacheOptions<T> = {}): OpenedCache<T> {
+    return openCache(this, name, options)
+  }
+
+  update(
+    keys: unknown,
+    change: (...given: never) => unknown,
+    options: TransactionOptions = {},
+  ): Promise<never> {
+    // The types of the values are those of the buckets, which only the interface knows.
+    return updateKeys(this.core, keys, change as Change, options) as Promise<never>
+  }
+
+  lock<R>(name: string, work: (lock: HeldLock) => R | Promise<R>, options: LockOptions = {}): Promise<R> {
+    this.locks ??= new Locks(this.core, () => this.bucket(locksBucket, { exact: true }))
+    return this.locks.run(name, work, options)
+  }
+
+  /** Returns whether a bucket has ever been used, in this process or an earlier one. */
+  hasBucket(name: string): boolean {
+    return this.buckets_.has(name)
+  }
+
+  /** Tells the buckets of one name apart. Returns undefined while the name is dropped. */
+  creationOf(name: string): number | undefined {
+    return this.buckets_.creationOf(name)
+  }
+
+  /** Returns the properties that a bucket has or would get, without creating it. */
+  inspectBucket(name: string): BucketProperties {
+    return this.buckets_.inspect(name)
+  }
+
+  buckets(): readonly { readonly name: string; readonly properties: BucketProperties }[] {
+    return this.buckets_.list()
+  }
+
+  givenProperties(): ReturnType<Buckets['allGiven']> {
+    return this.buckets_.allGiven()
+  }
+
+  abstract setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties>
+
+  publish(channel: string, message: string | Uint8Array, options: RequestOptions = {}): Promise<number> {
+    return publish(this.core, channel, message, options)
+  }
+
+  subscribe(
+    channels: string | readonly string[],
+    options: Pick<RequestOptions, 'signal'> = {},
+  ): Promise<AsyncIterableIterator<ChannelMessage>> {
+    return subscribe(this.core, channels, options)
+  }
+
+  abstract status(options?: StatusOptions): ClusterStatus
+
+  /** The shared counters of all threads. */
+  get counters(): Counters {
+    return this.client.status.counters
+  }
+
+  abstract verify(options?: RequestOptions & { readonly deep?: boolean }): Promise<Comparison>
+
+  abstract close(): Promise<void>
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+}

@@ -1,0 +1,80 @@
+// Publishes events to `node:diagnostics_channel`, in the thread where they happen. Without a subscriber, an
+// event costs one check.
+
+import { channel, tracingChannel } from 'node:diagnostics_channel'
+import { isBytes } from '../../base/bytes.js'
+import type { Millis } from '../../base/units.js'
+import { isCacheBucket } from '../arguments/keys.js'
+
+const calls = tracingChannel<unknown, object>('ringspun:request')
+
+export function isTraced(): boolean {
+  return calls.hasSubscribers
+}
+
+interface Observed {
+  readonly name: string
+}
+
+/**
+ * Calls a method, and publishes the call for tracers that draw spans. The message is
+ * `{ operation, bucket or cache, key or keys }`, to which the channel adds `result` or `error`. The arguments
+ * are passed one by one, so that a call without a tracer allocates nothing.
+ */
+export function traced<S extends Observed, R extends Promise<unknown>, A, B, C>(
+  owner: 'bucket' | 'cache',
+  self: S,
+  operation: string,
+  method: (this: S, first: A, second: B, third: C) => R,
+  first?: A,
+  second?: B,
+  third?: C,
+): R {
+  if (!calls.hasSubscribers || isCacheBucket(self.name))
+    return method.call(self, first as A, second as B, third as C)
+  const call = { operation, [owner]: self.name, ...keysIn(first) }
+  return publish(call, method.bind(self, first as A, second as B, third as C))
+}
+
+function publish<R extends Promise<unknown>>(call: { readonly operation: string }, run: () => R): R {
+  let made: R | undefined
+  const promise = calls.tracePromise(() => {
+    made = run()
+    return made
+  }, call)
+  return (call.operation === 'range' ? withEntries(promise, made) : promise) as R
+}
+
+/** A range is both a promise of its first page and an async iterable of its entries. */
+function withEntries(traced: Promise<unknown>, made: unknown): Promise<unknown> {
+  const value = () => {
+    // The loop reports a failure of the first page, so the traced promise must not report it again.
+    traced.catch(() => {})
+    return (made as AsyncIterable<unknown>)[Symbol.asyncIterator]()
+  }
+  return Object.defineProperty(traced, Symbol.asyncIterator, { value })
+}
+
+function keysIn(argument: unknown): object {
+  if (typeof argument === 'string' || isBytes(argument)) return { key: argument }
+  return Array.isArray(argument) ? { keys: argument } : {}
+}
+
+const loads = channel('ringspun:cache:load')
+const invalidations = channel('ringspun:cache:invalidate')
+const tiers = channel('ringspun:cache:tier-failed')
+
+/** Publishes a finished load. `error` is set if it failed. */
+export function loadEnded(cache: string, key: string, ms: Millis, error: unknown): void {
+  if (loads.hasSubscribers) loads.publish({ cache, key, ms, error })
+}
+
+/** Publishes an invalidation. `tags` is undefined for the whole cache. */
+export function invalidated(cache: string, tags: readonly string[] | undefined, how: 'stale' | 'gone'): void {
+  if (invalidations.hasSubscribers) invalidations.publish({ cache, tags, how })
+}
+
+/** Publishes a failed call to a tier, which the cache has tolerated. */
+export function tierFailed(cache: string, operation: 'get' | 'set' | 'delete', error: unknown): void {
+  if (tiers.hasSubscribers) tiers.publish({ cache, operation, error })
+}

@@ -1,0 +1,95 @@
+// Records the effective options of the application's last `Cluster.open` in the data directory. A command
+// such as `ringspun import` that opens the directory while the application is down uses the same options.
+//
+// Invariants: a command never changes the application's options, and none is inferred from other files.
+// `Cluster.open` never applies the record, and does not fail if it is missing, corrupt or cannot be written.
+
+import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import type { DataDirectory } from '../../storage/data-directory.js'
+import { readJson } from '../../storage/json-files.js'
+import type { ClusterOptions } from '../api/api.js'
+import { type ClusterSettings, checkClusterOptions, defaultNames } from '../arguments/options.js'
+
+const file = 'options.json'
+const names = ['memory', 'valueBytesMax', 'reapAfterMs', ...defaultNames] as const
+const overrideNames = ['conflicts', 'valueBytesMax'] as const
+
+type Recorded = Pick<ClusterOptions, (typeof names)[number]>
+
+/** The flags of `ringspun import` that are remembered until the application next opens the directory. */
+export interface Overrides {
+  readonly conflicts?: NonNullable<ClusterOptions['conflicts']>
+  readonly valueBytesMax?: number
+}
+
+interface OptionsFile extends Recorded {
+  /** Version 0.1.0 records only explicit options, and removes this field. */
+  readonly effective?: true
+  readonly overrides?: Overrides
+}
+
+export interface LastOptions {
+  readonly application: Recorded
+  readonly overrides: Overrides
+}
+
+function pick<T extends object, K extends keyof T>(from: T, keys: readonly K[]): Pick<T, K> {
+  const defined = keys.filter((key) => from[key] !== undefined)
+  return Object.fromEntries(defined.map((key) => [key, from[key]])) as Pick<T, K>
+}
+
+function read(dir: string): OptionsFile {
+  try {
+    const json = readJson(join(dir, file))
+    return typeof json === 'object' && json !== null ? json : {}
+  } catch {
+    return {}
+  }
+}
+
+function write(directory: DataDirectory, record: OptionsFile): void {
+  if (isDeepStrictEqual(read(directory.path), record)) return
+  try {
+    directory.writeJson(file, record)
+  } catch {
+    // A cluster on a full disk must still open and serve reads.
+  }
+}
+
+export function recordOptions(directory: DataDirectory, settings: ClusterSettings): void {
+  write(directory, { effective: true, ...pick({ ...settings, ...settings.defaults }, names) })
+}
+
+export function recordOverrides(directory: DataDirectory, overrides: Overrides): void {
+  if (Object.keys(overrides).length === 0) return
+  const found = read(directory.path)
+  write(directory, { ...found, overrides: { ...found.overrides, ...overrides } })
+}
+
+/**
+ * The commands of version 0.1.0 recorded last-write-wins for applications that used siblings. That guess came
+ * without `memory`, `r` and `w`, or with all three after a change of holder. An application's own choice can
+ * look the same, but assuming siblings loses no write.
+ */
+function mayBeGuessed(record: OptionsFile): boolean {
+  if (record.effective === true || record.conflicts !== 'last-write-wins') return false
+  const others = [record.memory, record.r, record.w]
+  return others.every((value) => value === undefined) || !others.includes(undefined)
+}
+
+/** Returns the recorded options, if they are valid. `copies` is the n to use if none is recorded. */
+export function lastOptionsOf(dir: string, copies: number | undefined): LastOptions {
+  const found = read(dir)
+  const fallback = copies === undefined ? {} : { n: copies }
+  const trusted = names.filter((name) => name !== 'conflicts' || !mayBeGuessed(found))
+  const application = { ...fallback, ...pick(found, trusted) }
+  const overrides = pick(found.overrides ?? {}, overrideNames)
+  try {
+    checkClusterOptions({ ...application, dir })
+    checkClusterOptions(overrides)
+    return { application, overrides }
+  } catch {
+    return { application: fallback, overrides: {} }
+  }
+}

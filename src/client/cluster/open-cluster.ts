@@ -1,0 +1,146 @@
+// Opens a cluster: reads or creates its data directory and its ring, and starts the nodes.
+
+import { randomBytes } from 'node:crypto'
+import type { RingspunError } from '../../base/errors.js'
+import { keepPrograms } from '../../base/installation/installation.js'
+import type { Millis } from '../../base/units.js'
+import { version } from '../../base/version.js'
+import { createRing, type Ring, ringFromJson, ringToJson } from '../../core/ring/ring.js'
+import { clearInterval, setInterval } from '../../runtime/threads/clock.js'
+import type { Experiment } from '../../runtime/threads/node-task.js'
+import { endReadyThreads, prepareThreads } from '../../runtime/threads/ready-threads.js'
+import { type DataDirectory, openDataDirectory } from '../../storage/data-directory.js'
+import { chooseStore } from '../../storage/store-choice.js'
+import type { ClusterOptions } from '../api/api.js'
+import { type ClusterSettings, checkClusterOptions } from '../arguments/options.js'
+import { HostHome } from '../home/host-home.js'
+import { readHomeSettings } from '../home/settings.js'
+import { foundingHistory, type RingState, readRing } from '../operator/membership.js'
+import { LocalCluster } from './cluster.js'
+import { type Overrides, recordOptions, recordOverrides } from './last-options.js'
+
+const partitionsDefault = 256
+
+/** Adapts the stored ring to the cluster's default n, which may have changed since the last open. */
+function withReplicas(ring: Ring, n: number): Ring {
+  return ringFromJson({ ...ringToJson(ring), copies: Math.min(n, ring.nodes.length) })
+}
+
+/** Chooses the store. Where none can be used, a cluster whose default durability is memory runs without. */
+function withStores(settings: ClusterSettings, directory: DataDirectory): ClusterSettings {
+  const { path } = directory
+  const { kind, obstacle } = chooseStore(directory, settings.store)
+  if (obstacle === undefined) return { ...settings, store: kind }
+  if (kind !== undefined) {
+    const advice = `To avoid this warning, set store: '${kind}'`
+    settings.log('warn', `${path} will use SQLite as its store. ${obstacle.message}. ${advice}`)
+    return { ...settings, store: kind }
+  }
+  if (settings.defaults.durability !== 'memory') throw obstacle
+  settings.log('info', `${path} keeps nothing on disk. ${obstacle.message}`)
+  const diskless = {
+    code: 'storage-unavailable',
+    reason: `is not possible here: ${obstacle.message}`,
+  } as const
+  return { ...settings, diskless }
+}
+
+/** libuv's four default threads serve the stores of this many nodes, and leave one for the application. */
+const nodesPerDefaultPool = 3
+let hasWarnedOfPool = false
+
+/** The pool usually exists before this package is loaded, and cannot grow afterwards. */
+function warnOfSmallPool({ nodes, diskless, defaults, log }: ClusterSettings): void {
+  if (nodes <= nodesPerDefaultPool || diskless !== undefined || defaults.durability === 'memory') return
+  if (hasWarnedOfPool || process.env['UV_THREADPOOL_SIZE'] !== undefined) return
+  hasWarnedOfPool = true
+  const problem = `${nodes} nodes share the 4 threads that Node.js uses for files, which can delay writes`
+  log('warn', `${problem}: set UV_THREADPOOL_SIZE=16 in the environment of this process`)
+}
+
+/**
+ * Opens a cluster in this thread. `experiment` is for the measurements from the paper. `locked` is called
+ * once the directory is locked against other processes, before any shared memory is created. `command` is set
+ * if the cluster is opened for a command, whose options must not be recorded as the application's.
+ * `acceptsLoss` is for `ringspun accept-loss`.
+ */
+export async function openCluster(
+  options: ClusterOptions = {},
+  experiment?: Experiment,
+  locked: (dir: string) => Promise<void> = async () => {},
+  command?: Overrides,
+  acceptsLoss = false,
+): Promise<LocalCluster> {
+  const asked = checkClusterOptions(options)
+  const homeSettings = options.home === undefined ? undefined : await readHomeSettings(options.home)
+  const wanted = { nodes: options.nodes, partitions: asked.partitions, hash: asked.hash, store: asked.store }
+  const directory =
+    asked.dir === undefined ? undefined : openDataDirectory(asked.dir, wanted, version, asked.nodes)
+  try {
+    for (const concern of directory?.concerns ?? []) asked.log('warn', concern)
+    const identity = directory?.identity
+    prepareThreads(identity?.nodes ?? asked.nodes, asked.threads)
+    if (directory !== undefined) await locked(directory.path)
+    keepPrograms(asked.dir, asked.log)
+    // An existing directory fixes the number of nodes; `openDataDirectory` refuses an explicit `nodes` that
+    // differs.
+    const checked =
+      identity === undefined ? asked : checkClusterOptions({ ...options, nodes: identity.nodes })
+    const settings = directory === undefined ? checked : withStores(checked, directory)
+    warnOfSmallPool(settings)
+    const { n } = settings.defaults
+    const nodes = Array.from({ length: settings.nodes }, (_, index) => index + 1)
+    const found = readRing(directory)
+    const ring =
+      (found && withReplicas(found.ring, n)) ??
+      createRing({
+        epoch: 1,
+        partitions: identity?.partitions ?? settings.partitions ?? partitionsDefault,
+        copies: n,
+        nodes,
+        hash: identity?.hash ?? settings.hash ?? 'halfsip',
+        seed: identity?.seed ?? [randomBytes(4).readUInt32LE(0), randomBytes(4).readUInt32LE(0)],
+      })
+    const founding = found === undefined ? foundingHistory(nodes) : undefined
+    const history = founding ?? (found as RingState).history
+    const kept = { ring, history, settled: founding ?? (found as RingState).settled }
+    const id = identity?.id ?? randomBytes(8).toString('hex')
+    const home = homeSettings && directory && new HostHome(homeSettings, directory, settings.log)
+    const cluster = new LocalCluster(settings, directory, kept, id, home, experiment)
+    await cluster.start(found === undefined, acceptsLoss)
+    if (directory === undefined) return cluster
+    if (command === undefined) recordOptions(directory, settings)
+    else recordOverrides(directory, command)
+    watchDirectory(directory, (error) => {
+      asked.log('error', `${error.message}: all further requests are refused`)
+      cluster.loseDirectory(error)
+    })
+    return cluster
+  } catch (error) {
+    directory?.close()
+    throw error
+  } finally {
+    await endReadyThreads()
+  }
+}
+
+const pollEveryMs: Millis = 500
+
+/**
+ * Calls `lost` once if the directory is deleted, renamed or replaced, or its disk is removed. Polling stops
+ * when the directory is closed.
+ */
+function watchDirectory(directory: DataDirectory, lost: (error: RingspunError) => void): void {
+  let isPolling = false
+  const poll = async () => {
+    if (isPolling) return
+    isPolling = true
+    const error = await directory.loss()
+    isPolling = false
+    if (error === undefined && directory.isOpen) return
+    clearInterval(timer)
+    if (error !== undefined && directory.isOpen) lost(error)
+  }
+  const timer = setInterval(() => void poll(), pollEveryMs)
+  timer.unref()
+}

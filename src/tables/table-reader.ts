@@ -1,0 +1,86 @@
+// Reads the data rows of a table whose layout is known (table.ts), and describes how it read them.
+//
+// Invariant: every line that is not blank is part of a returned row, or is a header or title that the notes
+// mention. A stray quote never joins rows without an error or a note, wherever it is in the file.
+
+import { describe } from '../client/arguments/keys.js'
+import { type Row, RowParser } from './rows.js'
+import { mayBeUnquoted, misfitOf, repeatsHeader, type Table, type TableRules } from './table.js'
+
+export class TableReader {
+  private readonly table: Table
+  private readonly option: TableRules['option']
+  private repeatedHeaders = 0
+  /** The first accepted row whose quotes might have been data. */
+  private doubtfulLine: number | undefined
+
+  constructor(table: Table, { option }: TableRules) {
+    this.table = table
+    this.option = option
+  }
+
+  /** Yields the data rows of each chunk. A row that does not fit the table has an `error`. */
+  async *rows(chunks: AsyncIterable<Buffer>): AsyncGenerator<Row[]> {
+    const parser = new RowParser(this.table)
+    for await (const chunk of chunks) yield this.dataOf(parser.push(chunk))
+    yield this.dataOf(parser.end())
+  }
+
+  /** Sentences about the rows read so far. `choices` says how the consumer uses the columns. */
+  notes(choices: readonly string[]): string[] {
+    const { separator, quotes, header, titles } = this.table
+    const layout = [
+      separator === undefined ? 'one column' : `separator ${describe(separator)}`,
+      ...(quotes === 'none' ? ['no quoting'] : []),
+      header === undefined ? 'no header' : `header on line ${header.line}`,
+    ]
+    const notes = [`Read as CSV: ${[...layout, ...choices].join(', ')}`]
+    if (titles > 0) notes.push(`Title rows skipped above the ${header ? 'header' : 'table'}: ${titles}`)
+    if (this.repeatedHeaders > 0) notes.push(`Repeated headers skipped: ${this.repeatedHeaders}`)
+    if (this.doubtfulLine !== undefined)
+      notes.push(`Quotes were taken to enclose a cell, as on line ${this.doubtfulLine}. ${this.quotesAdvice}`)
+    return notes
+  }
+
+  private get quotesAdvice(): string {
+    return `If the quotes are part of the data, add ${this.option('quotes', 'none')}`
+  }
+
+  private dataOf(rows: readonly Row[]): Row[] {
+    const { table } = this
+    const data: Row[] = []
+    for (const row of rows) {
+      if (row.line < table.firstLine) continue
+      if (repeatsHeader(row, table)) this.repeatedHeaders++
+      else {
+        const error =
+          row.isQuoted && table.quotes === undefined ? this.checkQuoted(row) : misfitOf(row, table)
+        data.push(error === undefined ? row : { line: row.line, cells: [], error })
+      }
+    }
+    return data
+  }
+
+  /** Checks a row with a quoted cell, in a file that is not known to use quoting. */
+  private checkQuoted(row: Row): string | undefined {
+    const { table } = this
+    const isUncertain = mayBeUnquoted(table)
+    const misfit = misfitOf(row, table)
+    if (misfit !== undefined) return isUncertain ? `${misfit}. ${this.quotesAdvice}` : misfit
+    const joined = joinedLines(row, table)
+    if (isUncertain && joined > 0) {
+      const reason = `lines ${row.line} to ${row.line + joined} are either separate rows or one row with a quoted cell`
+      return `${reason}. ${this.quotesAdvice}, and otherwise ${this.option('quotes', 'double')}`
+    }
+    if (isUncertain || joined > 0) this.doubtfulLine ??= row.line
+    return undefined
+  }
+}
+
+/** Counts the line breaks in a row if two of its lines could be complete rows. Otherwise, returns 0. */
+function joinedLines({ cells }: Row, { separator = ',', names }: Table): number {
+  if (!cells.some((cell) => cell.includes('\n') || cell.includes('\r'))) return 0
+  const lines = cells.join(separator).split(/\r{0,2}\n|\r/)
+  const complete = lines.filter((line) => line.split(separator, names.length).length === names.length)
+  return complete.length > 1 ? lines.length - 1 : 0
+}
