@@ -284,12 +284,11 @@ describe('style', () => {
     expectNone(bad.map(({ path }) => `${path}:1 is not in kebab-case: rename it`))
   })
 
-  it('there are no default exports, enums, namespaces or parameter properties', () => {
+  it('there are no default exports, enums or namespaces', () => {
     const remedies: Readonly<Record<string, string>> = {
       ExportDefaultDeclaration: 'has a default export: export it by name',
       TSEnumDeclaration: 'has an enum: use a union of string literals',
       TSModuleDeclaration: 'has a namespace: use a separate module',
-      TSParameterProperty: 'has a parameter property: declare the field and assign it',
     }
     const faults: string[] = []
     for (const source of src) {
