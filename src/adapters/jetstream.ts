@@ -84,7 +84,6 @@ class JetstreamHome implements Home {
   private readonly stream: string
   /** The common prefix of all subjects. */
   private readonly prefix: string
-  private readonly host: string
   /** The descriptor that `join` last returned. */
   private text: string | undefined
   /** The headers for puts. Undefined until a message has been read, which `join` usually does. */
@@ -96,13 +95,12 @@ class JetstreamHome implements Home {
 
   constructor(
     name: string,
-    host: string,
+    private readonly host: string,
     connect: JetstreamOptions['connect'],
     replicas: number | undefined,
   ) {
     this.stream = `${name}-0`
     this.prefix = `${name}.0.`
-    this.host = host
     this.link = new Link(connect, async (session) => {
       const subjects = `${this.prefix}>`
       const { config, created } = await prepareStream(session.manager, this.stream, subjects, replicas)

@@ -104,17 +104,14 @@ export interface FastifyRateLimitStore {
 const nothing: Count = { hits: 0, endsAt: 0 }
 
 class FastifyStore implements FastifyRateLimitStore {
-  private readonly counts: RateCounts
-  private readonly parameters: Parameters
-  private readonly prefix: string
   /** The number of limits created so far for each route. Limits without a route count under ''. */
   private readonly children = new Map<string, number>()
 
-  constructor(counts: RateCounts, parameters: Parameters, prefix: string) {
-    this.counts = counts
-    this.parameters = parameters
-    this.prefix = prefix
-  }
+  constructor(
+    private readonly counts: RateCounts,
+    private readonly parameters: Parameters,
+    private readonly prefix: string,
+  ) {}
 
   incr(key: string, answer: Answer, timeWindow = windowMsDefault, max = Number.POSITIVE_INFINITY): void {
     reply(this.count(this.prefix + key, timeWindow, max), answer)
@@ -200,12 +197,9 @@ export interface RateLimiterBatch {
 }
 
 class Batch implements RateLimiterBatch {
-  private readonly counts: RateCounts
   private counted: Promise<Count | undefined> = Promise.resolve(undefined)
 
-  constructor(counts: RateCounts) {
-    this.counts = counts
-  }
+  constructor(private readonly counts: RateCounts) {}
 
   set(key: string, points: number, _unit?: 'EX', seconds = 0): this {
     this.counted = this.counts.set(key, Number(points), seconds * 1_000)

@@ -70,9 +70,7 @@ if ARGV[3] == '' then redis.call('SET', KEYS[1], ARGV[2]) else redis.call('SET',
 return 1`
 
 class RedisTier<T> implements Tier<T> {
-  private readonly redis: RedisCommands
   private readonly prefix: Buffer
-  private readonly timeout: Millis
   private readonly logKey: Buffer
   /** Identifies this process. */
   private writer: Buffer = randomBytes(8)
@@ -82,10 +80,12 @@ class RedisTier<T> implements Tier<T> {
   private readonly found = new Map<string, Buffer>()
   private pausedUntil: Millis = 0
 
-  constructor(redis: RedisCommands, prefix: string, timeout: Millis) {
-    this.redis = redis
+  constructor(
+    private readonly redis: RedisCommands,
+    prefix: string,
+    private readonly timeout: Millis,
+  ) {
     this.prefix = Buffer.from(redis.keyPrefix + prefix)
-    this.timeout = timeout
     // This cannot collide with a cache key, because a cache key that starts with NUL contains a second NUL.
     this.logKey = this.keyOf('\0invalidations')
     this.log = new InvalidationLog(redis, this.logKey, this.writer, () => {})

@@ -36,14 +36,15 @@ export function nextTime(): Millis {
 }
 
 export class RevalidatedTags {
-  private readonly bucket: AdapterBucket<readonly Mark[] | TagTimes>
   private readonly tagsMax: number
   private readonly own = new Map<string, readonly Mark[]>()
   private forgottenAt: Millis = 0
 
   /** `tagsMax` is the number of tags whose marks this thread keeps. */
-  constructor(bucket: AdapterBucket<readonly Mark[] | TagTimes>, tagsMax = 100_000) {
-    this.bucket = bucket
+  constructor(
+    private readonly bucket: AdapterBucket<readonly Mark[] | TagTimes>,
+    tagsMax = 100_000,
+  ) {
     this.tagsMax = tagsMax
   }
 

@@ -3,11 +3,8 @@
 
 export class Heap<T> {
   private readonly items: T[] = []
-  private readonly before: (a: T, b: T) => boolean
 
-  constructor(before: (a: T, b: T) => boolean) {
-    this.before = before
-  }
+  constructor(private readonly before: (a: T, b: T) => boolean) {}
 
   get size(): number {
     return this.items.length

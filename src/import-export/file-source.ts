@@ -35,15 +35,14 @@ export class FileSource implements ImportSource {
   readonly isRereadable: boolean
   readonly reportsDuplicates = true
   readonly leftOut = []
-  private readonly source: Source
-  private readonly options: FileOptions
   private csv: Csv | undefined
   private indexed: IndexedStrings | undefined
   private emptyParts = new EmptyKeyParts()
 
-  constructor(source: Source, options: FileOptions) {
-    this.source = source
-    this.options = options
+  constructor(
+    private readonly source: Source,
+    private readonly options: FileOptions,
+  ) {
     this.isRereadable = typeof source === 'string' && !isPipe(source)
   }
 

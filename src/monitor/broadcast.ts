@@ -20,18 +20,17 @@ const unreadBytesMax = 4 * 1024 * 1024
 type At<T> = readonly [at: number, value: T]
 
 export class Broadcast {
-  private readonly source: MonitorSource
   private readonly streams = new Set<ServerResponse>()
   private readonly history: At<Sample['values']>[] = []
   private readonly events: At<string>[] = []
   private last: Sample | undefined
   private readonly timer: NodeJS.Timeout
-  private readonly log: (text: string) => void
   private hasFailed = false
 
-  constructor(source: MonitorSource, log: (text: string) => void) {
-    this.source = source
-    this.log = log
+  constructor(
+    private readonly source: MonitorSource,
+    private readonly log: (text: string) => void,
+  ) {
     this.timer = setInterval(() => this.sample(), sampleEveryMs)
     this.timer.unref()
     this.sample()

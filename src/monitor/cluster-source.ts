@@ -111,7 +111,6 @@ interface PreviousSample {
 type Totals = ReturnType<typeof totalsOf>
 
 export class ClusterSource implements MonitorSource {
-  readonly title: string
   readonly panels = panels
   readonly keys: KeyBrowser | undefined
   private readonly cluster: AttachedCluster & WithCounters
@@ -120,8 +119,12 @@ export class ClusterSource implements MonitorSource {
   private readonly latencies: Record<'get' | 'put', (readonly number[])[]> = { get: [], put: [] }
 
   /** `showsKeys` enables the dashboard's key browser. */
-  constructor(title: string, cluster: AttachedCluster, server?: () => ServerCounts, showsKeys = false) {
-    this.title = title
+  constructor(
+    readonly title: string,
+    cluster: AttachedCluster,
+    server?: () => ServerCounts,
+    showsKeys = false,
+  ) {
     this.keys = showsKeys ? new ClusterKeys(cluster) : undefined
     this.cluster = cluster as AttachedCluster & WithCounters
     this.reader = new ClusterReader(cluster, server)

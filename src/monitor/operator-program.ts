@@ -47,17 +47,15 @@ function titleOf({ options }: Cluster): string {
 }
 
 class Page {
-  private readonly cluster: Cluster
-  private readonly log: Log
   private port: number | undefined
   private monitor: Monitor | undefined
   private retry: NodeJS.Timeout | undefined
   private isClosed = false
 
-  constructor(cluster: Cluster, log: Log) {
-    this.cluster = cluster
-    this.log = log
-  }
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly log: Log,
+  ) {}
 
   show(port: number): void {
     if (this.port === undefined) {

@@ -51,8 +51,6 @@ export interface Opening {
 }
 
 export class HolderLink implements HandleOwner {
-  /** The options of the newest open handle. Its `log` receives the log, and it configures the next holder. */
-  private opening: Opening
   private readonly handles = new Map<SharedCluster, Opening>()
   /** The closed handles whose calls are still finishing. They follow a change of holder like open ones. */
   private readonly draining = new Set<SharedCluster>()
@@ -61,7 +59,6 @@ export class HolderLink implements HandleOwner {
   private readonly dropped = new FinalizationRegistry<WeakRef<ReopenedCache>>((cache) =>
     this.caches.delete(cache),
   )
-  private readonly onClose: () => void
   private readonly activity = new Activity()
   private attachment: Attachment | undefined
   /** Set while there is no holder. Resolves when this thread has reattached. */
@@ -71,10 +68,13 @@ export class HolderLink implements HandleOwner {
   private removeMark: () => void = () => {}
 
   /** `onClose` is called when the last handle starts to close. */
-  constructor(opening: Opening, onClose: () => void) {
-    this.opening = opening
-    this.onClose = onClose
-  }
+  constructor(
+    /**
+     * The options of the newest open handle. Its `log` receives the log, and it configures the next holder.
+     */
+    private opening: Opening,
+    private readonly onClose: () => void,
+  ) {}
 
   /** Attaches to the holder and returns the first handle. Call it once, before anything else. */
   async start(): Promise<SharedCluster> {

@@ -28,14 +28,12 @@ export interface OperatorProgram {
 }
 
 export class Operator {
-  private readonly cluster: Cluster
-  private readonly log: Log
   private service: OperatorService | undefined
 
-  constructor(cluster: Cluster, log: Log) {
-    this.cluster = cluster
-    this.log = log
-  }
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly log: Log,
+  ) {}
 
   serve(socket: Socket): void {
     try {

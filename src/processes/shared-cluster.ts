@@ -30,15 +30,13 @@ export interface HandleOwner {
 }
 
 export class SharedCluster extends AttachedCluster {
-  private readonly owner: HandleOwner
   /** The subscribers of `core.atClose`. */
   private readonly onClose = new Set<() => void>()
   private closing: Promise<void> | undefined
   private isClosed = false
 
-  constructor(owner: HandleOwner) {
+  constructor(private readonly owner: HandleOwner) {
     super(() => owner.optionsForThread())
-    this.owner = owner
   }
 
   override use(attachment: Attachment): this {

@@ -31,8 +31,6 @@ interface Named {
 }
 
 export class SocketPort extends EventEmitter implements AttachPort {
-  private readonly socket: Socket
-  private readonly memories: MemoryNames
   private parts: Buffer[] = []
   private received = 0
   /** The number of bytes that must be buffered before parsing can continue. */
@@ -42,10 +40,11 @@ export class SocketPort extends EventEmitter implements AttachPort {
   failure: Error | undefined
 
   /** Messages stay in the socket until a 'message' listener is added. */
-  constructor(socket: Socket, memories: MemoryNames) {
+  constructor(
+    private readonly socket: Socket,
+    private readonly memories: MemoryNames,
+  ) {
     super()
-    this.socket = socket
-    this.memories = memories
     // The 'close' event that follows an error is enough.
     socket.on('error', () => {})
     socket.once('close', () => this.emit('close'))

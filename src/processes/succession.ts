@@ -38,16 +38,14 @@ function byPreference({ greeting: a }: Candidate, { greeting: b }: Candidate): n
 
 export class Succession {
   private readonly candidates = new Set<Candidate>()
-  private readonly own: OwnInstallation
-  private readonly clock: Clock
   private cancel: unknown
   private isStarted = false
   private nextInvitationAt: Millis = 0
 
-  constructor(own: OwnInstallation, clock: Clock) {
-    this.own = own
-    this.clock = clock
-  }
+  constructor(
+    private readonly own: OwnInstallation,
+    private readonly clock: Clock,
+  ) {}
 
   /** Call this once the nodes are up. */
   start(): void {

@@ -24,12 +24,13 @@ import { RequestWriter, type Word } from './request-writer.js'
 /** The error for a request that gets no reply because the connection is broken. */
 export class ConnectionError extends Error {
   readonly code = 'connection-lost'
-  readonly outcome: Outcome
 
   /** `cause` is the socket's error, a `Malformed` for an invalid reply, or undefined after a clean close. */
-  constructor(outcome: Outcome, cause?: Error) {
+  constructor(
+    readonly outcome: Outcome,
+    cause?: Error,
+  ) {
     super('the connection to the server is broken', { cause })
-    this.outcome = outcome
   }
 }
 
@@ -62,10 +63,6 @@ const batchBytesMax = 48 * 1024
 const batchRequestsMin = 16
 
 export class Pipe {
-  /** Where to reconnect. Undefined for a pipe that ends with its socket. */
-  readonly address: RedisAddress | undefined
-  private readonly silentMsMax: Millis
-  private readonly itemsMax: number | undefined
   private socket: Socket | undefined
   /**
    * The requests awaiting a reply. A ring buffer would save little, because the array is emptied whenever all
@@ -83,10 +80,12 @@ export class Pipe {
   private retry: NodeJS.Timeout | undefined
   private isClosed = false
 
-  private constructor(address: RedisAddress | undefined, silentMsMax: Millis, itemsMax: number | undefined) {
-    this.itemsMax = itemsMax
-    this.address = address
-    this.silentMsMax = silentMsMax
+  private constructor(
+    /** Where to reconnect. Undefined for a pipe that ends with its socket. */
+    readonly address: RedisAddress | undefined,
+    private readonly silentMsMax: Millis,
+    private readonly itemsMax: number | undefined,
+  ) {
     this.watch = setInterval(() => this.endIfSilent(), 1_000)
   }
 

@@ -62,8 +62,6 @@ function findLineFeed(bytes: Buffer, start: number): number {
 }
 
 export class ReplyReader {
-  private readonly onReply: (reply: Reply) => void
-  private readonly itemsMax: number
   /** The bytes of the item that has not arrived completely. */
   private chunks: Buffer[] = []
   private length = 0
@@ -77,10 +75,10 @@ export class ReplyReader {
   private at = 0
 
   /** A reply with more than `itemsMax` array items is skipped, and delivered as the error TOOLARGE. */
-  constructor(onReply: (reply: Reply) => void, itemsMax: number = limits.replyItemsMaxDefault) {
-    this.onReply = onReply
-    this.itemsMax = itemsMax
-  }
+  constructor(
+    private readonly onReply: (reply: Reply) => void,
+    private readonly itemsMax: number = limits.replyItemsMaxDefault,
+  ) {}
 
   /** Throws a `ReplyError` if the bytes are not RESP2. */
   push(chunk: Buffer): void {

@@ -41,14 +41,12 @@ export interface SlotRange {
 /** The connections to one server, which take turns. */
 class Server implements Router {
   readonly ranges = []
-  readonly address: RedisAddress
-  private readonly pipes: readonly Pipe[]
   private turn = 0
 
-  private constructor(address: RedisAddress, pipes: readonly Pipe[]) {
-    this.address = address
-    this.pipes = pipes
-  }
+  private constructor(
+    readonly address: RedisAddress,
+    private readonly pipes: readonly Pipe[],
+  ) {}
 
   static async open(address: RedisAddress): Promise<Server> {
     const opening = Array.from({ length: address.connections }, () => Pipe.open(address))
@@ -110,7 +108,6 @@ const refreshMsMin: Millis = 100
 const ignored: Receiver<Reply> = { resolve: () => {}, reject: () => {} }
 
 class ClusterRouter implements Router {
-  private readonly seed: Server
   private readonly servers = new Map<string, Promise<Server>>()
   private readonly owners: Server[]
   ranges: readonly SlotRange[] = []
@@ -118,8 +115,7 @@ class ClusterRouter implements Router {
   private refreshedAt: Millis = 0
   private isClosed = false
 
-  private constructor(seed: Server) {
-    this.seed = seed
+  private constructor(private readonly seed: Server) {
     this.servers.set(`${seed.address.host}:${seed.address.port}`, Promise.resolve(seed))
     this.owners = new Array<Server>(slots).fill(seed)
   }

@@ -117,15 +117,13 @@ export interface Proof {
 const proofsMax = 8
 
 export class Proofs {
-  /** The proofs, oldest first. */
-  list: readonly Proof[]
-  private readonly forgetAfterMs: Millis
   private reportedAt: Millis = 0
 
-  constructor(forgetAfterMs: Millis, list: readonly Proof[]) {
-    this.forgetAfterMs = forgetAfterMs
-    this.list = list
-  }
+  constructor(
+    private readonly forgetAfterMs: Millis,
+    /** The proofs, oldest first. */
+    public list: readonly Proof[],
+  ) {}
 
   /** Records that at time `at`, the home has every version with a timestamp before `through`. */
   add(at: Millis, through: Timestamp): void {

@@ -38,10 +38,8 @@ export class KeySync {
   /** Set while this host is resynchronizing after a long absence (walks.ts). */
   renewSince: Timestamp | undefined
   readonly ownPuts: OwnPuts
-  private readonly parts: ReplicatorParts
 
-  constructor(parts: ReplicatorParts) {
-    this.parts = parts
+  constructor(private readonly parts: ReplicatorParts) {
     this.ownPuts = new OwnPuts(parts.home, parts.clock)
   }
 

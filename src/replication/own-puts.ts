@@ -34,16 +34,14 @@ const keptBytesMax = 4_096
 export class OwnPuts {
   /** The total size of the puts that are awaiting a response. */
   bytesInFlight = 0
-  private readonly home: Pick<Home, 'put'>
-  private readonly clock: ReplicatorClock
   /** The remembered puts, oldest first. */
   private readonly sent = new Map<HomeKey, Sent>()
   private isCheckScheduled = false
 
-  constructor(home: Pick<Home, 'put'>, clock: ReplicatorClock) {
-    this.home = home
-    this.clock = clock
-  }
+  constructor(
+    private readonly home: Pick<Home, 'put'>,
+    private readonly clock: ReplicatorClock,
+  ) {}
 
   /** Calls `Home.put`. Its response may be lost, so delivery by the watch also confirms the put. */
   put(name: HomeKey, { key, bytes, diesAt }: OwnPut, expected: Revision): Promise<Revision | 'changed'> {

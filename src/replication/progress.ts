@@ -44,10 +44,11 @@ export class Progress {
   isDirty = false
   private savedAt: Millis = Number.NEGATIVE_INFINITY
   private isOver = false
-  private readonly parts: ProgressParts
 
-  constructor(parts: ProgressParts, record: HostRecord) {
-    this.parts = parts
+  constructor(
+    private readonly parts: ProgressParts,
+    record: HostRecord,
+  ) {
     this.saved = record
     this.identity = record
     this.directory = record.directory

@@ -28,14 +28,11 @@ interface Dead {
 export class Purger {
   /** True if there are more dead entries than this host can track. */
   isOverfull = false
-  private readonly parts: ReplicatorParts
   private readonly dead = new Map<HomeKey, Dead>()
   private cursor: ReturnType<Map<HomeKey, Dead>['entries']> | undefined
   private inFlight = 0
 
-  constructor(parts: ReplicatorParts) {
-    this.parts = parts
-  }
+  constructor(private readonly parts: ReplicatorParts) {}
 
   /** Records an entry from the watch. `diesAt` is the result of `deathOf` for its object. */
   track(key: HomeKey, revision: Revision, diesAt: Millis): void {

@@ -33,13 +33,14 @@ export class Receiver {
    * with their revisions.
    */
   undelivered: Map<HomedKey, Revision> = new Map()
-  private readonly parts: ReceiverParts
   private merging = 0
   private mergingBytes = 0
   private room: { readonly made: Promise<void>; readonly make: () => void } | undefined
 
-  constructor(parts: ReceiverParts, position: Revision) {
-    this.parts = parts
+  constructor(
+    private readonly parts: ReceiverParts,
+    position: Revision,
+  ) {
     this.position = new Position(position)
   }
 

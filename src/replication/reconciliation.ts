@@ -10,8 +10,6 @@ import { NamedKeys } from './known-entries.js'
 
 export class Reconciliation {
   readonly named = new NamedKeys()
-  /** The home may be missing versions from this timestamp on. Infinity if only unsent keys are missing. */
-  since: Timestamp
   /** The revision from which a later watch resumes. */
   position: Revision = 0
   /**
@@ -31,9 +29,12 @@ export class Reconciliation {
    */
   mergesAll: boolean
 
-  constructor(since: Timestamp, mergesAll = false) {
+  constructor(
+    /** The home may be missing versions from this timestamp on. Infinity if only unsent keys are missing. */
+    public since: Timestamp,
+    mergesAll = false,
+  ) {
     this.mergesAll = mergesAll
-    this.since = since
   }
 
   record(key: HomeKey, revision: Revision): void {

@@ -73,7 +73,6 @@ export class Session {
   clockSkewMs: Millis = 0
   /** When the latest returned heartbeat was sent. This host has received everything the home had then. */
   receivedUntil: Millis
-  private readonly parts: SessionParts
   /** If set, the reason why this host must not accept anything from the home. */
   private refusal: Error | undefined = notJoined
   private startedAt: Millis = 0
@@ -89,8 +88,7 @@ export class Session {
   private ending: 'closed' | 'opening' | undefined
   private duplicateHost: { readonly position: Revision; readonly receivedAt: Millis } | undefined
 
-  constructor(parts: SessionParts) {
-    this.parts = parts
+  constructor(private readonly parts: SessionParts) {
     this.receivedUntil = parts.clock.now()
   }
 

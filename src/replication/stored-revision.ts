@@ -16,15 +16,13 @@ interface Delivery {
 }
 
 export class Position {
-  settled: Revision
   /** All entries up to this revision have been merged. */
   private merged: Revision
   private readonly deliveries: Delivery[] = []
   /** Samples of `merged` with the time at which they were taken, oldest first. */
   private readonly marks: { readonly revision: Revision; readonly at: Millis }[] = []
 
-  constructor(settled: Revision) {
-    this.settled = settled
+  constructor(public settled: Revision) {
     this.merged = settled
   }
 

@@ -14,14 +14,11 @@ const keysMax = 400
 const growth = 1.1
 
 export class Throttle {
-  private readonly areRequestsLate: () => boolean
   private limit = Number.POSITIVE_INFINITY
   private taken = 0
   private windowEnds: Millis = 0
 
-  constructor(areRequestsLate: () => boolean) {
-    this.areRequestsLate = areRequestsLate
-  }
+  constructor(private readonly areRequestsLate: () => boolean) {}
 
   /** Whether a key that became due at `due` may be uploaded now. */
   allows(due: Millis, now: Millis): boolean {

@@ -49,12 +49,9 @@ export function withTimeout<T>(
 /** Sleeps that all end immediately when the replicator is closed. */
 export class Pauses {
   isOver = false
-  private readonly clock: ReplicatorClock
   private readonly open = new Set<() => void>()
 
-  constructor(clock: ReplicatorClock) {
-    this.clock = clock
-  }
+  constructor(private readonly clock: ReplicatorClock) {}
 
   for(ms: Millis): Promise<void> {
     if (this.isOver) return Promise.resolve()

@@ -66,17 +66,15 @@ export class UnsentKeys {
     (a, b) => a.due < b.due || (a.due === b.due && a.number < b.number),
   )
   private lastNumber = 0
-  private readonly onUnsent: () => void
-  private readonly onFull: (stamp: Timestamp) => void
 
   /**
    * `onFull` is called when there is no room for another key. The home may be missing that key's versions
    * from the given timestamp on.
    */
-  constructor(onUnsent: () => void, onFull: (stamp: Timestamp) => void) {
-    this.onUnsent = onUnsent
-    this.onFull = onFull
-  }
+  constructor(
+    private readonly onUnsent: () => void,
+    private readonly onFull: (stamp: Timestamp) => void,
+  ) {}
 
   get size(): number {
     return this.items.size

@@ -37,7 +37,6 @@ interface UploaderParts extends ReplicatorParts {
 export class Uploader {
   /** The keys whose objects exceed the home's size limit. */
   readonly tooLarge = new Set<HomedKey>()
-  private readonly parts: UploaderParts
   private isOpen = false
   private inFlight = 0
   private window = initialWindow
@@ -47,9 +46,7 @@ export class Uploader {
   private timerAt: Millis = Number.POSITIVE_INFINITY
   private roundAt: Millis = 0
 
-  constructor(parts: UploaderParts) {
-    this.parts = parts
-  }
+  constructor(private readonly parts: UploaderParts) {}
 
   open(): void {
     this.isOpen = true

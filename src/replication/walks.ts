@@ -14,15 +14,12 @@ const pauseMsMax: Millis = 10_000
 const roomEveryMs: Millis = 50
 
 export class UnsentScans {
-  private readonly parts: ReplicatorParts
   private requested = never
   private running = never
   /** The starting timestamps of the walks that cannot start yet. */
   private readonly later = new Set<{ readonly since: Timestamp }>()
 
-  constructor(parts: ReplicatorParts) {
-    this.parts = parts
-  }
+  constructor(private readonly parts: ReplicatorParts) {}
 
   /**
    * Keys with this timestamp or a later one may be unsent even though `UnsentKeys` does not list them.

@@ -19,17 +19,15 @@ const bytesMax = 32 * 1024 * 1024
 const envelopeBytes = 256
 
 export class Backpressure {
-  private readonly turn: DispatcherTurn
-  private readonly journal: Journal
   private readonly waiting = new Inbox()
   private bytes = 0
   private reservedBytes = 0
   private released: Envelope | undefined
 
-  constructor(turn: DispatcherTurn, journal: Journal) {
-    this.turn = turn
-    this.journal = journal
-  }
+  constructor(
+    private readonly turn: DispatcherTurn,
+    private readonly journal: Journal,
+  ) {}
 
   get messages(): number {
     return this.waiting.length

@@ -16,18 +16,16 @@ import type { DispatcherTurn } from './turn.js'
 
 export class Membership {
   history: History
-  private readonly ports: DispatcherPorts
-  private readonly journal: Journal | undefined
-  private readonly turn: DispatcherTurn
   private readonly actor: Actor<GossipState, GossipMessage>
   private readonly state: GossipState
 
-  constructor(ports: DispatcherPorts, turn: DispatcherTurn, journal: Journal | undefined) {
+  constructor(
+    private readonly ports: DispatcherPorts,
+    private readonly turn: DispatcherTurn,
+    private readonly journal: Journal | undefined,
+  ) {
     const { thread, gossip } = ports
     if (gossip === undefined) throw new Error('invariant broken: gossip without its options')
-    this.ports = ports
-    this.turn = turn
-    this.journal = journal
     this.history = gossip.history
     this.actor = gossipActor(gossip)
     const self = singleAddress('gossip', thread)

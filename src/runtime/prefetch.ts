@@ -12,12 +12,9 @@ import type { DispatcherStorage } from './ports.js'
 export const prefetchMax = limits.turnMessagesMax
 
 export class TurnPrefetch {
-  private readonly storage: DispatcherStorage
   private readonly hashes = new Uint32Array(prefetchMax)
 
-  constructor(storage: DispatcherStorage) {
-    this.storage = storage
-  }
+  constructor(private readonly storage: DispatcherStorage) {}
 
   /** Prefetches for all messages of a turn. */
   load(gathered: readonly Envelope[]): void {

@@ -32,8 +32,6 @@ const absentMsMax: Millis = 60_000
 const bridgesMax = 16
 
 export class SnapshotKeeper {
-  private readonly table: SnapshotTable
-  private readonly ports: KeeperPorts
   private readonly attached = new Map<NodeId, ListedReader>()
   /** The readers that may return, each with the time since which it is awaited. */
   private readonly absent = new Map<ListedReader, Millis>()
@@ -41,9 +39,11 @@ export class SnapshotKeeper {
   private isStored = true
 
   /** `listed` is the list of the previous holder. No transaction may have run yet. */
-  constructor(table: SnapshotTable, ports: KeeperPorts, listed: readonly ListedReader[]) {
-    this.table = table
-    this.ports = ports
+  constructor(
+    private readonly table: SnapshotTable,
+    private readonly ports: KeeperPorts,
+    listed: readonly ListedReader[],
+  ) {
     if (listed.length === 0) return
     this.bridge(listed)
     this.store()

@@ -16,19 +16,12 @@ export class Vnodes {
   private readonly states: (VnodeState | undefined)[] = []
   /** Includes every vnode that is incomplete or catching up. */
   private readonly unsettled = new Set<VnodeState>()
-  private readonly ports: DispatcherPorts
-  private readonly turn: DispatcherTurn
-  private readonly latestNews: () => readonly (Broadcast | undefined)[]
 
   constructor(
-    ports: DispatcherPorts,
-    turn: DispatcherTurn,
-    latestNews: () => readonly (Broadcast | undefined)[],
-  ) {
-    this.ports = ports
-    this.turn = turn
-    this.latestNews = latestNews
-  }
+    private readonly ports: DispatcherPorts,
+    private readonly turn: DispatcherTurn,
+    private readonly latestNews: () => readonly (Broadcast | undefined)[],
+  ) {}
 
   receive(partition: Partition, envelope: Envelope<VnodeMessage>): void {
     this.turn.self = envelope.to

@@ -8,13 +8,10 @@ const linesMax = 60
 const windowMs: Millis = 60_000
 
 export class ClientWarnings {
-  private readonly log: (level: 'warn', text: string) => void
   private windowEnds: Millis = 0
   private lines = 0
 
-  constructor(log: (level: 'warn', text: string) => void) {
-    this.log = log
-  }
+  constructor(private readonly log: (level: 'warn', text: string) => void) {}
 
   /** Logs up to `linesMax` lines a minute. The next minute's first warning includes the number dropped. */
   warn(text: string): void {

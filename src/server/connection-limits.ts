@@ -69,11 +69,7 @@ const replyBytesGuess = 64 * 1024
 
 /** Predicts the size of the next reply as the largest recent one, which decays with each further reply. */
 export class SizeEstimate {
-  bytes: number
-
-  constructor(bytes: number) {
-    this.bytes = bytes
-  }
+  constructor(public bytes: number) {}
 
   note(bytes: number): void {
     this.bytes = Math.max(bytes, this.bytes - (this.bytes >>> 3))
@@ -84,12 +80,9 @@ export class SizeEstimate {
 export class CommandWindow {
   /** The total size of the requests in flight. */
   requestBytes = 0
-  private readonly limits: ConnectionLimits
   private readonly replySize = new SizeEstimate(replyBytesGuess)
 
-  constructor(limits: ConnectionLimits) {
-    this.limits = limits
-  }
+  constructor(private readonly limits: ConnectionLimits) {}
 
   /** Whether another command may start with `open` commands in flight, within this share of each limit. */
   hasRoom(open: number, share: number): boolean {

@@ -17,8 +17,6 @@ const chunkBytes = 256 * 1024
 
 export class Output implements ReplyAccount {
   bytes = 0
-  /** Runs the next turn of the connection. */
-  readonly wake: () => void
   /** The bytes of replies that are finished but not encoded yet. The connection maintains it. */
   finishedBytes = 0
   private draftBytes = 0
@@ -32,16 +30,14 @@ export class Output implements ReplyAccount {
   private progressAt: Millis = Date.now()
   private stalledSeconds = 0
   private isClosed = false
-  private readonly socket: Socket
-  private readonly limits: ConnectionLimits
-  private readonly budget: ReplyBudget
 
-  constructor(socket: Socket, limits: ConnectionLimits, budget: ReplyBudget, wake: () => void) {
-    this.socket = socket
-    this.limits = limits
-    this.budget = budget
-    this.wake = wake
-  }
+  constructor(
+    private readonly socket: Socket,
+    private readonly limits: ConnectionLimits,
+    private readonly budget: ReplyBudget,
+    /** Runs the next turn of the connection. */
+    readonly wake: () => void,
+  ) {}
 
   get unsentBytes(): number {
     return this.backlogBytes + this.socket.writableLength

@@ -19,16 +19,13 @@ export interface ReplyAccount {
 }
 
 export class ReplyBudget {
-  private readonly bytesMax: number
   private totalBytes = 0
   private overdrawn: ReplyAccount | undefined
   /** The waiting accounts, in the order in which they started to wait. */
   private readonly waiting = new Set<ReplyAccount>()
   private isWakeScheduled = false
 
-  constructor(bytesMax: number) {
-    this.bytesMax = bytesMax
-  }
+  constructor(private readonly bytesMax: number) {}
 
   private get countedBytes(): number {
     return this.totalBytes - (this.overdrawn?.bytes ?? 0)

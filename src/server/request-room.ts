@@ -11,7 +11,6 @@
 export const smallBytes = 64 * 1024
 
 export class RequestRoom {
-  private readonly bytesMax: number
   private bytes = 0
   /**
    * Each connection's reserved bytes, in the order of asking, or 0 while it waits for its first reservation.
@@ -21,9 +20,7 @@ export class RequestRoom {
   private readonly waiting = new Set<() => void>()
   private isWaking = false
 
-  constructor(bytesMax: number) {
-    this.bytesMax = bytesMax
-  }
+  constructor(private readonly bytesMax: number) {}
 
   /** True if connections are waiting for others to release memory. */
   get isWanted(): boolean {

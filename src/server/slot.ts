@@ -48,13 +48,11 @@ export class SlotQueue {
   readonly ready: Slot[] = []
   private spare: Slot | undefined
   private spareCount = 0
-  private readonly resolve: (slot: Slot, reply: Reply) => void
-  private readonly reject: (slot: Slot, failure: unknown) => void
 
-  constructor(resolve: (slot: Slot, reply: Reply) => void, reject: (slot: Slot, failure: unknown) => void) {
-    this.resolve = resolve
-    this.reject = reject
-  }
+  constructor(
+    private readonly resolve: (slot: Slot, reply: Reply) => void,
+    private readonly reject: (slot: Slot, failure: unknown) => void,
+  ) {}
 
   push(args: readonly Buffer[]): Slot {
     let slot = this.spare

@@ -24,14 +24,12 @@ export interface TlsFiles {
 }
 
 export class TlsIdentity {
-  private files: TlsFiles
   private certificate: X509Certificate
   private readonly servers: Server[] = []
 
   /** Throws `option-invalid` for files that cannot be used. */
-  constructor(files: TlsFiles) {
+  constructor(private files: TlsFiles) {
     this.certificate = check(files)
-    this.files = files
   }
 
   /** The options for `createServer` of node:tls and node:https. */

@@ -35,14 +35,11 @@ const readersMin = 16
 
 /** The tracking state of one connection. */
 class ClientTracking implements SessionTracking {
-  readonly options: TrackingOptions
   caching: boolean | undefined
   private readonly ownTimestamps = new Set<number>()
   private readonly openWrites = new Set<Promise<unknown>>()
 
-  constructor(options: TrackingOptions) {
-    this.options = options
-  }
+  constructor(readonly options: TrackingOptions) {}
 
   bucketFor(bucket: ByteBucket): ByteBucket {
     if (!this.options.skipsOwn) return bucket
@@ -84,8 +81,6 @@ class ClientTracking implements SessionTracking {
 
 /** The tracking state of all connections of a server. */
 export class Tracking implements ServerTracking {
-  private readonly cluster: Cluster
-  private readonly sessions: ReadonlyMap<number, Session>
   private readonly tracked = new Set<Session>()
   /** The tracking sessions in BCAST mode, which are also notified of keys that they have not read. */
   private readonly broadcasting = new Set<Session>()
@@ -98,10 +93,10 @@ export class Tracking implements ServerTracking {
   private watches: readonly BucketWatch[] = []
   private started: Promise<void> | undefined
 
-  constructor(cluster: Cluster, sessions: ReadonlyMap<number, Session>) {
-    this.cluster = cluster
-    this.sessions = sessions
-  }
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly sessions: ReadonlyMap<number, Session>,
+  ) {}
 
   get counts(): ServerTracking['counts'] {
     let prefixes = 0
@@ -289,13 +284,11 @@ const names = {
 } as const
 
 export class KeyspaceNotifications {
-  private readonly cluster: Cluster
   private readonly watches: readonly BucketWatch[]
   private flags_ = ''
   private isWatching = false
 
-  constructor(cluster: Cluster) {
-    this.cluster = cluster
+  constructor(private readonly cluster: Cluster) {
     this.watches = Array.from({ length: databasesMax }, (_, database) => ({
       bucket: database === 0 ? 'default' : databaseBucket(database),
       prefix: '',

@@ -62,20 +62,20 @@ export function createFaultyStore(inner: Store, plan: readonly Fault[], ports: F
 type Answer<T> = (error: Error | undefined, result: T) => void
 
 class PlannedStore implements FaultyStore {
-  private readonly inner: Store
   private readonly planned: readonly Fault[]
   private active: readonly Fault[]
-  private readonly ports: FaultyPorts
   private readonly calls: Record<FaultyCall, number> = { commit: 0, sync: 0, read: 0, walk: 0 }
   private readonly happened = new Map<Fault, number>()
   private bytes = 0
   private failed: string | undefined
 
-  constructor(inner: Store, plan: readonly Fault[], ports: FaultyPorts) {
-    this.inner = inner
+  constructor(
+    private readonly inner: Store,
+    plan: readonly Fault[],
+    private readonly ports: FaultyPorts,
+  ) {
     this.planned = plan
     this.active = plan
-    this.ports = ports
   }
 
   commit(writes: readonly Write[], level: CommitLevel, done: Done): void {

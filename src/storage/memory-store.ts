@@ -40,7 +40,6 @@ const unsyncedBytesMax = 16 * 1024 * 1024
 const rowOverheadBytes = 64
 
 class SortedStore implements MemoryStore {
-  private readonly schedule: (task: () => void) => void
   /** All rows that were committed. */
   private readonly rows = new Map<RowKey, Uint8Array>()
   private readonly order = new OrderedRows()
@@ -52,9 +51,7 @@ class SortedStore implements MemoryStore {
   private closed = false
   private crashed = false
 
-  constructor(schedule: (task: () => void) => void) {
-    this.schedule = schedule
-  }
+  constructor(private readonly schedule: (task: () => void) => void) {}
 
   get size(): number {
     return this.rows.size

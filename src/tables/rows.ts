@@ -42,7 +42,6 @@ const lineBreaks = /\r{0,2}\n|\r/g
 const quoteCode = 34
 
 export class RowParser {
-  private readonly layout: Layout
   private line = 0
   /** The incomplete last line. Its text is dropped when it exceeds the limit, but its length is counted. */
   private partial = ''
@@ -56,9 +55,7 @@ export class RowParser {
   /** The parts of a quoted cell that is still open, with their quotes still doubled. */
   private quoted: string[] | undefined
 
-  constructor(layout: Layout) {
-    this.layout = layout
-  }
+  constructor(private readonly layout: Layout) {}
 
   /** Returns the rows that this chunk completes. Blank rows are omitted. */
   push(chunk: Buffer): Row[] {

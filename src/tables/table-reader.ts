@@ -8,14 +8,15 @@ import { type Row, RowParser } from './rows.js'
 import { mayBeUnquoted, misfitOf, repeatsHeader, type Table, type TableRules } from './table.js'
 
 export class TableReader {
-  private readonly table: Table
   private readonly option: TableRules['option']
   private repeatedHeaders = 0
   /** The first accepted row whose quotes might have been data. */
   private doubtfulLine: number | undefined
 
-  constructor(table: Table, { option }: TableRules) {
-    this.table = table
+  constructor(
+    private readonly table: Table,
+    { option }: TableRules,
+  ) {
     this.option = option
   }
 

@@ -41,8 +41,6 @@ export class Attempt {
   /** True while a commit record may exist, or may still be written, without the owner knowing. */
   isInDoubt = false
   private readonly id: string
-  private readonly keys: ExactKeys
-  private readonly resolver: Resolver
   private readonly yieldsAt: Millis
   private readonly windowEnd: Millis
   private readonly locks = new Map<Key, Lock>()
@@ -50,11 +48,14 @@ export class Attempt {
   private record = aborted
 
   /** Others wait for `holdMs` before they abort the attempt. */
-  constructor(keys: ExactKeys, resolver: Resolver, holdMs: Millis, callDeadline: Millis) {
+  constructor(
+    private readonly keys: ExactKeys,
+    private readonly resolver: Resolver,
+    holdMs: Millis,
+    callDeadline: Millis,
+  ) {
     const { ports } = keys
     const now = ports.now()
-    this.keys = keys
-    this.resolver = resolver
     this.id = ports.newId()
     this.windowEnd = now + commitWindowMs
     this.deadline = Math.min(callDeadline, this.windowEnd)

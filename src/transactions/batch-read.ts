@@ -12,15 +12,13 @@ import type { Transactions } from './transactions.js'
 export class BatchRead {
   /** Whether the last two passes agree. */
   isConsistent = false
-  private readonly shared: Transactions
-  private readonly timeoutMs: Millis
   private previous: Versions | undefined
 
   /** `timeoutMs` applies to each step. */
-  constructor(shared: Transactions, timeoutMs: Millis) {
-    this.shared = shared
-    this.timeoutMs = timeoutMs
-  }
+  constructor(
+    private readonly shared: Transactions,
+    private readonly timeoutMs: Millis,
+  ) {}
 
   async pass(keys: readonly Key[], { snapshot }: ReadView): Promise<Versions> {
     if (snapshot !== undefined) return snapshot.readKeys(keys)

@@ -55,11 +55,7 @@ export function isSameVersion(a: StoredObject | undefined, b: StoredObject | und
 }
 
 export class ExactKeys {
-  readonly ports: TransactionPorts
-
-  constructor(ports: TransactionPorts) {
-    this.ports = ports
-  }
+  constructor(readonly ports: TransactionPorts) {}
 
   async read(key: Key, deadline: Millis): Promise<StoredObject | undefined> {
     const { ports } = this

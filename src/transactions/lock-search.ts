@@ -29,14 +29,12 @@ interface Search {
 const timeoutMs: Millis = 1.5 * commitWindowMs
 
 export class LockSearch {
-  private readonly shared: Transactions
-  private readonly table: AbandonedAttempts
   private readonly searches = new Map<string, Search>()
 
-  constructor(shared: Transactions, table: AbandonedAttempts) {
-    this.shared = shared
-    this.table = table
-  }
+  constructor(
+    private readonly shared: Transactions,
+    private readonly table: AbandonedAttempts,
+  ) {}
 
   /** Call this before any client attaches. No request to an earlier holder can still be in flight. */
   planInherited(): void {

@@ -21,11 +21,7 @@ const pollMsMax: Millis = 32
 const abortTriesMax = 4
 
 export class Resolver {
-  private readonly keys: ExactKeys
-
-  constructor(keys: ExactKeys) {
-    this.keys = keys
-  }
+  constructor(private readonly keys: ExactKeys) {}
 
   /** A linearizable read that never returns a lock version, and never waits for a transaction. */
   read(key: Key, deadline: Millis): Promise<StoredObject | undefined> {

@@ -21,8 +21,6 @@ export interface ListedRange extends Bounds {
 }
 
 export class SnapshotRange {
-  private readonly snapshot: Snapshot
-  private readonly range: ListedRange
   /** The entry of each image that was read, or undefined if it has none. An image never changes. */
   private readonly imageEntries = new Map<Key, string | undefined>()
   private committedEntries: readonly (string | undefined)[] = []
@@ -32,9 +30,10 @@ export class SnapshotRange {
   private rest: Bounds | undefined
   private isSettled: boolean
 
-  constructor(snapshot: Snapshot, range: ListedRange) {
-    this.snapshot = snapshot
-    this.range = range
+  constructor(
+    private readonly snapshot: Snapshot,
+    private readonly range: ListedRange,
+  ) {
     this.rest = { from: range.from, to: range.to }
     // The key order lists every locked key, so the reader meets the locks by itself.
     this.isSettled = range.fields.length === 0

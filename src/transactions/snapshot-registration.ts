@@ -19,9 +19,6 @@ const spacingMs: Millis = 100
 
 export class Registration {
   readonly registered: Promise<void>
-  private readonly keys: ExactKeys
-  /** Undefined stands for all buckets. */
-  private readonly bucket: string | undefined
   /** The views of the buckets from just before the registration. */
   private readonly views = new Map<string, View>()
   private entry: OpenSnapshot | undefined
@@ -33,13 +30,13 @@ export class Registration {
   private wakeNext = () => {}
 
   constructor(
-    keys: ExactKeys,
-    bucket: string | undefined,
+    private readonly keys: ExactKeys,
+
+    /** Undefined stands for all buckets. */
+    private readonly bucket: string | undefined,
     previous: Registration | undefined,
     waitMsMax: Millis,
   ) {
-    this.keys = keys
-    this.bucket = bucket
     this.usedAt = keys.ports.now()
     this.registered = this.register(previous?.closedOrOld(waitMsMax))
   }

@@ -32,11 +32,7 @@ export interface Span {
 }
 
 export class Snapshot {
-  readonly keys: ExactKeys
   onClose = () => {}
-  private readonly resolver: Resolver
-  private readonly registration: Registration
-  private readonly timeoutMs: Millis
   private readonly view: View<Snapshot> = {
     snapshot: this,
     mayHaveLocks: true,
@@ -47,11 +43,12 @@ export class Snapshot {
   private readonly undecided = new Map<Key, LockVersion>()
   private isClosed = false
 
-  constructor(keys: ExactKeys, resolver: Resolver, registration: Registration, timeoutMs: Millis) {
-    this.keys = keys
-    this.resolver = resolver
-    this.registration = registration
-    this.timeoutMs = timeoutMs
+  constructor(
+    readonly keys: ExactKeys,
+    private readonly resolver: Resolver,
+    private readonly registration: Registration,
+    private readonly timeoutMs: Millis,
+  ) {
     registration.join()
   }
 

@@ -24,14 +24,12 @@ import { Registration } from './snapshot-registration.js'
 const noBytes = Buffer.alloc(0)
 
 export class Snapshots {
-  private readonly keys: ExactKeys
-  private readonly resolver: Resolver
   private readonly latest = new Map<string | undefined, Registration>()
 
-  constructor(keys: ExactKeys, resolver: Resolver) {
-    this.keys = keys
-    this.resolver = resolver
-  }
+  constructor(
+    private readonly keys: ExactKeys,
+    private readonly resolver: Resolver,
+  ) {}
 
   /**
    * Opens a snapshot of one bucket, or of all, which the caller must close. `timeoutMs` applies to this step,

@@ -16,13 +16,10 @@ const timeoutMs: Millis = 10_000
 const keptMs: Millis = 1.5 * commitWindowMs
 
 export class Sweeper {
-  private readonly shared: Transactions
   /** When each record or marker was first listed. */
   private known = new Map<string, Millis>()
 
-  constructor(shared: Transactions) {
-    this.shared = shared
-  }
+  constructor(private readonly shared: Transactions) {}
 
   /** Rejects if the nodes are unavailable. The next sweep starts over. */
   async sweep(): Promise<void> {

@@ -51,8 +51,6 @@ const retryMsMax: Millis = 200
 const noBytes = Buffer.alloc(0)
 
 export class Transaction {
-  private readonly shared: Transactions
-  private readonly call: TransactionCall
   private readonly receipt: Key | undefined
   private attempt: Attempt | undefined
   private waitlist: Waitlist | undefined
@@ -65,9 +63,10 @@ export class Transaction {
   private isCancelled = false
   private interrupt = () => {}
 
-  constructor(shared: Transactions, call: TransactionCall) {
-    this.shared = shared
-    this.call = call
+  constructor(
+    private readonly shared: Transactions,
+    private readonly call: TransactionCall,
+  ) {
     this.receipt = call.id === undefined ? undefined : ((bucketPrefix(receiptsBucket) + call.id) as Key)
   }
 
@@ -300,11 +299,7 @@ export class Transaction {
 
 /** Carries an exception of the application's function past the handling of failed requests. */
 class Thrown {
-  readonly cause: unknown
-
-  constructor(cause: unknown) {
-    this.cause = cause
-  }
+  constructor(readonly cause: unknown) {}
 }
 
 function areSame(first: Versions, second: Versions): boolean {

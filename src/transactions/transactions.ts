@@ -7,7 +7,6 @@ import { Resolver } from './resolver.js'
 import { Snapshots } from './snapshots.js'
 
 export class Transactions {
-  readonly ports: TransactionPorts
   readonly keys: ExactKeys
   readonly resolver: Resolver
   readonly snapshots: Snapshots
@@ -18,8 +17,7 @@ export class Transactions {
   /** The transactions that have returned, and are still unlocking their keys. */
   readonly unlocking = new Set<Promise<void>>()
 
-  constructor(ports: TransactionPorts) {
-    this.ports = ports
+  constructor(readonly ports: TransactionPorts) {
     this.keys = new ExactKeys(ports)
     this.resolver = new Resolver(this.keys)
     this.snapshots = new Snapshots(this.keys, this.resolver)

@@ -14,8 +14,6 @@ import type { Millis } from '../../base/units.js'
 const keysMax = 1 << 17
 
 export class UnseenWrites {
-  /** How long a copy may be in flight. */
-  private readonly travelMs: Millis
   /**
    * Maps a key's hash to the put's counter, or to 0 for a coordinated put. Entries age from `young` to `old`,
    * and are then dropped.
@@ -26,9 +24,10 @@ export class UnseenWrites {
   /** Until this time, every key counts as tracked. It is 0 if there has been no overflow. */
   private overflowUntil: Millis = 0
 
-  constructor(travelMs: Millis) {
-    this.travelMs = travelMs
-  }
+  constructor(
+    /** How long a copy may be in flight. */
+    private readonly travelMs: Millis,
+  ) {}
 
   get isEmpty(): boolean {
     return this.young.size === 0 && this.old.size === 0 && this.overflowUntil === 0

@@ -15,7 +15,6 @@ import { versionOf } from './store.js'
 
 /** The jobs that one turn of the event loop adds to a queue. */
 export class Batch {
-  private readonly queue: JobQueue
   private open = 0
   private held: string[] = []
   private added: StoredJob[] = []
@@ -23,9 +22,7 @@ export class Batch {
   /** Resolves when the jobs of the batch are visible or have failed. */
   ended = Promise.resolve()
 
-  constructor(queue: JobQueue) {
-    this.queue = queue
-  }
+  constructor(private readonly queue: JobQueue) {}
 
   /** Runs an addition, and resolves when the whole batch is visible. */
   async run<T>(addition: () => Promise<T>): Promise<T> {
@@ -63,13 +60,10 @@ export class Batch {
 }
 
 export class Batches {
-  private readonly queue: JobQueue
   private open: Batch | undefined
   private latest: Batch | undefined
 
-  constructor(queue: JobQueue) {
-    this.queue = queue
-  }
+  constructor(private readonly queue: JobQueue) {}
 
   /** Resolves when the latest batch is visible. */
   async settled(): Promise<void> {

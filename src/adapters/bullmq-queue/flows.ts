@@ -83,16 +83,15 @@ async function addTrees(roots: readonly Node[]): Promise<Family[]> {
 
 class Attempt {
   readonly families = new Map<Node, Family>()
-  private readonly levels: readonly (readonly Node[])[]
-  private readonly leaseMs: Millis
   private readonly queue: JobQueue
   private readonly key: string
   private readonly staged = new Map<Node, StoredJob>()
   private renewedAt = Date.now()
 
-  constructor(levels: readonly (readonly Node[])[], leaseMs: Millis) {
-    this.levels = levels
-    this.leaseMs = leaseMs
+  constructor(
+    private readonly levels: readonly (readonly Node[])[],
+    private readonly leaseMs: Millis,
+  ) {
     this.queue = (levels[0] as [Node])[0].queue
     this.key = keyOf('flow', this.queue.name, this.queue.store.token())
   }

@@ -20,7 +20,6 @@ const spreadMax = 6
 export type ClaimOutcome = 'taken' | 'contested' | 'gone'
 
 export class Front {
-  private readonly lists: JobLists
   private keys: string[] = []
   private isPrioritized = false
   /** The view ends where its list ends. */
@@ -40,9 +39,7 @@ export class Front {
   private readonly coming = new Set<string>()
   private hasPassedOver = false
 
-  constructor(lists: JobLists) {
-    this.lists = lists
-  }
+  constructor(private readonly lists: JobLists) {}
 
   /** A job now waits at this place, or at an unknown one. The key is known if this thread moved the job. */
   notice(place: Place | undefined, key?: string): void {

@@ -9,15 +9,16 @@ import type { JobStore } from './store.js'
 const blockMax = 1_000
 
 export class JobIds {
-  private readonly store: JobStore
   private readonly key: string
   private next = 1
   private last = 0
   private block = 1
   private reserving: Promise<void> | undefined
 
-  constructor(store: JobStore, queue: string) {
-    this.store = store
+  constructor(
+    private readonly store: JobStore,
+    queue: string,
+  ) {
     this.key = keyOf('id', queue)
   }
 

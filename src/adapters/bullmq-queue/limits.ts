@@ -24,11 +24,9 @@ export function limitOf({ max, duration }: Settings, own: Limit | undefined): Li
 
 export class RateLimiter {
   private readonly counts: RateCounts
-  private readonly queue: JobQueue
   private readonly key: string
 
-  constructor(queue: JobQueue) {
-    this.queue = queue
+  constructor(private readonly queue: JobQueue) {
     this.key = keyOf('rate', queue.name)
     this.counts = new RateCounts(queue.store.bucket, 'ringspun/bullmq')
   }

@@ -19,13 +19,10 @@ export interface Ranks {
 }
 
 export class JobLists {
-  private readonly store: JobStore
-  private readonly queue: string
-
-  constructor(store: JobStore, queue: string) {
-    this.store = store
-    this.queue = queue
-  }
+  constructor(
+    private readonly store: JobStore,
+    private readonly queue: string,
+  ) {}
 
   private part(list: ListName, { from, to }: Ranks) {
     return { index: 'places', equals: [this.queue, list], from, to }

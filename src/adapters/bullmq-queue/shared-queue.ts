@@ -11,7 +11,6 @@ import type { JobStore } from './store.js'
 import type { Wire } from './wire.js'
 
 export class SharedQueue {
-  readonly queue: JobQueue
   readonly batches: Batches
   readonly limiter: RateLimiter
   readonly retention = new Retention()
@@ -19,8 +18,7 @@ export class SharedQueue {
   /** The open backends, with the client names that BullMQ gives to workers and listeners. */
   readonly users = new Map<object, string>()
 
-  constructor(queue: JobQueue) {
-    this.queue = queue
+  constructor(readonly queue: JobQueue) {
     this.batches = new Batches(queue)
     this.limiter = new RateLimiter(queue)
   }

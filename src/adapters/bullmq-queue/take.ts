@@ -95,17 +95,14 @@ function start(queue: JobQueue, stored: StoredJob): Taken {
 
 /** The job that a worker claims while its previous job is being finished. Either write may fail alone. */
 export class NextJob {
-  private readonly queue: JobQueue
-  private readonly worker: WorkerSettings
-  private readonly token: string
   private claiming: Promise<Claimed | undefined> | undefined
   private want = () => {}
 
-  constructor(queue: JobQueue, worker: WorkerSettings, token: string) {
-    this.queue = queue
-    this.worker = worker
-    this.token = token
-  }
+  constructor(
+    private readonly queue: JobQueue,
+    private readonly worker: WorkerSettings,
+    private readonly token: string,
+  ) {}
 
   /** Under a limit, the previous job must be finished first. */
   async isAllowed(): Promise<boolean> {

@@ -24,8 +24,6 @@ interface Message {
 }
 
 export class Wire {
-  private readonly cluster: Messaging
-  private readonly tag: string
   private readonly outbox = new Map<string, unknown[]>()
   private readonly unheardUntil = new Map<string, Millis>()
   private readonly subscribed = new Set<string>()
@@ -34,10 +32,10 @@ export class Wire {
   private readonly publishing = new Set<Promise<void>>()
   private changes = 0
 
-  constructor(cluster: Messaging, tag: string) {
-    this.cluster = cluster
-    this.tag = tag
-  }
+  constructor(
+    private readonly cluster: Messaging,
+    private readonly tag: string,
+  ) {}
 
   /** Must be called once, before anything else. */
   async open(): Promise<void> {

@@ -37,8 +37,6 @@ export class Link {
    * been lost at each change.
    */
   changes = 0
-  private readonly connect: () => NatsConnection | Promise<NatsConnection>
-  private readonly prepare: (session: Session) => Promise<void>
   private connecting: Promise<NatsConnection> | undefined
   private connection: NatsConnection | undefined
   /** The publisher for the current connection. */
@@ -52,12 +50,9 @@ export class Link {
 
   /** `prepare` readies the server for calls. It throws a `RingspunError` if a problem needs an operator. */
   constructor(
-    connect: () => NatsConnection | Promise<NatsConnection>,
-    prepare: (session: Session) => Promise<void>,
-  ) {
-    this.connect = connect
-    this.prepare = prepare
-  }
+    private readonly connect: () => NatsConnection | Promise<NatsConnection>,
+    private readonly prepare: (session: Session) => Promise<void>,
+  ) {}
 
   session(): Promise<Session> {
     if (this.current !== undefined) return this.current

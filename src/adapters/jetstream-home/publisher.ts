@@ -36,8 +36,6 @@ interface Put {
 }
 
 export class Puts {
-  private readonly connection: NatsConnection
-  private readonly inbox: string
   /** The puts in flight by sequence number, oldest first. */
   private readonly open = new Map<number, Put>()
   private lastNumber = 0
@@ -45,9 +43,10 @@ export class Puts {
   /** Set if the server does not allow this client to subscribe to the responses. */
   private refusal: Error | undefined
 
-  constructor(connection: NatsConnection, inbox: string) {
-    this.connection = connection
-    this.inbox = inbox
+  constructor(
+    private readonly connection: NatsConnection,
+    private readonly inbox: string,
+  ) {
     connection.subscribe(`${inbox}.*`, {
       callback: (error, message) => {
         if (error === null) return this.receive(message)

@@ -46,11 +46,6 @@ const nanosecondsOf = (ms: Millis): number => ms * 1_000_000
 export class StreamWatch {
   /** True if the consumer had no messages when it was created. */
   isAtEnd = false
-  private readonly link: Link
-  private readonly stream: string
-  private readonly deliver: (message: StreamMessage) => void | Promise<void>
-  private readonly interrupted: () => void
-  private after: number
   private consumer: Consumer | undefined
   /** The last value of `link.changes` that was reported as an interruption. */
   private changes = 0
@@ -63,18 +58,12 @@ export class StreamWatch {
   private lastDelivery: void | Promise<void> = undefined
 
   constructor(
-    link: Link,
-    stream: string,
-    after: number,
-    deliver: (message: StreamMessage) => void | Promise<void>,
-    interrupted: () => void,
-  ) {
-    this.link = link
-    this.stream = stream
-    this.after = after
-    this.deliver = deliver
-    this.interrupted = interrupted
-  }
+    private readonly link: Link,
+    private readonly stream: string,
+    private after: number,
+    private readonly deliver: (message: StreamMessage) => void | Promise<void>,
+    private readonly interrupted: () => void,
+  ) {}
 
   /** Starts the watch. Rejects if the first consumer cannot be created. */
   async begin(): Promise<void> {

@@ -24,11 +24,6 @@ interface Entry extends Invalidation {
 const entriesMax = 10_000
 
 export class InvalidationLog {
-  private readonly redis: RedisCommands
-  private readonly key: Buffer
-  private readonly writer: Buffer
-  /** Called for each entry from another process, and with undefined if entries may have been missed. */
-  private readonly onInvalidation: (invalidation: Invalidation | undefined) => void
   /** The ID of the last entry that was read. Undefined before the first read, and 0 if the log was empty. */
   private position: bigint | undefined
   /** The ID of the last entry for each tag. */
@@ -39,16 +34,13 @@ export class InvalidationLog {
   epoch = 0n
 
   constructor(
-    redis: RedisCommands,
-    key: Buffer,
-    writer: Buffer,
-    onInvalidation: (invalidation: Invalidation | undefined) => void,
-  ) {
-    this.redis = redis
-    this.key = key
-    this.writer = writer
-    this.onInvalidation = onInvalidation
-  }
+    private readonly redis: RedisCommands,
+    private readonly key: Buffer,
+    private readonly writer: Buffer,
+
+    /** Called for each entry from another process, and with undefined if entries may have been missed. */
+    private readonly onInvalidation: (invalidation: Invalidation | undefined) => void,
+  ) {}
 
   isVoid({ epoch, tags }: { readonly epoch: bigint; readonly tags: readonly string[] }): boolean {
     return epoch < this.floor || tags.some((tag) => (this.tags.get(tag) ?? 0n) > epoch)

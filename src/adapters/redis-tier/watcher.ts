@@ -29,17 +29,15 @@ const refreshEveryMs: Millis = 1_000
 const keysAtOnce = 1_000
 
 export class Watcher {
-  private readonly watched: Watched
-  private readonly changed: (what: TierChange) => void
-  private readonly lost: () => void
   /** The listener for each server, by address. */
   private readonly listeners = new Map<string, Listener>()
   private readonly timer: NodeJS.Timeout
 
-  constructor(watched: Watched, changed: (what: TierChange) => void, lost: () => void) {
-    this.watched = watched
-    this.changed = changed
-    this.lost = lost
+  constructor(
+    private readonly watched: Watched,
+    private readonly changed: (what: TierChange) => void,
+    private readonly lost: () => void,
+  ) {
     this.refresh()
     this.timer = setInterval(() => this.refresh(), refreshEveryMs)
     this.timer.unref()
@@ -131,31 +129,21 @@ const retryMsMin: Millis = 100
 const retryMsMax: Millis = 5_000
 
 class Listener {
-  private readonly server: RedisServer
-  private readonly prefix: string
-  private readonly timeout: Millis
-  private readonly events: ListenerEvents
   private connection: RedisConnection | undefined
   private timer: NodeJS.Timeout | undefined
   private retryMs = retryMsMin
-  private hasMissed: boolean
   private isClosed = false
   /** Pending while the first connection is opening, and rejected while there is no connection. */
   ready: Promise<void>
 
   /** `hasMissed` is true if keys may already have changed on this server unnoticed. */
   constructor(
-    server: RedisServer,
-    prefix: string,
-    timeout: Millis,
-    events: ListenerEvents,
-    hasMissed: boolean,
+    private readonly server: RedisServer,
+    private readonly prefix: string,
+    private readonly timeout: Millis,
+    private readonly events: ListenerEvents,
+    private hasMissed: boolean,
   ) {
-    this.server = server
-    this.prefix = prefix
-    this.timeout = timeout
-    this.events = events
-    this.hasMissed = hasMissed
     this.ready = this.open()
     this.ready.catch(() => {})
   }

@@ -34,11 +34,8 @@ interface Wait {
 }
 
 export class SharedWaits {
-  private readonly words: Int32Array
   private readonly marksAt: number
   private readonly entriesAt: number
-  private readonly threads: number
-  private readonly thread: number
   /** Undefined while only this process uses the memory. */
   private readonly pipes: PipeWriters | undefined
   /** Whether this thread mapped the memory from another process. */
@@ -50,12 +47,14 @@ export class SharedWaits {
    * `words` must start at the beginning of the region. The table is at `at` and has entries for `threads`
    * threads, of which this one is `thread`.
    */
-  constructor(words: Int32Array, at: number, threads: number, thread: number) {
-    this.words = words
+  constructor(
+    private readonly words: Int32Array,
+    at: number,
+    private readonly threads: number,
+    private readonly thread: number,
+  ) {
     this.marksAt = at + headerWords
     this.entriesAt = this.marksAt + threads
-    this.threads = threads
-    this.thread = thread
     this.pipes = words[at] === 1 ? new PipeWriters(words) : undefined
     this.isRemote = isOpenedMemory(words.buffer as SharedArrayBuffer)
   }

@@ -97,13 +97,10 @@ const oneByte = new Uint8Array(1)
 
 /** Wakes threads by writing to their pipes. */
 export class PipeWriters {
-  private readonly words: Int32Array
   /** The open pipes, keyed by the offset of the words that identify them. */
   private readonly writers = new Map<number, Writer>()
 
-  constructor(words: Int32Array) {
-    this.words = words
-  }
+  constructor(private readonly words: Int32Array) {}
 
   /** Wakes the thread whose pipe is identified by the words at `at`, if that thread still exists. */
   wake(at: number): void {

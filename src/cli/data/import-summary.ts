@@ -33,9 +33,6 @@ const duplicateExamplesMax = 5
 export class ImportSummary {
   /** Sentences about the target. */
   readonly notes: string[] = []
-  private readonly bucket: string
-  private readonly source: ImportSource
-  private readonly mode: Mode
   private readonly startedAt = performance.now()
   /** `written` counts distinct keys, and `replaced` the keys that existed before the import. */
   private readonly counts = { written: 0, replaced: 0, expired: 0, reduced: 0, duplicates: 0, faults: 0 }
@@ -44,11 +41,11 @@ export class ImportSummary {
   private range: { readonly first: string; last: string; readonly reason: string } | undefined
   private isRefused = false
 
-  constructor(bucket: string, source: ImportSource, mode: Mode) {
-    this.bucket = bucket
-    this.source = source
-    this.mode = mode
-  }
+  constructor(
+    private readonly bucket: string,
+    private readonly source: ImportSource,
+    private readonly mode: Mode,
+  ) {}
 
   get isComplete(): boolean {
     return this.counts.faults === 0 && this.source.leftOut.length === 0

@@ -9,13 +9,10 @@ import type { Monitor } from '../../monitor/http-server.js'
 import { type Http, openMonitor } from '../serve/http.js'
 
 export class LoadPage {
-  private readonly http: Http | undefined
   private source: LoadSource | undefined
   private monitor: Monitor | undefined
 
-  constructor(http: Http | undefined) {
-    this.http = http
-  }
+  constructor(private readonly http: Http | undefined) {}
 
   async open(targets: readonly Target[]): Promise<void> {
     if (this.http === undefined) return

@@ -23,15 +23,15 @@ export function percent(share: number, digits: number): string {
 
 export class LoadProgress {
   private readonly targets: readonly string[]
-  private readonly isQuiet: boolean
-  private readonly settings: ClientSettings
   /** The progress of each target's current run. */
   private readonly done = new Map<number, { ms: number; operations: number }>()
 
-  constructor(targets: readonly string[], settings: ClientSettings, isQuiet: boolean) {
+  constructor(
+    targets: readonly string[],
+    private readonly settings: ClientSettings,
+    private readonly isQuiet: boolean,
+  ) {
     this.targets = targets.map(withoutCredentials)
-    this.isQuiet = isQuiet
-    this.settings = settings
   }
 
   show(target: number, { second, ms, operations, perSecond: rate, latencies, failed }: Row): void {

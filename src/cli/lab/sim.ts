@@ -176,12 +176,9 @@ async function showAll(task: SeedsTask, jobs: number, isJson: boolean): Promise<
 
 /** A progress bar, which is shown only on a terminal. */
 class Progress {
-  private readonly total: number
   private readonly isShown = canShowProgress()
 
-  constructor(total: number) {
-    this.total = total
-  }
+  constructor(private readonly total: number) {}
 
   show(all: readonly SeedResult[], ms: number): void {
     if (!this.isShown) return

@@ -19,16 +19,14 @@ interface SpooledFrame {
 }
 
 export class BackupSpool {
-  private readonly target: string
   private readonly file: number
   private readonly open = new Map<string, Rows>()
   private readonly spooled = new Map<string, SpooledFrame[]>()
   private size = 0
 
   /** `target` is the path of the backup. */
-  constructor(target: string) {
+  constructor(private readonly target: string) {
     const path = `${target}.${process.pid}.spool`
-    this.target = target
     this.file = this.explained(() => openSync(path, 'wx+', 0o600))
     rmSync(path)
   }

@@ -33,11 +33,8 @@ export class ForwardingAdmin implements AttachedAdmin {
   readonly plan = ownerOnly('plan')
   readonly commit = ownerOnly('commit')
   readonly transfers = ownerOnly('transfers')
-  private readonly ports: AdminPorts
 
-  constructor(ports: AdminPorts) {
-    this.ports = ports
-  }
+  constructor(private readonly ports: AdminPorts) {}
 
   async backup(target: string | ByteStream): Promise<BackupReport> {
     const core = this.ports.core()

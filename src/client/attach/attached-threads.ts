@@ -77,7 +77,6 @@ const firstThread = 1 + limits.nodesMax
 const idleAfterMs: Millis = 1_000
 
 export class AttachedThreads {
-  private readonly options: AttachedThreadsOptions
   private readonly name = randomBytes(16).toString('hex')
   private readonly attached = new Map<NodeId, Attached>()
   /** Stops accepting new attachments. */
@@ -88,8 +87,7 @@ export class AttachedThreads {
   private readonly log: BucketLog<BucketChange>
   private readonly requests: RequestTable
 
-  constructor(options: AttachedThreadsOptions) {
-    this.options = options
+  constructor(private readonly options: AttachedThreadsOptions) {
     this.log = new BucketLog(options.shared.bucketLog)
     this.requests = new RequestTable(options.shared.requests)
   }

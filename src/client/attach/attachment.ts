@@ -103,14 +103,12 @@ function unlessOwnerHangs<R>(method: string, bucket: string, call: Promise<R>): 
 
 export class Attachment {
   readonly options: AttachedCluster['options']
-  readonly welcome: Welcome
   readonly settings: ClusterSettings
   private readonly buckets: Buckets
   private readonly unstored: UnstoredBuckets
   private readonly follower: BucketFollower
   private readonly published: PublishedRequests | undefined
   readonly client: ClientThread
-  private readonly port: AttachPort
   private readonly shared: SharedState
   private readonly relay: ClientRelay | undefined
   private homeNews: HomeState | undefined
@@ -131,10 +129,12 @@ export class Attachment {
   private closing: Promise<void> | undefined
   private readonly closed: Promise<void>
 
-  constructor(port: AttachPort, welcome: Welcome, options: AttachmentOptions) {
+  constructor(
+    private readonly port: AttachPort,
+    readonly welcome: Welcome,
+    options: AttachmentOptions,
+  ) {
     const { exchange, log, routing, decodedBytesMax = welcome.settings.decodedBytesMax } = options
-    this.port = port
-    this.welcome = welcome
     const ring = ringFromJson(welcome.ring)
     this.firstRing = ring
     const relay = relayOf(port, welcome)

@@ -8,14 +8,14 @@ import type { BucketLog } from '../../runtime/shared/bucket-log.js'
 import type { BucketChange } from './handle.js'
 
 export class BucketFollower {
-  private readonly log: BucketLog<BucketChange> | undefined
   private readonly apply: (change: BucketChange) => void
   private readonly waiting: (() => void)[] = []
-  private position: number
 
-  constructor(log: BucketLog<BucketChange> | undefined, position: number, apply: BucketFollower['apply']) {
-    this.log = log
-    this.position = position
+  constructor(
+    private readonly log: BucketLog<BucketChange> | undefined,
+    private position: number,
+    apply: BucketFollower['apply'],
+  ) {
     this.apply = apply
   }
 

@@ -18,13 +18,10 @@ interface PublishingPorts {
 }
 
 export class PublishedRequests implements RequestObserver {
-  private readonly ports: PublishingPorts
   private readonly counts = new Int32Array(slotsPerThread)
   private readonly slots = new Map<string, number>()
 
-  constructor(ports: PublishingPorts) {
-    this.ports = ports
-  }
+  constructor(private readonly ports: PublishingPorts) {}
 
   started({ message, deadline }: Envelope): number {
     const slot = message.type === 'put' ? this.slotOf(writtenBucket(message.key)) : otherSlot

@@ -50,12 +50,9 @@ export interface UnstoredPorts {
 }
 
 export class UnstoredBuckets {
-  private readonly ports: UnstoredPorts
   private readonly unstored = new Map<string, Unstored>()
 
-  constructor(ports: UnstoredPorts) {
-    this.ports = ports
-  }
+  constructor(private readonly ports: UnstoredPorts) {}
 
   /** Applies a new `Bucket` object's properties. Throws if this thread can tell that they are invalid. */
   use(name: string, properties: Given): void {

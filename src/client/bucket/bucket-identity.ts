@@ -12,15 +12,14 @@ const mustBeEqual = ['conflicts', 'ttl', 'durability', 'memory', 'home'] as cons
 const mustNotFall = ['exact', 'n', 'r', 'w', 'dw'] as const
 
 export class BucketIdentity {
-  private readonly core: ClusterCore
-  private readonly name: string
   private creation: number
   /** The bucket's properties when the object was created, or at its last write. */
   private properties: BucketProperties
 
-  constructor(core: ClusterCore, name: string) {
-    this.core = core
-    this.name = name
+  constructor(
+    private readonly core: ClusterCore,
+    private readonly name: string,
+  ) {
     this.properties = core.propertiesOf(name)
     this.creation = core.creationOf(name) ?? 0
   }

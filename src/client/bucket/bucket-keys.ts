@@ -17,8 +17,6 @@ export class BucketKeys {
   words: KeyWords
   /** The generation of the bucket that `words` belongs to. */
   generation = 0
-  private readonly core: ClusterCore
-  private readonly bucket: string
   /** The current nodes' generation table, and the value of its `changes` for which the prefix is valid. */
   private generations: Generations
   private changes = 0
@@ -26,9 +24,10 @@ export class BucketKeys {
   /** The offset of the bucket's counters, looked up on first use. */
   private place: number | undefined
 
-  constructor(core: ClusterCore, bucket: string) {
-    this.core = core
-    this.bucket = bucket
+  constructor(
+    private readonly core: ClusterCore,
+    private readonly bucket: string,
+  ) {
     this.generations = core.generations
     this.currentPrefix = bucketPrefix(bucket)
     this.words = new KeyWords(this.currentPrefix)

@@ -51,11 +51,9 @@ function responseLike(
 
 /** Only the last of several overwrites needs to be stored. */
 class Overwrites implements Merger {
-  private readonly first: Put
   private readonly puts: Put[]
 
-  constructor(first: Put) {
-    this.first = first
+  constructor(private readonly first: Put) {
     this.puts = [first]
   }
 
@@ -94,12 +92,10 @@ const sequenceBytesMax = 64 * 1024
 
 /** Operations on a counter, map or set travel as one sequence, which the decider applies in order. */
 class Operations implements Merger {
-  private readonly first: Put
   private readonly puts: Put[]
   private bytes: number
 
-  constructor(first: Put) {
-    this.first = first
+  constructor(private readonly first: Put) {
     this.puts = [first]
     this.bytes = first.value.length
   }

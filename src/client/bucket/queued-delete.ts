@@ -13,22 +13,18 @@ import type { Writes } from './parts.js'
 import { type FoundObject, readObject, readShared } from './read-object.js'
 
 export class QueuedDelete<T> extends QueuedWrite<WriteResult<T>> {
-  private readonly writes: Writes<T>
   private readonly userKey: KeyInput
-  private readonly put: Put
   private readonly isExplained: boolean
 
   /** `put` is the delete without its context. */
   constructor(
-    writes: Writes<T>,
+    private readonly writes: Writes<T>,
     key: KeyInput,
-    put: Put,
+    private readonly put: Put,
     options: RequestOptions & { readonly explain?: boolean | undefined },
   ) {
     super(writes.core, put, options)
-    this.writes = writes
     this.userKey = copyKey(key)
-    this.put = put
     this.isExplained = options.explain === true
   }
 

@@ -48,15 +48,16 @@ const outcomeReader: WriteReader<PutAnswered | PutFailed> = {
 const ignore = () => {}
 
 export class QueuedPut<R> extends QueuedWrite<R> {
-  private readonly put: Put
-  private readonly reader: WriteReader<R>
   /** False after a merged request with this put was refused for a reason that may not apply to it. */
   private mayMerge = true
 
-  constructor(core: ClusterCore, put: Put, waits: RequestOptions, reader: WriteReader<R>) {
+  constructor(
+    core: ClusterCore,
+    private readonly put: Put,
+    waits: RequestOptions,
+    private readonly reader: WriteReader<R>,
+  ) {
     super(core, put, waits)
-    this.put = put
-    this.reader = reader
   }
 
   protected get verb(): string {

@@ -33,21 +33,18 @@ export interface Ranged<T> extends Indexed {
 }
 
 export class RangeReader<T, K extends keyof KeyTypes> {
-  private readonly bucket: Ranged<T>
-  private readonly core: ClusterCore
-  private readonly query: PageQuery
-  readonly view: ReadView
   private readonly inSnapshot: SnapshotRange | undefined
   /** The part of the range that has not been read. */
   rest: Bounds
   /** Whether the index may still lack the values of transactions that have committed. */
   private mayLag: boolean
 
-  constructor(bucket: Ranged<T>, core: ClusterCore, query: PageQuery, view: ReadView) {
-    this.bucket = bucket
-    this.core = core
-    this.query = query
-    this.view = view
+  constructor(
+    private readonly bucket: Ranged<T>,
+    private readonly core: ClusterCore,
+    private readonly query: PageQuery,
+    readonly view: ReadView,
+  ) {
     this.rest = { from: query.from, to: query.to }
     this.mayLag = query.fields.length > 0 && view.mayHaveLocks
     this.inSnapshot =

@@ -52,16 +52,15 @@ const noContext: Context = { clock: [], stamp: 0 }
 class UpdateBatch {
   /** The name of the bucket, for tracers. */
   readonly name: string
-  private readonly first: Update
-  private readonly queue: KeyQueue
   private readonly waitlist: UpdateWaitlist
   private updates: Update[]
   private hasConflicted = false
 
-  constructor(first: Update, queue: KeyQueue) {
+  constructor(
+    private readonly first: Update,
+    private readonly queue: KeyQueue,
+  ) {
     this.name = first.writes.name
-    this.first = first
-    this.queue = queue
     this.waitlist = new UpdateWaitlist(first.writes.core.caches, first.hash)
     this.updates = [first]
   }

@@ -19,15 +19,17 @@ const contestedMs: Millis = 1_000
 const contestedMax = 1_000
 
 export class UpdateWaitlist {
-  /** A lease belongs to the table in which it was taken, even if other nodes have taken over since. */
-  private readonly tables: CacheTables
   private readonly key: LeaseKey
   private place: Lease | undefined
   private renewedAt: Millis = 0
 
   /** With `arrivedAt`, a thread that has lost its place gets the same one again. */
-  constructor(tables: CacheTables, hash: number, arrivedAt?: Millis) {
-    this.tables = tables
+  constructor(
+    /** A lease belongs to the table in which it was taken, even if other nodes have taken over since. */
+    private readonly tables: CacheTables,
+    hash: number,
+    arrivedAt?: Millis,
+  ) {
     this.key = { low: hash, high: ~hash, isLine: true, arrivedAt }
   }
 

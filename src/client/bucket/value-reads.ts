@@ -22,8 +22,6 @@ class ExpectedKey {
 }
 
 export class ValueReads {
-  private readonly core: ClusterCore
-  private readonly name: string
   private readonly keys: BucketKeys
   /** The location of the value that was last read. */
   private readonly place = new ValuePlace()
@@ -32,9 +30,10 @@ export class ValueReads {
   /** The value of `Generations.changes` for which the words of the expected keys are valid. */
   private changes = 0
 
-  constructor(core: ClusterCore, name: string) {
-    this.core = core
-    this.name = name
+  constructor(
+    private readonly core: ClusterCore,
+    private readonly name: string,
+  ) {
     this.keys = new BucketKeys(core, name)
   }
 

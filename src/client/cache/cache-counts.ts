@@ -12,13 +12,14 @@ const places = Object.fromEntries(fieldsOf.cache.map((name, index) => [name, ind
 const hitsPlace = places.hits
 
 export class CacheCounts {
-  private readonly name: string
   private readonly counters: Counters
   private readonly values: Float64Array
   private readonly at: number
 
-  constructor({ counters, thread }: CacheTables, name: string) {
-    this.name = name
+  constructor(
+    { counters, thread }: CacheTables,
+    private readonly name: string,
+  ) {
     this.counters = counters
     this.values = counters.values
     this.at = counters.group(thread, 'cache', name)

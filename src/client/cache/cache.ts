@@ -54,19 +54,19 @@ export interface CacheCluster {
 const ignore = () => {}
 
 export class ClusterCache<T> implements Cache<T>, TierChanges {
-  readonly name: string
   /** Set by `open`. */
   declare context: CacheContext<T>
   /** Binds the cache to the current nodes. Called initially, and whenever another process takes over. */
   readonly open: () => void
-  private readonly cluster: CacheCluster
   private readonly core: ClusterCore
   private readonly misses: Misses<T>
 
-  constructor(cluster: CacheCluster, name: string, open: (cache: ClusterCache<T>) => void) {
-    this.cluster = cluster
+  constructor(
+    private readonly cluster: CacheCluster,
+    readonly name: string,
+    open: (cache: ClusterCache<T>) => void,
+  ) {
     this.core = cluster.core
-    this.name = name
     this.misses = new Misses(this, cluster.core)
     this.open = () => {
       // If reopening fails, the cache must not keep serving values that it decoded from the previous nodes.

@@ -42,8 +42,6 @@ const noValue = { encoding: 0, bytes: Buffer.alloc(0) }
 
 export class KeyLoad<T> implements LoadInFlight {
   readonly ended: Promise<Outcome<T>>
-  private readonly context: LoadContext<T>
-  private readonly request: LoadRequest<T>
   /** Its signal is created on first use, which takes microseconds. Most loaders never ask for it. */
   private readonly controller = new AbortController()
   private cancellation: RingspunError | undefined
@@ -64,9 +62,11 @@ export class KeyLoad<T> implements LoadInFlight {
   private isEarly = false
 
   /** Without the callback, the load is a background refresh. */
-  constructor(context: LoadContext<T>, request: LoadRequest<T>, onClassified?: (how: CallKind) => void) {
-    this.context = context
-    this.request = request
+  constructor(
+    private readonly context: LoadContext<T>,
+    private readonly request: LoadRequest<T>,
+    onClassified?: (how: CallKind) => void,
+  ) {
     this.onClassified = onClassified
     this.isBackground = onClassified === undefined
     const { loads } = context.tables

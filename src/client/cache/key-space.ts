@@ -22,15 +22,13 @@ export interface StoredKey {
 export class KeySpace {
   /** The key prefix of this namespace, in ASCII. It is empty for the cache itself. */
   readonly prefix: string
-  /** The prefixes of the enclosing namespaces and of this one. */
-  readonly prefixes: readonly string[]
-  private readonly cache: string
-  private readonly secret: Secret
 
-  constructor(cache: string, secret: Secret, prefixes: readonly string[] = []) {
-    this.cache = cache
-    this.secret = secret
-    this.prefixes = prefixes
+  constructor(
+    private readonly cache: string,
+    private readonly secret: Secret,
+    /** The prefixes of the enclosing namespaces and of this one. */
+    readonly prefixes: readonly string[] = [],
+  ) {
     this.prefix = prefixes.at(-1) ?? ''
   }
 

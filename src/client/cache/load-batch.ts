@@ -17,14 +17,15 @@ interface Waiting<T> {
 }
 
 export class LoadBatch<T> {
-  private readonly loadMany: ManyLoader<T>
   /** The number of keys for which it is not yet known whether this batch must load them. */
   private undecided: number
   private waiting: Waiting<T>[] = []
   private isDue = false
 
-  constructor(loadMany: ManyLoader<T>, keys: number) {
-    this.loadMany = loadMany
+  constructor(
+    private readonly loadMany: ManyLoader<T>,
+    keys: number,
+  ) {
     this.undecided = keys
   }
 

@@ -9,13 +9,10 @@ import { abortedCall, type CallKind, KeyLoad, untilAborted } from './key-load.js
 import type { LoadRequest } from './outcome.js'
 
 export class Misses<T> {
-  private readonly cache: { readonly context: CacheContext<T> }
-  private readonly core: ClusterCore
-
-  constructor(cache: { readonly context: CacheContext<T> }, core: ClusterCore) {
-    this.cache = cache
-    this.core = core
-  }
+  constructor(
+    private readonly cache: { readonly context: CacheContext<T> },
+    private readonly core: ClusterCore,
+  ) {}
 
   /** The current context. It is replaced if another process takes over the nodes while a call waits. */
   private get context(): CacheContext<T> {

@@ -10,15 +10,13 @@ const timeFields = ['ttl', 'stale', 'grace', 'jitter', 'patience', 'timeout', 'r
 export class CacheSettings {
   readonly codec: 'auto' | 'bytes'
   readonly uncacheable: 'throw' | 'return'
-  private readonly table: CacheOptionsTable
   private readonly row: number
 
   constructor(
-    table: CacheOptionsTable,
+    private readonly table: CacheOptionsTable,
     name: string,
     { codec = 'auto', uncacheable = 'throw' }: Pick<CacheOptions<never>, 'codec' | 'uncacheable'>,
   ) {
-    this.table = table
     this.row = table.entryOf(name)
     this.codec = codec
     this.uncacheable = uncacheable

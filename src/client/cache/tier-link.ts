@@ -37,17 +37,15 @@ export function tierWrite<T>(
 }
 
 export class TierLink<T> {
-  private readonly cache: string
-  private readonly tier: Tier<T>
   /** The values that are waiting to be written, with `writes: { behind }`. */
   private readonly behind = new Map<string, TierWrite<T>>()
   private timer: NodeJS.Timeout | undefined
   private unwatch: (() => void) | undefined
 
-  constructor(cache: string, tier: Tier<T>) {
-    this.cache = cache
-    this.tier = tier
-  }
+  constructor(
+    private readonly cache: string,
+    private readonly tier: Tier<T>,
+  ) {}
 
   get isWatched(): boolean {
     return this.unwatch !== undefined

@@ -35,7 +35,6 @@ export interface GenerationFile {
 export class BucketGenerations {
   /** The generation of each bucket in buckets.json, as of the next write. */
   readonly stored = new Map<string, number>()
-  private readonly file: GenerationFile
   /**
    * Resolves when all clients without shared memory have received the generations. Returns undefined if there
    * are no such clients.
@@ -44,9 +43,7 @@ export class BucketGenerations {
   private shared: Generations | undefined
   private waiting: Waiting[] = []
 
-  constructor(file: GenerationFile) {
-    this.file = file
-  }
+  constructor(private readonly file: GenerationFile) {}
 
   /** Publishes the stored generations to all threads. */
   share(generations: Generations): void {

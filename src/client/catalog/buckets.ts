@@ -59,8 +59,6 @@ export interface FoundMode {
 }
 
 export class Buckets {
-  private readonly settings: ClusterSettings
-  private readonly directory: DataDirectory | undefined
   /** The explicitly given properties. Defaults are not stored, as the next open may use different ones. */
   private readonly given = new Map<string, Partial<BucketProperties>>()
   private readonly effective = new Map<string, BucketProperties>()
@@ -102,9 +100,10 @@ export class Buckets {
   /** Only the owning thread knows this. Other threads estimate it until they receive its decision. */
   demand = (): Demand => ({ nodes: this.settings.nodes, n: this.settings.defaults.n, transactional: [] })
 
-  constructor(settings: ClusterSettings, directory: DataDirectory | undefined) {
-    this.settings = settings
-    this.directory = directory
+  constructor(
+    private readonly settings: ClusterSettings,
+    private readonly directory: DataDirectory | undefined,
+  ) {
     this.areAllNamed = directory?.created === true && settings.defaults.conflicts === 'last-write-wins'
     this.areAllRecorded = directory?.created !== false
     if (directory === undefined) return

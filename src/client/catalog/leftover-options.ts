@@ -12,15 +12,14 @@ const watched = ['durability', 'ttl', 'n', 'r', 'w', 'dw'] as const
 type Watched = (typeof watched)[number]
 
 export class LeftoverOptions {
-  private readonly buckets: () => Buckets
-  private readonly log: ClusterSettings['log']
   /** The stored options at the time of the open, of the buckets that have not been checked yet. */
   private readonly unchecked: Map<string, Given>
   private readonly passed = new Map<string, Given>()
 
-  constructor(buckets: () => Buckets, log: ClusterSettings['log']) {
-    this.buckets = buckets
-    this.log = log
+  constructor(
+    private readonly buckets: () => Buckets,
+    private readonly log: ClusterSettings['log'],
+  ) {
     this.unchecked = new Map(buckets().allGiven())
   }
 

@@ -36,15 +36,13 @@ interface ManagedPorts {
 }
 
 export class ManagedQuorums {
-  private readonly ports: ManagedPorts
   private readonly table: DeciderTable
   private readonly transactional: Set<string>
   private readonly transitions = new Map<string, Promise<void>>()
   private timer: NodeJS.Timeout | undefined
   private isRunning = false
 
-  constructor(ports: ManagedPorts) {
-    this.ports = ports
+  constructor(private readonly ports: ManagedPorts) {
     this.table = new DeciderTable(ports.shared.deciders)
     this.transactional = new Set(new LockTable(ports.shared.locks).names())
     ports.buckets.demand = () => this.demand()

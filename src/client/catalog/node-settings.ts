@@ -10,15 +10,11 @@ import type { Buckets } from './buckets.js'
 const controlMsMax: Millis = 10_000
 
 export class NodeSettings {
-  private readonly machine: Machine
-  private readonly buckets: Buckets
-  private readonly nodes: () => readonly NodeId[]
-
-  constructor(machine: Machine, buckets: Buckets, nodes: () => readonly NodeId[]) {
-    this.machine = machine
-    this.buckets = buckets
-    this.nodes = nodes
-  }
+  constructor(
+    private readonly machine: Machine,
+    private readonly buckets: Buckets,
+    private readonly nodes: () => readonly NodeId[],
+  ) {}
 
   sendAll(nodes: readonly NodeId[] = this.nodes()): void {
     this.sendReplicaCounts(nodes)

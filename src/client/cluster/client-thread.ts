@@ -87,15 +87,13 @@ export class ClientThread {
   readonly status: StatusTable
   readonly decisions: Decisions
   private readonly loop: Loop
-  private readonly options: ClientThreadOptions
   private readonly gateways = new GatewayRotation()
   private readonly events: ClientEvents
   private readonly endLog: () => void = () => {}
   private isStopped = false
 
-  constructor(options: ClientThreadOptions) {
+  constructor(private readonly options: ClientThreadOptions) {
     const { shared, thread, generation, messageBytesMax, ring, exchange, relay, settings } = options
-    this.options = options
     followClock(shared.clock)
     this.status = new StatusTable(shared.status, shared.counters)
     this.decisions = new Decisions(shared.decisions)
@@ -311,11 +309,8 @@ export class ClientThread {
 class ClientIncarnation implements IncarnationInfo {
   readonly incarnation = newIncarnation()
   readonly catchUp = undefined
-  private readonly status: StatusTable
 
-  constructor(status: StatusTable) {
-    this.status = status
-  }
+  constructor(private readonly status: StatusTable) {}
 
   /** No earlier incarnation of any node has used a later timestamp. */
   get stampFloor(): Timestamp {

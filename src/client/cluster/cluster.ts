@@ -67,10 +67,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   readonly machine: Machine
   readonly faults: Faults
   readonly admin: LocalAdmin
-  private readonly settings: ClusterSettings
   private readonly membership: Membership
-  private readonly directory: DataDirectory | undefined
-  private readonly id: string
   private readonly home: HostHome | undefined
   protected readonly buckets_: Buckets
   protected readonly client: ClientThread
@@ -96,18 +93,15 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   private readonly modes: BucketMode[] = []
 
   constructor(
-    settings: ClusterSettings,
-    directory: DataDirectory | undefined,
+    private readonly settings: ClusterSettings,
+    private readonly directory: DataDirectory | undefined,
     kept: RingState,
-    id: string,
+    private readonly id: string,
     home?: HostHome,
     experiment?: Experiment,
   ) {
     super()
     const { ring } = kept
-    this.settings = settings
-    this.directory = directory
-    this.id = id
     this.home = home
     this.buckets_ = new Buckets(settings, directory)
     this.options = publicOptions(settings, ring)

@@ -24,15 +24,11 @@ const sharedHash = (key: Key) => crc32(Buffer.from(withoutGeneration(key), 'lati
 
 /** The source of results whose contexts are valid on all hosts. */
 export class HomedSource<T> implements ResultSource<T> {
-  private readonly bucket: ResultSource<T>
-  private readonly core: ClusterCore
-  private readonly key: Key
-
-  constructor(bucket: ResultSource<T>, core: ClusterCore, key: Key) {
-    this.bucket = bucket
-    this.core = core
-    this.key = key
-  }
+  constructor(
+    private readonly bucket: ResultSource<T>,
+    private readonly core: ClusterCore,
+    private readonly key: Key,
+  ) {}
 
   valuesOf(object: StoredObject | undefined, owned?: boolean, hash?: number): T[] {
     return this.bucket.valuesOf(object, owned, hash)
@@ -72,13 +68,17 @@ export function homeWaitsFor(
 /** Waits for the home on behalf of one call. Tracers see each wait as a separate call. */
 export class HomeWaits {
   readonly name: string
-  private readonly core: ClusterCore
   private readonly keys: readonly KeyInput[]
   private readonly signal: AbortSignal | undefined
   private readonly until: Millis
 
   /** Throws if the bucket has no home, so a write must create its waits before it is sent. */
-  constructor(core: ClusterCore, bucket: string, keys: readonly KeyInput[], options: RequestOptions) {
+  constructor(
+    private readonly core: ClusterCore,
+    bucket: string,
+    keys: readonly KeyInput[],
+    options: RequestOptions,
+  ) {
     if (core.home === undefined) {
       const reason = 'the option "home" requires a cluster that was opened with a home'
       throw new RingspunError('option-unknown', reason, { option: 'home' })
@@ -88,7 +88,6 @@ export class HomeWaits {
       throw new RingspunError('option-invalid', reason, { option: 'home' })
     }
     this.name = bucket
-    this.core = core
     this.keys = copyKeys(keys)
     this.until = now() + timeoutOf(options)
     this.signal = options.signal

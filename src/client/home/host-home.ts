@@ -52,9 +52,6 @@ interface Served {
 }
 
 export class HostHome implements HomeLink {
-  private readonly settings: CheckedHomeSettings
-  private readonly directory: DataDirectory
-  private readonly log: ClusterSettings['log']
   private served: Served | undefined
   private replicator: Replicator | undefined
   private ownSecret: Secret | undefined
@@ -66,11 +63,11 @@ export class HostHome implements HomeLink {
   private isClosed = false
   private statusTimer: NodeJS.Timeout | undefined
 
-  constructor(settings: CheckedHomeSettings, directory: DataDirectory, log: ClusterSettings['log']) {
-    this.settings = settings
-    this.directory = directory
-    this.log = log
-  }
+  constructor(
+    private readonly settings: CheckedHomeSettings,
+    private readonly directory: DataDirectory,
+    private readonly log: ClusterSettings['log'],
+  ) {}
 
   /**
    * Connects the home to its cluster. Call this before the nodes start, because they must know which buckets

@@ -39,16 +39,14 @@ export interface HostCluster {
 }
 
 export class ClusterCopies implements LocalCopies {
-  private readonly cluster: HostCluster
-  private readonly isHomed: (bucket: string) => boolean
-  private readonly timing: Timing
   private readonly keys = new Map<string, BucketKeys>()
   private readonly watches = new Set<HomedWatches>()
 
-  constructor(cluster: HostCluster, isHomed: (bucket: string) => boolean, timing: Timing = threadTiming) {
-    this.cluster = cluster
-    this.isHomed = isHomed
-    this.timing = timing
+  constructor(
+    private readonly cluster: HostCluster,
+    private readonly isHomed: (bucket: string) => boolean,
+    private readonly timing: Timing = threadTiming,
+  ) {
     for (const name of cluster.storedNames()) this.bucketChanged(name)
   }
 
@@ -220,21 +218,14 @@ async function* keysSince(
 // timestamp, no later than reads can see it, and often more than once.
 
 export class HomedWatches {
-  private readonly events: Pick<ClientEvents, 'watch' | 'unwatch'>
-  private readonly wrote: (key: HomedKey, stamp: Timestamp) => void
-  private readonly missed: (until?: Promise<void>) => void
   private readonly watches = new Map<string, BucketWatch>()
   private hasReportedMissed = false
 
   constructor(
-    events: Pick<ClientEvents, 'watch' | 'unwatch'>,
-    wrote: (key: HomedKey, stamp: Timestamp) => void,
-    missed: (until?: Promise<void>) => void,
-  ) {
-    this.events = events
-    this.wrote = wrote
-    this.missed = missed
-  }
+    private readonly events: Pick<ClientEvents, 'watch' | 'unwatch'>,
+    private readonly wrote: (key: HomedKey, stamp: Timestamp) => void,
+    private readonly missed: (until?: Promise<void>) => void,
+  ) {}
 
   /**
    * Starts watching these buckets. Writes may be missed until all nodes have confirmed the watch, but one

@@ -24,10 +24,6 @@ const lastAttemptMs: Millis = 1_000
 const afterHandoverMs: Millis = 2_000
 
 export class Acquisition {
-  private readonly core: ClusterCore
-  private readonly lease: LockLease
-  private readonly abandoned: ReadonlySet<string>
-  private readonly timeoutMs: Millis
   private readonly calledAt = now()
   /** Aborted with the error that ends the wait. */
   private readonly stopped = new AbortController()
@@ -36,11 +32,12 @@ export class Acquisition {
   private tables: ClusterCore['caches']
   private waitlist: UpdateWaitlist | undefined
 
-  constructor(core: ClusterCore, lease: LockLease, abandoned: ReadonlySet<string>, timeoutMs: Millis) {
-    this.core = core
-    this.lease = lease
-    this.abandoned = abandoned
-    this.timeoutMs = timeoutMs
+  constructor(
+    private readonly core: ClusterCore,
+    private readonly lease: LockLease,
+    private readonly abandoned: ReadonlySet<string>,
+    private readonly timeoutMs: Millis,
+  ) {
     this.until = this.calledAt + timeoutMs
     this.tables = core.caches
   }

@@ -32,8 +32,6 @@ interface Found {
 }
 
 export class LockLease {
-  readonly name: string
-  readonly ttl: Millis
   readonly claim: string
   /** The timestamp of the acquiring write. The writes of an exact key have increasing timestamps. */
   token = 0
@@ -41,16 +39,16 @@ export class LockLease {
   validUntil: Millis = 0
   /** Whether `release` found that the claim had disappeared before it was due to expire. */
   wasRevoked = false
-  private readonly keys: ExactKeys
   private lastStep: Promise<unknown> = Promise.resolve()
   private hasWritten = false
   private mayHaveDeleted = false
   private isReleasing = false
 
-  constructor(keys: ExactKeys, name: string, ttl: Millis) {
-    this.keys = keys
-    this.name = name
-    this.ttl = ttl
+  constructor(
+    private readonly keys: ExactKeys,
+    readonly name: string,
+    readonly ttl: Millis,
+  ) {
     this.claim = `${randomUUID()} ${ttl}`
   }
 

@@ -30,13 +30,11 @@ export class Locks {
   private readonly waiters = new KeyedMutex()
   /** The claims of calls that have ended, but whose release has not. */
   private readonly abandoned = new Set<string>()
-  private readonly core: ClusterCore
-  private readonly openBucket: () => void
 
-  constructor(core: ClusterCore, openBucket: () => void) {
-    this.core = core
-    this.openBucket = openBucket
-  }
+  constructor(
+    private readonly core: ClusterCore,
+    private readonly openBucket: () => void,
+  ) {}
 
   async run<R>(name: string, work: (lock: HeldLock) => R | Promise<R>, options: LockOptions): Promise<R> {
     const { core, abandoned } = this

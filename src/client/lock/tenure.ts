@@ -12,20 +12,17 @@ import type { HeldLock } from './api.js'
 import { type LockLease, pollMsMax } from './lease.js'
 
 export class Tenure {
-  private readonly core: ClusterCore
-  private readonly lease: LockLease
-  private readonly onLost: () => void
   private readonly working = new AbortController()
   private loss: RingspunError | undefined
   private readonly ended = new AbortController()
   private renewalTimer: NodeJS.Timeout | undefined
   private expiryTimer: NodeJS.Timeout | undefined
 
-  constructor(core: ClusterCore, lease: LockLease, onLost: () => void) {
-    this.core = core
-    this.lease = lease
-    this.onLost = onLost
-  }
+  constructor(
+    private readonly core: ClusterCore,
+    private readonly lease: LockLease,
+    private readonly onLost: () => void,
+  ) {}
 
   async run<R>(work: (lock: HeldLock) => R | Promise<R>, signal: AbortSignal | undefined): Promise<R> {
     const { lease, working } = this

@@ -30,32 +30,23 @@ const flushRetryMs: Millis = 20
 type Owner = Pick<Cluster, 'handle'> & { readonly core: ClusterCore; readonly bucketChanges: BucketChanges }
 
 export class LocalAdmin implements Admin {
-  private readonly machine: Machine
   private readonly core: ClusterCore
-  private readonly cluster: Owner
   private readonly ringNow: () => Ring
-  private readonly membership: Membership
-  private readonly transferStates: () => readonly TransferState[]
-  /** The largest n of any bucket. */
-  private readonly copies: () => number
   private readonly paused = new Set<NodeId>()
   private flushing: Promise<unknown> = Promise.resolve()
   private closing = false
 
   constructor(
-    machine: Machine,
-    cluster: Owner,
-    membership: Membership,
-    copies: () => number,
-    transferStates: () => readonly TransferState[],
+    private readonly machine: Machine,
+    private readonly cluster: Owner,
+    private readonly membership: Membership,
+
+    /** The largest n of any bucket. */
+    private readonly copies: () => number,
+    private readonly transferStates: () => readonly TransferState[],
   ) {
-    this.membership = membership
-    this.transferStates = transferStates
-    this.machine = machine
     this.core = cluster.core
-    this.cluster = cluster
     this.ringNow = () => membership.ring
-    this.copies = copies
   }
 
   ring(): RingReport {

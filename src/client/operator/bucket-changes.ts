@@ -30,12 +30,9 @@ interface ChangePorts {
 }
 
 export class BucketChanges {
-  private readonly ports: ChangePorts
   private readonly changes = new KeyedMutex()
 
-  constructor(ports: ChangePorts) {
-    this.ports = ports
-  }
+  constructor(private readonly ports: ChangePorts) {}
 
   makeExact(name: string): Promise<void> {
     const { core, buckets, travelMs } = this.ports

@@ -9,13 +9,13 @@ import type { Faults } from '../api/operator.js'
 import { checkInteger, checkNode } from '../arguments/option-checks.js'
 
 export class LocalFaults implements Faults {
-  private readonly machine: Machine
-  private readonly links: Links
   private readonly nodesNow: () => readonly NodeId[]
 
-  constructor(machine: Machine, links: Links, nodes: () => readonly NodeId[]) {
-    this.machine = machine
-    this.links = links
+  constructor(
+    private readonly machine: Machine,
+    private readonly links: Links,
+    nodes: () => readonly NodeId[],
+  ) {
     this.nodesNow = nodes
   }
 

@@ -105,7 +105,6 @@ export class Membership {
   ring: Ring
   history: History
   private settled: History
-  private readonly ports: MembershipPorts
   private staged: Staged | undefined
   /** An update that is not on disk yet, and therefore not in force. */
   private unstored: Partial<Pick<RingState, 'ring' | 'history'>> | undefined
@@ -124,11 +123,13 @@ export class Membership {
   /** The timers of nodes that have left, but have not been stopped yet. */
   private readonly leaving = new Set<NodeJS.Timeout>()
 
-  constructor(kept: RingState, ports: MembershipPorts) {
+  constructor(
+    kept: RingState,
+    private readonly ports: MembershipPorts,
+  ) {
     this.ring = kept.ring
     this.history = kept.history
     this.settled = kept.settled
-    this.ports = ports
   }
 
   /** Stores a ring from the claimant, which notifies the nodes only after `ports.stored`. */

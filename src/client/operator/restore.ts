@@ -116,11 +116,7 @@ function naming(subject: string, error: unknown): unknown {
 }
 
 export class Restore {
-  private readonly cluster: LocalCluster
-
-  constructor(cluster: LocalCluster) {
-    this.cluster = cluster
-  }
+  constructor(private readonly cluster: LocalCluster) {}
 
   /** Writes the objects of a decompressed frame. */
   async add(bucket: string, bytes: Uint8Array): Promise<void> {

@@ -158,11 +158,8 @@ function subjectOf(core: ClusterCore, bucket: string, key: KeyInput): Subject & 
 const onOneLine = { breakLength: Number.POSITIVE_INFINITY }
 
 class Trace {
-  private readonly core: ClusterCore
-  private readonly bucket: string
   /** The name of the bucket or cache, for display. */
   private readonly shown: string
-  private readonly operation: string
   private readonly text: string
   private readonly wanted: { readonly recording: number; readonly key: Key; readonly hash: number }
   private readonly begunAt = now()
@@ -172,11 +169,14 @@ class Trace {
   private readonly begun: Promise<{ readonly silent: readonly NodeId[] }>
   readonly remarks: string[] = []
 
-  constructor(core: ClusterCore, bucket: string, operation: string, subject: Subject, shown = bucket) {
-    this.core = core
-    this.bucket = bucket
+  constructor(
+    private readonly core: ClusterCore,
+    private readonly bucket: string,
+    private readonly operation: string,
+    subject: Subject,
+    shown = bucket,
+  ) {
     this.shown = shown
-    this.operation = operation
     this.text = subject.text
     this.wanted = { recording: randomBytes(4).readUInt32LE(0), key: subject.key, hash: subject.hash }
     this.decidedBefore = core.observed.decisions.last

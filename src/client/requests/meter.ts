@@ -28,16 +28,15 @@ export class Meter {
   private untimed = 0
   /** The current sampling interval. It starts small, so that a thread's first gets are sampled more often. */
   private untimedMax = 0
-  private readonly counters: Counters
-  private readonly thread: NodeId
   private readonly values: Float64Array
   private readonly buckets = new Map<string, number>()
   /** The offset of the transaction counters, looked up on first use. */
   private transactions: number | undefined
 
-  constructor(counters: Counters, thread: NodeId) {
-    this.counters = counters
-    this.thread = thread
+  constructor(
+    private readonly counters: Counters,
+    private readonly thread: NodeId,
+  ) {
     this.values = counters.values
   }
 

@@ -34,12 +34,6 @@ const repeatable: ReadonlySet<string> = new Set([
 
 /** A class, like `PlainEnvelope`, because constructed objects are cheaper than literals here. */
 export class OpenRequest {
-  readonly resolve: (result: never) => void
-  readonly reject: (error: unknown) => void
-  readonly read: ResponseReader<never, unknown>
-  envelope: Envelope
-  readonly signal: AbortSignal | undefined
-  readonly begunAt: Millis
   refused: WriteReader<unknown>['refused']
   /** The queue that this write occupies until it ends. */
   queue: KeyQueue | undefined
@@ -52,20 +46,13 @@ export class OpenRequest {
   slot = 0
 
   constructor(
-    resolve: (result: never) => void,
-    reject: (error: unknown) => void,
-    read: ResponseReader<never, unknown>,
-    envelope: Envelope,
-    signal: AbortSignal | undefined,
-    begunAt: Millis,
-  ) {
-    this.resolve = resolve
-    this.reject = reject
-    this.read = read
-    this.envelope = envelope
-    this.signal = signal
-    this.begunAt = begunAt
-  }
+    readonly resolve: (result: never) => void,
+    readonly reject: (error: unknown) => void,
+    readonly read: ResponseReader<never, unknown>,
+    public envelope: Envelope,
+    readonly signal: AbortSignal | undefined,
+    readonly begunAt: Millis,
+  ) {}
 
   get gateway(): NodeId {
     return this.envelope.to.node

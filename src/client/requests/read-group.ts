@@ -39,9 +39,6 @@ export class GroupedGet<T = unknown> implements ReadOptions {
 }
 
 export class ReadGroup {
-  private readonly shared: SharedReads
-  private readonly pace: Pace
-  private readonly meter: Meter
   private readonly gets: GroupedGet[] = []
   private waiting = 0
   /** When the first waiting get was called, if the group is timed. */
@@ -50,11 +47,11 @@ export class ReadGroup {
   private isDue = false
   private isReading = false
 
-  constructor(shared: SharedReads, pace: Pace, meter: Meter) {
-    this.shared = shared
-    this.pace = pace
-    this.meter = meter
-  }
+  constructor(
+    private readonly shared: SharedReads,
+    private readonly pace: Pace,
+    private readonly meter: Meter,
+  ) {}
 
   /** Returns a slot for a get that will wait for others, or undefined if the get must be read immediately. */
   join(): GroupedGet | undefined {

@@ -24,23 +24,20 @@ const compactAt = 1024
 const settled = Promise.resolve()
 
 export class KeyQueue {
-  readonly key: Key
-  readonly slot: number
   /** Another queue whose key has the same hash. */
   next: KeyQueue | undefined
   /** Set while the function of an update is running, because it may be the caller of the new write. */
   onAdded: ((write: Waiter) => void) | undefined
-  private readonly owner: WriteQueues | undefined
   private waiting: Waiter[] | undefined
   private head = 0
   private isBusy = false
 
   /** A queue without an owner serves a single write that needs no order. */
-  constructor(owner: WriteQueues | undefined, key: Key, slot: number) {
-    this.owner = owner
-    this.key = key
-    this.slot = slot
-  }
+  constructor(
+    private readonly owner: WriteQueues | undefined,
+    readonly key: Key,
+    readonly slot: number,
+  ) {}
 
   /** Occupies a new queue for a write that is sent at once. */
   occupy(): this {

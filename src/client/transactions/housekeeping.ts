@@ -43,7 +43,6 @@ interface HousekeepingParts {
 
 export class Housekeeping {
   readonly keeper: SnapshotKeeper
-  private readonly parts: HousekeepingParts
   private readonly locks: LockTable
   private readonly search: LockSearch
   /** The timer of each periodic job. */
@@ -55,8 +54,7 @@ export class Housekeeping {
   private ownsDirectory = true
 
   /** Create it before the nodes start. */
-  constructor(parts: HousekeepingParts) {
-    this.parts = parts
+  constructor(private readonly parts: HousekeepingParts) {
     this.locks = new LockTable(parts.shared.locks)
     const quiet = this.takeQuietBuckets()
     for (const name of this.storedNames()) this.locks.add(name, !quiet.includes(name))

@@ -39,14 +39,12 @@ const counterBytes = 6
 
 class ClientPorts implements TransactionPorts {
   readonly activity: Activity
-  private readonly core: ClusterCore
   private readonly keys = new Map<string, BucketKeys>()
   /** A random prefix, followed by a counter. */
   private readonly id = randomBytes(transactionIdBytes)
   private ids = 0
 
-  constructor(core: ClusterCore) {
-    this.core = core
+  constructor(private readonly core: ClusterCore) {
     this.activity = core.activity
   }
 

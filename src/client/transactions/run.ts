@@ -48,12 +48,10 @@ const functionMsMax: Millis = 1_000
 
 /** Makes `close` wait for one transaction, except while its function is taking a long time. */
 class CloseDelay {
-  private readonly core: ClusterCore
   private release: () => void
   private hasEnded = false
 
-  constructor(core: ClusterCore) {
-    this.core = core
+  constructor(private readonly core: ClusterCore) {
     this.release = core.requests.delayClose()
   }
 

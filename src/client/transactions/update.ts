@@ -47,14 +47,12 @@ const transactionShape = {
 
 class SpecialWrite<T> implements TransactionWrite<T> {
   readonly kind = 'ringspun-write'
-  readonly value: T | undefined
-  /** Undefined for a deletion. */
-  readonly expiry: PutOptions | undefined
 
-  constructor(value: T | undefined, expiry: PutOptions | undefined) {
-    this.value = value
-    this.expiry = expiry
-  }
+  constructor(
+    readonly value: T | undefined,
+    /** Undefined for a deletion. */
+    readonly expiry: PutOptions | undefined,
+  ) {}
 
   /** The encoder calls this if the write is nested in a value, where it would be stored as plain data. */
   toJSON(): never {
@@ -128,9 +126,6 @@ function checkLimit(what: string, size: number, limit: number): void {
 }
 
 class Update {
-  private readonly core: ClusterCore
-  private readonly members: readonly Member[]
-  private readonly change: Change
   private readonly id: string | undefined
   private readonly timeoutMs: Millis
   private readonly signal: AbortSignal | undefined
@@ -138,10 +133,12 @@ class Update {
   private keys: readonly Key[] = []
   private writes: Writes | undefined
 
-  constructor(core: ClusterCore, members: readonly Member[], change: Change, options: TransactionOptions) {
-    this.core = core
-    this.members = members
-    this.change = change
+  constructor(
+    private readonly core: ClusterCore,
+    private readonly members: readonly Member[],
+    private readonly change: Change,
+    options: TransactionOptions,
+  ) {
     this.id = options.id === undefined ? undefined : keyText(options.id)
     this.timeoutMs = timeoutOf(options)
     this.signal = options.signal

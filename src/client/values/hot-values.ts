@@ -39,7 +39,6 @@ export class HotValues {
   readonly residents: (Resident | undefined)[] = []
   private uses = new Uint8Array(64)
   private readonly free: number[] = []
-  private readonly bytesMax: number
   bytes = 0
   /** The clock hand: the last value that was considered for eviction. */
   private hand = 0
@@ -53,9 +52,7 @@ export class HotValues {
   private version = 0
   private frequency = 0
 
-  constructor(bytesMax: number) {
-    this.bytesMax = bytesMax
-  }
+  constructor(private readonly bytesMax: number) {}
 
   countUse(index: number): void {
     const uses = this.uses[index] as number

@@ -151,10 +151,8 @@ class ObjectMaster implements Master {
 
 class PrimitiveMaster implements Master {
   readonly bytes: number
-  private readonly value: unknown
 
-  constructor(value: unknown) {
-    this.value = value
+  constructor(private readonly value: unknown) {
     this.bytes = primitiveBytes(value)
   }
 

@@ -18,12 +18,9 @@ interface Memoized extends Resident {
 }
 
 export class DecodeMemo {
-  private readonly hot: HotValues
   private readonly group = new HotGroup()
 
-  constructor(hot: HotValues) {
-    this.hot = hot
-  }
+  constructor(private readonly hot: HotValues) {}
 
   /**
    * Like `decodeBytes`. `hash` identifies the key, and `version` the write, each by its lowest 32 bits. They

@@ -28,7 +28,6 @@ export const refusedNamesMax = 64 * limits.shapeNamesMax
 const spreadAny: Spread = (object) => ({ ...object })
 
 export class Shape {
-  readonly names: readonly string[]
   /** True once the shape has left the table. It still creates objects, but slowly. */
   isRetired = false
   private construct: Constructor | undefined
@@ -37,8 +36,7 @@ export class Shape {
   /** Without a constructor, this keeps alive the hidden classes that spare large objects dictionary mode. */
   example: Fields | undefined
 
-  constructor(names: readonly string[]) {
-    this.names = names
+  constructor(readonly names: readonly string[]) {
     this.construct = generateConstructor(names)
     if (this.construct === undefined) this.example = Object.fromEntries(names.map((name) => [name, null]))
   }
@@ -110,7 +108,6 @@ function generateConstructor(names: readonly string[]): Constructor | undefined 
 
 /** A node of the trie: one name, after the names on the path to it. */
 export class NameNode {
-  readonly name: string
   /** The length of the name in MessagePack, including its header. */
   readonly length: number
   /**
@@ -125,11 +122,13 @@ export class NameNode {
   /** Set on the last name of a shape. */
   shape: Shape | undefined
 
-  constructor(name: string, parent?: NameNode) {
+  constructor(
+    readonly name: string,
+    parent?: NameNode,
+  ) {
     const bytes = packTransient(name, Number.POSITIVE_INFINITY)
     const { length } = bytes
     const wordAt = (_: unknown, i: number) => bytes.readInt32LE(Math.min(4 * i, length - 4))
-    this.name = name
     this.length = length
     this.words =
       length < 4

@@ -48,9 +48,6 @@ interface WatchedBucket {
 }
 
 export class BucketWatches {
-  private readonly generations: Generations
-  private readonly rOf: (bucket: string) => number
-  private readonly timing: Timing
   private readonly buckets = new Map<string, WatchedBucket>()
   private readonly byPrefix = new Map<string, WatchedBucket>()
   private lastFound: WatchedBucket | undefined
@@ -58,11 +55,11 @@ export class BucketWatches {
   /** The value of `Generations.changes` for which the prefixes are valid. */
   private changes = 0
 
-  constructor(generations: Generations, rOf: (bucket: string) => number, timing: Timing) {
-    this.generations = generations
-    this.rOf = rOf
-    this.timing = timing
-  }
+  constructor(
+    private readonly generations: Generations,
+    private readonly rOf: (bucket: string) => number,
+    private readonly timing: Timing,
+  ) {}
 
   get size(): number {
     return this.buckets.size

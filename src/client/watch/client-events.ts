@@ -35,7 +35,6 @@ export interface ClientEventsPorts {
 }
 
 export class ClientEvents {
-  private readonly ports: ClientEventsPorts
   private readonly watches: BucketWatches
   private channels = new Channels()
   private readonly follower: Follower
@@ -46,9 +45,8 @@ export class ClientEvents {
   private onClose = new Set<() => void>()
   private isClosed = false
 
-  constructor(ports: ClientEventsPorts) {
+  constructor(private readonly ports: ClientEventsPorts) {
     const { generations, rOf, timing = threadTiming } = ports
-    this.ports = ports
     this.timing = timing
     this.watches = new BucketWatches(generations, rOf, timing)
     const things = { watched: () => this.watches.watched(), subscribers: () => this.channels.counts() }

@@ -49,14 +49,11 @@ function isSuperseded({ lastStamp, hasExpired }: KeyRecord, { stamp, kind }: Cha
 }
 
 export class ChangeCoalescer {
-  private readonly emit: (change: Change) => void
   private readonly records = new Map<Key, KeyRecord>()
   /** The versions that have had no event yet, oldest first. */
   private readonly pending = new Set<Version>()
 
-  constructor(emit: (change: Change) => void) {
-    this.emit = emit
-  }
+  constructor(private readonly emit: (change: Change) => void) {}
 
   /** Adds one replica's report. `r` is the bucket's read quorum. */
   add(report: ReportedChange, r: number, now: Millis): void {

@@ -18,12 +18,9 @@ export class EventQueue<E> implements AsyncIterableIterator<E> {
   private failure: Error | undefined
   private isEnded = false
   private release: () => void = () => {}
-  private readonly overflow: (queue: EventQueue<E>) => void
 
   /** `overflow` runs if an event does not fit. It may end the queue, or empty it and push another event. */
-  constructor(overflow: (queue: EventQueue<E>) => void) {
-    this.overflow = overflow
-  }
+  constructor(private readonly overflow: (queue: EventQueue<E>) => void) {}
 
   /** Registers a function that is called once, when the queue ends. */
   endWith(release: () => void): void {

@@ -34,10 +34,6 @@ function hasCrashed({ state, generation }: NodeView): boolean {
 }
 
 export class Follower {
-  private readonly things: Subscriptions
-  private readonly send: (node: NodeId, message: Follow) => void
-  private readonly missed: () => void
-  private readonly timing: Timing
   private readonly followed = new Map<NodeId, FollowedNode>()
   /** The nodes that have died since the client started following. */
   private readonly ended = new Set<NodeId>()
@@ -49,16 +45,11 @@ export class Follower {
   private waiting: { readonly number: number; readonly resolve: () => void }[] = []
 
   constructor(
-    things: Subscriptions,
-    send: (node: NodeId, message: Follow) => void,
-    missed: () => void,
-    timing: Timing,
-  ) {
-    this.things = things
-    this.send = send
-    this.missed = missed
-    this.timing = timing
-  }
+    private readonly things: Subscriptions,
+    private readonly send: (node: NodeId, message: Follow) => void,
+    private readonly missed: () => void,
+    private readonly timing: Timing,
+  ) {}
 
   /** The running nodes, in ascending order. */
   get runningNodes(): readonly NodeId[] {

@@ -4,12 +4,9 @@
 import { VersionTree } from './tree.js'
 
 export class Forest {
-  private readonly leaves: number
   private readonly groups: (VersionTree | undefined)[][] = []
 
-  constructor(leaves: number) {
-    this.leaves = leaves
-  }
+  constructor(private readonly leaves: number) {}
 
   at(slot: number): VersionTree {
     const known = this.group(slot >>> 16)?.[slot & 0xffff]

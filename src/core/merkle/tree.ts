@@ -40,7 +40,6 @@ export function depthOf(leaves: number): number {
 }
 
 export class VersionTree {
-  readonly leaves: number
   readonly depth: number
   /** The hashes of the root and then of each level, two words per tree node. */
   private readonly words: Uint32Array
@@ -49,9 +48,8 @@ export class VersionTree {
   /** When the tree last changed, according to the caller's clock. */
   changedAt: Millis = 0
 
-  constructor(leaves: number) {
+  constructor(readonly leaves: number) {
     assert(leaves === fanOut || leaves === leavesMax, 'a tree has one or two levels of leaves')
-    this.leaves = leaves
     this.depth = depthOf(leaves)
     this.starts = this.depth === 1 ? [0, 1] : [0, 1, 1 + fanOut]
     this.words = new Uint32Array(2 * (1 + (this.depth === 1 ? 0 : fanOut) + leaves))

@@ -3,9 +3,6 @@
 // counts once. A slot is filled either by its primary or by a fallback that stores a hint for it.
 
 export class WriteTally {
-  readonly n: number
-  readonly w: number
-  readonly dw: number
   /** How many primaries must have stored the write themselves. */
   readonly pw: number
   /** Slots with a copy, at the primary or as a hint. */
@@ -19,10 +16,12 @@ export class WriteTally {
   /** Slots that will never get a copy. */
   failed = 0
 
-  constructor(n: number, w: number, dw: number, pw = 0) {
-    this.n = n
-    this.w = w
-    this.dw = dw
+  constructor(
+    readonly n: number,
+    readonly w: number,
+    readonly dw: number,
+    pw = 0,
+  ) {
     this.pw = pw
   }
 }

@@ -61,16 +61,14 @@ export class Schedule {
   /** The next arrival time, in milliseconds since the run started. It is Infinity after the last arrival. */
   next: Millis
   private readonly curve: Curve
-  private readonly settings: ScheduleSettings
   private index = -1
   private pieceEnd: Millis = 0
   /** This client's current rate in arrivals per millisecond. `slope` is its change per millisecond. */
   private rate: number
   private slope = 0
 
-  constructor(settings: ScheduleSettings) {
+  constructor(private readonly settings: ScheduleSettings) {
     const { arrivals, durationMs, warmUpMs, client, clients } = settings
-    this.settings = settings
     this.curve = curveOf(arrivals.rate, durationMs)
     this.next = -warmUpMs
     this.rate = this.curve.piece(0)[0] / 1000 / clients

@@ -100,7 +100,6 @@ function typeOf({ operation }: Slot): string {
 }
 
 export class ClientLoop implements SlotOwner {
-  private readonly settings: LoopSettings
   private readonly free: Slot[] = []
   private readonly order: KeyOrder | undefined
   private readonly moment: { elapsedMs: Millis; durationMs: Millis }
@@ -131,9 +130,8 @@ export class ClientLoop implements SlotOwner {
   /** The first error that the workload threw. */
   private failure: { readonly error: unknown } | undefined
 
-  constructor(settings: LoopSettings) {
+  constructor(private readonly settings: LoopSettings) {
     const { startAt, fromMs, untilMs, warmUpMs } = settings.part
-    this.settings = settings
     this.order = settings.workload.isOrdered ? new KeyOrder() : undefined
     this.moment = { elapsedMs: fromMs, durationMs: settings.durationMs }
     this.startAt = startAt

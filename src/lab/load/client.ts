@@ -69,7 +69,6 @@ interface ClientParts {
 }
 
 export class Client implements ClientControl {
-  private readonly parts: ClientParts
   private workload!: AnyWorkload
   private connection!: Connection
   private session!: Session
@@ -82,9 +81,7 @@ export class Client implements ClientControl {
   private loop: ClientLoop | undefined
   private isEnding = false
 
-  constructor(parts: ClientParts) {
-    this.parts = parts
-  }
+  constructor(private readonly parts: ClientParts) {}
 
   prepare(): Promise<Prepared> {
     return withWorkloadErrors(() => this.open())

@@ -12,16 +12,17 @@ import type { EventReport } from './report.js'
 export class EventTimers {
   private readonly report: EventReport[] = []
   private readonly events: readonly LoadEvent[]
-  private readonly act: (action: Action) => Promise<void>
   private timers: NodeJS.Timeout[] = []
   private readonly open = new Set<Promise<void>>()
   private lastChange: Promise<void> = Promise.resolve()
   private isIsolated = false
   private startAt: Millis = 0
 
-  constructor(events: readonly LoadEvent[], act: (action: Action) => Promise<void>) {
+  constructor(
+    events: readonly LoadEvent[],
+    private readonly act: (action: Action) => Promise<void>,
+  ) {
     this.events = timelineOf(events)
-    this.act = act
   }
 
   start({ startAt, fromMs, untilMs }: Part): void {

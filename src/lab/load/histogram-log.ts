@@ -47,15 +47,13 @@ export class IntervalRecorder {
 export class HistogramLog {
   /** Why the log is incomplete. A full disk must not cost the run its report. */
   problem: string | undefined
-  private readonly path: string
   private text = ''
   private isStarted = false
   private readonly writer = new hdr.HistogramLogWriter((line) => {
     this.text += line
   })
 
-  constructor(path: string) {
-    this.path = path
+  constructor(private readonly path: string) {
     try {
       writeFileSync(path, '')
     } catch (error) {

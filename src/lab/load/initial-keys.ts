@@ -18,16 +18,15 @@ const triesMax = 20
 export class InitialKeys {
   /** The mean size of the first entries. Undefined if there are none. */
   readonly entryBytes: number | undefined
-  private readonly workload: AnyWorkload
-  private readonly settings: ClientSettings
-  private readonly session: Session
   private readonly first: Entry[] = []
   private index: number
 
-  constructor(workload: AnyWorkload, settings: ClientSettings, client: number, session: Session) {
-    this.workload = workload
-    this.settings = settings
-    this.session = session
+  constructor(
+    private readonly workload: AnyWorkload,
+    private readonly settings: ClientSettings,
+    client: number,
+    private readonly session: Session,
+  ) {
     this.index = client
     let bytes = 0
     while (this.first.length < initialInFlight) {

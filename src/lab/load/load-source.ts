@@ -12,15 +12,12 @@ import type { Row } from './report.js'
 const rowMsMax = 2_500
 
 class TargetRows {
-  readonly name: string
   operations = 0
   failed = 0
   private row: Row | undefined
   private at = 0
 
-  constructor(name: string) {
-    this.name = name
-  }
+  constructor(readonly name: string) {}
 
   add(row: Row): void {
     this.row = row
@@ -67,14 +64,16 @@ function panelsOf(targets: readonly string[]): Panel[] {
 }
 
 export class LoadSource implements MonitorSource {
-  readonly title: string
   readonly panels: readonly Panel[]
   private readonly targets: readonly TargetRows[]
   private readonly cluster: ClusterSource | undefined
 
   /** `cluster` is the cluster of one of the targets, if this process opened it. */
-  constructor(title: string, targets: readonly string[], cluster: Cluster | undefined) {
-    this.title = title
+  constructor(
+    readonly title: string,
+    targets: readonly string[],
+    cluster: Cluster | undefined,
+  ) {
     const names = distinct(targets)
     this.targets = names.map((name) => new TargetRows(name))
     this.cluster = cluster && new ClusterSource(title, cluster)

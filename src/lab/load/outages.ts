@@ -17,14 +17,11 @@ export class OutageMeter {
   sent = 0
   succeeded = 0
   failed = 0
-  private readonly connection: Pick<Connection, 'isUnresponsiveSince'>
   private previous = { time: 0, sent: 0, succeeded: 0, failed: 0 }
   private current = { from: 0, ms: 0, measuredMs: 0 }
   private ended: Outages = { longestMs: 0, totalMs: 0 }
 
-  constructor(connection: Pick<Connection, 'isUnresponsiveSince'>) {
-    this.connection = connection
-  }
+  constructor(private readonly connection: Pick<Connection, 'isUnresponsiveSince'>) {}
 
   /** Judges the time since the previous sample. `isMeasured` is false while the last requests drain. */
   sample(time: Millis, isMeasured: boolean): void {

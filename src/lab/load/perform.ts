@@ -48,16 +48,14 @@ export class Slot implements Receiver<unknown> {
   /** The versions that the operation has read, if it reads a key. */
   found: Found | undefined
   readonly payload = newPayload()
-  private readonly session: Session
-  private readonly owner: SlotOwner
   private readonly ticket = new Ticket()
   private request: 'read' | 'write' | 'other' = 'other'
   private key = ''
 
-  constructor(session: Session, owner: SlotOwner) {
-    this.session = session
-    this.owner = owner
-  }
+  constructor(
+    private readonly session: Session,
+    private readonly owner: SlotOwner,
+  ) {}
 
   perform(operation: Operation | Command): void {
     this.operation = operation

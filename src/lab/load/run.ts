@@ -36,15 +36,11 @@ const leadMs: Millis = 20
 const pollMs: Millis = 1_000
 
 export class LoadRun {
-  readonly settings: RunSettings
-  readonly target: Target
-  private readonly metronome: Metronome | undefined
   private readonly clients: readonly ClientControl[]
   private readonly endClients: () => Promise<void>
   private readonly totals: Totals
   private readonly events: EventTimers
   private prepared: readonly Prepared[] = []
-  private readonly log: HistogramLog | undefined
   private offsetBefore = 0
   private isEnded = false
   private isComplete = false
@@ -54,15 +50,11 @@ export class LoadRun {
   private readonly poller: NodeJS.Timeout
 
   private constructor(
-    settings: RunSettings,
-    target: Target,
-    metronome: Metronome | undefined,
-    log: HistogramLog | undefined,
+    readonly settings: RunSettings,
+    readonly target: Target,
+    private readonly metronome: Metronome | undefined,
+    private readonly log: HistogramLog | undefined,
   ) {
-    this.log = log
-    this.settings = settings
-    this.target = target
-    this.metronome = metronome
     const { clients, end } = startClients(settings, target, metronome)
     this.clients = clients
     this.endClients = end

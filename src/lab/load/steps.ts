@@ -17,11 +17,12 @@ export interface StepCounts {
 
 export class Steps {
   readonly counts: readonly StepCounts[]
-  private readonly rates: readonly number[]
   private readonly stepMs: Millis
 
-  private constructor(rates: readonly number[], durationMs: Millis) {
-    this.rates = rates
+  private constructor(
+    private readonly rates: readonly number[],
+    durationMs: Millis,
+  ) {
     this.stepMs = durationMs / rates.length
     this.counts = rates.map(() => ({ latencies: newHistogram(), completed: 0, failed: 0, unsent: 0 }))
   }

@@ -63,13 +63,11 @@ interface OpenSecond {
 export class Totals {
   readonly rows: Row[] = []
   readonly sum = newMeasured()
-  private readonly clients: number
   /**
    * The second at which the current part ends. An operation that completes later started before the end, so
    * it counts in the totals but gets no row.
    */
   private seconds = 0
-  private readonly onRow: OnRow
   private clientMicros = 0
   private unsent = 0
   private queued = 0
@@ -82,11 +80,14 @@ export class Totals {
   private lastUsage = process.cpuUsage()
   private readonly open = new Map<number, OpenSecond>()
 
-  constructor(clients: number, onRow: OnRow, steps?: Steps, log?: HistogramLog) {
+  constructor(
+    private readonly clients: number,
+    private readonly onRow: OnRow,
+    steps?: Steps,
+    log?: HistogramLog,
+  ) {
     this.steps = steps
     this.log = log
-    this.clients = clients
-    this.onRow = onRow
   }
 
   begin({ untilMs }: Part): void {

@@ -34,17 +34,14 @@ export type Operation =
 /** An arbitrary Redis command, which only the workload for command templates draws. */
 export class Command {
   readonly type = 'command'
-  /** The name of the command's row in the results. */
-  readonly name: string
-  readonly words: readonly (string | Uint8Array)[]
-  /** The positions of the words that are keys of the run, and get its prefix. */
-  readonly keysAt: readonly number[]
 
-  constructor(name: string, words: readonly (string | Uint8Array)[], keysAt: readonly number[]) {
-    this.name = name
-    this.words = words
-    this.keysAt = keysAt
-  }
+  constructor(
+    /** The name of the command's row in the results. */
+    readonly name: string,
+    readonly words: readonly (string | Uint8Array)[],
+    /** The positions of the words that are keys of the run, and get its prefix. */
+    readonly keysAt: readonly number[],
+  ) {}
 }
 
 /** A workload as the client sees it, which may also draw commands. */

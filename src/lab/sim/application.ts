@@ -35,12 +35,9 @@ interface Changed {
 
 /** Runs the operations of the `application` style: read, merge, apply a change, write. */
 export class ApplicationWorkload {
-  private readonly application: Application
   private readonly changes: Changed[] = []
 
-  constructor(application: Application) {
-    this.application = application
-  }
+  constructor(private readonly application: Application) {}
 
   act(sessions: Sessions, operation: SimOperation, random: Random): void {
     const { application } = this

@@ -54,10 +54,6 @@ const downSecondsMax = 9
 
 export class Checks {
   readonly violations: Violation[] = []
-  private readonly world: World
-  private readonly oracle: Oracle
-  private readonly nemesis: Nemesis
-  private readonly copies: number
   private readonly judge: Judge
   private readonly durability: DurabilityChecker
   private readonly replicaReads: ReplicaReadChecker
@@ -72,11 +68,12 @@ export class Checks {
    */
   private hadDoubleFault = false
 
-  constructor(world: World, oracle: Oracle, nemesis: Nemesis, copies: number) {
-    this.world = world
-    this.oracle = oracle
-    this.nemesis = nemesis
-    this.copies = copies
+  constructor(
+    private readonly world: World,
+    private readonly oracle: Oracle,
+    private readonly nemesis: Nemesis,
+    private readonly copies: number,
+  ) {
     const fail: Fail = (check, text) => this.fail(check, text)
     this.judge = new Judge(oracle, () => nemesis.clockIsTrue, fail)
     const { damages: dataLosses, counts } = nemesis

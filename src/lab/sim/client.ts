@@ -65,9 +65,6 @@ export interface SimRead {
 }
 
 export class SimClient {
-  private readonly ring: Ring
-  private readonly deliver: (envelope: Envelope) => void
-  private readonly now: () => Millis
   private readonly open = new Map<RequestId, SimRequest>()
   private last: RequestId = 0
   /** The dispatcher of the client's thread. It tracks which nodes have yet to respond. */
@@ -77,11 +74,11 @@ export class SimClient {
   /** Called with messages from nodes that are not responses to a request. */
   told: ((envelope: Envelope) => void) | undefined
 
-  constructor(ring: Ring, deliver: (envelope: Envelope) => void, now: () => Millis) {
-    this.ring = ring
-    this.deliver = deliver
-    this.now = now
-  }
+  constructor(
+    private readonly ring: Ring,
+    private readonly deliver: (envelope: Envelope) => void,
+    private readonly now: () => Millis,
+  ) {}
 
   join(dispatcher: Dispatcher, wake: () => void): void {
     this.dispatcher = dispatcher

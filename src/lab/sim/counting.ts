@@ -36,21 +36,16 @@ const nothing: ReadonlySet<string> = new Set()
 
 export class Counting {
   readonly keys = new Set<string>()
-  private readonly sessions: Sessions
-  private readonly checks: Checks
-  private readonly nemesis: Nemesis
   private readonly changes: Change[] = []
   /** For each key, the counter values that additions returned while all nodes agreed. */
   private readonly numbers = new Map<string, Set<bigint>>()
 
-  private readonly exact: ExactPlan | undefined
-
-  constructor(sessions: Sessions, checks: Checks, nemesis: Nemesis, exact: ExactPlan | undefined) {
-    this.exact = exact
-    this.sessions = sessions
-    this.checks = checks
-    this.nemesis = nemesis
-  }
+  constructor(
+    private readonly sessions: Sessions,
+    private readonly checks: Checks,
+    private readonly nemesis: Nemesis,
+    private readonly exact: ExactPlan | undefined,
+  ) {}
 
   act(planned: SimOperation, random: Random): void {
     const { world } = this.sessions

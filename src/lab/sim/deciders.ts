@@ -15,15 +15,11 @@ export type Interruption =
   | { readonly kind: 'thread-stalled'; readonly ms: Millis }
 
 export class InterruptedDeciders implements Deciders {
-  private readonly table: Deciders
-  private readonly draw: () => Interruption | undefined
-  private readonly stall: (ms: Millis) => void
-
-  constructor(table: Deciders, draw: () => Interruption | undefined, stall: (ms: Millis) => void) {
-    this.table = table
-    this.draw = draw
-    this.stall = stall
-  }
+  constructor(
+    private readonly table: Deciders,
+    private readonly draw: () => Interruption | undefined,
+    private readonly stall: (ms: Millis) => void,
+  ) {}
 
   read(partition: Partition): DeciderWord {
     this.interrupt(partition)

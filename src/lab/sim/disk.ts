@@ -42,18 +42,15 @@ const objectRows = 'o'
 const rotChance = 0.5
 
 export class FaultyDisk implements Store {
-  private readonly inner: Store
-  private readonly faults: DiskFaults
-  private readonly ports: DiskPorts
   private failed: string | undefined
   /** When the last pending commit takes effect. Commits stay in order. */
   private busyUntil: Millis = 0
 
-  constructor(inner: Store, faults: DiskFaults, ports: DiskPorts) {
-    this.inner = inner
-    this.faults = faults
-    this.ports = ports
-  }
+  constructor(
+    private readonly inner: Store,
+    private readonly faults: DiskFaults,
+    private readonly ports: DiskPorts,
+  ) {}
 
   commit(writes: readonly Write[], level: CommitLevel, done: Done): void {
     this.change(done, (at, respond) => this.inner.commit(writes, at === 'failing' ? 'os' : level, respond))

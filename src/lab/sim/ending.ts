@@ -32,28 +32,16 @@ const checkEveryMs: Millis = 2_000
 const countLagMs: Millis = 200
 
 export class Ending {
-  private readonly world: World
-  private readonly sessions: Sessions
-  private readonly checks: Checks
-  private readonly nemesis: Nemesis
   private readonly partitions: number
-  private readonly applying: ApplicationWorkload | undefined
-  private readonly counting: Counting
 
   constructor(
-    world: World,
-    sessions: Sessions,
-    checks: Checks,
-    nemesis: Nemesis,
-    applying: ApplicationWorkload | undefined,
-    counting: Counting,
+    private readonly world: World,
+    private readonly sessions: Sessions,
+    private readonly checks: Checks,
+    private readonly nemesis: Nemesis,
+    private readonly applying: ApplicationWorkload | undefined,
+    private readonly counting: Counting,
   ) {
-    this.counting = counting
-    this.applying = applying
-    this.world = world
-    this.sessions = sessions
-    this.checks = checks
-    this.nemesis = nemesis
     this.partitions = world.ring.partitions
   }
 

@@ -6,16 +6,12 @@ import type { CheckName } from './check-name.js'
 import { type Found, idOf, Oracle, type SimWritten } from './oracle.js'
 
 export class Judge {
-  private readonly oracle: Oracle
-  /** Returns false once a fault has moved a wall clock. */
-  private readonly isClockTrue: () => boolean
-  private readonly fail: (check: CheckName, text: string) => void
-
-  constructor(oracle: Oracle, isClockTrue: () => boolean, fail: (check: CheckName, text: string) => void) {
-    this.oracle = oracle
-    this.isClockTrue = isClockTrue
-    this.fail = fail
-  }
+  constructor(
+    private readonly oracle: Oracle,
+    /** Returns false once a fault has moved a wall clock. */
+    private readonly isClockTrue: () => boolean,
+    private readonly fail: (check: CheckName, text: string) => void,
+  ) {}
 
   /** Whether a read found neither the write nor a version that replaces it. */
   isMissing(write: SimWritten, found: Found): boolean {

@@ -31,11 +31,12 @@ export class SimMembership {
   ringFile = ''
   private settled: History
   private readonly founding: History
-  private readonly world: MembersWorld
   private readonly seeds: readonly NodeId[]
 
-  constructor(world: MembersWorld, nodes: readonly NodeId[]) {
-    this.world = world
+  constructor(
+    private readonly world: MembersWorld,
+    nodes: readonly NodeId[],
+  ) {
     this.keepRing(world.ring)
     this.seeds = nodes.slice(0, 3)
     const joins = nodes.map((node) => ({ kind: 'join', node, weight: 1, host: '', zone: '' }) as const)

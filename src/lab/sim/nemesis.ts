@@ -53,8 +53,6 @@ export class Nemesis {
   /** False once a fault has moved the wall clock. */
   clockIsTrue = true
   ringIsFixed = true
-  private readonly world: World
-  private readonly plan: SimPlan
   private readonly disks = new Map<NodeId, DiskFaults>()
   private readonly held: [NodeId, NodeId][] = []
   isOver = false
@@ -63,9 +61,10 @@ export class Nemesis {
   /** Called when a node has lost its data. */
   nodeLost: () => void = () => {}
 
-  constructor(world: World, plan: SimPlan) {
-    this.world = world
-    this.plan = plan
+  constructor(
+    private readonly world: World,
+    private readonly plan: SimPlan,
+  ) {
     const triggers = new Triggers((fault) => world.schedule(0, () => this.begin(fault)))
     world.observers.push(triggers)
     for (const fault of plan.faults)

@@ -66,12 +66,6 @@ interface Frame {
 }
 
 export class Network {
-  /** Faults change these options during a run. */
-  options: NetworkOptions
-  private readonly seed: number
-  private readonly schedule: (delay: Millis, run: () => void) => void
-  private readonly deliver: (delivery: Delivery) => void
-  private readonly now: () => Millis
   private readonly streams = new Map<number, Random>()
   private readonly lastArrival = new Map<number, Millis>()
   /** The number of active faults that cut each link. */
@@ -83,18 +77,13 @@ export class Network {
   private readonly gathered = new Map<string, Acknowledgements>()
 
   constructor(
-    options: NetworkOptions,
-    seed: number,
-    now: () => Millis,
-    schedule: (delay: Millis, run: () => void) => void,
-    deliver: (delivery: Delivery) => void,
-  ) {
-    this.options = options
-    this.seed = seed
-    this.now = now
-    this.schedule = schedule
-    this.deliver = deliver
-  }
+    /** Faults change these options during a run. */
+    public options: NetworkOptions,
+    private readonly seed: number,
+    private readonly now: () => Millis,
+    private readonly schedule: (delay: Millis, run: () => void) => void,
+    private readonly deliver: (delivery: Delivery) => void,
+  ) {}
 
   /** Drops all envelopes in this direction until `repairLink`. */
   cutLink(from: NodeId, to: NodeId): void {

@@ -133,7 +133,6 @@ interface StoreDamage {
 const noStoreDamage = (): StoreDamage => ({ badRows: [], isKnown: false, isOutdated: false })
 
 export class SimNode {
-  readonly node: NodeId
   /** The dispatcher of the node's thread. Undefined until the node has recovered, and while it is down. */
   dispatcher: Dispatcher | undefined
   /** The node's start count. */
@@ -146,7 +145,6 @@ export class SimNode {
   meta: Meta | undefined
   /** While this is set, a full node does not restart, and a new process opens the store read-only. */
   staysFull = false
-  private readonly world: SimNodeWorld
   /** The object buffer, which outlives the thread. */
   memory: SharedArrayBuffer | undefined
   private highWater: number | undefined
@@ -159,9 +157,10 @@ export class SimNode {
   private history: History = emptyHistory
   private closed = true
 
-  constructor(world: SimNodeWorld, node: NodeId) {
-    this.world = world
-    this.node = node
+  constructor(
+    private readonly world: SimNodeWorld,
+    readonly node: NodeId,
+  ) {
     this.disk = createMemoryStore((task) => world.scheduleFor(node, diskMs, task))
   }
 

@@ -45,16 +45,16 @@ export class Oracle {
   /** The latest time that the wall clock has shown. */
   wallMax: Millis = 0
   private readonly byKey = new Map<string, SimWritten[]>()
-  private readonly dataLosses: readonly DataLoss[]
-  /** Whether dead objects are purged in this run. */
-  private readonly purges: boolean
   /** Returns the current generation of the bucket. */
   private readonly generation: () => number
   private last = 0
 
-  constructor(dataLosses: readonly DataLoss[], purges: boolean, generation = () => 0) {
-    this.dataLosses = dataLosses
-    this.purges = purges
+  constructor(
+    private readonly dataLosses: readonly DataLoss[],
+    /** Whether dead objects are purged in this run. */
+    private readonly purges: boolean,
+    generation = () => 0,
+  ) {
     this.generation = generation
   }
 

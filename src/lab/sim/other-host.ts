@@ -13,14 +13,11 @@ import { internalKey } from './client.js'
 import { Oracle, type SimWritten } from './oracle.js'
 
 export class OtherHost {
-  private readonly ring: Ring
   /** Each write gets its own actor, as if each came from a different incarnation of a node. */
   private writes = 0
   private lastStamp: Timestamp = 0
 
-  constructor(ring: Ring) {
-    this.ring = ring
-  }
+  constructor(private readonly ring: Ring) {}
 
   /** Returns the encoded object that the other host would write. */
   write(written: SimWritten, text: string, context: Context | undefined, wall: Millis): Uint8Array {

@@ -19,15 +19,13 @@ const placesMax = 100
 const end = '\u0100'
 
 export class Ranging {
-  private readonly sessions: Sessions
-  private readonly checks: Checks
   /** The place of each write, by its id. */
   private readonly places = new Map<string, number>()
 
-  constructor(sessions: Sessions, checks: Checks) {
-    this.sessions = sessions
-    this.checks = checks
-  }
+  constructor(
+    private readonly sessions: Sessions,
+    private readonly checks: Checks,
+  ) {}
 
   act(operation: SimOperation, random: Random): void {
     const { sessions } = this

@@ -76,8 +76,6 @@ export interface Writing {
 }
 
 export class Sessions {
-  readonly world: World
-  readonly oracle: Oracle
   /** The requests that have no response yet. */
   readonly open = new Map<SimRequest, SimOperation>()
   readonly outcomes = { ok: 0, refused: 0, unknown: 0, reads: 0, failedReads: 0, glances: 0 }
@@ -85,14 +83,15 @@ export class Sessions {
   private readonly otherHost: OtherHost
   /** The last operation on each exact key. */
   private readonly exactOperations = new Map<string, SimOperation>()
-  private readonly checks: Checks
   private readonly memories = new Map<string, KeyKnowledge>()
   private readonly padding: string
 
-  constructor(world: World, oracle: Oracle, checks: Checks, paddingBytes: number) {
-    this.world = world
-    this.oracle = oracle
-    this.checks = checks
+  constructor(
+    readonly world: World,
+    readonly oracle: Oracle,
+    private readonly checks: Checks,
+    paddingBytes: number,
+  ) {
     this.padding = '.'.repeat(paddingBytes)
     this.otherHost = new OtherHost(world.ring)
   }

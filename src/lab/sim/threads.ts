@@ -23,13 +23,11 @@ export class Threads {
   private readonly midTurn = new Map<NodeId, (() => void)[]>()
   /** The paused threads of which the supervisor has been notified. */
   private readonly noticed = new Set<NodeId>()
-  private readonly timeline: Timeline
-  private readonly dispatcherOf: (thread: NodeId) => Dispatcher | undefined
 
-  constructor(timeline: Timeline, dispatcherOf: (thread: NodeId) => Dispatcher | undefined) {
-    this.timeline = timeline
-    this.dispatcherOf = dispatcherOf
-  }
+  constructor(
+    private readonly timeline: Timeline,
+    private readonly dispatcherOf: (thread: NodeId) => Dispatcher | undefined,
+  ) {}
 
   wake(thread: NodeId): void {
     if (this.awake.has(thread)) return

@@ -9,13 +9,10 @@ const linesMax = 100_000
 
 export class Transcript {
   readonly lines: string[] = []
-  private readonly kept: 'lines' | 'digest'
   private sum = 0
   private count = 0
 
-  constructor(kept: 'lines' | 'digest' = 'lines') {
-    this.kept = kept
-  }
+  constructor(private readonly kept: 'lines' | 'digest' = 'lines') {}
 
   envelope(at: number, envelope: Envelope): void {
     if (this.kept === 'lines') return this.note(at, describeEnvelope(envelope))

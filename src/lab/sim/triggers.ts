@@ -46,11 +46,8 @@ export function drawTriggered(
 
 export class Triggers implements Observer {
   private readonly armed: SimFault[] = []
-  private readonly start: (fault: SimFault) => void
 
-  constructor(start: (fault: SimFault) => void) {
-    this.start = start
-  }
+  constructor(private readonly start: (fault: SimFault) => void) {}
 
   arm(fault: SimFault): void {
     this.armed.push(fault)

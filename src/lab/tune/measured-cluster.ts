@@ -37,9 +37,7 @@ const prepareMsMax: Millis = 60_000
 const settleMs: Millis = 30
 
 export class MeasuredCluster {
-  readonly cluster: LocalCluster
   readonly nodes: number
-  readonly conflicts: Conflicts
   private readonly ring: Ring
   private readonly times = new Map<NodeId, PutTimes>()
   /** The context of the last put, indexed by n and then by key. */
@@ -47,9 +45,10 @@ export class MeasuredCluster {
   private readonly readers: Piscina
   private version = 0
 
-  private constructor(cluster: LocalCluster, conflicts: Conflicts) {
-    this.cluster = cluster
-    this.conflicts = conflicts
+  private constructor(
+    readonly cluster: LocalCluster,
+    readonly conflicts: Conflicts,
+  ) {
     const filename = new URL('./stale-reads.js', import.meta.url).href
     const threads = { minThreads: 1, maxThreads: 1, atomics: 'disabled' } as const
     this.readers = new Piscina({ filename, name: 'countStaleReads', ...threads })

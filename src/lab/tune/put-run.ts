@@ -38,15 +38,14 @@ interface OpenPut {
 
 export class PutRun {
   private readonly measured: RunTimings
-  private readonly n: number
-  private readonly ports: PutRunPorts
   /** For each key, when its latest put started and was acknowledged. */
   private readonly open = new Map<number, OpenPut>()
   private next = 0
 
-  constructor(n: number, ports: PutRunPorts) {
-    this.n = n
-    this.ports = ports
+  constructor(
+    private readonly n: number,
+    private readonly ports: PutRunPorts,
+  ) {
     this.measured = { puts: [], putsNotRead: [], gets: Array.from({ length: n }, () => []), failures: 0 }
   }
 

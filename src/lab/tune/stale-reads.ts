@@ -55,16 +55,16 @@ export async function countStaleReads(task: StaleReadsTask): Promise<readonly Re
 
 class StaleReader {
   readonly seen: readonly ReadResults[]
-  private readonly bucket: Bucket<number>
-  private readonly writes: AcknowledgedWrites
   private readonly options: { readonly r: number }
   /** For each delay, the index of the first write that has not yet been read at that delay. */
   private readonly next: number[]
   private readonly open = new Set<Promise<void>>()
 
-  constructor(bucket: Bucket<number>, writes: AcknowledgedWrites, { r, afterMs }: StaleReadsTask) {
-    this.bucket = bucket
-    this.writes = writes
+  constructor(
+    private readonly bucket: Bucket<number>,
+    private readonly writes: AcknowledgedWrites,
+    { r, afterMs }: StaleReadsTask,
+  ) {
     this.options = { r }
     this.seen = afterMs.map((dueMs) => ({ dueMs, beganMs: [], stale: 0 }))
     this.next = afterMs.map(() => 0)

@@ -84,14 +84,15 @@ export interface RowAccounts {
 
 /** The accounts of one bucket. */
 export class BucketAccounts {
-  /** The bucket's name and generation followed by NUL, which is the prefix of all its keys. */
-  readonly prefix: string
   readonly byPartition: (Account | undefined)[]
   /** The number of objects in the bucket. */
   objects = 0
 
-  constructor(prefix: string, partitions: number) {
-    this.prefix = prefix
+  constructor(
+    /** The bucket's name and generation followed by NUL, which is the prefix of all its keys. */
+    readonly prefix: string,
+    partitions: number,
+  ) {
     this.byPartition = new Array(partitions)
   }
 

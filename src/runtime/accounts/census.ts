@@ -18,27 +18,16 @@ import type { Accounts } from './accounts.js'
 const retryMs: Millis = 10_000
 
 export class Census {
-  private readonly ports: DispatcherPorts
-  private readonly accounts: Accounts
-  private readonly walks: Walks
-  private readonly hashOf: (key: Key) => number
-  private readonly warming: Pick<Warming, 'isOver'>
   private isReading = false
   private due: Millis = 0
 
   constructor(
-    ports: DispatcherPorts,
-    accounts: Accounts,
-    walks: Walks,
-    hashOf: (key: Key) => number,
-    warming: Pick<Warming, 'isOver'>,
-  ) {
-    this.ports = ports
-    this.accounts = accounts
-    this.walks = walks
-    this.hashOf = hashOf
-    this.warming = warming
-  }
+    private readonly ports: DispatcherPorts,
+    private readonly accounts: Accounts,
+    private readonly walks: Walks,
+    private readonly hashOf: (key: Key) => number,
+    private readonly warming: Pick<Warming, 'isOver'>,
+  ) {}
 
   /** Returns when `pump` next has work. Returns undefined if there is none, or while a page is being read. */
   nextDue(): Millis | undefined {

@@ -14,13 +14,11 @@ const precision = 64
 const slotMsMin: Millis = 16
 
 class Slot extends HashList {
-  readonly begins: Millis
-  readonly lengthMs: Millis
-
-  constructor(begins: Millis, lengthMs: Millis) {
+  constructor(
+    readonly begins: Millis,
+    readonly lengthMs: Millis,
+  ) {
     super()
-    this.begins = begins
-    this.lengthMs = lengthMs
   }
 }
 

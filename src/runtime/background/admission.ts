@@ -45,8 +45,6 @@ export class Admission {
   reason: (typeof sliceReasons)[number] = 'no-requests'
   /** The number of slices that tasks have taken in this incarnation. */
   taken = 0
-  private readonly now: () => Millis
-  private readonly lateness: Lateness | undefined
   private readonly waiting: (() => void)[] = []
   /** The peak length of the queue since it was last empty. */
   private queuedMost = 0
@@ -59,10 +57,10 @@ export class Admission {
   private slicesTaken = 0
 
   /** Without `lateness` there is no limit. */
-  constructor(now: () => Millis, lateness: Lateness | undefined) {
-    this.now = now
-    this.lateness = lateness
-  }
+  constructor(
+    private readonly now: () => Millis,
+    private readonly lateness: Lateness | undefined,
+  ) {}
 
   /** Counts requests that were just received. `waitedMs` is an upper bound on how long they waited. */
   noteRequests(requests: number, waitedMs: Millis): void {

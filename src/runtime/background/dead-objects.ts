@@ -28,15 +28,11 @@ export interface DeadObjectsParts {
 }
 
 export class DeadObjects {
-  private readonly ports: DispatcherPorts
-  private readonly storage: DispatcherStorage
-  private readonly parts: DeadObjectsParts
-
-  constructor(ports: DispatcherPorts, storage: DispatcherStorage, parts: DeadObjectsParts) {
-    this.ports = ports
-    this.storage = storage
-    this.parts = parts
-  }
+  constructor(
+    private readonly ports: DispatcherPorts,
+    private readonly storage: DispatcherStorage,
+    private readonly parts: DeadObjectsParts,
+  ) {}
 
   sendPage(wanted: DeadRowsRequest): void {
     this.parts.admission.schedule(() => this.readEntries(wanted))

@@ -80,8 +80,6 @@ interface Sweep {
 }
 
 export class Drops {
-  private readonly ports: DispatcherPorts
-  private readonly storage: DispatcherStorage
   private readonly journal: Journal
   private readonly turn: DispatcherTurn
   private readonly admission: Admission
@@ -99,12 +97,10 @@ export class Drops {
   private lastKey: Key | undefined
 
   constructor(
-    ports: DispatcherPorts,
-    storage: DispatcherStorage,
+    private readonly ports: DispatcherPorts,
+    private readonly storage: DispatcherStorage,
     { journal, turn, admission, accounts, hashOf, generations }: DropsParts,
   ) {
-    this.ports = ports
-    this.storage = storage
     this.journal = journal
     this.turn = turn
     this.admission = admission

@@ -48,16 +48,13 @@ interface Unflushed {
 const pageRows = 128
 
 export class HintPages {
-  private readonly ports: DispatcherPorts
-  private readonly storage: DispatcherStorage
-  private readonly parts: HintPagesParts
   private readonly unflushed = new Map<NodeId, Unflushed>()
 
-  constructor(ports: DispatcherPorts, storage: DispatcherStorage, parts: HintPagesParts) {
-    this.ports = ports
-    this.storage = storage
-    this.parts = parts
-  }
+  constructor(
+    private readonly ports: DispatcherPorts,
+    private readonly storage: DispatcherStorage,
+    private readonly parts: HintPagesParts,
+  ) {}
 
   fetchPage(wanted: FetchHintPage, respond: (message: PageFetched | PageFailed) => void): void {
     const { owner, partition, prefix, begunAt } = wanted

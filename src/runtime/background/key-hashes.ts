@@ -24,16 +24,13 @@ const none = new Int32Array(0)
 
 /** The hashes of a partition's keys. */
 export class PartitionHashes {
-  private known: Int32Array
   /** True if `known` contains no duplicates. */
   private isUnique = false
   /** The hashes of new keys, in arrival order. The first `merged` of them are already in `known`. */
   readonly fresh: number[] = []
   private merged = 0
 
-  constructor(known: Int32Array) {
-    this.known = known
-  }
+  constructor(private known: Int32Array) {}
 
   /** Returns all hashes, without duplicates. */
   all(): Int32Array {
@@ -89,8 +86,6 @@ class Selection {
 type Ready = (hashes: Pick<Selection, 'at'>) => void
 
 export class KeyHashes {
-  private readonly memory: ObjectBuffer
-  private readonly partitionOf: (hash: number) => Partition
   /** Keyed by prefix. '' selects all keys. */
   private readonly selections = new Map<string, Selection>()
   /** The object buffer appends the hashes of new keys to this array. */
@@ -98,10 +93,10 @@ export class KeyHashes {
   /** The number of new keys since the oldest selection was created. */
   private newCount = 0
 
-  constructor(memory: ObjectBuffer, partitionOf: (hash: number) => Partition) {
-    this.memory = memory
-    this.partitionOf = partitionOf
-  }
+  constructor(
+    private readonly memory: ObjectBuffer,
+    private readonly partitionOf: (hash: number) => Partition,
+  ) {}
 
   /**
    * Calls back, possibly synchronously, with the hashes of the keys that start with `prefix`. The hashes are

@@ -39,8 +39,6 @@ export interface KeysWanted {
 }
 
 export class KeyLists {
-  private readonly memory: ObjectBuffer
-  private readonly hashOf: (key: Key) => number
   private readonly hashes: KeyHashes
   /** Keyed by partition and prefix, with the most recently used last. */
   private readonly sorted = new Map<string, SortedKeys>()
@@ -50,10 +48,12 @@ export class KeyLists {
   private readonly ahead = new Uint32Array(64)
   private readonly writer = new Writer(keyBytesMax)
 
-  constructor(memory: ObjectBuffer, partitionOf: (hash: number) => Partition, hashOf: (key: Key) => number) {
-    this.memory = memory
+  constructor(
+    private readonly memory: ObjectBuffer,
+    partitionOf: (hash: number) => Partition,
+    private readonly hashOf: (key: Key) => number,
+  ) {
     this.hashes = new KeyHashes(memory, partitionOf)
-    this.hashOf = hashOf
   }
 
   /**

@@ -8,18 +8,16 @@ import type { Bounds } from '../../storage/row-keys.js'
 import type { Row, RowKey, Store } from '../../storage/store.js'
 
 export class RowScan {
-  private readonly store: Pick<Store, 'walk'>
-  private readonly pageBytes: number
   /** The last row of the previous page, or undefined at the start of a range. */
   private after: RowKey | undefined
   /** Starts small, because rows can be large, and then adapts to fill one page of bytes. */
   private pageRows = 16
   private requested = 0
 
-  constructor(store: Pick<Store, 'walk'>, pageBytes: number = limits.walkBytesMax) {
-    this.store = store
-    this.pageBytes = pageBytes
-  }
+  constructor(
+    private readonly store: Pick<Store, 'walk'>,
+    private readonly pageBytes: number = limits.walkBytesMax,
+  ) {}
 
   /** Reads the next page of the range. */
   read({ after, before }: Bounds, rowsMax: number, done: Parameters<Store['walk']>[3]): void {

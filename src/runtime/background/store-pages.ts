@@ -94,15 +94,13 @@ function newestStamp(bytes: Uint8Array, hash: number): Timestamp {
 class PageList {
   count = 0
   bytes = 0
-  private readonly form: ListedForm
-  private readonly bucketLength: number
   private readonly keys = new Writer()
   private readonly rows: WalkedRow[] = []
 
-  constructor(form: ListedForm, bucketLength: number) {
-    this.form = form
-    this.bucketLength = bucketLength
-  }
+  constructor(
+    private readonly form: ListedForm,
+    private readonly bucketLength: number,
+  ) {}
 
   add(key: Key, { bytes, start, end }: Located): void {
     const { form, keys, bucketLength } = this

@@ -20,14 +20,11 @@ class List extends HashList {
 }
 
 export class VolatileKeys {
-  private readonly memory: Pick<ObjectBuffer, 'eachEntry' | 'eachWithHash' | 'keysWithHashes'>
   /** The hashes of objects, by partition. */
   private readonly partitions = new Map<Partition, List>()
   private readonly hints = new List()
 
-  constructor(memory: Pick<ObjectBuffer, 'eachEntry' | 'eachWithHash' | 'keysWithHashes'>) {
-    this.memory = memory
-  }
+  constructor(private readonly memory: Pick<ObjectBuffer, 'eachEntry' | 'eachWithHash' | 'keysWithHashes'>) {}
 
   /** Adds the keys that an earlier incarnation left in memory. */
   restore(partitionOf: (hash: number) => Partition): void {

@@ -38,11 +38,6 @@ const queuedMax = 64
 const roomShare = 1 / 8
 
 export class Warming {
-  private readonly ports: DispatcherPorts
-  private readonly storage: DispatcherStorage
-  private readonly journal: Journal
-  private readonly hashOf: (key: Key) => number
-  private readonly admission: Admission
   private readonly isListing: () => boolean
   private range = 0
   private readonly scan: RowScan
@@ -56,19 +51,14 @@ export class Warming {
   isOver = false
 
   constructor(
-    ports: DispatcherPorts,
-    storage: DispatcherStorage,
-    journal: Journal,
-    hashOf: (key: Key) => number,
-    admission: Admission,
+    private readonly ports: DispatcherPorts,
+    private readonly storage: DispatcherStorage,
+    private readonly journal: Journal,
+    private readonly hashOf: (key: Key) => number,
+    private readonly admission: Admission,
     isListing = () => false,
   ) {
-    this.ports = ports
-    this.storage = storage
     this.scan = new RowScan(storage.store, pageBytes)
-    this.journal = journal
-    this.hashOf = hashOf
-    this.admission = admission
     this.isListing = isListing
     this.due = ports.now() + pauseMs
     this.drops = storage.memory.rowDrops

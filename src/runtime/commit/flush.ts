@@ -63,7 +63,6 @@ interface Mark {
 export class Flush {
   /** All objects received before this time have their rows, so a listing of rows is complete up to then. */
   flushedTo: Millis
-  private readonly memory: ObjectBuffer
   /**
    * This many unflushed bytes trigger an early flush. It is lower than `limits.dirtyBytesMax`, beyond which
    * puts are refused.
@@ -91,8 +90,10 @@ export class Flush {
   /** The first batch that is still in the log. 0 includes the log of earlier incarnations. */
   private loggedFrom = 0
 
-  constructor(memory: ObjectBuffer, now: Millis) {
-    this.memory = memory
+  constructor(
+    private readonly memory: ObjectBuffer,
+    now: Millis,
+  ) {
     const quarter = memory.capacityBytes / 4
     this.unflushedBytesDue = Math.min(flushBytesMax, quarter)
     this.loggedBytesDue = Math.max(redoBytesMin, Math.min(redoBytesMax, quarter))

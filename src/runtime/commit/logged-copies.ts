@@ -15,17 +15,14 @@ import type { Journal } from './journal.js'
 type Copies = Map<Key, Uint8Array | Error | undefined>
 
 export class LoggedCopies {
-  private readonly store: Store
-  private readonly journal: Journal
-  private readonly rowOf: (key: Key) => RowKey
   private hasStarted = false
   private found: Copies | undefined
 
-  constructor(store: Store, journal: Journal, rowOf: (key: Key) => RowKey) {
-    this.store = store
-    this.journal = journal
-    this.rowOf = rowOf
-  }
+  constructor(
+    private readonly store: Store,
+    private readonly journal: Journal,
+    private readonly rowOf: (key: Key) => RowKey,
+  ) {}
 
   /**
    * Returns the copy on disk of each key that has unlogged changes. Returns undefined until the search, which

@@ -11,15 +11,11 @@ import type { Lists } from '../lists/lists.js'
 import type { DispatcherStorage } from '../ports.js'
 
 export class DerivedData {
-  private readonly lists: Lists | undefined
-  private readonly storage: DispatcherStorage
-  private readonly accounts: Accounts | undefined
-
-  constructor(storage: DispatcherStorage, accounts: Accounts | undefined, lists: Lists | undefined) {
-    this.lists = lists
-    this.storage = storage
-    this.accounts = accounts
-  }
+  constructor(
+    private readonly storage: DispatcherStorage,
+    private readonly accounts: Accounts | undefined,
+    private readonly lists: Lists | undefined,
+  ) {}
 
   /** Undefined means that there is no object. Returns the signature of `before`, until the next call. */
   objectChanged(

@@ -48,8 +48,6 @@ export class DerivedRows {
   readonly recent = new RecentKeys()
   readonly expiries: ExpiryIndex
   readonly coverage = new Coverage()
-  private readonly memory: Pick<ObjectBuffer, 'staleRow'>
-  private readonly partitions: number
   /**
    * The lifetimes of mortal (deleted or expiring) rows that an unflushed object will replace. The object
    * buffer remembers only a replaced row's signature, which is enough for all other rows.
@@ -58,9 +56,10 @@ export class DerivedRows {
   /** The rows that the next batch deletes. */
   private deleted: (HashedKey & OldRow)[] = []
 
-  constructor(memory: Pick<ObjectBuffer, 'staleRow'>, partitions: number) {
-    this.memory = memory
-    this.partitions = partitions
+  constructor(
+    private readonly memory: Pick<ObjectBuffer, 'staleRow'>,
+    private readonly partitions: number,
+  ) {
     this.expiries = new ExpiryIndex(partitions)
   }
 

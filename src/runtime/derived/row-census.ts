@@ -29,15 +29,14 @@ export interface RowCensusParts {
 }
 
 export class RowCensus {
-  private readonly ports: DispatcherPorts
-  private readonly parts: RowCensusParts
   private isRunning = false
   private due: Millis = 0
   private readonly scan: RowScan
 
-  constructor(ports: DispatcherPorts, parts: RowCensusParts) {
-    this.ports = ports
-    this.parts = parts
+  constructor(
+    private readonly ports: DispatcherPorts,
+    private readonly parts: RowCensusParts,
+  ) {
     this.scan = new RowScan(parts.store)
   }
 

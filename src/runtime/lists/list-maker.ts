@@ -50,19 +50,16 @@ export interface ListMakerParts {
 }
 
 export class ListMaker implements JournalFollower {
-  private readonly ports: DispatcherPorts
-  private readonly storage: DispatcherStorage
-  private readonly parts: ListMakerParts
   private pass: Pass | undefined
   /** Whether admission control has allowed the next step. */
   private slice: 'none' | 'requested' | 'granted' = 'none'
   private due: Millis = 0
 
-  constructor(ports: DispatcherPorts, storage: DispatcherStorage, parts: ListMakerParts) {
-    this.ports = ports
-    this.storage = storage
-    this.parts = parts
-  }
+  constructor(
+    private readonly ports: DispatcherPorts,
+    private readonly storage: DispatcherStorage,
+    private readonly parts: ListMakerParts,
+  ) {}
 
   /** True if the node is shutting down. A failed journal also reports `isEnding`, but reads may continue. */
   private get isClosing(): boolean {

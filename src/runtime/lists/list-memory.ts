@@ -29,7 +29,6 @@ export interface ListMemoryParts {
 }
 
 export class ListMemory {
-  private readonly ports: DispatcherPorts
   private readonly lists: Lists
   private readonly reader: ListReader
   private readonly journal: Journal
@@ -50,11 +49,10 @@ export class ListMemory {
   private due: Millis | undefined
 
   constructor(
-    ports: DispatcherPorts,
+    private readonly ports: DispatcherPorts,
     { memory }: DispatcherStorage,
     { lists, reader, journal }: ListMemoryParts,
   ) {
-    this.ports = ports
     this.lists = lists
     this.reader = reader
     this.cacheBytesMax = Math.min(limits.listCacheBytesMax, memory.capacityBytes * cacheShare)

@@ -55,20 +55,16 @@ type Found = Pick<EntriesFetched, 'entries' | 'isCut' | 'tally'>
 const nothing: Found = { entries: listOf([]), isCut: false, tally: [] }
 
 export class ListReader {
-  private readonly ports: DispatcherPorts
-  private readonly storage: DispatcherStorage
-  private readonly lists: Lists
-  private readonly replica: () => Replica
   private readonly loads = new Map<List, Load>()
   /** The longest row of the last load of each list. */
   private readonly rowBytes = new WeakMap<List, number>()
 
-  constructor(ports: DispatcherPorts, storage: DispatcherStorage, lists: Lists, replica: () => Replica) {
-    this.ports = ports
-    this.storage = storage
-    this.lists = lists
-    this.replica = replica
-  }
+  constructor(
+    private readonly ports: DispatcherPorts,
+    private readonly storage: DispatcherStorage,
+    private readonly lists: Lists,
+    private readonly replica: () => Replica,
+  ) {}
 
   /** The first read of a list that is still waiting. The pieces that it has used must stay loaded. */
   firstWaiting(list: List): number {

@@ -42,8 +42,6 @@ export class List implements ListHeader {
   readonly fields: readonly string[]
   /** Identifies the list within its bucket. */
   readonly name: string
-  /** False if the list exists only in memory, because the node has no disk or cannot write to it. */
-  readonly isStored: boolean
   readonly sorted: SortedList
   built: number
   unusedSince: Millis | undefined
@@ -59,14 +57,17 @@ export class List implements ListHeader {
   private changeEntryBytes = 0
   private changeKeyBytes = 0
 
-  constructor({ id, prefix, fields, built, unusedSince }: ListHeader, isStored: boolean) {
+  constructor(
+    { id, prefix, fields, built, unusedSince }: ListHeader,
+    /** False if the list exists only in memory, because the node has no disk or cannot write to it. */
+    readonly isStored: boolean,
+  ) {
     this.id = id
     this.prefix = prefix
     this.fields = fields
     this.built = built
     this.unusedSince = unusedSince
     this.name = nameOf(fields)
-    this.isStored = isStored
     this.sorted = new SortedList(!isStored)
     this.paths = fields.map(fieldOf)
     this.firstRow = listRow(id)

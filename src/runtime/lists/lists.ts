@@ -42,10 +42,6 @@ export class Lists {
   changes = 0
   /** The lists that are not ready. */
   readonly building = new Set<List>()
-  private readonly ports: DispatcherPorts
-  private readonly storage: DispatcherStorage
-  private readonly journal: Journal
-  private readonly accounts: Accounts
   private readonly cleared: ClearedKeys | undefined
   private readonly byPrefix = new Map<string, readonly List[]>()
   /** The last lookup by key. Consecutive keys usually belong to the same bucket. */
@@ -65,11 +61,12 @@ export class Lists {
   /** Lists with unsaved changes that are discarded after the next commit. */
   private readonly settling = new Set<List>()
 
-  constructor(ports: DispatcherPorts, storage: DispatcherStorage, journal: Journal, accounts: Accounts) {
-    this.ports = ports
-    this.storage = storage
-    this.journal = journal
-    this.accounts = accounts
+  constructor(
+    private readonly ports: DispatcherPorts,
+    private readonly storage: DispatcherStorage,
+    private readonly journal: Journal,
+    private readonly accounts: Accounts,
+  ) {
     this.cleared = ports.generations && new ClearedKeys(ports.generations)
     for (const list of storage.lists ?? none) this.add(list)
   }

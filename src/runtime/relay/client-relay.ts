@@ -51,7 +51,6 @@ export class ClientRelay {
   arrived: () => void = () => {}
   /** Called when a node has joined. */
   joined: (wire: Wire) => void = () => {}
-  private readonly options: ClientRelayOptions
   private readonly status: StatusTable
   private readonly generations: Generations
   private readonly deciders: DeciderTable
@@ -71,9 +70,8 @@ export class ClientRelay {
     this.retire = resolve
   })
 
-  constructor(options: ClientRelayOptions) {
+  constructor(private readonly options: ClientRelayOptions) {
     const { start, thread, partitions, post } = options
-    this.options = options
     this.shared = createCopy(partitions)
     this.status = new StatusTable(this.shared.status, this.shared.counters)
     this.generations = new Generations(this.shared.generations)
@@ -248,17 +246,14 @@ export class ClientRelay {
 
 /** A transport that relays each turn's frames as soon as they are published. */
 class RelayedTransport extends Transport {
-  private readonly published: () => void
-
   constructor(
     shared: SharedState,
     thread: NodeId,
     generation: number,
     messageBytesMax: number,
-    published: () => void,
+    private readonly published: () => void,
   ) {
     super(shared, thread, generation, messageBytesMax)
-    this.published = published
   }
 
   override publish(): boolean {

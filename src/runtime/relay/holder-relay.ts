@@ -49,7 +49,6 @@ export const countersEveryMs: Millis = 1_000
 const confirmMsMax: Millis = 5_000
 
 export class HolderRelay {
-  private readonly options: HolderRelayOptions
   private readonly mailboxes = new MailboxRelay()
   /** Takes the place of `mailboxes` for a client of another release. */
   private readonly portable: PortableRelay | undefined
@@ -68,9 +67,8 @@ export class HolderRelay {
   private lastConfirm = 0
   private isClosed = false
 
-  constructor(options: HolderRelayOptions) {
+  constructor(private readonly options: HolderRelayOptions) {
     const { shared, status, thread, generation } = options
-    this.options = options
     if (options.isPortable)
       this.portable = new PortableRelay(
         new Transport(shared, thread, generation, options.messageBytesMax, options.switchboard),

@@ -26,7 +26,6 @@ function pack(
 
 /** The client's end. */
 export class PortableTransport extends Transport {
-  private readonly send: (message: RelayToHolder) => void
   private readonly outbox: Uint8Array[] = []
   private readonly inbox: Uint8Array[] = []
   private readBytes = 0
@@ -35,10 +34,9 @@ export class PortableTransport extends Transport {
     shared: SharedState,
     thread: NodeId,
     generation: number,
-    send: (message: RelayToHolder) => void,
+    private readonly send: (message: RelayToHolder) => void,
   ) {
     super(shared, thread, generation, 0)
-    this.send = send
   }
 
   override post(envelope: Envelope): Posted {
@@ -79,16 +77,13 @@ export class PortableTransport extends Transport {
 
 /** The holder's end. */
 export class PortableRelay {
-  readonly transport: Transport
   /** True while requests are waiting for space in a mailbox. */
   hasBacklog = false
   private readonly refused: Uint8Array[] = []
   private unreadBytes = 0
 
   /** `transport` is the one that the client would have if it shared the memory. */
-  constructor(transport: Transport) {
-    this.transport = transport
-  }
+  constructor(readonly transport: Transport) {}
 
   get hasResponses(): boolean {
     return this.unreadBytes < unreadBytesMax && !this.transport.isEmpty()

@@ -10,15 +10,16 @@ import type { Lease, LeaseKey } from '../threads/leases.js'
 import { type Ask, idOf } from './messages.js'
 
 export class RelayedLeases {
-  private readonly ask: (ask: Ask) => Promise<Lease | boolean | undefined>
   private readonly sendRelease: (lease: Lease) => void
   private readonly valid = new Set<number>()
   /** Callbacks that cancel this thread's pending waits. */
   private readonly waits = new Set<() => void>()
 
   /** `ask` returns undefined once the holder process is gone. Values are then loaded but not cached. */
-  constructor(ask: (ask: Ask) => Promise<Lease | boolean | undefined>, release: (lease: Lease) => void) {
-    this.ask = ask
+  constructor(
+    private readonly ask: (ask: Ask) => Promise<Lease | boolean | undefined>,
+    release: (lease: Lease) => void,
+  ) {
     this.sendRelease = release
   }
 

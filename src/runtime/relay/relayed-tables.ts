@@ -10,13 +10,12 @@ import type { CountersPart, RelayToHolder } from './messages.js'
 type Post = (message: RelayToHolder) => void
 
 export class RelayedInvalidations extends Invalidations {
-  private readonly post: Post
-  private readonly process: string
-
-  constructor(memory: SharedArrayBuffer, process: string, post: Post) {
+  constructor(
+    memory: SharedArrayBuffer,
+    private readonly process: string,
+    private readonly post: Post,
+  ) {
     super(memory)
-    this.process = process
-    this.post = post
   }
 
   override processOf(): string {
@@ -42,11 +41,11 @@ export class RelayedInvalidations extends Invalidations {
 }
 
 export class RelayedCacheOptions extends CacheOptionsTable {
-  private readonly post: Post
-
-  constructor(memory: SharedArrayBuffer, post: Post) {
+  constructor(
+    memory: SharedArrayBuffer,
+    private readonly post: Post,
+  ) {
     super(memory)
-    this.post = post
   }
 
   override set(row: number, field: CacheField, value: number): void {

@@ -19,7 +19,6 @@ import { type CountersPart, idOf, type TableChanges } from './messages.js'
 import { changedParts } from './relayed-tables.js'
 
 export class TableWatch {
-  private readonly status: StatusTable
   private readonly generations: Generations
   private readonly locks: LockTable
   private lockChanges = 0
@@ -31,8 +30,6 @@ export class TableWatch {
   private readonly deciders: DeciderTable
   private readonly knownDeciders: number[] = []
   private readonly clock: Float64Array
-  private readonly leases: Leases
-  private readonly thread: NodeId
   private statusChanges = -1
   private generationChanges = 0
   private readonly knownGenerations = new Map<string, number>()
@@ -44,8 +41,12 @@ export class TableWatch {
   /** The leases that the client knows and believes to be valid. */
   private readonly validLeases = new Map<number, Lease>()
 
-  constructor(shared: SharedState, status: StatusTable, thread: NodeId, leases: Leases) {
-    this.status = status
+  constructor(
+    shared: SharedState,
+    private readonly status: StatusTable,
+    private readonly thread: NodeId,
+    private readonly leases: Leases,
+  ) {
     this.generations = new Generations(shared.generations)
     this.locks = new LockTable(shared.locks)
     this.snapshots = new SnapshotTable(shared.snapshots)
@@ -53,8 +54,6 @@ export class TableWatch {
     this.cacheOptions = new CacheOptionsTable(shared.cacheOptions)
     this.deciders = new DeciderTable(shared.deciders)
     this.clock = new Float64Array(shared.clock, 0, 1)
-    this.leases = leases
-    this.thread = thread
   }
 
   /** Starts tracking a lease that was reported to the client. */

@@ -42,12 +42,13 @@ export class RowCopy {
   /** False if the corrupt store was missing. */
   readonly hasSources: boolean
   private readonly sources: RowSource[]
-  private readonly coverage: Coverage
 
-  constructor(sources: readonly RowSource[], coverage: Coverage) {
+  constructor(
+    sources: readonly RowSource[],
+    private readonly coverage: Coverage,
+  ) {
     this.hasSources = sources.length > 0
     this.sources = [...sources]
-    this.coverage = coverage
   }
 
   /** The objects that this changes in memory are not logged. */

@@ -36,13 +36,10 @@ export interface Damage extends Survey {
 }
 
 export class RepairLedger {
-  record: DamageRecord
-  private readonly ports: LedgerPorts
-
-  constructor(record: DamageRecord, ports: LedgerPorts) {
-    this.record = record
-    this.ports = ports
-  }
+  constructor(
+    public record: DamageRecord,
+    private readonly ports: LedgerPorts,
+  ) {}
 
   repairOf(node: NodeId): Repair | undefined {
     return this.record.repairs.find((repair) => repair.node === node)

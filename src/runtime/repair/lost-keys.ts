@@ -13,12 +13,13 @@ function affects({ prefixes }: Loss, key: string): boolean {
 }
 
 export class LostKeys {
-  private readonly losses: readonly Loss[]
   /** The partitions in which any key may be lost. */
   readonly partitions = new Set<Partition>()
 
-  constructor(losses: readonly Loss[], partitions: number) {
-    this.losses = losses
+  constructor(
+    private readonly losses: readonly Loss[],
+    partitions: number,
+  ) {
     for (const { prefixes, ranges } of losses) {
       for (let partition = 0; partition < partitions; partition++) {
         if (prefixes.some((prefix) => includesPrefix(ranges, objectRow(partition, prefix as Key))))

@@ -29,17 +29,17 @@ export function objectKeyOf(row: RowKey): Key {
 }
 
 export class Surveyor {
-  private readonly ring: Ring
   private readonly gaps: RowRanges
-  private readonly meta: Meta | undefined
   private readonly corruptRows: RowKey[] = []
   private readonly fewestCopies = new Map<string, number>()
   private latestStamp: Timestamp = 0
 
-  constructor(ring: Ring, gaps: RowRanges, meta: Meta | undefined) {
-    this.ring = ring
+  constructor(
+    private readonly ring: Ring,
+    gaps: RowRanges,
+    private readonly meta: Meta | undefined,
+  ) {
     this.gaps = meta === undefined ? everyRow : gaps
-    this.meta = meta
   }
 
   /** Adds object rows and hint rows. */

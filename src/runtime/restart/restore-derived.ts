@@ -17,14 +17,11 @@ import { RowTotals } from '../derived/row-totals.js'
 import { walkAll } from './restore-trees.js'
 
 export class DerivedRestore {
-  readonly derived: DerivedRows
   /** The totals without the rows that objects in memory replace. */
   private readonly remaining = new RowTotals()
   private readonly corrupt = new Set<Partition>()
 
-  constructor(derived: DerivedRows) {
-    this.derived = derived
-  }
+  constructor(readonly derived: DerivedRows) {}
 
   /** Reads the totals and the recent keys. Rows that cannot be read count as missing. */
   read(store: Store, done: () => void): void {

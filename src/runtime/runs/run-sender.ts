@@ -21,17 +21,15 @@ export const runCopiesMax = limits.turnMessagesMax
 type Copies = readonly Envelope<Replicate>[]
 
 export class RunSender {
-  private readonly release: (envelope: Envelope) => void
-  private readonly wantsRunOfOne: () => boolean
   /** Indexed by node. */
   private readonly open: (Envelope<Replicate>[] | undefined)[] = []
   private readonly writer = new Writer()
   private last: { readonly copies: Copies; readonly bytes: Uint8Array } | undefined
 
-  constructor(release: (envelope: Envelope) => void, wantsRunOfOne: () => boolean) {
-    this.release = release
-    this.wantsRunOfOne = wantsRunOfOne
-  }
+  constructor(
+    private readonly release: (envelope: Envelope) => void,
+    private readonly wantsRunOfOne: () => boolean,
+  ) {}
 
   sendAll(envelopes: readonly Envelope[]): void {
     const { open } = this

@@ -29,16 +29,14 @@ export interface RunStoreParts {
 }
 
 export class RunStore {
-  private readonly storage: DispatcherStorage
-  private readonly parts: RunStoreParts
   private readonly hashes = new Uint32Array(runCopiesMax)
   /** In the order of `levels`. */
   private readonly acknowledgements = levels.map(() => new Writer())
 
-  constructor(storage: DispatcherStorage, parts: RunStoreParts) {
-    this.storage = storage
-    this.parts = parts
-  }
+  constructor(
+    private readonly storage: DispatcherStorage,
+    private readonly parts: RunStoreParts,
+  ) {}
 
   receive(envelope: Envelope<ReplicateRun>): void {
     const { turn, counters, dispatch } = this.parts

@@ -18,7 +18,6 @@ import {
 /** The reader's end. There is one per incarnation of the receiving thread. */
 export class MailboxReader {
   private readonly ring: Ring
-  private readonly messageBytesMax: number
   private position: number
   /** The tail that `isEmpty` last read. */
   private seen: number
@@ -33,9 +32,11 @@ export class MailboxReader {
   cutOff = 0
 
   /** `messageBytesMax` limits the allocation for a message that arrives in pieces. */
-  constructor(memory: SharedArrayBuffer, messageBytesMax: number) {
+  constructor(
+    memory: SharedArrayBuffer,
+    private readonly messageBytesMax: number,
+  ) {
     this.ring = ringOf(memory)
-    this.messageBytesMax = messageBytesMax
     this.position = Atomics.load(this.ring.words, headWord)
     this.seen = this.position
   }

@@ -36,7 +36,6 @@ interface Queued {
 /** The writer's end. There is one per incarnation of the sending thread. */
 export class MailboxWriter {
   private readonly ring: Ring
-  private readonly outboxBytesMax: number
   private readonly pieceMax: number
   private outbox: (Queued | undefined)[] = []
   private outboxHead = 0
@@ -49,9 +48,11 @@ export class MailboxWriter {
   private sourceView: DataView
 
   /** Each message counts against `outboxBytesMax` with its size plus 256 bytes. */
-  constructor(memory: SharedArrayBuffer, outboxBytesMax: number) {
+  constructor(
+    memory: SharedArrayBuffer,
+    private readonly outboxBytesMax: number,
+  ) {
     this.ring = ringOf(memory)
-    this.outboxBytesMax = outboxBytesMax
     this.pieceMax = (this.ring.size >>> 2) - frameHeader
     this.position = Atomics.load(this.ring.words, tailWord)
     this.published = this.position

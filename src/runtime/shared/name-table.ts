@@ -24,14 +24,15 @@ export function tableBytes(entriesMax: number): number {
 export class NameTable {
   private readonly words: Int32Array
   private readonly bytes: Buffer
-  private readonly entriesMax: number
   /** The index of each name that this thread has read. */
   private readonly entries = new Map<string, number>()
 
-  constructor(memory: SharedArrayBuffer, entriesMax: number) {
+  constructor(
+    memory: SharedArrayBuffer,
+    private readonly entriesMax: number,
+  ) {
     this.words = new Int32Array(memory, 0, memory.byteLength >>> 2)
     this.bytes = Buffer.from(memory, 0, memory.byteLength)
-    this.entriesMax = entriesMax
   }
 
   indexOf(name: string): number | undefined {

@@ -17,14 +17,12 @@ function isRedundant(status: StatusTable, node: NodeId, nodes: readonly NodeId[]
  * corruption repeatedly.
  */
 export class CorruptionReports {
-  private readonly status: StatusTable
-  private readonly report: (node: NodeId, reason: string) => void
   private readonly reported = new Map<NodeId, string>()
 
-  constructor(status: StatusTable, report: (node: NodeId, reason: string) => void) {
-    this.status = status
-    this.report = report
-  }
+  constructor(
+    private readonly status: StatusTable,
+    private readonly report: (node: NodeId, reason: string) => void,
+  ) {}
 
   /**
    * Returns the errors with which a shutdown fails. A single corrupt store is only reported if the other

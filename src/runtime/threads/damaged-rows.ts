@@ -18,9 +18,7 @@ const pageBytes = 2 * 1024 * 1024
 export class DamagedRows {
   readonly gaps: RowRanges
   readonly meta: Meta | undefined
-  private readonly reader: StoreReader
   private readonly rows: Iterator<Row>
-  private readonly checkRunning: () => void
 
   /** Reading fails once `hasEnded` returns true. */
   static async open(folder: string, ring: Ring, hasEnded: () => boolean): Promise<DamagedRows> {
@@ -30,12 +28,13 @@ export class DamagedRows {
     return new DamagedRows(await openStoreReader(folder, { ring, onProgress: checkRunning }), checkRunning)
   }
 
-  private constructor(reader: StoreReader, checkRunning: () => void) {
-    this.reader = reader
+  private constructor(
+    private readonly reader: StoreReader,
+    private readonly checkRunning: () => void,
+  ) {
     this.gaps = reader.gaps
     this.meta = reader.meta
     this.rows = objectsAndHints(reader)
-    this.checkRunning = checkRunning
   }
 
   private async nextPage(): Promise<Row[]> {

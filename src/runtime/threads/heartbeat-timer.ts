@@ -21,15 +21,14 @@ export function silenceMax(status: StatusTable): Millis {
 }
 
 export class HeartbeatTimer {
-  private readonly status: StatusTable
-  private readonly onTick: () => void
   /** The interval until the next heartbeat. */
   everyMs = heartbeatMs
   private timer: NodeJS.Timeout
 
-  constructor(status: StatusTable, onTick: () => void) {
-    this.status = status
-    this.onTick = onTick
+  constructor(
+    private readonly status: StatusTable,
+    private readonly onTick: () => void,
+  ) {
     this.timer = setInterval(this.tick, heartbeatMs)
   }
 

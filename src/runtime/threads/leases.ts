@@ -88,25 +88,19 @@ export interface Lease {
 export class Leases {
   private readonly words: Int32Array
   private readonly doubles: Float64Array
-  private readonly thread: NodeId
-  private readonly startCount: number
-  private readonly isAlive: (thread: NodeId, startCount: number) => boolean
   private readonly waits: SharedWaits
   /** Callbacks that cancel this thread's pending waits. */
   private readonly cancelWaits = new Set<() => void>()
 
   constructor(
     memory: SharedArrayBuffer,
-    thread: NodeId,
-    startCount: number,
-    isAlive: (thread: NodeId, startCount: number) => boolean,
+    private readonly thread: NodeId,
+    private readonly startCount: number,
+    private readonly isAlive: (thread: NodeId, startCount: number) => boolean,
   ) {
     this.words = new Int32Array(memory, 0, wordsAll)
     this.doubles = new Float64Array(memory, 0, wordsAll / 2)
     this.waits = new SharedWaits(this.words, waitsAt, threadsMax, thread)
-    this.thread = thread
-    this.startCount = startCount
-    this.isAlive = isAlive
   }
 
   /**

@@ -16,15 +16,13 @@ let collectedAt = now()
 let leastBytes = Number.POSITIVE_INFINITY
 
 export class MemoryThrift {
-  private readonly memory: ObjectBuffer
-  private readonly mayCollect: boolean
   private writes = 0
 
   /** `mayCollect` is false in the application's own thread, whose heap may be large. */
-  constructor(memory: ObjectBuffer, mayCollect: boolean) {
-    this.memory = memory
-    this.mayCollect = mayCollect
-  }
+  constructor(
+    private readonly memory: ObjectBuffer,
+    private readonly mayCollect: boolean,
+  ) {}
 
   /** Call it once a second, with the node's total of writes and the size of the heap with its buffers. */
   adjust(writes: number, heapBytes: number): void {

@@ -36,11 +36,12 @@ export function createNativeGate(): SharedArrayBuffer {
 
 export class NativeGate implements NativeGuard {
   private readonly word: Int32Array
-  private readonly idleMs: () => number
 
   /** `idleMs` returns the total time for which the event loop of the node's thread has been idle. */
-  constructor(shared: SharedArrayBuffer, idleMs: () => number = () => 0) {
-    this.idleMs = idleMs
+  constructor(
+    shared: SharedArrayBuffer,
+    private readonly idleMs: () => number = () => 0,
+  ) {
     this.word = new Int32Array(shared, 0, 1)
   }
 

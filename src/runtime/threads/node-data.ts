@@ -76,7 +76,6 @@ export interface RecoveredNode {
 export class NodeData {
   memory: ObjectBuffer
   history: History = emptyHistory
-  private readonly task: NodeTask
   private readonly ring: Ring
   private store: Store | undefined
   private highWater: HighWater = noHighWater
@@ -90,16 +89,16 @@ export class NodeData {
   private corruption: Error | undefined
   /** Set while the store is too corrupt to be opened. */
   private fault: StoreFault | undefined
-  private readonly hasEnded: () => boolean
   /** True if every unflushed object in memory is in the store's redo log. */
   private isLogged: boolean
   private objects: SharedArrayBuffer
   /** The result of adopting an earlier incarnation's memory. */
   private adopted: Adopted | undefined
 
-  constructor(task: NodeTask, hasEnded: () => boolean) {
-    this.hasEnded = hasEnded
-    this.task = task
+  constructor(
+    private readonly task: NodeTask,
+    private readonly hasEnded: () => boolean,
+  ) {
     this.ring = ringFromJson(task.ring)
     this.isLogged = !task.hasPredecessor
     this.objects = task.shared.memories[task.node] as SharedArrayBuffer

@@ -37,11 +37,9 @@ class GatedThread {
   private readonly thread: ReadyThread
   private readonly word = createNativeGate()
   private readonly gate: NativeGate
-  private readonly hasGuests: boolean
   private ended: Promise<void> | undefined
 
-  constructor(hasGuests: boolean) {
-    this.hasGuests = hasGuests
+  constructor(private readonly hasGuests: boolean) {
     this.thread = takeThread(hasGuests)
     const { worker, exited } = this.thread
     this.exited = exited
@@ -70,15 +68,12 @@ class GatedThread {
 }
 
 export class Placement {
-  private readonly threads: number | undefined
   private readonly shared = new Map<number, GatedThread>()
   /** The rows that belong to each object buffer. A node that gets a new buffer also starts without rows. */
   private readonly rows = new WeakMap<SharedArrayBuffer, RetainedRows>()
 
   /** `threads` is the number of worker threads that the nodes share. Undefined gives each node its own. */
-  constructor(threads: number | undefined) {
-    this.threads = threads
-  }
+  constructor(private readonly threads: number | undefined) {}
 
   /** `channel` is the machine's end of the task's port. */
   start(task: UnplacedTask, channel: MessagePort): Place {

@@ -54,11 +54,8 @@ export class Switchboard implements PortRouter {
   /** Listeners that stand in for threads in other processes. */
   private readonly listeners = new Map<NodeId, (port: MessagePort) => void>()
   private listener: ((port: MessagePort) => void) | undefined
-  private readonly self: NodeId
 
-  constructor(self: NodeId) {
-    this.self = self
-  }
+  constructor(private readonly self: NodeId) {}
 
   /** Adds the channel to a thread. The channel is removed when it closes. */
   join(thread: NodeId, channel: MessagePort): void {

@@ -56,8 +56,6 @@ type FoundDamage = Damage & { readonly reason: string }
 
 export class StoreRepairs {
   readonly ledger: RepairLedger
-  private readonly options: RepairOptions
-  private readonly machine: MachineParts
   /** The errors of the nodes whose last incarnation exited because of corruption. */
   private readonly corrupt = new Map<NodeId, string>()
   /** The nodes for which a check is running, or has to wait before it is repeated. */
@@ -69,9 +67,10 @@ export class StoreRepairs {
   private announced: readonly Loss[] | undefined
   private announcement: Promise<unknown> = Promise.resolve()
 
-  constructor(options: RepairOptions, machine: MachineParts) {
-    this.options = options
-    this.machine = machine
+  constructor(
+    private readonly options: RepairOptions,
+    private readonly machine: MachineParts,
+  ) {
     this.ledger = new RepairLedger(options.record, { ...options, ring: machine.ring })
   }
 

@@ -19,15 +19,12 @@ interface WakePort {
 
 /** The ports through which this thread wakes others. */
 export class OutgoingWakePorts {
-  private readonly portRouter: PortRouter
   private readonly ports = new Map<number, WakePort>()
   /** Indexed by thread. */
   private readonly wakesWithoutPort = new Int32Array(threadsMax)
   private isClosed = false
 
-  constructor(portRouter: PortRouter) {
-    this.portRouter = portRouter
-  }
+  constructor(private readonly portRouter: PortRouter) {}
 
   /** Wakes the given incarnation of the thread. Returns false if there is no port to it. */
   wake(thread: number, startCount: number): boolean {
@@ -71,14 +68,12 @@ export class OutgoingWakePorts {
 /** The ports through which other threads wake this one. */
 export class ReceivedWakePorts {
   private readonly ports = new Set<MessagePort>()
-  private readonly startCount: number
-  private readonly onWake: () => void
   private isClosed = false
 
-  constructor(startCount: number, onWake: () => void) {
-    this.startCount = startCount
-    this.onWake = onWake
-  }
+  constructor(
+    private readonly startCount: number,
+    private readonly onWake: () => void,
+  ) {}
 
   add(port: MessagePort): void {
     if (this.isClosed) return port.close()

@@ -50,8 +50,6 @@ interface Matches {
 const noMatches: Matches = { events: [], copies: [] }
 
 export class ChangeLog {
-  private readonly node: NodeId
-  private readonly oldAfterMs: Millis
   private readonly watchers = new Map<NodeId, Watcher>()
   /** The internal prefix of the last key, and the clients that watch its bucket. */
   private lastPrefix = '\0'
@@ -59,10 +57,10 @@ export class ChangeLog {
   private readonly signature: Signature = { high: 0, low: 0 }
 
   /** A version stored over `oldAfterMs` after it was written is assumed to come from a repair or transfer. */
-  constructor(node: NodeId, oldAfterMs: Millis) {
-    this.node = node
-    this.oldAfterMs = oldAfterMs
-  }
+  constructor(
+    private readonly node: NodeId,
+    private readonly oldAfterMs: Millis,
+  ) {}
 
   /** If false, no client is watching, and no changes need to be collected. */
   get isWatched(): boolean {

@@ -19,8 +19,6 @@ const reportLossesAfterMs: Millis = 50
 
 export class WatchService {
   private readonly self: Address<'host'>
-  private readonly turn: Pick<DispatcherTurn, 'now' | 'outbox' | 'after'>
-  private readonly noteChanges: (log: ChangeLog | undefined) => void
   private readonly log: ChangeLog
   private readonly subscribers = new SubscriberTable()
   /** The sequence number of each client's last `follow` message. */
@@ -35,12 +33,10 @@ export class WatchService {
   constructor(
     node: NodeId,
     oldAfterMs: Millis,
-    turn: Pick<DispatcherTurn, 'now' | 'outbox' | 'after'>,
-    noteChanges: (log: ChangeLog | undefined) => void,
+    private readonly turn: Pick<DispatcherTurn, 'now' | 'outbox' | 'after'>,
+    private readonly noteChanges: (log: ChangeLog | undefined) => void,
   ) {
     this.self = singleAddress('host', node)
-    this.turn = turn
-    this.noteChanges = noteChanges
     this.log = new ChangeLog(node, oldAfterMs)
   }
 

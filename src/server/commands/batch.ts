@@ -32,9 +32,6 @@ interface Running extends Ticket<Running> {
 }
 
 class Batch {
-  private readonly session: Session
-  private readonly queued: readonly QueuedCommand[]
-  private readonly respond: (reply: Reply) => void
   private readonly database: number
   private readonly keys = new KeyOrder<Running>()
   /** Commands that waited for another one with the same key, and may run now. */
@@ -56,10 +53,11 @@ class Batch {
   private refusal: { readonly at: number; readonly reply: Reply } | undefined
   private isAdvancing = false
 
-  constructor(session: Session, queued: readonly QueuedCommand[], respond: (reply: Reply) => void) {
-    this.session = session
-    this.queued = queued
-    this.respond = respond
+  constructor(
+    private readonly session: Session,
+    private readonly queued: readonly QueuedCommand[],
+    private readonly respond: (reply: Reply) => void,
+  ) {
     this.database = session.database
     this.draft = session.draftReply([])
   }

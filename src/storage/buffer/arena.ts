@@ -56,11 +56,9 @@ export class Arena {
   isThrifty = false
   readonly segments: number
   readonly segmentUnits: number
-  private readonly words: Int32Array
   private readonly tableWord: number
   private readonly arenaUnit: number
   private readonly shift: number
-  private readonly pools: Pools
   readonly state: Uint8Array
   readonly queues: Uint8Array
   /** The number of units up to the end of each segment's last entry. */
@@ -95,10 +93,12 @@ export class Arena {
   liveUnits = 0
   unflushedUnits = 0
 
-  constructor(words: Int32Array, geometry: Geometry, pools: Pools) {
+  constructor(
+    private readonly words: Int32Array,
+    geometry: Geometry,
+    private readonly pools: Pools,
+  ) {
     const { segments } = geometry
-    this.words = words
-    this.pools = pools
     this.segments = segments
     this.segmentUnits = geometry.segmentUnits
     this.tableWord = geometry.tableWord

@@ -57,7 +57,6 @@ const tombstoneGraceMs = limits.travelMsMax
 const slotsPerStep = 512
 
 export class LiveEntries {
-  readonly memory: SharedArrayBuffer
   readonly words: Int32Array
   readonly bytes: Buffer
   readonly index: ObjectIndex
@@ -95,10 +94,12 @@ export class LiveEntries {
   /** Written only so that the compiler does not remove the loads in `findKeys`. */
   loaded = 0
 
-  constructor(memory: SharedArrayBuffer, lifetimes = forEver) {
+  constructor(
+    readonly memory: SharedArrayBuffer,
+    lifetimes = forEver,
+  ) {
     this.lifetimes = lifetimes
     const geometry = geometryOf(memory)
-    this.memory = memory
     this.words = new Int32Array(memory, 0, memory.byteLength >>> 2)
     this.bytes = Buffer.from(memory, 0, memory.byteLength)
     this.place = { bytes: this.bytes, hash: 0, keyAt: 0, valueAt: 0, end: 0 }

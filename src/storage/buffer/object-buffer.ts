@@ -346,11 +346,7 @@ export class ObjectBuffer extends UnflushedEntries {
 // pool (pools.ts).
 
 export class BucketLimits {
-  private readonly entries: LiveEntries
-
-  constructor(entries: LiveEntries) {
-    this.entries = entries
-  }
+  constructor(private readonly entries: LiveEntries) {}
 
   /** Sets these buckets' limits in bytes, and removes all others. Then call `settle` until it returns 0. */
   set(limits: readonly (readonly [bucket: string, bytes: number])[]): void {

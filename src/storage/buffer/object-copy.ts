@@ -49,14 +49,12 @@ export class ObjectCopy {
   valueStart = 0
   valueEnd = 0
   private used = 0
-  private readonly bind: (memory: ArrayBufferLike) => void
 
   /**
    * `bind` is called with each new slab. Several values share a slab, so it must not be transferred to
    * another thread along with one of them.
    */
-  constructor(bind: (memory: ArrayBufferLike) => void = () => {}) {
-    this.bind = bind
+  constructor(private readonly bind: (memory: ArrayBufferLike) => void = () => {}) {
     bind(this.slab.memory)
   }
 

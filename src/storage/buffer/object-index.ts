@@ -48,9 +48,6 @@ export function homeOf(hash: number, scale: number): number {
 }
 
 export class ObjectIndex {
-  private readonly words: Int32Array
-  private readonly bytes: Buffer
-  private readonly geometry: Geometry
   private shape: IndexShape
   /** The shape that the index takes when it next grows, or undefined at its largest size. */
   private next: IndexShape | undefined
@@ -59,10 +56,11 @@ export class ObjectIndex {
   unflushed: UnflushedSlots
   slotsRead = 0
 
-  constructor(words: Int32Array, bytes: Buffer, geometry: Geometry) {
-    this.words = words
-    this.bytes = bytes
-    this.geometry = geometry
+  constructor(
+    private readonly words: Int32Array,
+    private readonly bytes: Buffer,
+    private readonly geometry: Geometry,
+  ) {
     this.shape = shapeOf(geometry, words[headerWord.level] as number)
     this.next = this.nextShape()
     this.unflushed = new UnflushedSlots(words, this.shape.word, this.shape.slots)

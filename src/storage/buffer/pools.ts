@@ -36,8 +36,6 @@ export interface PoolUse {
 export class Pools {
   /** The number of pools in use, excluding pool 0. */
   size = 0
-  private readonly words: Int32Array
-  private readonly bytes: Buffer
   private readonly rows: number
   private readonly byName = new Map<string, number>()
   /**
@@ -50,9 +48,11 @@ export class Pools {
   private lastPrefix = '\0'
   private lastPool = 0
 
-  constructor(words: Int32Array, bytes: Buffer, { pools }: Geometry) {
-    this.words = words
-    this.bytes = bytes
+  constructor(
+    private readonly words: Int32Array,
+    private readonly bytes: Buffer,
+    { pools }: Geometry,
+  ) {
     this.rows = pools
     this.queueUnits = new Int32Array((pools + 1) * 2)
     for (let pool = 1; pool <= pools; pool++) {

@@ -64,7 +64,6 @@ export const placeWord = {
 export const placeWords = 6
 
 export class ObjectReader {
-  private readonly memory: SharedArrayBuffer
   private readonly words: Int32Array
   private readonly bytes: Buffer
   private readonly geometry: Geometry
@@ -83,8 +82,7 @@ export class ObjectReader {
   /** A word that only this thread uses. See `fence`. */
   private readonly own = new Int32Array(createSharedMemory('word of one thread', 4), 0, 1)
 
-  constructor(memory: SharedArrayBuffer) {
-    this.memory = memory
+  constructor(private readonly memory: SharedArrayBuffer) {
     this.words = new Int32Array(memory, 0, memory.byteLength >>> 2)
     this.bytes = Buffer.from(memory, 0, memory.byteLength)
     this.geometry = geometryOf(memory)

@@ -41,21 +41,17 @@ export function trim(entries: LiveEntries, pool: number, wanted = 0, newest = 0)
 }
 
 class Trimming {
-  private readonly entries: LiveEntries
-  private readonly pool: number
-  private readonly wanted: number
-  private newest: number
   private steps = 0
   private hasDroppedExpired = false
   /** The queue that has nothing left but the newest entry. */
   private exhausted: Queue = -1
 
-  constructor(entries: LiveEntries, pool: number, wanted: number, newest: number) {
-    this.entries = entries
-    this.pool = pool
-    this.wanted = wanted
-    this.newest = newest
-  }
+  constructor(
+    private readonly entries: LiveEntries,
+    private readonly pool: number,
+    private readonly wanted: number,
+    private newest: number,
+  ) {}
 
   run(): void {
     const { entries, pool, wanted } = this

@@ -20,9 +20,6 @@ export class UnflushedSlots {
   private readonly bits: Int32Array
   /** The slots that the current round skips, because they became unflushed after it started. */
   private readonly excluded: Int32Array
-  /** The memory of the index, with a hash and a unit per slot. */
-  private readonly words: Int32Array
-  private readonly firstWord: number
   private readonly gatheredMax: number
   private size = 0
   /** The current round has yet to visit the slots below this one, and will hand out `awaited` of them. */
@@ -35,9 +32,13 @@ export class UnflushedSlots {
   private next = 0
   private end = 0
 
-  constructor(words: Int32Array, firstWord: number, slots: number, gatheredMax = gatheredMaxDefault) {
-    this.words = words
-    this.firstWord = firstWord
+  constructor(
+    /** The memory of the index, with a hash and a unit per slot. */
+    private readonly words: Int32Array,
+    private readonly firstWord: number,
+    slots: number,
+    gatheredMax = gatheredMaxDefault,
+  ) {
     this.gatheredMax = gatheredMax
     this.bits = new Int32Array((slots >>> wordShift) + 1)
     this.excluded = new Int32Array(this.bits.length)

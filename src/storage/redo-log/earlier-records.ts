@@ -19,16 +19,15 @@ export interface LoggedRecord {
 const gapMax = 4096
 
 export class EarlierRecords {
-  private readonly files: LogFiles
-  /** Sorted by name. */
-  private readonly records: readonly LoggedRecord[]
   private readonly names: readonly RowKey[]
   /** A reused buffer that holds the last page. Allocating a new one would take longer than the read. */
   private room = Buffer.alloc(0)
 
-  constructor(files: LogFiles, records: readonly LoggedRecord[]) {
-    this.files = files
-    this.records = records
+  constructor(
+    private readonly files: LogFiles,
+    /** Sorted by name. */
+    private readonly records: readonly LoggedRecord[],
+  ) {
     this.names = records.map(({ row }) => row)
   }
 

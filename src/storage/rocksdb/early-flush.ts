@@ -15,19 +15,17 @@ const bytesMax = 8 * 1024 * 1024
 const rowOverheadBytes = 32
 
 export class EarlyFlush {
-  private readonly database: Database
-  private readonly onSwitch: () => void
   private bytes = 0
-  private readonly now: () => number
   private checkedAt: number
   /** The database must not be closed until this has resolved. */
   running: Promise<void> | undefined
 
   /** `onSwitch` is called before RocksDB is made to start a new write-ahead log. */
-  constructor(database: Database, onSwitch: () => void, now: () => number = systemNow) {
-    this.database = database
-    this.onSwitch = onSwitch
-    this.now = now
+  constructor(
+    private readonly database: Database,
+    private readonly onSwitch: () => void,
+    private readonly now: () => number = systemNow,
+  ) {
     this.checkedAt = now()
   }
 

@@ -21,14 +21,11 @@ interface Gap {
 export type FindNeighbors = (name: RowKey) => Promise<readonly [RowKey, RowKey]>
 
 export class EmptyRanges {
-  private readonly findNeighbors: FindNeighbors
   private known: Gap[] = []
   private measuring: Gap | undefined
   private inFlight: readonly Write[] = []
 
-  constructor(findNeighbors: FindNeighbors) {
-    this.findNeighbors = findNeighbors
-  }
+  constructor(private readonly findNeighbors: FindNeighbors) {}
 
   isEmpty(after: RowKey, before: RowKey): boolean {
     return this.known.some((gap) => gap.after <= after && before <= gap.before)

@@ -26,17 +26,14 @@ interface OpenWal {
 }
 
 export class WalSync {
-  private readonly database: Database
-  private readonly dir: string
-  /** Kept open between commits, because opening it would cost as much as a small fsync. */
-  private wal: OpenWal
   private isTrimmed = false
 
-  private constructor(database: Database, dir: string, wal: OpenWal) {
-    this.database = database
-    this.dir = dir
-    this.wal = wal
-  }
+  private constructor(
+    private readonly database: Database,
+    private readonly dir: string,
+    /** Kept open between commits, because opening it would cost as much as a small fsync. */
+    private wal: OpenWal,
+  ) {}
 
   /** Call this right after opening the database, before the first batch. */
   static async open(database: Database, dir: string): Promise<WalSync> {

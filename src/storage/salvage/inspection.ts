@@ -36,17 +36,15 @@ const sectorBytes = 4096
 const readAheadBytes = 256 * 1024
 
 export class Inspection {
-  readonly dir: string
-  readonly ring: Ring
   readonly faults: Fault[] = []
   private readonly ranges: Range[] = []
   private readonly faultCounts = new Map<string, number>()
   private readonly descriptors = new Map<string, number>()
 
-  constructor(dir: string, ring: Ring) {
-    this.dir = dir
-    this.ring = ring
-  }
+  constructor(
+    readonly dir: string,
+    readonly ring: Ring,
+  ) {}
 
   /** `gap` holds the rows that the fault may have affected. */
   report(file: string, reason: string, gap?: Range): void {
@@ -96,15 +94,11 @@ export class Inspection {
 export type ReadBytes = (at: number, length: number) => Buffer
 
 export class StoreFile {
-  readonly name: string
-  readonly size: number
-  private readonly open: () => number
-
-  constructor(name: string, size: number, open: () => number) {
-    this.name = name
-    this.size = size
-    this.open = open
-  }
+  constructor(
+    readonly name: string,
+    readonly size: number,
+    private readonly open: () => number,
+  ) {}
 
   read(at = 0, length = this.size): Buffer {
     const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(length, this.size - at)))

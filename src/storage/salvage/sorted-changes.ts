@@ -40,13 +40,15 @@ interface Window extends Range {
 }
 
 export class SortedChanges {
-  private readonly scan: Scan
   private readonly combine: typeof newerOf
   private readonly windowBytes: number
   private last: Window | undefined
 
-  constructor(scan: Scan, combine = newerOf, windowBytes = windowBytesDefault) {
-    this.scan = scan
+  constructor(
+    private readonly scan: Scan,
+    combine = newerOf,
+    windowBytes = windowBytesDefault,
+  ) {
     this.combine = combine
     this.windowBytes = windowBytes
   }

@@ -81,15 +81,13 @@ export class StoreReader {
   /** The newest readable meta row. */
   readonly meta: Meta | undefined
   gaps: readonly Range[]
-  private readonly inspection: Inspection
-  private readonly engine: Contents
-  private readonly redo: Contents
   private remnants: SortedChanges | undefined
 
-  constructor(inspection: Inspection, engine: Contents, redo: Contents) {
-    this.inspection = inspection
-    this.engine = engine
-    this.redo = redo
+  constructor(
+    private readonly inspection: Inspection,
+    private readonly engine: Contents,
+    private readonly redo: Contents,
+  ) {
     this.meta = metaOf([...engine.rows(onlyRow(metaRow)), ...redo.rows(onlyRow(metaRow))].at(-1))
     this.gaps = inspection.gaps()
     // A graceful shutdown leaves no records that a gap could hide.

@@ -29,12 +29,13 @@ export class SegmentLog {
   private readonly ends: BigInt64Array
   private readonly used = new Map<number, Buffer>()
   private readonly spare: Buffer[] = []
-  private readonly retain: (segment: SharedArrayBuffer) => void
 
   /** `retain` must add a new segment to the `LogMemory` of the next writer. */
-  constructor({ ends, segments }: LogMemory, retain: (segment: SharedArrayBuffer) => void) {
+  constructor(
+    { ends, segments }: LogMemory,
+    private readonly retain: (segment: SharedArrayBuffer) => void,
+  ) {
     this.ends = new BigInt64Array(ends, 0, 2)
-    this.retain = retain
     this.tail = Number(Atomics.load(this.ends, tailWord))
     this.head = Number(Atomics.load(this.ends, headWord))
     for (const memory of segments) {

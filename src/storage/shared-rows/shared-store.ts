@@ -20,8 +20,6 @@ const amplificationMax = 2
 const compactionRate = 4
 
 export class SharedStore implements Store {
-  private readonly log: SegmentLog
-  private readonly schedule: (task: () => void) => void
   /** The position of each row's latest record. */
   private readonly positions = new Map<RowKey, number>()
   private readonly order = new OrderedRows()
@@ -30,9 +28,10 @@ export class SharedStore implements Store {
   private isClosed = false
 
   /** `schedule` must run tasks in order, and never synchronously. */
-  constructor(log: SegmentLog, schedule: (task: () => void) => void) {
-    this.log = log
-    this.schedule = schedule
+  constructor(
+    private readonly log: SegmentLog,
+    private readonly schedule: (task: () => void) => void,
+  ) {
     for (let position = log.tail; position < log.head; ) {
       const { row, valueBytes } = this.recordAt(position)
       this.index(row, position, valueBytes)

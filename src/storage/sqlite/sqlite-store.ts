@@ -147,8 +147,6 @@ const syncData = promisify(fdatasync)
 const nextTurn = () => new Promise((resolve) => setImmediate(resolve))
 
 class SqliteRows implements Rows {
-  private readonly dir: string
-  private readonly connection: Connection
   private readonly table: RowTable
   private readonly checkpointBytes: number
   /** A second descriptor of the WAL, which has no locks. It is writable because Windows fsyncs no other. */
@@ -156,9 +154,11 @@ class SqliteRows implements Rows {
   /** The reads that wait for the open transaction. Undefined if there is no transaction. */
   private delayedReads: (() => void)[] | undefined
 
-  constructor(dir: string, connection: Connection, options: SqliteOptions) {
-    this.dir = dir
-    this.connection = connection
+  constructor(
+    private readonly dir: string,
+    private readonly connection: Connection,
+    options: SqliteOptions,
+  ) {
     this.table = new RowTable(connection)
     this.checkpointBytes = options.checkpointBytes ?? checkpointBytesDefault
     this.wal = openSync(join(dir, `${databaseFile}-wal`), 'r+')

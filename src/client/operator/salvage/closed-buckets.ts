@@ -45,11 +45,12 @@ export interface BucketLoss {
 export class ClosedBuckets {
   private readonly byName = new Map<string, ClosedBucket>()
   private readonly dropped: ReadonlySet<string>
-  private readonly defaults: BucketProperties
 
-  constructor(directory: ClosedDirectory, defaults: BucketProperties) {
+  constructor(
+    directory: ClosedDirectory,
+    private readonly defaults: BucketProperties,
+  ) {
     const { [everyBucket]: summary, ...stored } = readBuckets(directory)
-    this.defaults = defaults
     this.dropped = new Set((summary as FileSummary | undefined)?.dropped)
     for (const [name, { generation, ...properties }] of Object.entries(stored))
       if (!this.dropped.has(name)) this.add(name, properties, generation)

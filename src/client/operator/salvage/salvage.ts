@@ -144,18 +144,16 @@ interface Found {
 
 /** Counts the merged objects, and passes the live ones on. Only transactions in flight stay in memory. */
 class Census {
-  private readonly buckets: ClosedBuckets
-  private readonly listener: SalvageListener
   private readonly objectsByNode: number[] = []
   private readonly corruptRows: (Range & { readonly node: NodeId })[] = []
   private readonly locked: (Found & { readonly object: StoredObject })[] = []
   private readonly records = new Map<Key, CommitRecord>()
   private readonly startedAt = wall()
 
-  constructor(buckets: ClosedBuckets, listener: SalvageListener) {
-    this.buckets = buckets
-    this.listener = listener
-  }
+  constructor(
+    private readonly buckets: ClosedBuckets,
+    private readonly listener: SalvageListener,
+  ) {}
 
   add({ row, key, hash, value, intact, corrupt }: MergedObject): void {
     for (const node of new Set(intact.map((copy) => copy.node)))

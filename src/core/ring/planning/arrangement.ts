@@ -37,11 +37,6 @@ const evenTries = 100
 const evenTriesMax = 400_000
 
 export class Arrangement {
-  readonly memberSet: MemberSet
-  /** The member index of each partition's owner, or `noMember`. */
-  readonly owners: Uint16Array
-  /** The owners that currently hold the data. */
-  readonly before: Uint16Array
   /** The costs of sharing a replica group and of adjacency, per member pair at `one * count + other`. */
   readonly #clash: Float64Array
   readonly #price: Float64Array
@@ -51,10 +46,13 @@ export class Arrangement {
    */
   readonly #adjacencies: Int32Array
 
-  constructor(memberSet: MemberSet, owners: Uint16Array, before: Uint16Array) {
-    this.memberSet = memberSet
-    this.owners = owners
-    this.before = before
+  constructor(
+    readonly memberSet: MemberSet,
+    /** The member index of each partition's owner, or `noMember`. */
+    readonly owners: Uint16Array,
+    /** The owners that currently hold the data. */
+    readonly before: Uint16Array,
+  ) {
     const { count, labels, span } = memberSet
     const pairs = count * count
     const shares = countsOf(owners, memberSet)

@@ -75,15 +75,14 @@ export class KeyTable {
   readonly ownKeys: string[] = []
   /** The hash of the key that was last passed to `find`. */
   hash = 0
-  private readonly memory: LedgerMemory
-  private readonly isShared: boolean
   /** This thread's list of unused entries. */
   private free = none
 
-  constructor(memory: LedgerMemory, isShared: boolean) {
+  constructor(
+    private readonly memory: LedgerMemory,
+    private readonly isShared: boolean,
+  ) {
     const { buffer } = memory
-    this.memory = memory
-    this.isShared = isShared
     this.words = new Int32Array(buffer, 0, buffer.byteLength / 4)
     this.times = new Float64Array(buffer, 0, buffer.byteLength / 8)
   }

@@ -98,21 +98,20 @@ export class Ledger {
   readonly disappearances = new Disappearances()
   /** The first corrupt key that was untracked or in a listing. The records remember all others. */
   corruptKey: string | undefined
-  private readonly table: KeyTable
   private readonly words: Int32Array
   private readonly times: Float64Array
-  private readonly marker: Marker
-  private readonly guarantees: Guarantees
   private readonly inherits: boolean
   private readonly fingerprints: number[] = []
 
-  constructor(table: KeyTable, marker: Marker, guarantees: Guarantees, inherits = false) {
+  constructor(
+    private readonly table: KeyTable,
+    private readonly marker: Marker,
+    private readonly guarantees: Guarantees,
+    inherits = false,
+  ) {
     this.inherits = inherits
-    this.table = table
     this.words = table.words
     this.times = table.times
-    this.marker = marker
-    this.guarantees = guarantees
   }
 
   /** Records a put before it is sent, and returns the bytes to send. */

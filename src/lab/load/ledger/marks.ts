@@ -27,8 +27,6 @@ function writeInt32(bytes: Uint8Array, at: number, word: number): void {
 export class Marker {
   /** The fingerprint of the value that `mark` last returned. */
   last = 0
-  private readonly clients: number
-  private readonly isMarking: boolean
   private number: number
   /** An aligned copy of the current value, so that it can be hashed a word at a time. */
   private words = new Int32Array(viewBytesMax)
@@ -36,10 +34,12 @@ export class Marker {
   private readonly views = new Array<Uint8Array | undefined>(viewBytesMax + 1)
 
   /** The clients of a run start at consecutive write numbers. */
-  constructor(firstNumber: number, clients: number, isMarking: boolean) {
+  constructor(
+    firstNumber: number,
+    private readonly clients: number,
+    private readonly isMarking: boolean,
+  ) {
     this.number = firstNumber
-    this.clients = clients
-    this.isMarking = isMarking
   }
 
   /** Returns the bytes to write, which are valid until the next call. The workload's value is not changed. */

@@ -85,15 +85,13 @@ class ClusterConnection implements Connection {
   readonly stores = true
   readonly guarantees: Guarantees
   readonly properties: BucketProperties
-  private readonly bucket: Bucket<Uint8Array>
-  private readonly prefix: string
-  private readonly end: () => Promise<void>
   private cursor: string | undefined
 
-  constructor(bucket: Bucket<Uint8Array>, prefix: string, end: () => Promise<void>) {
-    this.bucket = bucket
-    this.prefix = prefix
-    this.end = end
+  constructor(
+    private readonly bucket: Bucket<Uint8Array>,
+    private readonly prefix: string,
+    private readonly end: () => Promise<void>,
+  ) {
     this.properties = bucket.properties
     this.guarantees = guaranteesOf(bucket.properties)
   }

@@ -111,15 +111,12 @@ const places = 16
 const cachedBytesMax = 4096
 
 export class Values {
-  private readonly random: Random
   private block: Uint8Array = new Uint8Array(0)
   /** The cached views, indexed by size and then by offset. */
   private readonly views = new Array<Uint8Array[] | undefined>(cachedBytesMax + 1)
   private turn = 0
 
-  constructor(random: Random) {
-    this.random = random
-  }
+  constructor(private readonly random: Random) {}
 
   /** Returns a value of the given size. */
   next(bytes: number): Uint8Array {

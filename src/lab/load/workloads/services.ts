@@ -25,15 +25,17 @@ const robotCarts = 10
 /** An operation that adds one item to a cart. */
 class AddItem {
   readonly type = 'update'
-  readonly key: string
-  readonly cart: number
   /** The item as it was last written. Undefined until the first write. */
   item: Item | undefined
   readonly change: (values: readonly Uint8Array[]) => Uint8Array
 
-  constructor(key: string, cart: number, client: number, number: number, bytesMin: number) {
-    this.key = key
-    this.cart = cart
+  constructor(
+    readonly key: string,
+    readonly cart: number,
+    client: number,
+    number: number,
+    bytesMin: number,
+  ) {
     this.change = (values) => {
       const items = mergedItems(cart, values)
       this.item = { order: (items[0]?.order ?? 0) + 1, client, number }

@@ -180,15 +180,12 @@ export function makeYcsb(run: WorkloadSettings, standard: Mix, settings: YcsbSet
 // The initial keys have the indexes 0 <= index < keys. Later indexes are assigned to the clients round-robin.
 
 class Inserts {
-  private readonly run: WorkloadSettings
   private begun = 0
   private written = 0
   /** The inserts that completed ahead of an earlier insert. */
   private readonly early = new Set<number>()
 
-  constructor(run: WorkloadSettings) {
-    this.run = run
-  }
+  constructor(private readonly run: WorkloadSettings) {}
 
   /** Starts an insert, and returns the index of the new key. */
   begin(): number {

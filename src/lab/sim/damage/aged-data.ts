@@ -26,14 +26,13 @@ export class AgedData {
   readonly underReplicated = new Set<string>()
   readonly backups: ReadonlyMap<NodeId, MemoryStore>[] = []
   private readonly contexts = new Map<string, Context>()
-  private readonly world: World
-  private readonly random: Random
   private readonly majority: number
   private writes = 0
 
-  constructor(world: World, random: Random) {
-    this.world = world
-    this.random = random
+  constructor(
+    private readonly world: World,
+    private readonly random: Random,
+  ) {
     this.majority = (world.copies >> 1) + 1
   }
 

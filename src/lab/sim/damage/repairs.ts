@@ -49,11 +49,9 @@ export class SimRepairs {
   buckets: readonly DurableBucket[] = []
   /** The readable rows of the stores that were set aside, by name. */
   readonly setAside = new Map<string, readonly Row[]>()
-  private readonly world: SimNodeWorld
   private isWatching = false
 
-  constructor(world: SimNodeWorld) {
-    this.world = world
+  constructor(private readonly world: SimNodeWorld) {
     this.ledger = new RepairLedger(noDamage, {
       ring: () => world.ring,
       buckets: () => this.buckets,

@@ -29,13 +29,11 @@ export class Survivors {
   readonly damagedNodes = new Set<NodeId>()
   /** The values that have an intact copy. Every value is written only once. */
   private values = new Set<string>()
-  private readonly world: World
-  private readonly data: AgedData
 
-  constructor(world: World, data: AgedData) {
-    this.world = world
-    this.data = data
-  }
+  constructor(
+    private readonly world: World,
+    private readonly data: AgedData,
+  ) {}
 
   /** Call this after each damage. A drained store does not count, because it may be deleted. */
   takeStock(): void {

@@ -190,15 +190,13 @@ export class SimulatedHome {
 
 class Connection implements Home {
   entryBytesMax = 0
-  private readonly home: SimulatedHome
-  private readonly host: string
   private readonly watches = new Set<SimulatedWatch>()
   private isClosed = false
 
-  constructor(home: SimulatedHome, host: string) {
-    this.home = home
-    this.host = host
-  }
+  constructor(
+    private readonly home: SimulatedHome,
+    private readonly host: string,
+  ) {}
 
   private call<T>(work: () => T): Promise<T> {
     const { home, host } = this
@@ -265,27 +263,16 @@ class Connection implements Home {
 class SimulatedWatch implements HomeWatch {
   /** Set when the connection was lost and the host has not yet been notified. */
   isInterrupted = false
-  private readonly home: SimulatedHome
-  private readonly host: string
-  private readonly onUpdate: (news: HomeNews) => void | Promise<void>
-  private readonly interrupted: () => void
-  private after: Revision
   private isBusy = false
   private isOver = false
 
   constructor(
-    home: SimulatedHome,
-    host: string,
-    after: Revision,
-    onUpdate: (news: HomeNews) => void | Promise<void>,
-    interrupted: () => void,
-  ) {
-    this.home = home
-    this.host = host
-    this.after = after
-    this.onUpdate = onUpdate
-    this.interrupted = interrupted
-  }
+    private readonly home: SimulatedHome,
+    private readonly host: string,
+    private after: Revision,
+    private readonly onUpdate: (news: HomeNews) => void | Promise<void>,
+    private readonly interrupted: () => void,
+  ) {}
 
   close(): void {
     this.isOver = true

@@ -24,18 +24,16 @@ const lifetimeMsMax = 6_000
 
 export class HostClients {
   readonly outcomes = { ok: 0, refused: 0, unknown: 0, reads: 0, failedReads: 0, carried: 0, refreshed: 0 }
-  private readonly seed: number
-  private readonly hosts: readonly SimHost[]
-  private readonly oracle: Oracle
-  private readonly judge: HostJudge
   private readonly memories = new Map<string, KeyKnowledge>()
   private readonly open = new Map<SimWritten, SimHost>()
 
-  constructor(seed: number, hosts: readonly SimHost[], oracle: Oracle, judge: HostJudge, faults: HostFaults) {
-    this.seed = seed
-    this.hosts = hosts
-    this.oracle = oracle
-    this.judge = judge
+  constructor(
+    private readonly seed: number,
+    private readonly hosts: readonly SimHost[],
+    private readonly oracle: Oracle,
+    private readonly judge: HostJudge,
+    faults: HostFaults,
+  ) {
     faults.hostDied = (host) => this.hostDied(host)
   }
 

@@ -29,10 +29,6 @@ export class HostFaults {
   isOver = false
   /** Called when a host's process has died. */
   hostDied: (host: SimHost) => void = () => {}
-  private readonly plan: HostsPlan
-  private readonly hosts: readonly SimHost[]
-  private readonly home: SimulatedHome
-  private readonly timeline: WaitingTimeline
   /** The home's revision, sampled at regular intervals. */
   private readonly revisions: Revision[] = []
   private readonly deaths: {
@@ -41,11 +37,12 @@ export class HostFaults {
     readonly kind: 'process' | 'power'
   }[] = []
 
-  constructor(plan: HostsPlan, hosts: readonly SimHost[], home: SimulatedHome, timeline: WaitingTimeline) {
-    this.plan = plan
-    this.hosts = hosts
-    this.home = home
-    this.timeline = timeline
+  constructor(
+    private readonly plan: HostsPlan,
+    private readonly hosts: readonly SimHost[],
+    private readonly home: SimulatedHome,
+    private readonly timeline: WaitingTimeline,
+  ) {
     this.homeIsReliable = plan.homeFaults.twice === 0 && plan.homeFaults.late === 0
     for (const fault of plan.faults) timeline.schedule(fault.at, () => this.begin(fault))
     if (plan.faults.some(({ kind }) => kind === 'home-set-back')) this.noteRevision()

@@ -24,18 +24,16 @@ const violationsMax = 20
 
 export class HostJudge {
   readonly violations: HostViolation[] = []
-  private readonly oracle: Oracle
-  private readonly faults: HostFaults
-  private readonly now: () => Millis
   private readonly judge: Judge
   private readonly hostOf = new Map<SimWritten, SimHost>()
   /** The writes that were in the home when their put with `home: true` completed. */
   private readonly inHome = new Set<SimWritten>()
 
-  constructor(oracle: Oracle, faults: HostFaults, now: () => Millis) {
-    this.oracle = oracle
-    this.faults = faults
-    this.now = now
+  constructor(
+    private readonly oracle: Oracle,
+    private readonly faults: HostFaults,
+    private readonly now: () => Millis,
+  ) {
     this.judge = new Judge(
       oracle,
       () => faults.clockIsAccurate,

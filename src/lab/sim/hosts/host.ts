@@ -44,13 +44,11 @@ export class SimHost {
   readonly world: World
   /** Undefined while the cluster is not open. */
   replicator: Replicator | undefined
-  private readonly options: SimHostOptions
   private incarnation: SimIncarnation
   /** The contents of home.json. */
   private file: string | undefined
 
-  constructor(options: SimHostOptions) {
-    this.options = options
+  constructor(private readonly options: SimHostOptions) {
     this.name = options.name
     this.world = options.world
     this.incarnation = new SimIncarnation(options.timeline)
@@ -155,11 +153,12 @@ export function homedKey(key: string): HomedKey {
 
 /** Notifies the timeline only if the replicator receives data. Clients poll every 50 ms, usually in vain. */
 class WakingCopies extends ClusterCopies {
-  private readonly timeline: WaitingTimeline
-
-  constructor(timeline: WaitingTimeline, cluster: HostCluster, timing: Timing) {
+  constructor(
+    private readonly timeline: WaitingTimeline,
+    cluster: HostCluster,
+    timing: Timing,
+  ) {
     super(cluster, (bucket) => bucket === simBucket, timing)
-    this.timeline = timeline
   }
 
   override follow(
@@ -180,11 +179,8 @@ class WakingCopies extends ClusterCopies {
 
 class SimIncarnation implements HostIncarnation {
   isOver = false
-  private readonly timeline: WaitingTimeline
 
-  constructor(timeline: WaitingTimeline) {
-    this.timeline = timeline
-  }
+  constructor(private readonly timeline: WaitingTimeline) {}
 
   wake(run: () => void): void {
     if (this.isOver) return
@@ -288,13 +284,10 @@ const passAtOnce = <R>(
 
 /** Sends the requests of one incarnation through the gateway of the client's thread. */
 class SimRequests {
-  private readonly world: World
-  private readonly incarnation: HostIncarnation
-
-  constructor(world: World, incarnation: HostIncarnation) {
-    this.world = world
-    this.incarnation = incarnation
-  }
+  constructor(
+    private readonly world: World,
+    private readonly incarnation: HostIncarnation,
+  ) {}
 
   check(): void {}
 

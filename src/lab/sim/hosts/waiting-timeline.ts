@@ -6,13 +6,11 @@ import type { Millis } from '../../../base/units.js'
 import { Timeline } from '../timeline.js'
 
 export class WaitingTimeline extends Timeline {
-  private readonly settle: () => Promise<void>
   private hasWoken = false
 
   /** `settle` must resolve when all pending microtasks have run. */
-  constructor(settle: () => Promise<void>) {
+  constructor(private readonly settle: () => Promise<void>) {
     super()
-    this.settle = settle
   }
 
   /** An event must call this if it resolves a promise. */

@@ -29,10 +29,6 @@ interface PromisedCopy extends Copy {
 }
 
 export class DurabilityChecker implements Observer {
-  private readonly world: World
-  private readonly nemesis: Nemesis
-  private readonly inspector: Inspector
-  private readonly fail: Fail
   /** One request can send several copies to a node, such as hints for two owners. */
   private readonly requested = new OpenRequests<Copy[]>()
   /** The contents of each location at its last acknowledgement, by key and then by location and level. */
@@ -40,12 +36,12 @@ export class DurabilityChecker implements Observer {
   /** The keys whose hints were sent since the last `checkHints`. */
   private readonly delivered = new Set<Key>()
 
-  constructor(world: World, nemesis: Nemesis, inspector: Inspector, fail: Fail) {
-    this.world = world
-    this.nemesis = nemesis
-    this.inspector = inspector
-    this.fail = fail
-  }
+  constructor(
+    private readonly world: World,
+    private readonly nemesis: Nemesis,
+    private readonly inspector: Inspector,
+    private readonly fail: Fail,
+  ) {}
 
   /** A node overwrites a row that it cannot read, and thereby loses the siblings in it. */
   private get isSuspended(): boolean {

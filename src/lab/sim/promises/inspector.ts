@@ -38,15 +38,11 @@ export function describeLocation({ node, owner, key }: Location): string {
 }
 
 export class Inspector {
-  private readonly world: World
-  private readonly oracle: Oracle
-  private readonly judge: Judge
-
-  constructor(world: World, oracle: Oracle, judge: Judge) {
-    this.world = world
-    this.oracle = oracle
-    this.judge = judge
-  }
+  constructor(
+    private readonly world: World,
+    private readonly oracle: Oracle,
+    private readonly judge: Judge,
+  ) {}
 
   /** Returns undefined for the memory of a node that is down, which is known only after its recovery. */
   read({ node, owner, key, hash }: Location, level: Level): Versions | undefined {

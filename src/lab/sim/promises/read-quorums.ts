@@ -20,15 +20,13 @@ interface Read {
 }
 
 export class ReadQuorumChecker implements Observer {
-  private readonly world: World
-  private readonly fail: Fail
   private readonly reads = new Map<RequestId, Read>()
   private readonly fetches = new OpenRequests<Key>()
 
-  constructor(world: World, fail: Fail) {
-    this.world = world
-    this.fail = fail
-  }
+  constructor(
+    private readonly world: World,
+    private readonly fail: Fail,
+  ) {}
 
   sent(envelope: Envelope): void {
     const { message, from, to, request } = envelope

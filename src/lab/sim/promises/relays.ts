@@ -19,17 +19,14 @@ interface Handoff {
 }
 
 export class RelayChecker implements Observer {
-  private readonly world: World
-  private readonly nemesis: Nemesis
-  private readonly fail: Fail
   /** The handoffs by their source vnode, until that drops the partition or restarts the transfer. */
   private readonly handoffs = new Map<string, Handoff>()
 
-  constructor(world: World, nemesis: Nemesis, fail: Fail) {
-    this.world = world
-    this.nemesis = nemesis
-    this.fail = fail
-  }
+  constructor(
+    private readonly world: World,
+    private readonly nemesis: Nemesis,
+    private readonly fail: Fail,
+  ) {}
 
   sent(envelope: Envelope): void {
     const { counts } = this.nemesis

@@ -26,20 +26,16 @@ interface Acknowledged {
 }
 
 export class ReplicaReadChecker implements Observer {
-  private readonly world: World
-  private readonly nemesis: Nemesis
-  private readonly inspector: Inspector
-  private readonly fail: Fail
   /** The last write of each key at each node. */
   private readonly acknowledged = new Map<string, Acknowledged>()
   private readonly fetches = new OpenRequests<Acknowledged>()
 
-  constructor(world: World, nemesis: Nemesis, inspector: Inspector, fail: Fail) {
-    this.world = world
-    this.nemesis = nemesis
-    this.inspector = inspector
-    this.fail = fail
-  }
+  constructor(
+    private readonly world: World,
+    private readonly nemesis: Nemesis,
+    private readonly inspector: Inspector,
+    private readonly fail: Fail,
+  ) {}
 
   /** Records the primaries that have a write that has just succeeded. */
   noteWrite(write: SimWritten): void {

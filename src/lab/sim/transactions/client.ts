@@ -81,11 +81,9 @@ export class TransactionClient implements TransactionPorts {
   private attachment!: SimulatedAttachment
   /** The requests and responses that wait until the client has attached again. */
   private readonly held: (() => void)[] = []
-  private readonly around: Surroundings
   private readonly deathListeners = new Set<() => void>()
 
-  constructor(around: Surroundings) {
-    this.around = around
+  constructor(private readonly around: Surroundings) {
     this.pid = ++around.ids
     this.attach()
   }

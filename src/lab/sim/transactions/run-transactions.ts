@@ -75,7 +75,6 @@ export async function runTransactions(
 }
 
 class Run {
-  private readonly plan: SimPlan
   private readonly around: Surroundings
   private readonly nemesis: ReturnType<typeof worldWithFaults>['nemesis']
   private readonly workload: TransactionWorkload
@@ -83,13 +82,15 @@ class Run {
   private readonly clients: TransactionClient[] = []
   private open = 0
 
-  constructor(plan: SimPlan, { settle, trace = false, clientFaults }: TransactionsRunOptions) {
+  constructor(
+    private readonly plan: SimPlan,
+    { settle, trace = false, clientFaults }: TransactionsRunOptions,
+  ) {
     const timeline = new WaitingTimeline(settle)
     const { world, nemesis } = worldWithFaults(plan, trace, timeline)
     const { w, level, readsMemory } = plan.exact as ExactPlan
     const random = seededRandom(plan.seed, 11)
     const sometimes = (most: number) => (random() < 0.25 ? 0 : most * random() ** 2)
-    this.plan = plan
     this.nemesis = nemesis
     this.around = {
       ...{ world, timeline, random, readsMemory, ids: 0, lockedKeys: new Set(), fullUntil: 0 },

@@ -77,11 +77,12 @@ export class TransactionWorkload {
   /** The calls that share each ID, and whether one was told that the ID had taken effect. */
   private readonly retried: { readonly calls: Call[]; isConfirmed: boolean }[] = []
   private readonly snapshots: { readonly begunAt: Millis; readonly lists: Lists }[] = []
-  private readonly nextClient: () => TransactionClient
   private readonly fail: (check: TransactionCheck, text: string) => void
 
-  constructor(nextClient: () => TransactionClient, fail: TransactionWorkload['fail']) {
-    this.nextClient = nextClient
+  constructor(
+    private readonly nextClient: () => TransactionClient,
+    fail: TransactionWorkload['fail'],
+  ) {
     this.fail = fail
   }
 

@@ -27,19 +27,16 @@ const runBytes = 512 * 1024
 
 export class Table {
   readonly deletions: RangeDeletion[] = []
-  private readonly inspection: Inspection
-  private readonly file: StoreFile
-  private readonly range: Range
   private readonly runs: Run[] = []
   private readonly corrupt: Extent[] = []
   private salt: number | undefined
 
   /** `range` holds the table's rows according to the manifest, if that lists the table. */
-  constructor(inspection: Inspection, file: StoreFile, range: Range = allRows) {
-    this.inspection = inspection
-    this.file = file
-    this.range = range
-  }
+  constructor(
+    private readonly inspection: Inspection,
+    private readonly file: StoreFile,
+    private readonly range: Range = allRows,
+  ) {}
 
   get firstRow(): RowKey {
     return this.runs[0]?.first ?? allRows.to

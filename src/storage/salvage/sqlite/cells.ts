@@ -37,13 +37,10 @@ export const cellCount = (page: Buffer): number => Math.min(page.readUInt16BE(3)
 export const lastChild = (page: Buffer): number => page.readUInt32BE(8)
 
 class Cursor {
-  private readonly bytes: Buffer
-  at: number
-
-  constructor(bytes: Buffer, at: number) {
-    this.bytes = bytes
-    this.at = at
-  }
+  constructor(
+    private readonly bytes: Buffer,
+    public at: number,
+  ) {}
 
   varint(): number {
     for (let value = 0, left = 7; ; left--) {

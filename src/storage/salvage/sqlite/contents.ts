@@ -48,16 +48,15 @@ export function* inspectSqlite(inspection: Inspection): Steps<Contents> {
 }
 
 class SqliteContents implements Contents {
-  private readonly inspection: Inspection
-  private readonly pages: Pages
   private readonly large: LargeValues
   private readonly corruptPages = new Set<number>()
   private hasLostValues = false
   private leafDepth: number | undefined
 
-  constructor(inspection: Inspection, pages: Pages) {
-    this.inspection = inspection
-    this.pages = pages
+  constructor(
+    private readonly inspection: Inspection,
+    private readonly pages: Pages,
+  ) {
     this.large = new LargeValues(pages)
   }
 

@@ -14,13 +14,10 @@ export const depthMax = 20
 const idsPerGroup = 16
 
 export class LargeValues {
-  private readonly pages: Pages
   /** The page images that hold each group of IDs. It is built only if the tree has lost a value. */
   private images: Map<number, number[]> | undefined
 
-  constructor(pages: Pages) {
-    this.pages = pages
-  }
+  constructor(private readonly pages: Pages) {}
 
   /** Looks the value up in the tree, as SQLite would. */
   get(row: RowKey, id: number): Uint8Array | undefined {

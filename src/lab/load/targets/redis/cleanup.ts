@@ -61,13 +61,10 @@ export async function deleteByPrefix(router: Router, prefix: string): Promise<vo
 
 /** Remembers the keys that a connection may have written, for a target that cannot list them. */
 export class WrittenKeys {
-  private readonly command: readonly string[]
   private readonly sets = [new Set<string>()]
 
   /** `command` deletes the key that follows it. */
-  constructor(command: readonly string[]) {
-    this.command = command
-  }
+  constructor(private readonly command: readonly string[]) {}
 
   add(key: string): void {
     for (const set of this.sets) if (set.has(key)) return

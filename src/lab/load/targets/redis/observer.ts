@@ -54,16 +54,14 @@ async function probeAbilities(pipe: Pipe, prefix: string, hasSlotMap: boolean): 
 }
 
 export class RedisObserver {
-  private readonly router: Router
-  private readonly prefix: string
   private readonly probes = new Map<Pipe, Promise<Watched>>()
   private readonly watched: Watched[] = []
   private polledAt: Millis | undefined
 
-  constructor(router: Router, prefix: string) {
-    this.router = router
-    this.prefix = prefix
-  }
+  constructor(
+    private readonly router: Router,
+    private readonly prefix: string,
+  ) {}
 
   async observe(): Promise<Observations> {
     const polledAt = now()

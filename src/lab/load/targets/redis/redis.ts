@@ -78,11 +78,7 @@ function guaranteesIn(reply: Reply): Guarantees {
 
 /** Converts the reply to a GET or an RS.GET. */
 class ReadReceiver implements Receiver<Reply> {
-  private readonly receiver: Receiver<Found>
-
-  constructor(receiver: Receiver<Found>) {
-    this.receiver = receiver
-  }
+  constructor(private readonly receiver: Receiver<Found>) {}
 
   resolve(reply: Reply): void {
     if (ArrayBuffer.isView(reply)) this.receiver.resolve({ values: [reply] })
@@ -100,19 +96,18 @@ class ReadReceiver implements Receiver<Reply> {
 
 class RedisConnection implements Connection {
   readonly stores = true
-  readonly guarantees: Guarantees
-  protected readonly prefix: string
-  protected readonly router: Router
   /** Undefined if cleanup can find the keys with SCAN. */
   protected readonly written: WrittenKeys | undefined
   private readonly cursors = new Map<Pipe, string>()
   private scans = 0
 
-  constructor(router: Router, prefix: string, guarantees: Guarantees, written?: WrittenKeys) {
+  constructor(
+    protected readonly router: Router,
+    protected readonly prefix: string,
+    readonly guarantees: Guarantees,
+    written?: WrittenKeys,
+  ) {
     this.written = written
-    this.router = router
-    this.prefix = prefix
-    this.guarantees = guarantees
   }
 
   get(key: string, receiver: Receiver<Found>): void {

@@ -52,9 +52,6 @@ export class ServerHistory {
   wasDegraded = false
   /** Whether the server has received keys of a slot that it did not own yet. */
   hasImported = false
-  private readonly address: string
-  /** For a server that became a primary during the run, a time at which it was not yet one. */
-  private readonly promotedAfter: Millis | undefined
   private readonly evictions: (Period & { count: number })[] = []
   private readonly incidents: Incident[] = []
   private first: Info | undefined
@@ -63,10 +60,11 @@ export class ServerHistory {
   private evictsAnyKey = false
   private readonly counts = { evictions: 0, restarts: 0, flushes: 0 }
 
-  constructor(address: string, promotedAfter: Millis | undefined) {
-    this.address = address
-    this.promotedAfter = promotedAfter
-  }
+  constructor(
+    private readonly address: string,
+    /** For a server that became a primary during the run, a time at which it was not yet one. */
+    private readonly promotedAfter: Millis | undefined,
+  ) {}
 
   add(text: string, askedAt: Millis, answeredAt: Millis): void {
     const info = parseInfo(text)
