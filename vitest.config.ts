@@ -1,5 +1,4 @@
 import { readdirSync, readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 
 const system = 'test/**/*.system.test.ts'
@@ -7,13 +6,6 @@ const long = 'test/**/*.long.test.ts'
 const journeys = 'test/journeys/*.test.ts'
 /** CI retries a test on real threads only after a timeout. test/support/setup.ts adds that condition. */
 const retry = process.env.CI === undefined ? 0 : 2
-/**
- * Tests import from src/, but get the files in dist/, which Node loads natively. Otherwise Vitest would
- * transform every module again in each process, and the modules would call each other through getters.
- * Coverage is measured on src/.
- */
-const dist = fileURLToPath(new URL('dist/', import.meta.url))
-const alias = process.argv.includes('--coverage') ? [] : [{ find: /^(\.\.\/)+src\//, replacement: dist }]
 /**
  * Finds the tests that move the clock of ringspun/testing. That clock is process-wide, so each of these files
  * gets its own process.
@@ -26,7 +18,8 @@ const simulated = ['test/scenarios/**/*.test.ts', 'test/lab/sim/**/*.test.ts']
 // The folder and name of a test file determine when it runs (see CONTRIBUTING.md).
 export default defineConfig({
   test: {
-    alias,
+    // Tests import the build, which Node loads natively. Otherwise Vitest would transform every module again
+    // in each process, and the modules would call each other through getters.
     server: { deps: { external: [/\/dist\//] } },
     pool: 'forks',
     reporters: ['default', './test/support/retried.ts'],

@@ -12,9 +12,9 @@ import {
   primariesReached,
   readableFallbacks,
   replicasReached,
-} from '../../src/actors/active-preference.js'
-import { singleAddress } from '../../src/core/protocol/address.js'
-import type { NodeState } from '../../src/core/protocol/nodes.js'
+} from '../../dist/actors/active-preference.js'
+import { singleAddress } from '../../dist/core/protocol/address.js'
+import type { NodeState } from '../../dist/core/protocol/nodes.js'
 
 /** One letter gives the state of each of the nodes 1, 2, ...: up, slow, Suspected, full or down. */
 const states: Record<string, NodeState> = { u: 'up', s: 'slow', S: 'suspected', f: 'full', d: 'down' }

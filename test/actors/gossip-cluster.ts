@@ -2,21 +2,21 @@
 // links, and stub dispatchers that persist histories. All randomness comes from one seed, and every envelope
 // between nodes is encoded and decoded.
 
-import type { Turn } from '../../src/actors/actor.js'
+import type { Turn } from '../../dist/actors/actor.js'
 import {
   type GossipOptions,
   type GossipState,
   gossipActor,
   gossipDefaults,
-} from '../../src/actors/gossip/gossip.js'
-import { Writer } from '../../src/base/bytes.js'
-import { Heap } from '../../src/base/heap.js'
-import { type Random, seededRandom } from '../../src/base/random.js'
-import type { Change } from '../../src/core/membership/change.js'
-import { emptyHistory, type History, membersOf } from '../../src/core/membership/history.js'
-import { type Address, singleAddress } from '../../src/core/protocol/address.js'
-import { decodeEnvelope, encodeEnvelope } from '../../src/core/protocol/codec.js'
-import type { Envelope, GossipMessage, Message } from '../../src/core/protocol/envelope.js'
+} from '../../dist/actors/gossip/gossip.js'
+import { Writer } from '../../dist/base/bytes.js'
+import { Heap } from '../../dist/base/heap.js'
+import { type Random, seededRandom } from '../../dist/base/random.js'
+import type { Change } from '../../dist/core/membership/change.js'
+import { emptyHistory, type History, membersOf } from '../../dist/core/membership/history.js'
+import { type Address, singleAddress } from '../../dist/core/protocol/address.js'
+import { decodeEnvelope, encodeEnvelope } from '../../dist/core/protocol/codec.js'
+import type { Envelope, GossipMessage, Message } from '../../dist/core/protocol/envelope.js'
 
 export interface GossipClusterOptions {
   readonly seed: number

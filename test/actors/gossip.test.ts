@@ -2,19 +2,19 @@
 // requested change, and that a node failure does not change the membership.
 
 import { describe, expect, it } from 'vitest'
-import type { Turn } from '../../src/actors/actor.js'
-import { type GossipOptions, gossipActor, gossipDefaults } from '../../src/actors/gossip/gossip.js'
-import { seededRandom } from '../../src/base/random.js'
+import type { Turn } from '../../dist/actors/actor.js'
+import { type GossipOptions, gossipActor, gossipDefaults } from '../../dist/actors/gossip/gossip.js'
+import { seededRandom } from '../../dist/base/random.js'
 import {
   appendChange,
   digestOf,
   emptyHistory,
   membersOf,
   mergeHistories,
-} from '../../src/core/membership/history.js'
-import { type Address, singleAddress } from '../../src/core/protocol/address.js'
-import type { GossipMessage, Message } from '../../src/core/protocol/envelope.js'
-import type { NodeState } from '../../src/core/protocol/nodes.js'
+} from '../../dist/core/membership/history.js'
+import { type Address, singleAddress } from '../../dist/core/protocol/address.js'
+import type { GossipMessage, Message } from '../../dist/core/protocol/envelope.js'
+import type { NodeState } from '../../dist/core/protocol/nodes.js'
 import { founded, joining, leaving } from '../core/membership/histories.js'
 
 const self = singleAddress('gossip', 1)

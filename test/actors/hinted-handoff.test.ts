@@ -2,15 +2,15 @@
 // cover slow pages, unreadable pages, and hints that are stored while others are being dropped.
 
 import { describe, expect, it } from 'vitest'
-import type { RowsRequest, Turn } from '../../src/actors/actor.js'
-import { hintedHandoffActor } from '../../src/actors/hinted-handoff/hinted-handoff.js'
-import type { Key, NodeId } from '../../src/base/units.js'
-import { type Address, singleAddress, vnodeAddress } from '../../src/core/protocol/address.js'
-import type { Envelope, HintedHandoffMessage, Message } from '../../src/core/protocol/envelope.js'
-import { hintKey } from '../../src/core/protocol/hint.js'
-import { createRing, hashOf } from '../../src/core/ring/ring.js'
-import { withMode } from '../../src/core/versions/mode.js'
-import { encodeObject } from '../../src/core/versions/object-codec.js'
+import type { RowsRequest, Turn } from '../../dist/actors/actor.js'
+import { hintedHandoffActor } from '../../dist/actors/hinted-handoff/hinted-handoff.js'
+import type { Key, NodeId } from '../../dist/base/units.js'
+import { type Address, singleAddress, vnodeAddress } from '../../dist/core/protocol/address.js'
+import type { Envelope, HintedHandoffMessage, Message } from '../../dist/core/protocol/envelope.js'
+import { hintKey } from '../../dist/core/protocol/hint.js'
+import { createRing, hashOf } from '../../dist/core/ring/ring.js'
+import { withMode } from '../../dist/core/versions/mode.js'
+import { encodeObject } from '../../dist/core/versions/object-codec.js'
 
 const self = singleAddress('hinted-handoff', 1)
 /** Node 9 has left the cluster. */

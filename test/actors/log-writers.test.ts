@@ -6,9 +6,9 @@ import {
   chooseLogWriters,
   logWriterResponded,
   startLogRotation,
-} from '../../src/actors/gateway/log-writers.js'
-import { preferenceList } from '../../src/core/ring/preference.js'
-import { createRing } from '../../src/core/ring/ring.js'
+} from '../../dist/actors/gateway/log-writers.js'
+import { preferenceList } from '../../dist/core/ring/preference.js'
+import { createRing } from '../../dist/core/ring/ring.js'
 
 const ringOf = (nodes: readonly number[]) =>
   createRing({ epoch: 1, partitions: 64, copies: 3, nodes, hash: 'halfsip', seed: [1, 2] })

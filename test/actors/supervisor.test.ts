@@ -3,12 +3,12 @@
 // change.
 
 import { describe, expect, it } from 'vitest'
-import type { Turn } from '../../src/actors/actor.js'
-import { type SupervisorState, supervisorActor } from '../../src/actors/supervisor/supervisor.js'
-import { limits } from '../../src/base/limits.js'
-import { singleAddress } from '../../src/core/protocol/address.js'
-import type { Envelope, Message, SupervisorMessage } from '../../src/core/protocol/envelope.js'
-import type { NodesChanged } from '../../src/core/protocol/nodes.js'
+import type { Turn } from '../../dist/actors/actor.js'
+import { type SupervisorState, supervisorActor } from '../../dist/actors/supervisor/supervisor.js'
+import { limits } from '../../dist/base/limits.js'
+import { singleAddress } from '../../dist/core/protocol/address.js'
+import type { Envelope, Message, SupervisorMessage } from '../../dist/core/protocol/envelope.js'
+import type { NodesChanged } from '../../dist/core/protocol/nodes.js'
 
 const self = singleAddress('supervisor', 0)
 

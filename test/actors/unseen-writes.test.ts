@@ -1,7 +1,7 @@
 // A gateway's record of its own writes that the first replica may be missing (actors/gateway/unseen-writes).
 
 import { expect, it } from 'vitest'
-import { UnseenWrites } from '../../src/actors/gateway/unseen-writes.js'
+import { UnseenWrites } from '../../dist/actors/gateway/unseen-writes.js'
 
 it('a key is tracked until the first replica has its latest put', () => {
   const strays = new UnseenWrites(1_000)

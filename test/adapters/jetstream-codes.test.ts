@@ -2,7 +2,7 @@
 
 import { JetStreamApiError } from '@nats-io/jetstream'
 import { expect, test } from 'vitest'
-import { isRevisionConflict } from '../../src/adapters/jetstream-home/stream.js'
+import { isRevisionConflict } from '../../dist/adapters/jetstream-home/stream.js'
 
 test.each([
   [10_071, 'wrong last sequence: 7', true],

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { oldestTested } from '../../src/adapters/peer-versions.js'
+import { oldestTested } from '../../dist/adapters/peer-versions.js'
 import { root } from '../docs/pages.js'
 import { temporary } from '../runtime/threads/cluster-helpers.js'
 

@@ -4,7 +4,7 @@
 import { Redis } from 'ioredis'
 import { expect, onTestFinished, test } from 'vitest'
 import { redisTier } from '../../dist/adapters/redis.js'
-import { seededRandom } from '../../src/base/random.js'
+import { seededRandom } from '../../dist/base/random.js'
 import { openSmall } from '../client/helpers.js'
 import { runs } from '../support/runs.js'
 import { hasRedis, startRedis } from './redis-servers.js'

@@ -3,10 +3,10 @@
 // each kind.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { keyText } from '../../dist/client/arguments/keys.js'
+import { decodeValue, encodings } from '../../dist/client/values/codec.js'
+import { createRing, hashOf, partitionOf } from '../../dist/core/ring/ring.js'
 import { type BucketOptions, Cluster, type ClusterOptions, type PutOptions } from '../../dist/index.js'
-import { keyText } from '../../src/client/arguments/keys.js'
-import { decodeValue, encodings } from '../../src/client/values/codec.js'
-import { createRing, hashOf, partitionOf } from '../../src/core/ring/ring.js'
 import { expectRefused, small } from '../client/helpers.js'
 import { openSharedCluster, type SharedCluster } from './shared-cluster.js'
 

@@ -1,8 +1,8 @@
 // The Bloom filter that saves the read before a key's first write.
 
 import { expect, test } from 'vitest'
-import { BloomFilter } from '../../src/base/bloom-filter.js'
-import { seededRandom } from '../../src/base/random.js'
+import { BloomFilter } from '../../dist/base/bloom-filter.js'
+import { seededRandom } from '../../dist/base/random.js'
 
 test('a filter that has grown to four layers keeps every hash, and has few false positives', () => {
   const random = seededRandom(1, 0)

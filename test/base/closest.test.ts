@@ -1,7 +1,7 @@
 // Suggesting the correct name for a misspelled one.
 
 import { expect, test } from 'vitest'
-import { closest } from '../../src/base/closest.js'
+import { closest } from '../../dist/base/closest.js'
 
 const options = ['dir', 'nodes', 'hash', 'memory', 'conflicts', 'ttl', 'expiresAt']
 

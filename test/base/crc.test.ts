@@ -3,7 +3,7 @@
 import { crc32 as zlibCrc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { crc32, crc32In, crc32Reseeded } from '../../src/base/crc.js'
+import { crc32, crc32In, crc32Reseeded } from '../../dist/base/crc.js'
 import { runs } from '../support/runs.js'
 
 test('the checksum matches zlib for any bytes, any range of them and any initial value', () => {

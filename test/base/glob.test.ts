@@ -1,7 +1,7 @@
 // Patterns of KEYS, SCAN and CONFIG GET: the same matches as Redis 7, and bounded time for hostile patterns.
 
 import { expect, test } from 'vitest'
-import { globMatches } from '../../src/base/glob.js'
+import { globMatches } from '../../dist/base/glob.js'
 
 test.each<[string, string, boolean]>([
   ['*', '', true],

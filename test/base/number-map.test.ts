@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { NumberMap } from '../../src/base/number-map.js'
+import { NumberMap } from '../../dist/base/number-map.js'
 
 const numbers = fc.oneof(
   fc.integer({ min: 1, max: 40 }),

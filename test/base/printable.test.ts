@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { printable, stackLines } from '../../src/base/printable.js'
+import { printable, stackLines } from '../../dist/base/printable.js'
 
 test('escape sequences, line breaks and bidirectional controls become visible', () => {
   expect(printable('a\x1b[2J\x07\nb\x9b\x7f\u202e\u2028\ud83d')).toBe(

@@ -2,8 +2,8 @@
 
 import { getEventListeners } from 'node:events'
 import { expect, test } from 'vitest'
-import { type ErrorCode, RingspunError } from '../../src/base/errors.js'
-import { type RetryPolicy, retry, sleep, timeLeft } from '../../src/base/retry.js'
+import { type ErrorCode, RingspunError } from '../../dist/base/errors.js'
+import { type RetryPolicy, retry, sleep, timeLeft } from '../../dist/base/retry.js'
 
 /** Runs a step that fails with these codes in turn, and then succeeds. */
 async function run(policy: RetryPolicy, ...codes: ErrorCode[]) {

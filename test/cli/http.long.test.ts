@@ -8,8 +8,8 @@ import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import type { Panel, Sample } from '../../dist/monitor/source.js'
 import { copyBuild, plant } from '../../scripts/copy-build.mjs'
-import type { Panel, Sample } from '../../src/monitor/source.js'
 import { Connection, expectRefused, ringspun, serve, temporary } from './helpers.js'
 
 const few = ['--nodes', '3', '--partitions', '16', '--memory', '32'] as const

@@ -4,7 +4,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { passwordsIn, textIn } from '../../src/cli/connect/secret-files.js'
+import { passwordsIn, textIn } from '../../dist/cli/connect/secret-files.js'
 import { temporary } from './helpers.js'
 
 function fileWith(contents: string | Buffer): string {

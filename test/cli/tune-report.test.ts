@@ -2,8 +2,8 @@
 // ones, and puts a broken guarantee first.
 
 import { describe, expect, it } from 'vitest'
-import { renderReport } from '../../src/cli/lab/tune-report.js'
-import { choose, type StalenessCheck, type Targets } from '../../src/lab/tune/check.js'
+import { renderReport } from '../../dist/cli/lab/tune-report.js'
+import { choose, type StalenessCheck, type Targets } from '../../dist/lab/tune/check.js'
 import { matrix } from '../lab/tune/round-matrix.js'
 
 const disk = { dir: '/data', isInMemory: false }

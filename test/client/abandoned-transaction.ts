@@ -1,12 +1,12 @@
 // Leaves the locks of a transaction behind, for tests of the requests that meet them.
 
 import { expect } from 'vitest'
-import type { Key } from '../../src/base/units.js'
-import type { LocalCluster } from '../../src/client/cluster/cluster.js'
-import { transactionsOf } from '../../src/client/transactions/ports.js'
-import { encodeValue } from '../../src/client/values/codec.js'
-import type { Cluster } from '../../src/index.js'
-import { Attempt } from '../../src/transactions/attempt.js'
+import type { Key } from '../../dist/base/units.js'
+import type { LocalCluster } from '../../dist/client/cluster/cluster.js'
+import { transactionsOf } from '../../dist/client/transactions/ports.js'
+import { encodeValue } from '../../dist/client/values/codec.js'
+import type { Cluster } from '../../dist/index.js'
+import { Attempt } from '../../dist/transactions/attempt.js'
 
 /** Does what a client does that dies before or just after its commit. `undefined` deletes a key. */
 export async function abandon(

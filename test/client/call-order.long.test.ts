@@ -3,8 +3,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
+import { seededRandom } from '../../dist/base/random.js'
 import type { Bucket, RingspunError } from '../../dist/index.js'
-import { seededRandom } from '../../src/base/random.js'
 import { seeds } from '../support/runs.js'
 import { openShared, openSmall } from './helpers.js'
 

@@ -3,8 +3,8 @@
 
 import { type Job, withBackend } from 'bullmq'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { bullmq, connection } from '../../src/adapters/bullmq.js'
-import { expressRateLimitStore } from '../../src/adapters/rate-limit.js'
+import { bullmq, connection } from '../../dist/adapters/bullmq.js'
+import { expressRateLimitStore } from '../../dist/adapters/rate-limit.js'
 import { openShared } from './helpers.js'
 
 const cluster = await openShared()

@@ -2,9 +2,9 @@
 // write.
 
 import { expect, test } from 'vitest'
-import { limits } from '../../src/base/limits.js'
-import { BucketGenerations } from '../../src/client/catalog/bucket-generations.js'
-import { createGenerations, Generations } from '../../src/runtime/shared/generations.js'
+import { limits } from '../../dist/base/limits.js'
+import { BucketGenerations } from '../../dist/client/catalog/bucket-generations.js'
+import { createGenerations, Generations } from '../../dist/runtime/shared/generations.js'
 
 function start(inMemory: readonly string[] = []) {
   const shared = new Generations(createGenerations())

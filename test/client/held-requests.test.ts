@@ -2,11 +2,11 @@
 // the in-flight limit.
 
 import { expect, test } from 'vitest'
-import { limits } from '../../src/base/limits.js'
-import { Meter } from '../../src/client/requests/meter.js'
-import { Requests } from '../../src/client/requests/requests.js'
-import type { Envelope } from '../../src/core/protocol/envelope.js'
-import { Counters, createCounters } from '../../src/runtime/shared/counters.js'
+import { limits } from '../../dist/base/limits.js'
+import { Meter } from '../../dist/client/requests/meter.js'
+import { Requests } from '../../dist/client/requests/requests.js'
+import type { Envelope } from '../../dist/core/protocol/envelope.js'
+import { Counters, createCounters } from '../../dist/runtime/shared/counters.js'
 
 function open(thread: number) {
   const sent: Envelope[] = []

@@ -5,9 +5,9 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
-import { checkBucketOptions, checkClusterOptions } from '../../src/client/arguments/options.js'
-import { Buckets } from '../../src/client/catalog/buckets.js'
-import { openDataDirectory } from '../../src/storage/data-directory.js'
+import { checkBucketOptions, checkClusterOptions } from '../../dist/client/arguments/options.js'
+import { Buckets } from '../../dist/client/catalog/buckets.js'
+import { openDataDirectory } from '../../dist/storage/data-directory.js'
 import { replaceFile } from '../storage/replace-file.js'
 
 const dir = mkdtempSync(join(tmpdir(), 'ringspun-indexes-'))

@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { lastOptionsOf } from '../../src/client/cluster/last-options.js'
+import { lastOptionsOf } from '../../dist/client/cluster/last-options.js'
 import { temporaryPlace } from '../storage/store-calls.js'
 
 const conflicts = 'last-write-wins'

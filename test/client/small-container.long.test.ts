@@ -4,8 +4,8 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { writeBufferBytesFor } from '../../src/base/system/machine-memory.js'
-import { nodeLimits } from '../../src/client/catalog/bucket-memory.js'
+import { writeBufferBytesFor } from '../../dist/base/system/machine-memory.js'
+import { nodeLimits } from '../../dist/client/catalog/bucket-memory.js'
 import { openCluster, temporary } from '../runtime/threads/cluster-helpers.js'
 
 async function runIn(dir: string, values: number) {

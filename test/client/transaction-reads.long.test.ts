@@ -2,12 +2,12 @@
 // between the requests of each read, whose result must match one state of a model.
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { limits } from '../../src/base/limits.js'
-import { randomBelow, seededRandom } from '../../src/base/random.js'
-import { readCursor } from '../../src/client/bucket/scan.js'
-import type { LocalCluster } from '../../src/client/cluster/cluster.js'
-import { transactionsOf } from '../../src/client/transactions/ports.js'
-import { Attempt } from '../../src/transactions/attempt.js'
+import { limits } from '../../dist/base/limits.js'
+import { randomBelow, seededRandom } from '../../dist/base/random.js'
+import { readCursor } from '../../dist/client/bucket/scan.js'
+import type { LocalCluster } from '../../dist/client/cluster/cluster.js'
+import { transactionsOf } from '../../dist/client/transactions/ports.js'
+import { Attempt } from '../../dist/transactions/attempt.js'
 import { seeds } from '../support/runs.js'
 import { abandon } from './abandoned-transaction.js'
 import { expectRefused, openShared } from './helpers.js'

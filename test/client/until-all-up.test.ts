@@ -1,8 +1,8 @@
 // An open succeeds, or fails with a reason.
 
 import { expect, test } from 'vitest'
-import { untilAllUp } from '../../src/client/cluster/until-all-up.js'
-import { threadClock } from '../../src/runtime/threads/clock.js'
+import { untilAllUp } from '../../dist/client/cluster/until-all-up.js'
+import { threadClock } from '../../dist/runtime/threads/clock.js'
 
 /** Each poll takes ten seconds, and sees a new view. The nodes are `lag` views behind. */
 function open(state: string, lag = 0) {

@@ -3,9 +3,9 @@
 
 import fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { decodeValue, encodeValue } from '../../dist/client/values/codec.js'
+import type { Sibling } from '../../dist/core/versions/object.js'
 import { type Bucket, Cluster } from '../../dist/index.js'
-import { decodeValue, encodeValue } from '../../src/client/values/codec.js'
-import type { Sibling } from '../../src/core/versions/object.js'
 import { expectRefused, small } from './helpers.js'
 
 let cluster: Cluster

@@ -3,9 +3,9 @@
 
 import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
-import { limits } from '../../src/base/limits.js'
-import { memoryDefault, nodesDefault } from '../../src/client/arguments/default-sizes.js'
-import { checkClusterOptions } from '../../src/client/arguments/options.js'
+import { limits } from '../../dist/base/limits.js'
+import { memoryDefault, nodesDefault } from '../../dist/client/arguments/default-sizes.js'
+import { checkClusterOptions } from '../../dist/client/arguments/options.js'
 import { textOf } from './pages.js'
 
 const sizes = { KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 }

@@ -3,10 +3,10 @@
 
 import { readFileSync } from 'node:fs'
 import { vi } from 'vitest'
-import { errorTable } from '../../src/base/errors.js'
-import { limits } from '../../src/base/limits.js'
-import { run } from '../../src/cli/run.js'
-import { clusterMetrics } from '../../src/monitor/cluster-metrics.js'
+import { errorTable } from '../../dist/base/errors.js'
+import { limits } from '../../dist/base/limits.js'
+import { run } from '../../dist/cli/run.js'
+import { clusterMetrics } from '../../dist/monitor/cluster-metrics.js'
 import { textOf } from './pages.js'
 
 const limitsSource = new URL('../../src/base/limits.ts', import.meta.url)

@@ -2,9 +2,9 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import type { FieldType } from '../../src/import-export/field-types.js'
-import type { FileOptions } from '../../src/import-export/file-source.js'
-import { joinKey } from '../../src/import-export/record-keys.js'
+import type { FieldType } from '../../dist/import-export/field-types.js'
+import type { FileOptions } from '../../dist/import-export/file-source.js'
+import { joinKey } from '../../dist/import-export/record-keys.js'
 import { read, readAll, rules, sourceOf } from './helpers.js'
 
 const typed = (types: Record<string, FieldType>): FileOptions => ({ types: new Map(Object.entries(types)) })

@@ -1,9 +1,9 @@
 // Shared by the import tests: bucket rules, a reader for in-memory files, and arbitrary storable values.
 
 import fc from 'fast-check'
-import type { BucketRules } from '../../src/import-export/entries.js'
-import { type FileOptions, FileSource } from '../../src/import-export/file-source.js'
-import type { Json } from '../../src/import-export/json-values.js'
+import type { BucketRules } from '../../dist/import-export/entries.js'
+import { type FileOptions, FileSource } from '../../dist/import-export/file-source.js'
+import type { Json } from '../../dist/import-export/json-values.js'
 
 export const rules: BucketRules = {
   valueBytesMax: 2 ** 20,

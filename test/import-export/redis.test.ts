@@ -3,10 +3,10 @@
 
 import { type AddressInfo, createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { importCommand } from '../../src/cli/data/import.js'
-import { RedisSource } from '../../src/cli/data/import-redis.js'
-import { parseRedisUrl, withoutCredentials } from '../../src/redis-client/address.js'
-import { ReplyReader } from '../../src/redis-client/reply-reader.js'
+import { importCommand } from '../../dist/cli/data/import.js'
+import { RedisSource } from '../../dist/cli/data/import-redis.js'
+import { parseRedisUrl, withoutCredentials } from '../../dist/redis-client/address.js'
+import { ReplyReader } from '../../dist/redis-client/reply-reader.js'
 import { rules } from './helpers.js'
 
 const replies: Readonly<Record<string, string>> = {

@@ -1,7 +1,7 @@
 // The columns of the life-cycle matrix: the events, and the errors that each of them may cause.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterOptions } from '../../src/index.js'
+import type { ClusterOptions } from '../../dist/index.js'
 import type { Deployment, Mode } from './deployment.js'
 import { fillDisk, freeDisk } from './small-disk.js'
 import type { Tolerance, Trial } from './trial.js'

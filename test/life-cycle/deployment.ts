@@ -3,8 +3,8 @@
 
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import type { ClusterHandle, ClusterOptions } from '../../src/index.js'
-import { within } from '../../src/runtime/threads/within.js'
+import type { ClusterHandle, ClusterOptions } from '../../dist/index.js'
+import { within } from '../../dist/runtime/threads/within.js'
 import { holderOf, isRunning, killHolder } from '../processes/members.js'
 import { until } from '../runtime/threads/cluster-helpers.js'
 import type { Call, Outcome } from './verdict.js'

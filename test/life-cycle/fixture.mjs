@@ -27,9 +27,9 @@ export class Fixture {
   #backend
 
   /**
-   * @param {import('../../src/index.js').Cluster} cluster
+   * @param {import('../../dist/index.js').Cluster} cluster
    * @param {import('./deployment.js').Opening} opening
-   * @param {() => Promise<import('../../src/index.js').Cluster>} openAgain
+   * @param {() => Promise<import('../../dist/index.js').Cluster>} openAgain
    */
   constructor(cluster, opening, openAgain) {
     this.cluster = cluster

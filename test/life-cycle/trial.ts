@@ -1,7 +1,7 @@
 // Runs all rows at once against one event in one mode. It offers the steps from which the columns are built,
 // and collects the faults.
 
-import { type Random, randomBelow, shuffled } from '../../src/base/random.js'
+import { type Random, randomBelow, shuffled } from '../../dist/base/random.js'
 import type { Client, Deployment } from './deployment.js'
 import { rows } from './rows/all.mjs'
 import type { Row } from './rows/row.js'

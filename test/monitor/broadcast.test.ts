@@ -1,7 +1,7 @@
 // When sampling fails, the log gets one line for each period without metrics.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { Broadcast } from '../../src/monitor/broadcast.js'
+import { Broadcast } from '../../dist/monitor/broadcast.js'
 import { hostileSource } from './source.js'
 
 test('each period without metrics is logged once', () => {

@@ -2,9 +2,9 @@
 
 import { spawnSync } from 'node:child_process'
 import { expect, test } from 'vitest'
-import { exposition, type Family } from '../../src/monitor/exposition.js'
-import { bytes, count, duration, percent } from '../../src/monitor/format-number.js'
-import { isOwnHost } from '../../src/monitor/host-check.js'
+import { exposition, type Family } from '../../dist/monitor/exposition.js'
+import { bytes, count, duration, percent } from '../../dist/monitor/format-number.js'
+import { isOwnHost } from '../../dist/monitor/host-check.js'
 
 const families: readonly Family[] = [
   {

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { clusterMetrics } from '../../src/monitor/cluster-metrics.js'
+import { clusterMetrics } from '../../dist/monitor/cluster-metrics.js'
 import { textOf } from '../docs/pages.js'
 
 const [scrape, rules] = [...textOf('docs/operations/monitoring.md').matchAll(/```yaml\n([\s\S]+?)```/g)].map(

@@ -1,7 +1,7 @@
 // Tests the dashboard's messages about nodes that join, start, fail and leave.
 
 import { expect, test } from 'vitest'
-import { nodeEvents } from '../../src/monitor/node-events.js'
+import { nodeEvents } from '../../dist/monitor/node-events.js'
 
 const up = { node: 1, generation: 1, state: 'up' } as const
 

@@ -1,6 +1,6 @@
 // A monitor source whose names contain HTML markup.
 
-import type { MonitorSource, Sample } from '../../src/monitor/source.js'
+import type { MonitorSource, Sample } from '../../dist/monitor/source.js'
 
 export const hostile = `<script>document.title='taken'</script><img src=x onerror="document.title='taken'">"'&`
 

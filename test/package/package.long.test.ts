@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { rolldown } from 'rolldown'
 import { beforeAll, describe, expect, it } from 'vitest'
-import * as source from '../../src/index.js'
+import * as source from '../../dist/index.js'
 import { temporary } from '../runtime/threads/cluster-helpers.js'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))

@@ -4,8 +4,8 @@
 // Set RINGSPUN_MEMBER_KILLS=200 for the long run.
 
 import { expect, test } from 'vitest'
+import { randomBelow, seededRandom } from '../../dist/base/random.js'
 import type { ClusterStatus } from '../../dist/index.js'
-import { randomBelow, seededRandom } from '../../src/base/random.js'
 import { until } from '../runtime/threads/cluster-helpers.js'
 import {
   holderOf,

@@ -1,8 +1,8 @@
 // When a holder invites a process to replace it, and when it stays.
 
 import { beforeEach, expect, test, vi } from 'vitest'
-import { ownRelease } from '../../src/processes/greeting.js'
-import { Succession } from '../../src/processes/succession.js'
+import { ownRelease } from '../../dist/processes/greeting.js'
+import { Succession } from '../../dist/processes/succession.js'
 
 beforeEach(() => {
   vi.useFakeTimers()

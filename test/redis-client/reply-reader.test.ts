@@ -1,7 +1,7 @@
 // Tests reading the replies of a Redis server, however the network splits them.
 
 import { describe, expect, it } from 'vitest'
-import { ReplyError, ReplyReader } from '../../src/redis-client/reply-reader.js'
+import { ReplyError, ReplyReader } from '../../dist/redis-client/reply-reader.js'
 
 const bytes = Buffer.from(
   '+OK\r\n:-12\r\n$5\r\na\r\nbc\r\n$-1\r\n$0\r\n\r\n*3\r\n$1\r\n0\r\n*2\r\n$2\r\nk1\r\n$2\r\nk2\r\n:7\r\n*0\r\n*-1\r\n' +

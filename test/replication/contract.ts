@@ -2,7 +2,7 @@
 // pass it.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import type { Home, HomeNews } from '../../src/replication/home.js'
+import type { Home, HomeNews } from '../../dist/replication/home.js'
 
 export interface HomeForTests {
   /** Connects a host to the home, which starts out empty. */

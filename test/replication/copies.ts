@@ -1,15 +1,15 @@
 // A minimal host's data: one replica of each key in memory, and the part that has reached the disk. A crash
 // loses the rest. It stands in for a whole cluster behind the replicator's `LocalCopies` interface.
 
-import { randomBelow } from '../../src/base/random.js'
-import { merge } from '../../src/core/versions/merge.js'
-import { conflictsOf, withMode, withPlace } from '../../src/core/versions/mode.js'
-import type { Conflicts, Dot, Sibling, StoredObject, Timestamp } from '../../src/core/versions/object.js'
-import { contextOf } from '../../src/core/versions/read.js'
-import { clockTimestamp, timestampSeconds } from '../../src/core/versions/timestamp.js'
-import { nextWriteTimestamp, write } from '../../src/core/versions/write.js'
-import type { HomedKey, LocalCopies } from '../../src/replication/home.js'
-import { deathOf } from '../../src/replication/purger.js'
+import { randomBelow } from '../../dist/base/random.js'
+import { merge } from '../../dist/core/versions/merge.js'
+import { conflictsOf, withMode, withPlace } from '../../dist/core/versions/mode.js'
+import type { Conflicts, Dot, Sibling, StoredObject, Timestamp } from '../../dist/core/versions/object.js'
+import { contextOf } from '../../dist/core/versions/read.js'
+import { clockTimestamp, timestampSeconds } from '../../dist/core/versions/timestamp.js'
+import { nextWriteTimestamp, write } from '../../dist/core/versions/write.js'
+import type { HomedKey, LocalCopies } from '../../dist/replication/home.js'
+import { deathOf } from '../../dist/replication/purger.js'
 import type { VirtualTime } from './virtual-time.js'
 
 /** These hosts use short times, since a scenario lasts only a minute or two. */

@@ -1,11 +1,11 @@
 // A minimal host with a real replicator. It can crash at any moment, and restarts from the contents of its
 // disk.
 
-import { createReplicator } from '../../src/client/home/create-replicator.js'
-import type { StoredObject } from '../../src/core/versions/object.js'
-import type { Home, HomedKey } from '../../src/replication/home.js'
-import { hostText, parseHostText } from '../../src/replication/record.js'
-import type { Replicator } from '../../src/replication/replicator.js'
+import { createReplicator } from '../../dist/client/home/create-replicator.js'
+import type { StoredObject } from '../../dist/core/versions/object.js'
+import type { Home, HomedKey } from '../../dist/replication/home.js'
+import { hostText, parseHostText } from '../../dist/replication/record.js'
+import type { Replicator } from '../../dist/replication/replicator.js'
 import { Copies, type CopiesOptions, travelMsMax } from './copies.js'
 import type { VirtualTime } from './virtual-time.js'
 

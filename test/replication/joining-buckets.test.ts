@@ -2,9 +2,9 @@
 // skipped earlier. It does so by comparing its data with the home's.
 
 import { expect, it } from 'vitest'
-import { RingspunError } from '../../src/base/errors.js'
-import { clockTimestamp } from '../../src/core/versions/timestamp.js'
-import type { Purger } from '../../src/replication/purger.js'
+import { RingspunError } from '../../dist/base/errors.js'
+import { clockTimestamp } from '../../dist/core/versions/timestamp.js'
+import type { Purger } from '../../dist/replication/purger.js'
 import { clockOf, made } from '../core/versions/arbitrary.js'
 import type { Copies } from './copies.js'
 import { epoch, type Host } from './host.js'

@@ -1,8 +1,8 @@
 // Tests how a host recognizes its own puts when the watch delivers them.
 
 import { expect, it } from 'vitest'
-import type { Home, Revision } from '../../src/replication/home.js'
-import { OwnPuts } from '../../src/replication/own-puts.js'
+import type { Home, Revision } from '../../dist/replication/home.js'
+import { OwnPuts } from '../../dist/replication/own-puts.js'
 import { VirtualTime } from './virtual-time.js'
 
 const put = { key: 'carts\0ann', bytes: Buffer.from('milk'), diesAt: 7 }

@@ -3,25 +3,25 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { merge } from '../../src/core/versions/merge.js'
-import { conflictsOf, withPlace } from '../../src/core/versions/mode.js'
-import type { StoredObject } from '../../src/core/versions/object.js'
-import { encodeObject } from '../../src/core/versions/object-codec.js'
-import { clockTimestamp } from '../../src/core/versions/timestamp.js'
-import { encodeEntry, homeKeyOf, readEntry, versionsOf } from '../../src/replication/entry.js'
-import { Hosts, Proofs, parseHeartbeat } from '../../src/replication/hosts.js'
-import { NamedKeys } from '../../src/replication/known-entries.js'
-import { WallWindow } from '../../src/replication/progress.js'
+import { merge } from '../../dist/core/versions/merge.js'
+import { conflictsOf, withPlace } from '../../dist/core/versions/mode.js'
+import type { StoredObject } from '../../dist/core/versions/object.js'
+import { encodeObject } from '../../dist/core/versions/object-codec.js'
+import { clockTimestamp } from '../../dist/core/versions/timestamp.js'
+import { encodeEntry, homeKeyOf, readEntry, versionsOf } from '../../dist/replication/entry.js'
+import { Hosts, Proofs, parseHeartbeat } from '../../dist/replication/hosts.js'
+import { NamedKeys } from '../../dist/replication/known-entries.js'
+import { WallWindow } from '../../dist/replication/progress.js'
 import {
   type HostRecord,
   homeText,
   hostText,
   parseHomeText,
   parseHostText,
-} from '../../src/replication/record.js'
-import { withoutPurged } from '../../src/replication/resynchronization.js'
-import { Position } from '../../src/replication/stored-revision.js'
-import { type UnsentKey, UnsentKeys, unsentKeysMax } from '../../src/replication/unsent-keys.js'
+} from '../../dist/replication/record.js'
+import { withoutPurged } from '../../dist/replication/resynchronization.js'
+import { Position } from '../../dist/replication/stored-revision.js'
+import { type UnsentKey, UnsentKeys, unsentKeysMax } from '../../dist/replication/unsent-keys.js'
 import { anyObject, clockOf, made } from '../core/versions/arbitrary.js'
 import type { Copies } from './copies.js'
 import type { Host } from './host.js'

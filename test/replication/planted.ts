@@ -1,14 +1,14 @@
 // Planted bugs for the replicator, each of which replaces one method. One of the checks in `found` must
 // detect the bug, in scenarios with the faults in `only`. The search starts at the seed `near`.
 
-import { clockTimestamp } from '../../src/core/versions/timestamp.js'
-import { Hosts } from '../../src/replication/hosts.js'
-import { KeySync } from '../../src/replication/key-sync.js'
-import { WallWindow } from '../../src/replication/progress.js'
-import { Session } from '../../src/replication/session.js'
-import { Position } from '../../src/replication/stored-revision.js'
-import { UnsentKeys } from '../../src/replication/unsent-keys.js'
-import { UnsentScans } from '../../src/replication/walks.js'
+import { clockTimestamp } from '../../dist/core/versions/timestamp.js'
+import { Hosts } from '../../dist/replication/hosts.js'
+import { KeySync } from '../../dist/replication/key-sync.js'
+import { WallWindow } from '../../dist/replication/progress.js'
+import { Session } from '../../dist/replication/session.js'
+import { Position } from '../../dist/replication/stored-revision.js'
+import { UnsentKeys } from '../../dist/replication/unsent-keys.js'
+import { UnsentScans } from '../../dist/replication/walks.js'
 import type { Trouble, Violation } from './random-scenario.js'
 
 // biome-ignore lint/suspicious/noExplicitAny: replacements reach what is private.

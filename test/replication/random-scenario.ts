@@ -2,12 +2,12 @@
 // while the home misbehaves. All faults are then healed and the final state is checked: no durable write is
 // lost, all hosts agree with the home, and no deleted value is resurrected.
 
-import { randomBelow, seededRandom } from '../../src/base/random.js'
-import type { Conflicts, Dot, StoredObject } from '../../src/core/versions/object.js'
-import { drawHomeFaults, noHomeFaults, SimulatedHome } from '../../src/lab/sim/home/simulated-home.js'
-import { readEntry } from '../../src/replication/entry.js'
-import type { HomedKey } from '../../src/replication/home.js'
-import { parseHostText } from '../../src/replication/record.js'
+import { randomBelow, seededRandom } from '../../dist/base/random.js'
+import type { Conflicts, Dot, StoredObject } from '../../dist/core/versions/object.js'
+import { drawHomeFaults, noHomeFaults, SimulatedHome } from '../../dist/lab/sim/home/simulated-home.js'
+import { readEntry } from '../../dist/replication/entry.js'
+import type { HomedKey } from '../../dist/replication/home.js'
+import { parseHostText } from '../../dist/replication/record.js'
 import { nameOf, type Written } from './copies.js'
 import { epoch, Host } from './host.js'
 import { VirtualTime } from './virtual-time.js'

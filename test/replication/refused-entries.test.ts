@@ -2,7 +2,7 @@
 // host. It reports the error and still receives all other entries.
 
 import { expect, it } from 'vitest'
-import { RingspunError } from '../../src/base/errors.js'
+import { RingspunError } from '../../dist/base/errors.js'
 import type { Copies } from './copies.js'
 import type { Host } from './host.js'
 import { at, put, Scenario } from './scripted-scenario.js'

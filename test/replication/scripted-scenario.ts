@@ -1,10 +1,10 @@
 // Sets up hosts with one home in virtual time, for tests with a scripted scenario.
 
-import { seededRandom } from '../../src/base/random.js'
-import type { Conflicts, StoredObject } from '../../src/core/versions/object.js'
-import { SimulatedHome } from '../../src/lab/sim/home/simulated-home.js'
-import { readEntry } from '../../src/replication/entry.js'
-import type { Home, HomedKey } from '../../src/replication/home.js'
+import { seededRandom } from '../../dist/base/random.js'
+import type { Conflicts, StoredObject } from '../../dist/core/versions/object.js'
+import { SimulatedHome } from '../../dist/lab/sim/home/simulated-home.js'
+import { readEntry } from '../../dist/replication/entry.js'
+import type { Home, HomedKey } from '../../dist/replication/home.js'
 import { epoch, Host } from './host.js'
 import { VirtualTime } from './virtual-time.js'
 

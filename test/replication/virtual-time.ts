@@ -1,7 +1,7 @@
 // A clock that advances only from event to event. All promises settle between two events, so a scenario is
 // deterministic.
 
-import { Heap } from '../../src/base/heap.js'
+import { Heap } from '../../dist/base/heap.js'
 
 interface Event {
   readonly at: number

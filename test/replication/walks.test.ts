@@ -1,8 +1,8 @@
 // The replicator scans by timestamp for writes that were never reported to it.
 
 import { expect, it } from 'vitest'
-import type { Progress } from '../../src/replication/progress.js'
-import type { Replicator } from '../../src/replication/replicator.js'
+import type { Progress } from '../../dist/replication/progress.js'
+import type { Replicator } from '../../dist/replication/replicator.js'
 import type { Copies } from './copies.js'
 import type { Host } from './host.js'
 import { put, Scenario } from './scripted-scenario.js'

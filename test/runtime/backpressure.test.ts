@@ -1,7 +1,7 @@
 // Writes wait for a flush that is behind, but not for a disk that hangs.
 
 import { expect, test } from 'vitest'
-import { Backpressure } from '../../src/runtime/backpressure.js'
+import { Backpressure } from '../../dist/runtime/backpressure.js'
 
 const write = (key: string, bytes = 1) => ({ message: { type: 'replicate', key, object: { length: bytes } } })
 

@@ -2,8 +2,8 @@
 
 import { MessageChannel } from 'node:worker_threads'
 import { expect, it } from 'vitest'
-import { RingspunError } from '../../src/base/errors.js'
-import { wrapControl } from '../../src/runtime/threads/control.js'
+import { RingspunError } from '../../dist/base/errors.js'
+import { wrapControl } from '../../dist/runtime/threads/control.js'
 
 it('pending and later control calls fail with the first reason given for the exit', async () => {
   const { port1, port2 } = new MessageChannel()

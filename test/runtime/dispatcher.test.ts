@@ -2,12 +2,12 @@
 // delivered or has expired. A turn handles a bounded number of messages, and timers fire without messages.
 
 import { describe, expect, it } from 'vitest'
-import { limits } from '../../src/base/limits.js'
-import { type Address, singleAddress, vnodeAddress } from '../../src/core/protocol/address.js'
-import type { Envelope, Message } from '../../src/core/protocol/envelope.js'
-import { createRing, hashOf } from '../../src/core/ring/ring.js'
-import { Dispatcher } from '../../src/runtime/dispatcher.js'
-import type { DispatcherPorts, Posted } from '../../src/runtime/ports.js'
+import { limits } from '../../dist/base/limits.js'
+import { type Address, singleAddress, vnodeAddress } from '../../dist/core/protocol/address.js'
+import type { Envelope, Message } from '../../dist/core/protocol/envelope.js'
+import { createRing, hashOf } from '../../dist/core/ring/ring.js'
+import { Dispatcher } from '../../dist/runtime/dispatcher.js'
+import type { DispatcherPorts, Posted } from '../../dist/runtime/ports.js'
 import { handDriven, key } from './hand-driven.js'
 
 const ring = createRing({ epoch: 1, partitions: 4, copies: 2, nodes: [1, 2], hash: 'halfsip', seed: [1, 2] })

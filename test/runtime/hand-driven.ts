@@ -1,21 +1,21 @@
 // A manually driven environment for a journal, pending reads or a whole dispatcher. The store completes an
 // operation only when the test says so, and the clock moves only when the test moves it.
 
-import { seededRandom } from '../../src/base/random.js'
-import type { Key, Millis } from '../../src/base/units.js'
-import type { Envelope } from '../../src/core/protocol/envelope.js'
-import { Trees } from '../../src/runtime/commit/trees.js'
+import { seededRandom } from '../../dist/base/random.js'
+import type { Key, Millis } from '../../dist/base/units.js'
+import type { Envelope } from '../../dist/core/protocol/envelope.js'
+import { Trees } from '../../dist/runtime/commit/trees.js'
 import type {
   DispatcherPorts,
   DispatcherStorage,
   HighWater,
   IncarnationInfo,
-} from '../../src/runtime/ports.js'
-import { createDeciderTable, DeciderTable } from '../../src/runtime/shared/decider-table.js'
-import { createObjectBuffer } from '../../src/storage/buffer/layout.js'
-import type { Lifetimes } from '../../src/storage/buffer/live-entries.js'
-import { ObjectBuffer } from '../../src/storage/buffer/object-buffer.js'
-import type { CommitLevel, Done, Row, RowKey, Store, Write } from '../../src/storage/store.js'
+} from '../../dist/runtime/ports.js'
+import { createDeciderTable, DeciderTable } from '../../dist/runtime/shared/decider-table.js'
+import { createObjectBuffer } from '../../dist/storage/buffer/layout.js'
+import type { Lifetimes } from '../../dist/storage/buffer/live-entries.js'
+import { ObjectBuffer } from '../../dist/storage/buffer/object-buffer.js'
+import type { CommitLevel, Done, Row, RowKey, Store, Write } from '../../dist/storage/store.js'
 
 export interface PendingCommit {
   readonly writes: readonly Write[]

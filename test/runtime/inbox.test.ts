@@ -2,8 +2,8 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { Envelope } from '../../src/core/protocol/envelope.js'
-import { Inbox } from '../../src/runtime/inbox.js'
+import type { Envelope } from '../../dist/core/protocol/envelope.js'
+import { Inbox } from '../../dist/runtime/inbox.js'
 
 const envelope = (request: number) => ({ request }) as Envelope
 

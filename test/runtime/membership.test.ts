@@ -2,12 +2,12 @@
 // adopts the history of other nodes. A dispatcher without gossip has no such timers, and refuses changes.
 
 import { describe, expect, it } from 'vitest'
-import type { GossipOptions } from '../../src/actors/gossip/gossip.js'
-import { gossipDefaults } from '../../src/actors/gossip/gossip.js'
-import { appendChange, membersOf } from '../../src/core/membership/history.js'
-import { type Address, singleAddress } from '../../src/core/protocol/address.js'
-import type { Message } from '../../src/core/protocol/envelope.js'
-import { Dispatcher } from '../../src/runtime/dispatcher.js'
+import type { GossipOptions } from '../../dist/actors/gossip/gossip.js'
+import { gossipDefaults } from '../../dist/actors/gossip/gossip.js'
+import { appendChange, membersOf } from '../../dist/core/membership/history.js'
+import { type Address, singleAddress } from '../../dist/core/protocol/address.js'
+import type { Message } from '../../dist/core/protocol/envelope.js'
+import { Dispatcher } from '../../dist/runtime/dispatcher.js'
 import { founded, joining } from '../core/membership/histories.js'
 import { handDriven } from './hand-driven.js'
 

@@ -3,14 +3,14 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { singleAddress, vnodeAddress } from '../../src/core/protocol/address.js'
-import { createRing, hashOf, partitionOf } from '../../src/core/ring/ring.js'
-import { withMode } from '../../src/core/versions/mode.js'
-import { encodeObject } from '../../src/core/versions/object-codec.js'
-import { Trees } from '../../src/runtime/commit/trees.js'
-import { Dispatcher } from '../../src/runtime/dispatcher.js'
-import { createObjectBuffer } from '../../src/storage/buffer/layout.js'
-import { ObjectBuffer } from '../../src/storage/buffer/object-buffer.js'
+import { singleAddress, vnodeAddress } from '../../dist/core/protocol/address.js'
+import { createRing, hashOf, partitionOf } from '../../dist/core/ring/ring.js'
+import { withMode } from '../../dist/core/versions/mode.js'
+import { encodeObject } from '../../dist/core/versions/object-codec.js'
+import { Trees } from '../../dist/runtime/commit/trees.js'
+import { Dispatcher } from '../../dist/runtime/dispatcher.js'
+import { createObjectBuffer } from '../../dist/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../dist/storage/buffer/object-buffer.js'
 import { handDriven, key } from './hand-driven.js'
 
 const hashes = fc.array(fc.integer({ min: 0, max: 0xffff_ffff }), { minLength: 1, maxLength: 128 })

@@ -3,9 +3,9 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { singleAddress } from '../../src/core/protocol/address.js'
-import type { Envelope } from '../../src/core/protocol/envelope.js'
-import { Timers } from '../../src/runtime/timers.js'
+import { singleAddress } from '../../dist/core/protocol/address.js'
+import type { Envelope } from '../../dist/core/protocol/envelope.js'
+import { Timers } from '../../dist/runtime/timers.js'
 
 const self = singleAddress('host', 1)
 

@@ -4,7 +4,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { RingspunError } from '../../src/base/errors.js'
+import { RingspunError } from '../../dist/base/errors.js'
 import { runs } from '../support/runs.js'
 import { Client, request, startServer } from './harness.js'
 import { startRedis } from './real-redis.js'

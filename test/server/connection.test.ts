@@ -4,8 +4,8 @@
 
 import { connect } from 'node:net'
 import { describe, expect, test } from 'vitest'
-import { RingspunError } from '../../src/base/errors.js'
-import { startRedisServer } from '../../src/server/redis-server.js'
+import { RingspunError } from '../../dist/base/errors.js'
+import { startRedisServer } from '../../dist/server/redis-server.js'
 import { fakeCluster } from './fake-cluster.js'
 import { Client, request, startServer } from './harness.js'
 

@@ -1,7 +1,7 @@
 // Tests the table of numeric SCAN cursors. It is bounded, and holds two numbers per iteration.
 
 import { expect, test } from 'vitest'
-import { CursorTable } from '../../src/server/cursors.js'
+import { CursorTable } from '../../dist/server/cursors.js'
 
 test('a number resolves to its cursor any number of times, but only for its own bucket', () => {
   const table = new CursorTable(100)

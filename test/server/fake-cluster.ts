@@ -2,8 +2,8 @@
 // last-write-wins and siblings with contexts, and has a hook that delays or fails operations. Its results and
 // errors match those in client/api/api.ts.
 
-import { refusalCodes } from '../../src/actors/vnode/operations.js'
-import { RingspunError } from '../../src/base/errors.js'
+import { refusalCodes } from '../../dist/actors/vnode/operations.js'
+import { RingspunError } from '../../dist/base/errors.js'
 import type {
   Bucket,
   BucketOptions,
@@ -17,16 +17,20 @@ import type {
   ScanPage,
   WriteOptions,
   WriteResult,
-} from '../../src/client/api/api.js'
-import type { RangeOptions, RangeResult } from '../../src/client/api/listings.js'
-import type { ClusterStatus, Comparison, Plan } from '../../src/client/api/reports.js'
-import type { KeyCount } from '../../src/client/bucket/count.js'
-import type { WithDatabases } from '../../src/client/catalog/databases.js'
-import { plainValue } from '../../src/client/types/handles.js'
-import type { Held } from '../../src/client/types/typed-keys.js'
-import { apply, withExpiry } from '../../src/core/crdt/apply.js'
-import { decodeResult, type Result, type Operation as TypedOperation } from '../../src/core/crdt/operation.js'
-import { type DataType, isEmptied } from '../../src/core/crdt/typed-value.js'
+} from '../../dist/client/api/api.js'
+import type { RangeOptions, RangeResult } from '../../dist/client/api/listings.js'
+import type { ClusterStatus, Comparison, Plan } from '../../dist/client/api/reports.js'
+import type { KeyCount } from '../../dist/client/bucket/count.js'
+import type { WithDatabases } from '../../dist/client/catalog/databases.js'
+import { plainValue } from '../../dist/client/types/handles.js'
+import type { Held } from '../../dist/client/types/typed-keys.js'
+import { apply, withExpiry } from '../../dist/core/crdt/apply.js'
+import {
+  decodeResult,
+  type Result,
+  type Operation as TypedOperation,
+} from '../../dist/core/crdt/operation.js'
+import { type DataType, isEmptied } from '../../dist/core/crdt/typed-value.js'
 import { type FakeEvents, fakeEvents } from './fake-events.js'
 
 interface Version {

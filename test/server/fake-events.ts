@@ -1,10 +1,10 @@
 // The fake cluster's channels and watches, within one process and without nodes. Writes are reported
 // synchronously.
 
-import { globMatches } from '../../src/base/glob.js'
-import type { BucketWatch, KeyEvent } from '../../src/client/watch/bucket-watches.js'
-import type { ServerEvents } from '../../src/client/watch/messaging.js'
-import { Channels } from '../../src/client/watch/subscriptions.js'
+import { globMatches } from '../../dist/base/glob.js'
+import type { BucketWatch, KeyEvent } from '../../dist/client/watch/bucket-watches.js'
+import type { ServerEvents } from '../../dist/client/watch/messaging.js'
+import { Channels } from '../../dist/client/watch/subscriptions.js'
 
 export interface FakeEvents extends ServerEvents {
   wrote(event: KeyEvent): void

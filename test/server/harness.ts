@@ -5,8 +5,12 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { onTestFinished } from 'vitest'
-import type { Cluster } from '../../src/client/api/api.js'
-import { type RedisServer, type RedisServerOptions, startRedisServer } from '../../src/server/redis-server.js'
+import type { Cluster } from '../../dist/client/api/api.js'
+import {
+  type RedisServer,
+  type RedisServerOptions,
+  startRedisServer,
+} from '../../dist/server/redis-server.js'
 import { type FakeCluster, fakeCluster } from './fake-cluster.js'
 
 export interface Started<C extends Cluster> {

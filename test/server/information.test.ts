@@ -4,7 +4,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import { describe, expect, test } from 'vitest'
-import type { BucketProperties } from '../../src/client/api/api.js'
+import type { BucketProperties } from '../../dist/client/api/api.js'
 import { Client, startServer } from './harness.js'
 
 const setting = async (client: Client, name: string): Promise<string> =>

@@ -3,7 +3,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { KeyOrder, type Lane, type Ticket } from '../../src/server/key-order.js'
+import { KeyOrder, type Lane, type Ticket } from '../../dist/server/key-order.js'
 import { runs } from '../support/runs.js'
 
 class TestTicket implements Ticket<TestTicket> {

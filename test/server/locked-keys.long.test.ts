@@ -1,8 +1,8 @@
 // The Redis port and the export, beside transactions that are running or whose client has died.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { BucketReads } from '../../src/client/bucket/reads.js'
-import { Cluster } from '../../src/index.js'
+import { BucketReads } from '../../dist/client/bucket/reads.js'
+import { Cluster } from '../../dist/index.js'
 import { Connection, ringspun, serve, temporary } from '../cli/helpers.js'
 import { abandon } from '../client/abandoned-transaction.js'
 import { openSmall } from '../client/helpers.js'

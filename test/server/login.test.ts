@@ -2,7 +2,7 @@
 // is installed, it must send the same replies.
 
 import { describe, expect, test } from 'vitest'
-import { Passwords } from '../../src/server/passwords.js'
+import { Passwords } from '../../dist/server/passwords.js'
 import { Client, request, startServer, words } from './harness.js'
 import { startRedis } from './real-redis.js'
 

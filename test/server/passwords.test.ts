@@ -1,7 +1,7 @@
 // Tests the server's password check, and how attempts are throttled after a wrong password.
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { Passwords, sourceOf } from '../../src/server/passwords.js'
+import { Passwords, sourceOf } from '../../dist/server/passwords.js'
 
 beforeEach(() => {
   vi.useFakeTimers()

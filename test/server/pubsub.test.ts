@@ -2,7 +2,7 @@
 // cluster implements both in one process.
 
 import { expect, test } from 'vitest'
-import { RingspunError } from '../../src/base/errors.js'
+import { RingspunError } from '../../dist/base/errors.js'
 import { Client, request, startServer } from './harness.js'
 
 const bulk = (text: string) => `$${text.length}\r\n${text}\r\n`

@@ -3,7 +3,7 @@
 
 import fc from 'fast-check'
 import { afterAll, expect, test } from 'vitest'
-import { ReplyBudget } from '../../src/server/reply-budget.js'
+import { ReplyBudget } from '../../dist/server/reply-budget.js'
 import { runs } from '../support/runs.js'
 import { Client, request, startServer } from './harness.js'
 

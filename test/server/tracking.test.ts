@@ -2,9 +2,9 @@
 // unresponsive.
 
 import { afterEach, expect, test, vi } from 'vitest'
-import type { Command, Session, TrackingOptions } from '../../src/server/commands/command.js'
-import { setCommands } from '../../src/server/commands/sets.js'
-import { Tracking } from '../../src/server/tracking.js'
+import type { Command, Session, TrackingOptions } from '../../dist/server/commands/command.js'
+import { setCommands } from '../../dist/server/commands/sets.js'
+import { Tracking } from '../../dist/server/tracking.js'
 import { fakeCluster } from './fake-cluster.js'
 
 const options: TrackingOptions = { broadcast: undefined, skipsOwn: false, opts: undefined, redirect: 0 }

@@ -2,8 +2,8 @@
 // effects, what other clients see, and that an aborted transaction has changed nothing.
 
 import { expect, test } from 'vitest'
-import { RingspunError } from '../../src/base/errors.js'
-import { limits } from '../../src/base/limits.js'
+import { RingspunError } from '../../dist/base/errors.js'
+import { limits } from '../../dist/base/limits.js'
 import { Client, request, startServer } from './harness.js'
 
 const abort = '-EXECABORT Transaction discarded because of previous errors.\r\n'

@@ -15,8 +15,12 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import type { RingspunError } from '../../src/base/errors.js'
-import { type DataDirectory, openDataDirectory, type WantedLayout } from '../../src/storage/data-directory.js'
+import type { RingspunError } from '../../dist/base/errors.js'
+import {
+  type DataDirectory,
+  openDataDirectory,
+  type WantedLayout,
+} from '../../dist/storage/data-directory.js'
 import type { Built } from '../runtime/threads/object-buffer-build.js'
 import { expectMode, isWindows } from '../support/platform.js'
 import { buildStorage, Child, script } from './built-storage.js'

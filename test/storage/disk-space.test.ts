@@ -4,8 +4,8 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { hasDiskSpace } from '../../src/storage/free-space.js'
-import { isDiskFull } from '../../src/storage/store.js'
+import { hasDiskSpace } from '../../dist/storage/free-space.js'
+import { isDiskFull } from '../../dist/storage/store.js'
 
 test.each([
   ['a commit failed: ENOSPC: no space left on device, write', true],

@@ -1,10 +1,10 @@
 // A store is replaced when its node exits with a corruption error, so no other error may be mistaken for one.
 
 import { expect, test } from 'vitest'
-import { RingspunError } from '../../src/base/errors.js'
-import { errorFromWire, errorToWire } from '../../src/runtime/threads/control.js'
-import { classify } from '../../src/storage/rocksdb/errors.js'
-import { isCorruption, StoreCorruption } from '../../src/storage/store.js'
+import { RingspunError } from '../../dist/base/errors.js'
+import { errorFromWire, errorToWire } from '../../dist/runtime/threads/control.js'
+import { classify } from '../../dist/storage/rocksdb/errors.js'
+import { isCorruption, StoreCorruption } from '../../dist/storage/store.js'
 
 test.each([
   ['Corruption: block checksum mismatch in /data/node-1/000012.sst', true],

@@ -1,10 +1,10 @@
 // Tests the fault-injecting store. Every fault in a plan happens where it is planned, and nowhere else.
 
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../src/base/random.js'
-import type { Millis } from '../../src/base/units.js'
-import { createFaultyStore, type Fault } from '../../src/storage/faulty-store.js'
-import { createMemoryStore } from '../../src/storage/memory-store.js'
+import { seededRandom } from '../../dist/base/random.js'
+import type { Millis } from '../../dist/base/units.js'
+import { createFaultyStore, type Fault } from '../../dist/storage/faulty-store.js'
+import { createMemoryStore } from '../../dist/storage/memory-store.js'
 import { commit, deleteRange, put, read, readTexts, rowsOf, walk } from './store-calls.js'
 
 function open(...plan: Fault[]) {

@@ -5,7 +5,7 @@ import fs, { closeSync, openSync, readFileSync, truncateSync, writeFileSync, wri
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { createHighWater, openHighWater } from '../../src/storage/high-water.js'
+import { createHighWater, openHighWater } from '../../dist/storage/high-water.js'
 import { expectMode } from '../support/platform.js'
 import { type Place, temporaryPlace } from './store-calls.js'
 

@@ -4,7 +4,7 @@
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { readJson, repairJson, unwatchJson, writeJson } from '../../src/storage/json-files.js'
+import { readJson, repairJson, unwatchJson, writeJson } from '../../dist/storage/json-files.js'
 import { type Place, temporaryPlace } from './store-calls.js'
 
 const value = { '*': { named: true }, carts: { n: 2, generation: 2 } }

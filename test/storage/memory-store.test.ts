@@ -1,7 +1,7 @@
 // Tests what survives a crash of the memory store, which is the disk of the simulator.
 
 import { describe, expect, it } from 'vitest'
-import { createMemoryStore, type MemoryStore } from '../../src/storage/memory-store.js'
+import { createMemoryStore, type MemoryStore } from '../../dist/storage/memory-store.js'
 import { commit, deleteRange, put, read, readTexts, remove, rowsOf } from './store-calls.js'
 
 const open = (): MemoryStore => createMemoryStore((task) => queueMicrotask(task))

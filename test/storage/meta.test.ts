@@ -2,9 +2,9 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { Malformed } from '../../src/base/bytes.js'
-import { clockTimestamp } from '../../src/core/versions/timestamp.js'
-import { decodeMeta, encodeMeta, type Meta, purgedUntilOf } from '../../src/storage/meta.js'
+import { Malformed } from '../../dist/base/bytes.js'
+import { clockTimestamp } from '../../dist/core/versions/timestamp.js'
+import { decodeMeta, encodeMeta, type Meta, purgedUntilOf } from '../../dist/storage/meta.js'
 
 const whole = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 const meta: fc.Arbitrary<Meta> = fc.record({

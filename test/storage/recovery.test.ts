@@ -3,8 +3,8 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import type { Meta } from '../../src/storage/meta.js'
-import { assess, type Findings, stampFloorOf, stampMarginMs } from '../../src/storage/recovery.js'
+import type { Meta } from '../../dist/storage/meta.js'
+import { assess, type Findings, stampFloorOf, stampMarginMs } from '../../dist/storage/recovery.js'
 
 const storedUntil = 1_700_000_000_000
 const recent = (storedUntil - stampMarginMs) * 2048

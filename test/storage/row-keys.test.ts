@@ -2,16 +2,16 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import type { Key } from '../../src/base/units.js'
-import { metaRow } from '../../src/storage/meta.js'
+import type { Key } from '../../dist/base/units.js'
+import { metaRow } from '../../dist/storage/meta.js'
 import {
   isObjectRow,
   keyOfRow,
   objectRow,
   partitionBounds,
   partitionOfRow,
-} from '../../src/storage/row-keys.js'
-import type { RowKey } from '../../src/storage/store.js'
+} from '../../dist/storage/row-keys.js'
+import type { RowKey } from '../../dist/storage/store.js'
 
 const partitions = fc.oneof(fc.constantFrom(0, 1, 255, 256, 0xfffe, 0xffff), fc.nat(0xffff))
 const buckets = fc.constantFrom('a', 'ab', 'a.b', 'a-b', 'b', 'Z', 'a:')

@@ -1,9 +1,9 @@
 // Tests the store of a node without a directory, whose rows outlive the node's thread.
 
 import { expect, it } from 'vitest'
-import { seededRandom } from '../../src/base/random.js'
-import { createLogMemory, SegmentLog } from '../../src/storage/shared-rows/segment-log.js'
-import { SharedStore } from '../../src/storage/shared-rows/shared-store.js'
+import { seededRandom } from '../../dist/base/random.js'
+import { createLogMemory, SegmentLog } from '../../dist/storage/shared-rows/segment-log.js'
+import { SharedStore } from '../../dist/storage/shared-rows/shared-store.js'
 import { seeds } from '../support/runs.js'
 import { commit, put, readTexts, remove, rowsOf } from './store-calls.js'
 import { storeContract } from './store-contract.js'

@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { openRocksStore, type RocksOptions } from '../../src/storage/rocksdb/rocksdb-store.js'
-import type { CommitLevel, Row, RowKey, Store, Write } from '../../src/storage/store.js'
+import { openRocksStore, type RocksOptions } from '../../dist/storage/rocksdb/rocksdb-store.js'
+import type { CommitLevel, Row, RowKey, Store, Write } from '../../dist/storage/store.js'
 
 type Answer<T> = (error: Error | undefined, result: T) => void
 

@@ -3,7 +3,7 @@
 
 import fc from 'fast-check'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import type { RowKey, Store, Write } from '../../src/storage/store.js'
+import type { RowKey, Store, Write } from '../../dist/storage/store.js'
 import {
   close,
   commit,

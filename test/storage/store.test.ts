@@ -2,10 +2,10 @@
 
 import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
-import { seededRandom } from '../../src/base/random.js'
-import { createFaultyStore } from '../../src/storage/faulty-store.js'
-import { createMemoryStore } from '../../src/storage/memory-store.js'
-import { OrderedRows } from '../../src/storage/ordered-rows.js'
+import { seededRandom } from '../../dist/base/random.js'
+import { createFaultyStore } from '../../dist/storage/faulty-store.js'
+import { createMemoryStore } from '../../dist/storage/memory-store.js'
+import { OrderedRows } from '../../dist/storage/ordered-rows.js'
 import { openRocks, temporaryPlace } from './store-calls.js'
 import { storeContract } from './store-contract.js'
 

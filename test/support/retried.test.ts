@@ -1,7 +1,7 @@
 // A test is retried after a timeout, and never after a wrong result.
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { RingspunError } from '../../src/base/errors.js'
+import { RingspunError } from '../../dist/base/errors.js'
 import { until } from '../runtime/threads/cluster-helpers.js'
 
 describe('with retries allowed', { retry: 2 }, () => {

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { afterAll, beforeEach, expect, inject } from 'vitest'
-import { setCodeFolder } from '../../src/runtime/threads/code-folder.js'
+import { setCodeFolder } from '../../dist/runtime/threads/code-folder.js'
 import { endFile } from './end-of-file.js'
 import { isTimeout } from './retried.js'
 

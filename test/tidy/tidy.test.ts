@@ -4,9 +4,9 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { errorTable } from '../../src/base/errors.js'
-import { limits } from '../../src/base/limits.js'
-import { version } from '../../src/base/version.js'
+import { errorTable } from '../../dist/base/errors.js'
+import { limits } from '../../dist/base/limits.js'
+import { version } from '../../dist/base/version.js'
 import {
   defaultExportAllowed,
   fileLinesMax,

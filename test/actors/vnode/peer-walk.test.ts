@@ -2,19 +2,19 @@
 // others. The tests deliver responses through the table of pending requests, as in a running vnode.
 
 import { describe, expect, it } from 'vitest'
-import type { Turn } from '../../../src/actors/actor.js'
-import { catchUpDue } from '../../../src/actors/vnode/catch-up.js'
-import { startWalk } from '../../../src/actors/vnode/peer-walk.js'
-import type { VnodeState } from '../../../src/actors/vnode/state.js'
-import { vnodeActor } from '../../../src/actors/vnode/vnode.js'
-import type { Key } from '../../../src/base/units.js'
-import { type Address, vnodeAddress } from '../../../src/core/protocol/address.js'
-import type { Envelope, VnodeMessage } from '../../../src/core/protocol/envelope.js'
-import { unknownSum } from '../../../src/core/protocol/pages.js'
-import { emptyReport } from '../../../src/core/protocol/sync.js'
-import { createRing } from '../../../src/core/ring/ring.js'
-import { withMode } from '../../../src/core/versions/mode.js'
-import { encodeObject } from '../../../src/core/versions/object-codec.js'
+import type { Turn } from '../../../dist/actors/actor.js'
+import { catchUpDue } from '../../../dist/actors/vnode/catch-up.js'
+import { startWalk } from '../../../dist/actors/vnode/peer-walk.js'
+import type { VnodeState } from '../../../dist/actors/vnode/state.js'
+import { vnodeActor } from '../../../dist/actors/vnode/vnode.js'
+import type { Key } from '../../../dist/base/units.js'
+import { type Address, vnodeAddress } from '../../../dist/core/protocol/address.js'
+import type { Envelope, VnodeMessage } from '../../../dist/core/protocol/envelope.js'
+import { unknownSum } from '../../../dist/core/protocol/pages.js'
+import { emptyReport } from '../../../dist/core/protocol/sync.js'
+import { createRing } from '../../../dist/core/ring/ring.js'
+import { withMode } from '../../../dist/core/versions/mode.js'
+import { encodeObject } from '../../../dist/core/versions/object-codec.js'
 
 const self = vnodeAddress(1, 0)
 const ring = createRing({

@@ -4,9 +4,9 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { type Job, type Processor, withBackend } from 'bullmq'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { bullmq, type JobCluster } from '../../../src/adapters/bullmq.js'
-import { RingspunError } from '../../../src/base/errors.js'
-import { seededRandom } from '../../../src/base/random.js'
+import { bullmq, type JobCluster } from '../../../dist/adapters/bullmq.js'
+import { RingspunError } from '../../../dist/base/errors.js'
+import { seededRandom } from '../../../dist/base/random.js'
 import { type Faults, MemoryStore, memoryCluster, noFaults } from './memory-cluster.js'
 
 const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve))

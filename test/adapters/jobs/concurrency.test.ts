@@ -2,7 +2,7 @@
 // of a live backup (simulation.ts). `RINGSPUN_RUNS=50` runs 2,000 seeds.
 
 import { expect, test } from 'vitest'
-import { bullmq } from '../../../src/adapters/bullmq.js'
+import { bullmq } from '../../../dist/adapters/bullmq.js'
 import { seeds } from '../../support/runs.js'
 import { simulate } from './simulation.js'
 

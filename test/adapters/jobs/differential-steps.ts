@@ -1,7 +1,7 @@
 // The random calls of the differential checker. A step draws its arguments once and then runs on both sides.
 
 import type { FlowJob, FlowProducer, Job, JobsOptions, KeepJobs, Queue, Worker } from 'bullmq'
-import type { Random } from '../../../src/base/random.js'
+import type { Random } from '../../../dist/base/random.js'
 import { pick } from './workload.js'
 
 export interface Side {

@@ -2,8 +2,8 @@
 // (differential.ts). `RINGSPUN_RUNS=50` runs 2,000 seeds on the in-memory stand-in and 50 on a real cluster.
 
 import { beforeAll, describe, expect, test } from 'vitest'
-import { bullmq } from '../../../src/adapters/bullmq.js'
-import type { Cluster } from '../../../src/index.js'
+import { bullmq } from '../../../dist/adapters/bullmq.js'
+import type { Cluster } from '../../../dist/index.js'
 import { openShared } from '../../client/helpers.js'
 import { folderOfFile } from '../../support/end-of-file.js'
 import { seeds } from '../../support/runs.js'

@@ -4,8 +4,8 @@
 
 import * as bull from 'bullmq'
 import { vi } from 'vitest'
-import type { bullmq } from '../../../src/adapters/bullmq.js'
-import { seededRandom } from '../../../src/base/random.js'
+import type { bullmq } from '../../../dist/adapters/bullmq.js'
+import { seededRandom } from '../../../dist/base/random.js'
 import { nextStep, type Side } from './differential-steps.js'
 
 const steps = 40

@@ -3,7 +3,7 @@
 // can delay or crash a process anywhere and can restore a backup that read each key at a different moment.
 
 import { EventEmitter, on } from 'node:events'
-import { RingspunError } from '../../../src/base/errors.js'
+import { RingspunError } from '../../../dist/base/errors.js'
 
 /** The fields of stored records that the stand-in and the checkers read. */
 export interface Stored {

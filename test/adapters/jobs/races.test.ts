@@ -2,7 +2,7 @@
 
 import { type Job, withBackend } from 'bullmq'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { bullmq } from '../../../src/adapters/bullmq.js'
+import { bullmq } from '../../../dist/adapters/bullmq.js'
 import { type Faults, MemoryStore, memoryCluster, noFaults } from './memory-cluster.js'
 
 /** `intercept` runs before and after each request of the process, and can hold it up. */

@@ -4,8 +4,8 @@
 
 import { type Job, WaitingChildrenError, withBackend } from 'bullmq'
 import { vi } from 'vitest'
-import type { bullmq } from '../../../src/adapters/bullmq.js'
-import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
+import type { bullmq } from '../../../dist/adapters/bullmq.js'
+import { type Random, randomBelow, seededRandom } from '../../../dist/base/random.js'
 import { Ledger } from './ledger.js'
 import { type Faults, MemoryStore, memoryCluster } from './memory-cluster.js'
 import { act, type Host, type Payload, queueNames } from './workload.js'

@@ -2,7 +2,7 @@
 // the processes collide.
 
 import type { FlowJob, FlowProducer, JobsOptions, Queue, Worker } from 'bullmq'
-import { type Random, randomBelow } from '../../../src/base/random.js'
+import { type Random, randomBelow } from '../../../dist/base/random.js'
 import type { Ledger } from './ledger.js'
 
 export const queueNames = ['a', 'b'] as const

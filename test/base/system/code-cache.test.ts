@@ -5,7 +5,7 @@ import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, utimesSync, w
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, test as anyTest, beforeEach, expect } from 'vitest'
-import { loadProgram, readCodeCache, saveCodeCache } from '../../../src/base/system/code-cache.js'
+import { loadProgram, readCodeCache, saveCodeCache } from '../../../dist/base/system/code-cache.js'
 import { isWindows } from '../../support/platform.js'
 
 // There is no code cache on Windows, where the owner of its file cannot be checked.

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { expect, test } from 'vitest'
-import { useLargePages } from '../../../src/base/system/large-pages.js'
+import { useLargePages } from '../../../dist/base/system/large-pages.js'
 
 const MiB = 1024 * 1024
 

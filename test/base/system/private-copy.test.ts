@@ -19,8 +19,8 @@ import {
   isUnchanged,
   listDependencies,
   listPrograms,
-} from '../../../src/base/installation/package-files.js'
-import { findCopy, keepCopy, openCopiesFolder } from '../../../src/base/installation/private-copy.js'
+} from '../../../dist/base/installation/package-files.js'
+import { findCopy, keepCopy, openCopiesFolder } from '../../../dist/base/installation/private-copy.js'
 
 const id = '0123456789abcdef'
 

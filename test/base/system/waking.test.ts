@@ -1,8 +1,8 @@
 // Allocating shared memory, and waiting on one of its words.
 
 import { expect, test } from 'vitest'
-import { createSharedMemory } from '../../../src/base/system/shared-memory.js'
-import { blockUntilWoken, wakeWaiters, whenWoken } from '../../../src/base/system/waking.js'
+import { createSharedMemory } from '../../../dist/base/system/shared-memory.js'
+import { blockUntilWoken, wakeWaiters, whenWoken } from '../../../dist/base/system/waking.js'
 
 const word = () => new Int32Array(createSharedMemory('word of one thread', 4), 0, 1)
 

@@ -2,8 +2,8 @@
 // those two writes. This test performs that read itself, at exactly that point.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { BucketGenerations } from '../../../src/client/catalog/bucket-generations.js'
-import { Generations } from '../../../src/runtime/shared/generations.js'
+import { BucketGenerations } from '../../../dist/client/catalog/bucket-generations.js'
+import { Generations } from '../../../dist/runtime/shared/generations.js'
 import { openSmall } from '../helpers.js'
 
 test('a value that is decoded while a clear publishes its generation does not outlive the clear', async () => {

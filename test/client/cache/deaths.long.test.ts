@@ -3,7 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
+import { seededRandom } from '../../../dist/base/random.js'
 import { seeds } from '../../support/runs.js'
 import { openSmall } from '../helpers.js'
 import { type Caller, openCallers, totals } from './callers.js'

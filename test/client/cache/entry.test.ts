@@ -2,13 +2,13 @@
 // invalidations.
 
 import { describe, expect, test } from 'vitest'
-import { Entry, kinds } from '../../../src/client/cache/entry.js'
+import { Entry, kinds } from '../../../dist/client/cache/entry.js'
 import {
   createInvalidations,
   Invalidations,
   tagSlot,
   wholeSlot,
-} from '../../../src/runtime/shared/invalidations.js'
+} from '../../../dist/runtime/shared/invalidations.js'
 
 const created = 1_800_000_000_000
 const whole = wholeSlot('cache')

@@ -1,14 +1,14 @@
 // Tests which notifications the replicator receives before all nodes have confirmed its watch.
 
 import { expect, test } from 'vitest'
-import { Writer } from '../../../src/base/bytes.js'
-import type { Key } from '../../../src/base/units.js'
-import { HomedWatches } from '../../../src/client/home/local-copies.js'
-import { ClientEvents, type ClientEventsPorts } from '../../../src/client/watch/client-events.js'
-import { singleAddress } from '../../../src/core/protocol/address.js'
-import { writeCopy } from '../../../src/core/protocol/changes-codec.js'
-import { type Envelope, type Message, PlainEnvelope } from '../../../src/core/protocol/envelope.js'
-import { createGenerations, Generations } from '../../../src/runtime/shared/generations.js'
+import { Writer } from '../../../dist/base/bytes.js'
+import type { Key } from '../../../dist/base/units.js'
+import { HomedWatches } from '../../../dist/client/home/local-copies.js'
+import { ClientEvents, type ClientEventsPorts } from '../../../dist/client/watch/client-events.js'
+import { singleAddress } from '../../../dist/core/protocol/address.js'
+import { writeCopy } from '../../../dist/core/protocol/changes-codec.js'
+import { type Envelope, type Message, PlainEnvelope } from '../../../dist/core/protocol/envelope.js'
+import { createGenerations, Generations } from '../../../dist/runtime/shared/generations.js'
 
 const thread = 200
 

@@ -2,9 +2,9 @@
 
 import { resolve } from 'node:path'
 import { expect, test } from 'vitest'
-import { limits } from '../../../src/base/limits.js'
-import { checkClusterOptions } from '../../../src/client/arguments/options.js'
-import { Buckets } from '../../../src/client/catalog/buckets.js'
+import { limits } from '../../../dist/base/limits.js'
+import { checkClusterOptions } from '../../../dist/client/arguments/options.js'
+import { Buckets } from '../../../dist/client/catalog/buckets.js'
 
 const settings = checkClusterOptions({ dir: './data', home: './home.mjs' })
 

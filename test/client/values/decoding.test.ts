@@ -2,12 +2,12 @@
 
 import fc from 'fast-check'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { Malformed } from '../../../src/base/bytes.js'
-import { limits } from '../../../src/base/limits.js'
-import { masterOf } from '../../../src/client/values/master.js'
-import { pack } from '../../../src/client/values/pack.js'
-import { clearShapes, findShape, learnShape, refusedNamesMax } from '../../../src/client/values/shapes.js'
-import { unpack } from '../../../src/client/values/unpack.js'
+import { Malformed } from '../../../dist/base/bytes.js'
+import { limits } from '../../../dist/base/limits.js'
+import { masterOf } from '../../../dist/client/values/master.js'
+import { pack } from '../../../dist/client/values/pack.js'
+import { clearShapes, findShape, learnShape, refusedNamesMax } from '../../../dist/client/values/shapes.js'
+import { unpack } from '../../../dist/client/values/unpack.js'
 import { runs } from '../../support/runs.js'
 import { describeExactly, spoil } from './helpers.js'
 

@@ -1,10 +1,10 @@
 // Which decoded values a thread keeps, and that the memo never mistakes one value for another.
 
 import { expect, test } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import { encodeValue } from '../../../src/client/values/codec.js'
-import { HotGroup, HotValues } from '../../../src/client/values/hot-values.js'
-import { DecodeMemo } from '../../../src/client/values/memo.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import { encodeValue } from '../../../dist/client/values/codec.js'
+import { HotGroup, HotValues } from '../../../dist/client/values/hot-values.js'
+import { DecodeMemo } from '../../../dist/client/values/memo.js'
 
 const bytesMax = 1024 * 1024
 

@@ -3,9 +3,9 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { Key } from '../../../src/base/units.js'
-import { type Change, ChangeCoalescer } from '../../../src/client/watch/coalescer.js'
-import type { ReportedChange } from '../../../src/core/protocol/changes-codec.js'
+import type { Key } from '../../../dist/base/units.js'
+import { type Change, ChangeCoalescer } from '../../../dist/client/watch/coalescer.js'
+import type { ReportedChange } from '../../../dist/core/protocol/changes-codec.js'
 import { runs } from '../../support/runs.js'
 
 const key = 'b\0k' as Key

@@ -1,8 +1,8 @@
 // Tests the queue of events awaiting a consumer. It is ordered and bounded, and ends only once.
 
 import { expect, test, vi } from 'vitest'
-import { limits } from '../../../src/base/limits.js'
-import { EventQueue } from '../../../src/client/watch/event-queue.js'
+import { limits } from '../../../dist/base/limits.js'
+import { EventQueue } from '../../../dist/client/watch/event-queue.js'
 
 test('events are delivered in order, whether they arrive before or after they are requested', async () => {
   const queue = new EventQueue<number>(() => {})

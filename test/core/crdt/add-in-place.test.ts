@@ -2,8 +2,8 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { apply } from '../../../src/core/crdt/apply.js'
-import { addInPlace, decodeTyped, encodeTyped } from '../../../src/core/crdt/typed-value.js'
+import { apply } from '../../../dist/core/crdt/apply.js'
+import { addInPlace, decodeTyped, encodeTyped } from '../../../dist/core/crdt/typed-value.js'
 import { runs } from '../../support/runs.js'
 import { adding } from './replicas.js'
 

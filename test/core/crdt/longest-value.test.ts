@@ -2,7 +2,7 @@
 // replicas were merged or the limit was lowered, can still shrink and change.
 
 import { describe, expect, test } from 'vitest'
-import { type Operation, operation } from '../../../src/core/crdt/operation.js'
+import { type Operation, operation } from '../../../dist/core/crdt/operation.js'
 import { parts, Replicas } from './replicas.js'
 
 const limit = 1_000

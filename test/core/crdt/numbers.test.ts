@@ -3,16 +3,16 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { pack } from '../../../src/client/values/pack.js'
-import { addDecimals } from '../../../src/core/crdt/decimals.js'
-import { codecs, integerOf } from '../../../src/core/crdt/numbers.js'
+import { pack } from '../../../dist/client/values/pack.js'
+import { addDecimals } from '../../../dist/core/crdt/decimals.js'
+import { codecs, integerOf } from '../../../dist/core/crdt/numbers.js'
 import {
   decodeOperation,
   decodeResult,
   encodeOperation,
   encodeResult,
   operation,
-} from '../../../src/core/crdt/operation.js'
+} from '../../../dist/core/crdt/operation.js'
 import { runs } from '../../support/runs.js'
 
 const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n })

@@ -2,13 +2,13 @@
 // replicas merge in any order. The generated steps produce delayed and duplicated merges, and nodes whose
 // writes are never delivered.
 
-import { type Operation, operation } from '../../../src/core/crdt/operation.js'
-import { merge } from '../../../src/core/versions/merge.js'
-import type { Conflicts, StoredObject } from '../../../src/core/versions/object.js'
-import { decodeObject, encodeObject } from '../../../src/core/versions/object-codec.js'
-import { type Operated, operate } from '../../../src/core/versions/operate.js'
-import { liveSiblings } from '../../../src/core/versions/read.js'
-import { write } from '../../../src/core/versions/write.js'
+import { type Operation, operation } from '../../../dist/core/crdt/operation.js'
+import { merge } from '../../../dist/core/versions/merge.js'
+import type { Conflicts, StoredObject } from '../../../dist/core/versions/object.js'
+import { decodeObject, encodeObject } from '../../../dist/core/versions/object-codec.js'
+import { type Operated, operate } from '../../../dist/core/versions/operate.js'
+import { liveSiblings } from '../../../dist/core/versions/read.js'
+import { write } from '../../../dist/core/versions/write.js'
 
 export const keyHash = 7
 const perMilli = 2048

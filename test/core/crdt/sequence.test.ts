@@ -1,16 +1,16 @@
 // A sequence of operations leaves the same version and gives the same results as its steps one by one.
 
 import { expect, test } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
+import { seededRandom } from '../../../dist/base/random.js'
 import {
   decodeOperation,
   encodeOperation,
   type Operation,
   operation,
-} from '../../../src/core/crdt/operation.js'
-import { decodeOutcomes, encodeSequence } from '../../../src/core/crdt/sequence.js'
-import type { StoredObject } from '../../../src/core/versions/object.js'
-import { type Operated, type OperateOptions, operate } from '../../../src/core/versions/operate.js'
+} from '../../../dist/core/crdt/operation.js'
+import { decodeOutcomes, encodeSequence } from '../../../dist/core/crdt/sequence.js'
+import type { StoredObject } from '../../../dist/core/versions/object.js'
+import { type Operated, type OperateOptions, operate } from '../../../dist/core/versions/operate.js'
 import { seeds } from '../../support/runs.js'
 
 const options: OperateOptions = {

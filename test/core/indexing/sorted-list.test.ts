@@ -1,10 +1,10 @@
 // A sorted list behaves like a sorted array, whichever of its pieces are loaded.
 
 import { describe, expect, it } from 'vitest'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import { countEntry, emptyCounts, type Slots } from '../../../src/core/indexing/counts.js'
-import { end, mergeEntryPages } from '../../../src/core/indexing/pages.js'
-import { type Gap, SortedList } from '../../../src/core/indexing/sorted-list.js'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
+import { countEntry, emptyCounts, type Slots } from '../../../dist/core/indexing/counts.js'
+import { end, mergeEntryPages } from '../../../dist/core/indexing/pages.js'
+import { type Gap, SortedList } from '../../../dist/core/indexing/sorted-list.js'
 import { seeds } from '../../support/runs.js'
 
 const slots: Slots = { name: 'two', slots: 2, slotOf: (entry) => Number(entry) % 2 }

@@ -3,8 +3,8 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { pack } from '../../../src/client/values/pack.js'
-import { fieldOf, keyAt, prefixTermOf, termsOf, valueEntry } from '../../../src/core/indexing/terms.js'
+import { pack } from '../../../dist/client/values/pack.js'
+import { fieldOf, keyAt, prefixTermOf, termsOf, valueEntry } from '../../../dist/core/indexing/terms.js'
 
 const messagePack = 2
 const entryOf = (value: unknown, fields: readonly string[], key = 'k') => {

@@ -3,16 +3,16 @@
 
 import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
-import type { Change } from '../../../src/core/membership/change.js'
-import { ringOf } from '../../../src/core/membership/fold.js'
+import type { Change } from '../../../dist/core/membership/change.js'
+import { ringOf } from '../../../dist/core/membership/fold.js'
 import {
   appendChange,
   emptyHistory,
   type History,
   membersOf,
   mergeHistories,
-} from '../../../src/core/membership/history.js'
-import { createRing, type Ring } from '../../../src/core/ring/ring.js'
+} from '../../../dist/core/membership/history.js'
+import { createRing, type Ring } from '../../../dist/core/ring/ring.js'
 import {
   anyEntry,
   base,

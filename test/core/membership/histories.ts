@@ -1,15 +1,15 @@
 // Generators of membership histories, and a simple rebalancing function, for the membership tests.
 
 import fc from 'fast-check'
-import type { Change, Entry } from '../../../src/core/membership/change.js'
-import type { RingBase } from '../../../src/core/membership/fold.js'
+import type { Change, Entry } from '../../../dist/core/membership/change.js'
+import type { RingBase } from '../../../dist/core/membership/fold.js'
 import {
   appendChange,
   compareEntries,
   emptyHistory,
   type History,
-} from '../../../src/core/membership/history.js'
-import type { Member } from '../../../src/core/ring/planning/members.js'
+} from '../../../dist/core/membership/history.js'
+import type { Member } from '../../../dist/core/ring/planning/members.js'
 
 /** Few nodes, so that changes conflict. */
 const node = fc.integer({ min: 1, max: 6 })

@@ -5,15 +5,15 @@
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { Malformed, Writer } from '../../../src/base/bytes.js'
-import { problemIn } from '../../../src/core/membership/change.js'
+import { Malformed, Writer } from '../../../dist/base/bytes.js'
+import { problemIn } from '../../../dist/core/membership/change.js'
 import {
   decodeHistory,
   digestOf,
   emptyHistory,
   encodeHistory,
   type History,
-} from '../../../src/core/membership/history.js'
+} from '../../../dist/core/membership/history.js'
 import { runs } from '../../support/runs.js'
 import { founded, generatedHistory, historyOf } from './histories.js'
 

@@ -3,9 +3,9 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { RingspunError } from '../../../src/base/errors.js'
-import { limits } from '../../../src/base/limits.js'
-import type { Change } from '../../../src/core/membership/change.js'
+import { RingspunError } from '../../../dist/base/errors.js'
+import { limits } from '../../../dist/base/limits.js'
+import type { Change } from '../../../dist/core/membership/change.js'
 import {
   appendChange,
   compareEntries,
@@ -14,7 +14,7 @@ import {
   type History,
   membersOf,
   mergeHistories,
-} from '../../../src/core/membership/history.js'
+} from '../../../dist/core/membership/history.js'
 import { anyEntry, founded, generatedHistory, historyOf, joining, leaving } from './histories.js'
 
 const nodesOf = (history: History) => membersOf(history).map(({ node }) => node)

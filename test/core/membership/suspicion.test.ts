@@ -3,7 +3,7 @@
 // without outstanding requests is not checked.
 
 import { describe, expect, it } from 'vitest'
-import { probeMsMax, Suspicion, silenceMs } from '../../../src/core/membership/suspicion.js'
+import { probeMsMax, Suspicion, silenceMs } from '../../../dist/core/membership/suspicion.js'
 
 /**
  * Runs the detector to the time `until`. Returns the times at which it sent a probe, and at which it began to

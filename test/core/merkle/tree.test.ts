@@ -2,8 +2,8 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { type Signature, sign } from '../../../src/core/merkle/signature.js'
-import { depthOf, differing, fanOut, leafOf, leavesOf, VersionTree } from '../../../src/core/merkle/tree.js'
+import { type Signature, sign } from '../../../dist/core/merkle/signature.js'
+import { depthOf, differing, fanOut, leafOf, leavesOf, VersionTree } from '../../../dist/core/merkle/tree.js'
 
 interface Change {
   readonly leaf: number

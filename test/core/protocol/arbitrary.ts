@@ -2,11 +2,11 @@
 // any that are missing.
 
 import fc from 'fast-check'
-import { type ErrorCode, errorTable } from '../../../src/base/errors.js'
-import type { Key } from '../../../src/base/units.js'
-import { type Address, singleAddress, vnodeAddress } from '../../../src/core/protocol/address.js'
-import type { Envelope, Message } from '../../../src/core/protocol/envelope.js'
-import { createRing } from '../../../src/core/ring/ring.js'
+import { type ErrorCode, errorTable } from '../../../dist/base/errors.js'
+import type { Key } from '../../../dist/base/units.js'
+import { type Address, singleAddress, vnodeAddress } from '../../../dist/core/protocol/address.js'
+import type { Envelope, Message } from '../../../dist/core/protocol/envelope.js'
+import { createRing } from '../../../dist/core/ring/ring.js'
 import { generatedHistory, plan } from '../membership/histories.js'
 import { clock } from '../versions/arbitrary.js'
 

@@ -4,10 +4,10 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { Malformed, Writer } from '../../../src/base/bytes.js'
-import { decodeEnvelope, encodeEnvelope } from '../../../src/core/protocol/codec.js'
-import type { Envelope } from '../../../src/core/protocol/envelope.js'
-import { crossThreadTypes } from '../../../src/core/protocol/roles.js'
+import { Malformed, Writer } from '../../../dist/base/bytes.js'
+import { decodeEnvelope, encodeEnvelope } from '../../../dist/core/protocol/codec.js'
+import type { Envelope } from '../../../dist/core/protocol/envelope.js'
+import { crossThreadTypes } from '../../../dist/core/protocol/roles.js'
 import { runs } from '../../support/runs.js'
 import { anyEnvelope, envelopeOf, messageTypes } from './arbitrary.js'
 

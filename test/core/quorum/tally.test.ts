@@ -15,7 +15,7 @@ import {
   WriteTally,
   type WriteVerdict,
   writeVerdict,
-} from '../../../src/core/quorum/tally.js'
+} from '../../../dist/core/quorum/tally.js'
 
 interface Note {
   readonly type: 'good' | 'half' | 'failed'

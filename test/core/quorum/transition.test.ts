@@ -1,7 +1,7 @@
 // Checks every transition between quorums of up to five replicas, including a change of target halfway.
 
 import { expect, test } from 'vitest'
-import { type ExactQuorums, jointQuorums, majorityOf } from '../../../src/core/quorum/transition.js'
+import { type ExactQuorums, jointQuorums, majorityOf } from '../../../dist/core/quorum/transition.js'
 
 const upTo = (most: number) => Array.from({ length: most }, (_, at) => at + 1)
 const starts = upTo(5).flatMap((n) => upTo(n).map((w) => ({ n, r: n - w + 1, w })))

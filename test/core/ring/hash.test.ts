@@ -1,7 +1,7 @@
 // The default hash function, checked against its published test vectors and in edge cases.
 
 import { describe, expect, test } from 'vitest'
-import { type HashSeed, hashKey } from '../../../src/core/ring/hash.js'
+import { type HashSeed, hashKey } from '../../../dist/core/ring/hash.js'
 
 // The 32-bit vectors of HalfSipHash's reference implementation: key bytes 00 to 07, message bytes
 // 00, 01, 02 … of length 0 to 63. Output bytes in the order they are published, lowest first.

@@ -3,9 +3,9 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { bucketPrefix } from '../../../src/base/internal-key.js'
-import { hashKey, hashWords, KeyWords } from '../../../src/core/ring/hash.js'
-import { createRing, hashOf, packAndHash } from '../../../src/core/ring/ring.js'
+import { bucketPrefix } from '../../../dist/base/internal-key.js'
+import { hashKey, hashWords, KeyWords } from '../../../dist/core/ring/hash.js'
+import { createRing, hashOf, packAndHash } from '../../../dist/core/ring/ring.js'
 import { runs } from '../../support/runs.js'
 
 const binary = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes).toString('latin1'))

@@ -1,7 +1,7 @@
 // Dynamo 4.1: the paper's hash, against the vectors of RFC 1321 (appendix A.5).
 
 import { describe, expect, test } from 'vitest'
-import { md5Position } from '../../../src/core/ring/hash.js'
+import { md5Position } from '../../../dist/core/ring/hash.js'
 
 const vectors = [
   ['', 0xd41d8cd9],

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, expect, test } from 'vitest'
-import { placeOwners } from '../../../src/core/ring/placement.js'
+import { placeOwners } from '../../../dist/core/ring/placement.js'
 import { runs, some } from '../../support/runs.js'
 import { fewestViolations, nodesOf, violations } from './planning/members.js'
 

@@ -1,8 +1,8 @@
 // Preference lists (Dynamo 4.3) on rings that are small enough to check by eye.
 
 import { describe, expect, test } from 'vitest'
-import { preferenceList } from '../../../src/core/ring/preference.js'
-import { createRing, type Ring, ringFromJson } from '../../../src/core/ring/ring.js'
+import { preferenceList } from '../../../dist/core/ring/preference.js'
+import { createRing, type Ring, ringFromJson } from '../../../dist/core/ring/ring.js'
 
 function ringOf(owners: readonly number[], nodes: readonly number[], epoch = 1): Ring {
   return ringFromJson({

@@ -2,9 +2,9 @@
 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { placeOwners } from '../../../src/core/ring/placement.js'
-import { preferenceList } from '../../../src/core/ring/preference.js'
-import { createRing, partitionOf, type Ring, ringFromJson, ringToJson } from '../../../src/core/ring/ring.js'
+import { placeOwners } from '../../../dist/core/ring/placement.js'
+import { preferenceList } from '../../../dist/core/ring/preference.js'
+import { createRing, partitionOf, type Ring, ringFromJson, ringToJson } from '../../../dist/core/ring/ring.js'
 import { runs } from '../../support/runs.js'
 import { violations } from './planning/members.js'
 

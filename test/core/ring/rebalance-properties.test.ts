@@ -3,9 +3,9 @@
 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { placeOwners } from '../../../src/core/ring/placement.js'
-import type { Member } from '../../../src/core/ring/planning/members.js'
-import { describePlan, rebalance } from '../../../src/core/ring/planning/rebalance.js'
+import { placeOwners } from '../../../dist/core/ring/placement.js'
+import type { Member } from '../../../dist/core/ring/planning/members.js'
+import { describePlan, rebalance } from '../../../dist/core/ring/planning/rebalance.js'
 import { runs } from '../../support/runs.js'
 import { countOf, groupsWithRepeat, movedBetween, replicasOf, violations } from './planning/members.js'
 

@@ -1,8 +1,8 @@
 // The ring as a value: which options it accepts, where it places keys, and its round trip through JSON.
 
 import { describe, expect, test } from 'vitest'
-import { RingspunError } from '../../../src/base/errors.js'
-import { hashKey, md5Position } from '../../../src/core/ring/hash.js'
+import { RingspunError } from '../../../dist/base/errors.js'
+import { hashKey, md5Position } from '../../../dist/core/ring/hash.js'
 import {
   createRing,
   hashOf,
@@ -10,7 +10,7 @@ import {
   type RingOptions,
   ringFromJson,
   ringToJson,
-} from '../../../src/core/ring/ring.js'
+} from '../../../dist/core/ring/ring.js'
 
 const options: RingOptions = {
   epoch: 1,

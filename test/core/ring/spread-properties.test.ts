@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { createRing, hashOf, partitionOf, type Ring, type RingHash } from '../../../src/core/ring/ring.js'
+import { createRing, hashOf, partitionOf, type Ring, type RingHash } from '../../../dist/core/ring/ring.js'
 
 const keyCount = 100_000
 const partitions = 256

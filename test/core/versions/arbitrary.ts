@@ -7,7 +7,7 @@ import type {
   Sibling,
   StoredObject,
   VersionVector,
-} from '../../../src/core/versions/object.js'
+} from '../../../dist/core/versions/object.js'
 
 const u32 = fc.integer({ min: 0, max: 0xffff_ffff })
 export const keyHash = u32

@@ -1,9 +1,9 @@
 // The numbering of a put's attempts, and the clock entries that cover them.
 
 import { describe, expect, it } from 'vitest'
-import { PutSeries } from '../../../src/actors/gateway/put-series.js'
-import { coversRetry, isFirstAttempt, seriesEntry } from '../../../src/core/versions/attempts.js'
-import { join, prune, pruneEachKind } from '../../../src/core/versions/vector.js'
+import { PutSeries } from '../../../dist/actors/gateway/put-series.js'
+import { coversRetry, isFirstAttempt, seriesEntry } from '../../../dist/core/versions/attempts.js'
+import { join, prune, pruneEachKind } from '../../../dist/core/versions/vector.js'
 
 describe('a series entry', () => {
   it('covers the retries of its put, but no first attempt and no later or concurrent put', () => {

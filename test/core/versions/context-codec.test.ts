@@ -4,12 +4,12 @@
 import { createHmac } from 'node:crypto'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { Writer } from '../../../src/base/bytes.js'
-import { RingspunError } from '../../../src/base/errors.js'
-import { limits } from '../../../src/base/limits.js'
-import { decodeContext, encodeContext, isContextOfHome } from '../../../src/core/versions/context-codec.js'
-import type { ClockEntry, Context } from '../../../src/core/versions/object.js'
-import { covers } from '../../../src/core/versions/vector.js'
+import { Writer } from '../../../dist/base/bytes.js'
+import { RingspunError } from '../../../dist/base/errors.js'
+import { limits } from '../../../dist/base/limits.js'
+import { decodeContext, encodeContext, isContextOfHome } from '../../../dist/core/versions/context-codec.js'
+import type { ClockEntry, Context } from '../../../dist/core/versions/object.js'
+import { covers } from '../../../dist/core/versions/vector.js'
 import { clock, clockOf, keyHash } from './arbitrary.js'
 
 const secret = [0x1234_5678, 0x9abc_def0] as const

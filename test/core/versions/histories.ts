@@ -3,14 +3,14 @@
 // order. Replicated objects arrive late, twice or never. Replicas crash back to their last flush, or hand off
 // their object.
 
-import { limits } from '../../../src/base/limits.js'
-import { nextSeries } from '../../../src/core/versions/attempts.js'
-import { inLine, type LineEnds } from '../../../src/core/versions/lines.js'
-import { merge } from '../../../src/core/versions/merge.js'
-import type { Context, Dot, StoredObject } from '../../../src/core/versions/object.js'
-import { contextOf } from '../../../src/core/versions/read.js'
-import { join, seen } from '../../../src/core/versions/vector.js'
-import { contextAfter, write } from '../../../src/core/versions/write.js'
+import { limits } from '../../../dist/base/limits.js'
+import { nextSeries } from '../../../dist/core/versions/attempts.js'
+import { inLine, type LineEnds } from '../../../dist/core/versions/lines.js'
+import { merge } from '../../../dist/core/versions/merge.js'
+import type { Context, Dot, StoredObject } from '../../../dist/core/versions/object.js'
+import { contextOf } from '../../../dist/core/versions/read.js'
+import { join, seen } from '../../../dist/core/versions/vector.js'
+import { contextAfter, write } from '../../../dist/core/versions/write.js'
 
 type Ids = ReadonlySet<number>
 

@@ -2,10 +2,10 @@
 
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { endOf } from '../../../src/core/versions/lifetime.js'
-import type { StoredObject } from '../../../src/core/versions/object.js'
-import { encodeObject } from '../../../src/core/versions/object-codec.js'
-import { timestampMillis } from '../../../src/core/versions/timestamp.js'
+import { endOf } from '../../../dist/core/versions/lifetime.js'
+import type { StoredObject } from '../../../dist/core/versions/object.js'
+import { encodeObject } from '../../../dist/core/versions/object-codec.js'
+import { timestampMillis } from '../../../dist/core/versions/timestamp.js'
 import { object } from './arbitrary.js'
 
 function endOfDecoded({ siblings }: StoredObject, mourningMs: number): number {

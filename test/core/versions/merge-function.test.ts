@@ -1,8 +1,8 @@
 // `checkMerge` finds the law that a user's merge function breaks, and shows the values that break it.
 
 import { describe, expect, it } from 'vitest'
-import { RingspunError } from '../../../src/base/errors.js'
-import { checkMerge, type Merge, mergeAll } from '../../../src/core/versions/merge-function.js'
+import { RingspunError } from '../../../dist/base/errors.js'
+import { checkMerge, type Merge, mergeAll } from '../../../dist/core/versions/merge-function.js'
 
 function broken<T>(merge: Merge<T>, samples: readonly T[]): RingspunError {
   try {

@@ -2,8 +2,8 @@
 // itself. test/core/versions/properties.test.ts checks its laws.
 
 import { describe, expect, it } from 'vitest'
-import { merge } from '../../../src/core/versions/merge.js'
-import type { Conflicts, Sibling, StoredObject } from '../../../src/core/versions/object.js'
+import { merge } from '../../../dist/core/versions/merge.js'
+import type { Conflicts, Sibling, StoredObject } from '../../../dist/core/versions/object.js'
 import { clockOf, made } from './arbitrary.js'
 
 type Pairs = readonly (readonly [number, number])[]

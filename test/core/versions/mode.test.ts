@@ -9,8 +9,8 @@ import {
   isVolatileEncoding,
   replicasOfEncoding,
   withMode,
-} from '../../../src/core/versions/mode.js'
-import type { Sibling, StoredObject } from '../../../src/core/versions/object.js'
+} from '../../../dist/core/versions/mode.js'
+import type { Sibling, StoredObject } from '../../../dist/core/versions/object.js'
 import { clockOf, made } from './arbitrary.js'
 
 const objectOf = (...siblings: Sibling[]): StoredObject => ({

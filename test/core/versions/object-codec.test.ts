@@ -4,19 +4,19 @@
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { Malformed, Writer } from '../../../src/base/bytes.js'
+import { Malformed, Writer } from '../../../dist/base/bytes.js'
 import {
   findOnly,
   isVolatileEncoded,
   type Located,
   replaces,
   ValuePlace,
-} from '../../../src/core/versions/encoded-object.js'
-import { merge } from '../../../src/core/versions/merge.js'
-import { isVolatile } from '../../../src/core/versions/mode.js'
-import type { StoredObject } from '../../../src/core/versions/object.js'
-import { decodeObject, encodeObject, hasValidChecksum } from '../../../src/core/versions/object-codec.js'
-import { sameObject } from '../../../src/core/versions/read.js'
+} from '../../../dist/core/versions/encoded-object.js'
+import { merge } from '../../../dist/core/versions/merge.js'
+import { isVolatile } from '../../../dist/core/versions/mode.js'
+import type { StoredObject } from '../../../dist/core/versions/object.js'
+import { decodeObject, encodeObject, hasValidChecksum } from '../../../dist/core/versions/object-codec.js'
+import { sameObject } from '../../../dist/core/versions/read.js'
 import { runs } from '../../support/runs.js'
 import { anyObject, bare, clockOf, inOrder, keyHash, latestObject, made, object } from './arbitrary.js'
 

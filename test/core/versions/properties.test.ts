@@ -3,17 +3,17 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { merge } from '../../../src/core/versions/merge.js'
+import { merge } from '../../../dist/core/versions/merge.js'
 import {
   replicaCountOf,
   replicasOfEncoding,
   withMode,
   withReplicas,
-} from '../../../src/core/versions/mode.js'
-import type { ClockEntry, Conflicts, StoredObject } from '../../../src/core/versions/object.js'
-import { encodeObject } from '../../../src/core/versions/object-codec.js'
-import { sameObject } from '../../../src/core/versions/read.js'
-import { seen } from '../../../src/core/versions/vector.js'
+} from '../../../dist/core/versions/mode.js'
+import type { ClockEntry, Conflicts, StoredObject } from '../../../dist/core/versions/object.js'
+import { encodeObject } from '../../../dist/core/versions/object-codec.js'
+import { sameObject } from '../../../dist/core/versions/read.js'
+import { seen } from '../../../dist/core/versions/vector.js'
 import { runs } from '../../support/runs.js'
 import { made } from './arbitrary.js'
 import { world } from './worlds.js'

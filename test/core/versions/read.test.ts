@@ -2,8 +2,8 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import type { Sibling, StoredObject } from '../../../src/core/versions/object.js'
-import { contextOf, earliestExpiry, liveSiblings, sameObject } from '../../../src/core/versions/read.js'
+import type { Sibling, StoredObject } from '../../../dist/core/versions/object.js'
+import { contextOf, earliestExpiry, liveSiblings, sameObject } from '../../../dist/core/versions/read.js'
 import { bare, clockOf, made, object } from './arbitrary.js'
 
 const objectOf = (...siblings: Sibling[]): StoredObject => ({

@@ -2,12 +2,12 @@
 // others. Dots depend on one rule: a replica holds all its own earlier writes of the key, and its counter
 // only grows. For the oracle, every write has an ID and the set of IDs that its writer had seen.
 
-import { inLine, type LineEnds } from '../../../src/core/versions/lines.js'
-import { merge } from '../../../src/core/versions/merge.js'
-import { withMode } from '../../../src/core/versions/mode.js'
-import type { Conflicts, Context, Sibling, StoredObject } from '../../../src/core/versions/object.js'
-import { contextOf } from '../../../src/core/versions/read.js'
-import { contextAfter, nextWriteTimestamp, write } from '../../../src/core/versions/write.js'
+import { inLine, type LineEnds } from '../../../dist/core/versions/lines.js'
+import { merge } from '../../../dist/core/versions/merge.js'
+import { withMode } from '../../../dist/core/versions/mode.js'
+import type { Conflicts, Context, Sibling, StoredObject } from '../../../dist/core/versions/object.js'
+import { contextOf } from '../../../dist/core/versions/read.js'
+import { contextAfter, nextWriteTimestamp, write } from '../../../dist/core/versions/write.js'
 
 /** The context of a reader, and for the oracle the ids that it covers. */
 export interface Seen {

@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { nextTimestamp, timestampMillis } from '../../../src/core/versions/timestamp.js'
+import { nextTimestamp, timestampMillis } from '../../../dist/core/versions/timestamp.js'
 
 const wall = fc.double({ min: 0, max: 253_402_300_800_000, noNaN: true })
 

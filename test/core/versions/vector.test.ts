@@ -3,8 +3,8 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import type { VersionVector } from '../../../src/core/versions/object.js'
-import { advance, covers, coversEntry, join, prune, seen } from '../../../src/core/versions/vector.js'
+import type { VersionVector } from '../../../dist/core/versions/object.js'
+import { advance, covers, coversEntry, join, prune, seen } from '../../../dist/core/versions/vector.js'
 import { clock, clockOf, inOrder } from './arbitrary.js'
 
 describe('seen', () => {

@@ -1,7 +1,7 @@
 // Replicas that write, read and merge at random, for the properties of versions.
 
 import fc from 'fast-check'
-import type { Conflicts, StoredObject } from '../../../src/core/versions/object.js'
+import type { Conflicts, StoredObject } from '../../../dist/core/versions/object.js'
 import { Replica, type Seen } from './replicas.js'
 
 export interface Step {

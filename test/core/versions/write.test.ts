@@ -1,10 +1,10 @@
 // The coordinator's write: which versions a put replaces, which survive, and the new clock.
 
 import { describe, expect, it } from 'vitest'
-import { limits } from '../../../src/base/limits.js'
-import { merge } from '../../../src/core/versions/merge.js'
-import type { Context, Sibling, StoredObject } from '../../../src/core/versions/object.js'
-import { contextAfter, nextWriteTimestamp, write } from '../../../src/core/versions/write.js'
+import { limits } from '../../../dist/base/limits.js'
+import { merge } from '../../../dist/core/versions/merge.js'
+import type { Context, Sibling, StoredObject } from '../../../dist/core/versions/object.js'
+import { contextAfter, nextWriteTimestamp, write } from '../../../dist/core/versions/write.js'
 import { clockOf, made } from './arbitrary.js'
 
 const dotsOf = ({ siblings }: StoredObject) => siblings.map(({ dot }) => [dot.actor, dot.counter])

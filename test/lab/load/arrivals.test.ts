@@ -1,9 +1,9 @@
 // Tests the arrivals of an open-loop load: their number, their gaps, and that a seed reproduces them.
 
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import { Schedule } from '../../../src/lab/load/arrivals.js'
-import { WakeUps } from '../../../src/lab/load/metronome.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import { Schedule } from '../../../dist/lab/load/arrivals.js'
+import { WakeUps } from '../../../dist/lab/load/metronome.js'
 
 function arrivalsOf({
   rate,

@@ -2,9 +2,9 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import type { Operation, Workload, WorkloadKind } from '../../../src/lab/load/workload.js'
-import { workloads } from '../../../src/lab/load/workload-source.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import type { Operation, Workload, WorkloadKind } from '../../../dist/lab/load/workload.js'
+import { workloads } from '../../../dist/lab/load/workload-source.js'
 import {
   compareItems,
   decodeCart,
@@ -12,7 +12,7 @@ import {
   type Item,
   itemsMax,
   mergeCarts,
-} from '../../../src/lab/load/workloads/services.js'
+} from '../../../dist/lab/load/workloads/services.js'
 
 const moment = { elapsedMs: 0, durationMs: 1000 }
 

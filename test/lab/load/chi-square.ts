@@ -1,6 +1,6 @@
 // Counts draws, and compares the counts with their exact probabilities (Pearson's chi-square test).
 
-import type { Draw } from '../../../src/lab/load/draws.js'
+import type { Draw } from '../../../dist/lab/load/draws.js'
 
 /**
  * Returns by how many standard deviations the chi-square statistic exceeds its expected value (Wilson and

@@ -1,7 +1,7 @@
 // Checks that the random distributions match their exact probabilities.
 
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
+import { seededRandom } from '../../../dist/base/random.js'
 import {
   type Draw,
   discrete,
@@ -15,7 +15,7 @@ import {
   sequential,
   uniform,
   zipf,
-} from '../../../src/lab/load/draws.js'
+} from '../../../dist/lab/load/draws.js'
 import { misfit, shares } from './chi-square.js'
 
 const draws = 400_000

@@ -3,14 +3,14 @@
 
 import assert from 'node:assert/strict'
 import { describe, expect, it } from 'vitest'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import { Client } from '../../../src/lab/load/client.js'
-import { combineFindings } from '../../../src/lab/load/ledger/check-all.js'
-import { matchEvictions } from '../../../src/lab/load/ledger/evictions.js'
-import { createLedgerMemory, KeyTable } from '../../../src/lab/load/ledger/key-table.js'
-import { Ledger, Tally, Ticket } from '../../../src/lab/load/ledger/ledger.js'
-import { Marker } from '../../../src/lab/load/ledger/marks.js'
-import { checkLoadOptions } from '../../../src/lab/load/options.js'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
+import { Client } from '../../../dist/lab/load/client.js'
+import { combineFindings } from '../../../dist/lab/load/ledger/check-all.js'
+import { matchEvictions } from '../../../dist/lab/load/ledger/evictions.js'
+import { createLedgerMemory, KeyTable } from '../../../dist/lab/load/ledger/key-table.js'
+import { Ledger, Tally, Ticket } from '../../../dist/lab/load/ledger/ledger.js'
+import { Marker } from '../../../dist/lab/load/ledger/marks.js'
+import { checkLoadOptions } from '../../../dist/lab/load/options.js'
 import { seeds } from '../../support/runs.js'
 
 const never = Number.POSITIVE_INFINITY

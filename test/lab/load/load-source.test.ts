@@ -1,7 +1,7 @@
 // Tests the metrics of a load. Each sample must have distinct labels.
 
 import { expect, test } from 'vitest'
-import { LoadSource } from '../../../src/lab/load/load-source.js'
+import { LoadSource } from '../../../dist/lab/load/load-source.js'
 
 test('targets with the same name are numbered', () => {
   const source = new LoadSource('load', ['empty:', 'empty:', 'cluster:', 'empty:'], undefined)

@@ -2,7 +2,7 @@
 // several clients are merged.
 
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
+import { seededRandom } from '../../../dist/base/random.js'
 import {
   addMeasured,
   histogramOfAll,
@@ -11,7 +11,7 @@ import {
   newMeasured,
   recordMillis,
   resetMeasured,
-} from '../../../src/lab/load/measured.js'
+} from '../../../dist/lab/load/measured.js'
 
 /** Draws latencies from a microsecond to ten seconds, with a long tail. */
 function drawn(count, seed) {

@@ -1,8 +1,8 @@
 // Tests which periods count as outages, and how they affect a service level.
 
 import { expect, it } from 'vitest'
-import { OutageMeter, withOutage } from '../../../src/lab/load/outages.js'
-import { parseServiceLevel } from '../../../src/lab/load/service-level.js'
+import { OutageMeter, withOutage } from '../../../dist/lab/load/outages.js'
+import { parseServiceLevel } from '../../../dist/lab/load/service-level.js'
 
 it.each([
   ['failing requests', 3000, { sent: 1, failed: 1 }],

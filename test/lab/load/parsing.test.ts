@@ -3,17 +3,17 @@
 
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { checkArrivals } from '../../../src/lab/load/arrivals.js'
-import { EventTimers } from '../../../src/lab/load/event-timers.js'
-import { checkEvents, parseEvent } from '../../../src/lab/load/events.js'
-import { newHistogram, newMeasured, recordMillis } from '../../../src/lab/load/measured.js'
-import { checkLoadOptions, loadShape } from '../../../src/lab/load/options.js'
-import { judgeServiceLevel, parseServiceLevel } from '../../../src/lab/load/service-level.js'
-import { parseClusterUrl } from '../../../src/lab/load/targets/in-process.js'
-import { Totals } from '../../../src/lab/load/totals.js'
-import { parseWorkload } from '../../../src/lab/load/workload-source.js'
-import { nameOf, parseRedisUrl } from '../../../src/redis-client/address.js'
-import { now } from '../../../src/runtime/threads/clock.js'
+import { checkArrivals } from '../../../dist/lab/load/arrivals.js'
+import { EventTimers } from '../../../dist/lab/load/event-timers.js'
+import { checkEvents, parseEvent } from '../../../dist/lab/load/events.js'
+import { newHistogram, newMeasured, recordMillis } from '../../../dist/lab/load/measured.js'
+import { checkLoadOptions, loadShape } from '../../../dist/lab/load/options.js'
+import { judgeServiceLevel, parseServiceLevel } from '../../../dist/lab/load/service-level.js'
+import { parseClusterUrl } from '../../../dist/lab/load/targets/in-process.js'
+import { Totals } from '../../../dist/lab/load/totals.js'
+import { parseWorkload } from '../../../dist/lab/load/workload-source.js'
+import { nameOf, parseRedisUrl } from '../../../dist/redis-client/address.js'
+import { now } from '../../../dist/runtime/threads/clock.js'
 
 const refused = (reason) =>
   expect.objectContaining({ code: 'option-invalid', message: expect.stringMatching(reason) })

@@ -1,7 +1,7 @@
 // Tests the throughput predicted for more cores. The bounds follow from the CPU time of an operation.
 
 import { describe, expect, it } from 'vitest'
-import { divide, predict } from '../../../src/lab/load/scale.js'
+import { divide, predict } from '../../../dist/lab/load/scale.js'
 
 const costs = { client: 10, nodes: 30, imbalance: 1 }
 

@@ -1,7 +1,7 @@
 // Tests the search for the highest rate, against a model of a target.
 
 import { expect, it } from 'vitest'
-import { searchWith } from '../../../src/lab/load/search.js'
+import { searchWith } from '../../../dist/lab/load/search.js'
 
 const options = { target: 'empty:', sla: ['p99=5ms'] }
 

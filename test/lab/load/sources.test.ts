@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import { checkLoadOptions } from '../../../src/lab/load/options.js'
-import { makeWorkload } from '../../../src/lab/load/workload-source.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import { checkLoadOptions } from '../../../dist/lab/load/options.js'
+import { makeWorkload } from '../../../dist/lab/load/workload-source.js'
 
 const settingsOf = (options) => checkLoadOptions({ target: 'empty:', ...options }).client
 

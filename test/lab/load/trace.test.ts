@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import * as zlib from 'node:zlib'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { loadTrace, type TraceOptions } from '../../../src/lab/load/trace/trace.js'
+import { loadTrace, type TraceOptions } from '../../../dist/lab/load/trace/trace.js'
 
 let folder = ''
 beforeAll(() => {

@@ -5,10 +5,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { limits } from '../../../src/base/limits.js'
-import { seededRandom } from '../../../src/base/random.js'
-import type { Moment, Operation, Workload, WorkloadKind } from '../../../src/lab/load/workload.js'
-import { workloads } from '../../../src/lab/load/workload-source.js'
+import { limits } from '../../../dist/base/limits.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import type { Moment, Operation, Workload, WorkloadKind } from '../../../dist/lab/load/workload.js'
+import { workloads } from '../../../dist/lab/load/workload-source.js'
 
 const keys = 1000
 

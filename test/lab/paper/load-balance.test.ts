@@ -1,14 +1,14 @@
 // Tests the load balance metrics on rings that are small enough to check by hand.
 
 import { describe, expect, test } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
+import { seededRandom } from '../../../dist/base/random.js'
 import {
   byOwners,
   efficiency,
   outOfBalance,
   ownership,
   requestLoads,
-} from '../../../src/lab/paper/strategies.js'
+} from '../../../dist/lab/paper/strategies.js'
 import { succession, takeover } from './takeover.js'
 
 const small = byOwners([1, 2, 3], Uint16Array.of(1, 2, 1, 3))

@@ -1,7 +1,7 @@
 // Tests what experiments conclude from runs in which requests failed.
 
 import { describe, expect, test } from 'vitest'
-import { latenciesOf, newHistogram, recordMillis } from '../../../src/lab/load/measured.js'
+import { latenciesOf, newHistogram, recordMillis } from '../../../dist/lab/load/measured.js'
 import {
   judged,
   p999Of,
@@ -10,7 +10,7 @@ import {
   typicalP999,
   windowRequests,
   windowsOf,
-} from '../../../src/lab/paper/lesson.js'
+} from '../../../dist/lab/paper/lesson.js'
 
 function secondOf(second: number, latencies: readonly number[], failed = 0): Second {
   const histogram = newHistogram()

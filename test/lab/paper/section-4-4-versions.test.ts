@@ -2,11 +2,11 @@
 // vectors of (node, counter); ours also name the write event (the dot) that made each value.
 
 import { describe, expect, it } from 'vitest'
-import { limits } from '../../../src/base/limits.js'
-import { merge } from '../../../src/core/versions/merge.js'
-import type { Conflicts, Context, StoredObject } from '../../../src/core/versions/object.js'
-import { contextOf } from '../../../src/core/versions/read.js'
-import { write } from '../../../src/core/versions/write.js'
+import { limits } from '../../../dist/base/limits.js'
+import { merge } from '../../../dist/core/versions/merge.js'
+import type { Conflicts, Context, StoredObject } from '../../../dist/core/versions/object.js'
+import { contextOf } from '../../../dist/core/versions/read.js'
+import { write } from '../../../dist/core/versions/write.js'
 import { valuesOf } from '../../core/versions/replicas.js'
 
 const names = new Map([

@@ -2,10 +2,10 @@
 // pairs reconcile it about every second until all views agree; seeds prevent logical partitions.
 
 import { describe, expect, it } from 'vitest'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import type { Change } from '../../../src/core/membership/change.js'
-import { ringOf } from '../../../src/core/membership/fold.js'
-import { emptyHistory, type History, membersOf } from '../../../src/core/membership/history.js'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
+import type { Change } from '../../../dist/core/membership/change.js'
+import { ringOf } from '../../../dist/core/membership/fold.js'
+import { emptyHistory, type History, membersOf } from '../../../dist/core/membership/history.js'
 import { everyMs, GossipCluster } from '../../actors/gossip-cluster.js'
 import { base, founded, joining, leaving, plainRebalance } from '../../core/membership/histories.js'
 import { runs } from '../../support/runs.js'

@@ -3,10 +3,10 @@
 // write-through puts.
 
 import { expect, test } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import { diskOf2007 } from '../../../src/lab/paper/lesson.js'
-import { World } from '../../../src/lab/sim/world.js'
-import { createFaultyStore } from '../../../src/storage/faulty-store.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import { diskOf2007 } from '../../../dist/lab/paper/lesson.js'
+import { World } from '../../../dist/lab/sim/world.js'
+import { createFaultyStore } from '../../../dist/storage/faulty-store.js'
 
 const puts = 4_000
 const gapMs = 1

@@ -4,8 +4,8 @@
 // The reference figures are from an independent simulation of ownership at S = 30, N = 3.
 
 import { describe, expect, test } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import { hashKey } from '../../../src/core/ring/hash.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import { hashKey } from '../../../dist/core/ring/hash.js'
 import {
   efficiency,
   type Loads,
@@ -15,7 +15,7 @@ import {
   partitioning,
   requestLoads,
   type Strategy,
-} from '../../../src/lab/paper/strategies.js'
+} from '../../../dist/lab/paper/strategies.js'
 import { succession, takeover } from './takeover.js'
 
 const copies = 3

@@ -2,16 +2,16 @@
 // separately.
 
 import { describe, expect, test } from 'vitest'
-import { type Random, seededRandom } from '../../../src/base/random.js'
-import { placeOwners } from '../../../src/core/ring/placement.js'
-import { preferenceList } from '../../../src/core/ring/preference.js'
-import { createRing, partitionOf } from '../../../src/core/ring/ring.js'
+import { type Random, seededRandom } from '../../../dist/base/random.js'
+import { placeOwners } from '../../../dist/core/ring/placement.js'
+import { preferenceList } from '../../../dist/core/ring/preference.js'
+import { createRing, partitionOf } from '../../../dist/core/ring/ring.js'
 import {
   byOwners,
   type Partitioning,
   partitioning,
   type Strategy,
-} from '../../../src/lab/paper/strategies.js'
+} from '../../../dist/lab/paper/strategies.js'
 
 const hashes = 2 ** 32
 const nodesOf = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1)

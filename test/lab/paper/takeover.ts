@@ -1,7 +1,7 @@
 // Computes the load that the other nodes of a partitioning take over from a dead node.
 
-import type { NodeId } from '../../../src/base/units.js'
-import { add, type Loads, noLoad, type Partitioning } from '../../../src/lab/paper/strategies.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { add, type Loads, noLoad, type Partitioning } from '../../../dist/lab/paper/strategies.js'
 
 /**
  * Returns the load that each survivor takes over from `dead`. Each range that the dead node held goes to the

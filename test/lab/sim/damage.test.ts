@@ -1,11 +1,11 @@
 // The damage simulation: no seed ends in a silent loss, and its oracle notices a broken rule of repair.
 
 import { afterEach, expect, it, vi } from 'vitest'
-import { SimRepairs } from '../../../src/lab/sim/damage/repairs.js'
-import { runDamage } from '../../../src/lab/sim/damage/run-damage.js'
-import { RowCopy } from '../../../src/runtime/repair/copy-rows.js'
-import { RepairLedger } from '../../../src/runtime/repair/ledger.js'
-import { Vnodes } from '../../../src/runtime/vnodes.js'
+import { SimRepairs } from '../../../dist/lab/sim/damage/repairs.js'
+import { runDamage } from '../../../dist/lab/sim/damage/run-damage.js'
+import { RowCopy } from '../../../dist/runtime/repair/copy-rows.js'
+import { RepairLedger } from '../../../dist/runtime/repair/ledger.js'
+import { Vnodes } from '../../../dist/runtime/vnodes.js'
 import { seeds } from '../../support/runs.js'
 
 afterEach(() => void vi.restoreAllMocks())

@@ -3,38 +3,38 @@
 
 import { inspect } from 'node:util'
 import { expect } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
+import type { NodeId } from '../../../dist/base/units.js'
 import {
   type Address,
   singleAddress,
   supervisorThread,
   vnodeAddress,
-} from '../../../src/core/protocol/address.js'
-import type { ClientMessage, Envelope, Message } from '../../../src/core/protocol/envelope.js'
-import type { Fetched, FetchFailed, GetAnswered } from '../../../src/core/protocol/read.js'
-import type { PutAnswered, PutFailed } from '../../../src/core/protocol/write.js'
-import { KeyWords } from '../../../src/core/ring/hash.js'
-import { preferenceList } from '../../../src/core/ring/preference.js'
-import { hashOf, packAndHash, partitionOf } from '../../../src/core/ring/ring.js'
-import { merge } from '../../../src/core/versions/merge.js'
-import type { StoredObject } from '../../../src/core/versions/object.js'
-import { decodeObject } from '../../../src/core/versions/object-codec.js'
+} from '../../../dist/core/protocol/address.js'
+import type { ClientMessage, Envelope, Message } from '../../../dist/core/protocol/envelope.js'
+import type { Fetched, FetchFailed, GetAnswered } from '../../../dist/core/protocol/read.js'
+import type { PutAnswered, PutFailed } from '../../../dist/core/protocol/write.js'
+import { KeyWords } from '../../../dist/core/ring/hash.js'
+import { preferenceList } from '../../../dist/core/ring/preference.js'
+import { hashOf, packAndHash, partitionOf } from '../../../dist/core/ring/ring.js'
+import { merge } from '../../../dist/core/versions/merge.js'
+import type { StoredObject } from '../../../dist/core/versions/object.js'
+import { decodeObject } from '../../../dist/core/versions/object-codec.js'
 import {
   internalKey,
   type SimRead,
   type SimRequest,
   type SimWrite,
   textsOf,
-} from '../../../src/lab/sim/client.js'
-import type { NetworkOptions } from '../../../src/lab/sim/network.js'
-import type { SimNode } from '../../../src/lab/sim/node.js'
-import { World } from '../../../src/lab/sim/world.js'
-import type { WorldOptions } from '../../../src/lab/sim/world-options.js'
-import { absent } from '../../../src/storage/buffer/reader.js'
-import { redoBounds } from '../../../src/storage/redo-log/redo-record.js'
-import { objectRow } from '../../../src/storage/row-keys.js'
+} from '../../../dist/lab/sim/client.js'
+import type { NetworkOptions } from '../../../dist/lab/sim/network.js'
+import type { SimNode } from '../../../dist/lab/sim/node.js'
+import { World } from '../../../dist/lab/sim/world.js'
+import type { WorldOptions } from '../../../dist/lab/sim/world-options.js'
+import { absent } from '../../../dist/storage/buffer/reader.js'
+import { redoBounds } from '../../../dist/storage/redo-log/redo-record.js'
+import { objectRow } from '../../../dist/storage/row-keys.js'
 
-export { takeDown } from '../../../src/lab/paper/lessons/quorums.js'
+export { takeDown } from '../../../dist/lab/paper/lessons/quorums.js'
 
 /** Starts a world with small object buffers, because scenarios create hundreds of worlds. */
 export function startWorld(options: WorldOptions): World {

@@ -2,9 +2,9 @@
 // are wrong.
 
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { type HostsPlanOptions, hostsPlanOf } from '../../../src/lab/sim/hosts/plan.js'
-import { type HostsOutcome, runHosts } from '../../../src/lab/sim/hosts/run-hosts.js'
-import { Homes } from '../../../src/runtime/shared/homes.js'
+import { type HostsPlanOptions, hostsPlanOf } from '../../../dist/lab/sim/hosts/plan.js'
+import { type HostsOutcome, runHosts } from '../../../dist/lab/sim/hosts/run-hosts.js'
+import { Homes } from '../../../dist/runtime/shared/homes.js'
 import { seeds } from '../../support/runs.js'
 
 const settle = () => new Promise<void>((resolve) => setImmediate(resolve))

@@ -1,16 +1,16 @@
 // Named accessors for node internals that no client can see. Scenarios use these instead of reaching into a
 // node themselves, so that only this file has to change when the internals do.
 
-import type { PendingAttempt } from '../../../src/actors/gateway/state.js'
-import type { NodeId } from '../../../src/base/units.js'
-import type { History } from '../../../src/core/membership/history.js'
-import type { Message } from '../../../src/core/protocol/envelope.js'
-import { hintKey } from '../../../src/core/protocol/hint.js'
-import { hashOf, type Ring } from '../../../src/core/ring/ring.js'
-import { internalKey } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
-import type { Dispatcher } from '../../../src/runtime/dispatcher.js'
-import type { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
+import type { PendingAttempt } from '../../../dist/actors/gateway/state.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import type { History } from '../../../dist/core/membership/history.js'
+import type { Message } from '../../../dist/core/protocol/envelope.js'
+import { hintKey } from '../../../dist/core/protocol/hint.js'
+import { hashOf, type Ring } from '../../../dist/core/ring/ring.js'
+import { internalKey } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import type { Dispatcher } from '../../../dist/runtime/dispatcher.js'
+import type { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
 import { nodeOf, partitionOfKey } from './helpers.js'
 
 /** Returns the dispatcher of a running node. */

@@ -1,7 +1,7 @@
 // Tests how the simulator observes a replica from outside.
 
 import { expect, it } from 'vitest'
-import { copiesOf, corrupt } from '../../../src/lab/sim/replicas.js'
+import { copiesOf, corrupt } from '../../../dist/lab/sim/replicas.js'
 import { mustPut, startWorld, untilFlushed } from './helpers.js'
 
 it('a reaped key shows no value, even though its old row is deleted a moment later', () => {

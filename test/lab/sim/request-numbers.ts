@@ -1,6 +1,6 @@
 // Helpers that move the request numbers of simulated actors close to their wraparound.
 
-import type { World } from '../../../src/lab/sim/world.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 
 interface Numbered {
   lastRequest: number

@@ -3,11 +3,11 @@
 // determinism of runs.
 
 import { describe, expect, it } from 'vitest'
-import type { Application } from '../../../src/lab/sim/application.js'
-import { planOf } from '../../../src/lab/sim/plan.js'
-import { runPlan } from '../../../src/lab/sim/run.js'
-import { commandOf, indexesOf, rangesOf, shrink } from '../../../src/lab/sim/shrink.js'
-import { simulate } from '../../../src/lab/sim/simulate.js'
+import type { Application } from '../../../dist/lab/sim/application.js'
+import { planOf } from '../../../dist/lab/sim/plan.js'
+import { runPlan } from '../../../dist/lab/sim/run.js'
+import { commandOf, indexesOf, rangesOf, shrink } from '../../../dist/lab/sim/shrink.js'
+import { simulate } from '../../../dist/lab/sim/simulate.js'
 import { runs, seeds } from '../../support/runs.js'
 
 type Cart = readonly string[]

@@ -1,8 +1,8 @@
 // Measures what the nodes of a simulated world read from their stores, and can make their pages slow.
 
-import type { World } from '../../../src/lab/sim/world.js'
-import type { WorldOptions } from '../../../src/lab/sim/world-options.js'
-import type { Store } from '../../../src/storage/store.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import type { WorldOptions } from '../../../dist/lab/sim/world-options.js'
+import type { Store } from '../../../dist/storage/store.js'
 import { startWorld } from './helpers.js'
 
 export interface StoreMeter {

@@ -2,8 +2,8 @@
 // failing seed can be replayed.
 
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { startWorld } from './helpers.js'
 
 function busyRun(seed: number): World {

@@ -2,16 +2,16 @@
 // memory.
 
 import { expect } from 'vitest'
-import type { Key } from '../../../src/base/units.js'
-import { isHintKey } from '../../../src/core/protocol/hint.js'
-import type { AuditAnswered, SyncReport } from '../../../src/core/protocol/sync.js'
-import { addReports, emptyReport } from '../../../src/core/protocol/sync.js'
-import { hashOf } from '../../../src/core/ring/ring.js'
-import type { SimNode } from '../../../src/lab/sim/node.js'
-import type { World } from '../../../src/lab/sim/world.js'
-import { Trees } from '../../../src/runtime/commit/trees.js'
-import { keyOfRow } from '../../../src/storage/row-keys.js'
-import type { Row } from '../../../src/storage/store.js'
+import type { Key } from '../../../dist/base/units.js'
+import { isHintKey } from '../../../dist/core/protocol/hint.js'
+import type { AuditAnswered, SyncReport } from '../../../dist/core/protocol/sync.js'
+import { addReports, emptyReport } from '../../../dist/core/protocol/sync.js'
+import { hashOf } from '../../../dist/core/ring/ring.js'
+import type { SimNode } from '../../../dist/lab/sim/node.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import { Trees } from '../../../dist/runtime/commit/trees.js'
+import { keyOfRow } from '../../../dist/storage/row-keys.js'
+import type { Row } from '../../../dist/storage/store.js'
 import { answerOf } from './helpers.js'
 
 /** Compares all replicas of all partitions. */

@@ -3,12 +3,12 @@
 // of the cluster's clocks and dots.
 
 import { expect } from 'vitest'
-import { errorTable } from '../../../src/base/errors.js'
-import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
-import type { Context } from '../../../src/core/versions/object.js'
-import { contextOf } from '../../../src/core/versions/read.js'
-import { type SimRequest, type SimWrite, textsOf } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { errorTable } from '../../../dist/base/errors.js'
+import { type Random, randomBelow, seededRandom } from '../../../dist/base/random.js'
+import type { Context } from '../../../dist/core/versions/object.js'
+import { contextOf } from '../../../dist/core/versions/read.js'
+import { type SimRequest, type SimWrite, textsOf } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { answerOf, glance } from './helpers.js'
 
 export type Fate = 'open' | 'ok' | 'refused' | 'indeterminate'

@@ -5,8 +5,8 @@
 //     ... some time later ...
 //     get --request--> replica --answer--> r responses
 
-import type { Millis } from '../../../src/base/units.js'
-import { missedFor } from '../../../src/lab/tune/predict.js'
+import type { Millis } from '../../../dist/base/units.js'
+import { missedFor } from '../../../dist/lab/tune/predict.js'
 
 /** The delays of one put and one get, by replica. */
 export interface Delays {

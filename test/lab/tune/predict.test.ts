@@ -8,8 +8,8 @@ import {
   putsWith,
   settingsToMeasure,
   shareAbove,
-} from '../../../src/lab/tune/predict.js'
-import { isStrict, settingsOf, survivedBy } from '../../../src/lab/tune/settings.js'
+} from '../../../dist/lab/tune/predict.js'
+import { isStrict, settingsOf, survivedBy } from '../../../dist/lab/tune/settings.js'
 
 const lastWins = 'last-write-wins'
 const name = ({ n, w, dw }: { n: number; w: number; dw: number }) => `${n} ${w} ${dw}`

@@ -1,8 +1,8 @@
 // A matrix with round numbers for four nodes. Each additional replica adds 1 ms to a write, and the disk adds
 // 5 ms.
 
-import type { MatrixRow, QuorumMatrix } from '../../../src/lab/tune/matrix.js'
-import { isStrict, settingsOf, survivedBy } from '../../../src/lab/tune/settings.js'
+import type { MatrixRow, QuorumMatrix } from '../../../dist/lab/tune/matrix.js'
+import { isStrict, settingsOf, survivedBy } from '../../../dist/lab/tune/settings.js'
 
 const nodes = 4
 const all = (ms: number) => ({ p50: ms, p99: ms, p999: ms })

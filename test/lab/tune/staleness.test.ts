@@ -2,7 +2,7 @@
 // section 5), with its fits of latencies at LinkedIn and Yammer.
 
 import { describe, expect, it } from 'vitest'
-import { type Random, seededRandom } from '../../../src/base/random.js'
+import { type Random, seededRandom } from '../../../dist/base/random.js'
 import { staleShareMax, staleShares } from './four-delays.js'
 
 const pareto = (random: Random, least: number, shape: number) => least / (1 - random()) ** (1 / shape)

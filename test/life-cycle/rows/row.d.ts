@@ -1,6 +1,6 @@
 // The shape of a row of the life-cycle matrix.
 
-import type { Cluster } from '../../../src/index.js'
+import type { Cluster } from '../../../dist/index.js'
 import type { Fixture } from '../fixture.mjs'
 
 /** What a row gets for one of its calls. */

@@ -3,16 +3,16 @@
 // under faults.
 
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import type { Key } from '../../../src/base/units.js'
-import { createRing, hashOf, partitionOf } from '../../../src/core/ring/ring.js'
-import { endOf } from '../../../src/core/versions/lifetime.js'
-import { withMode } from '../../../src/core/versions/mode.js'
-import { encodeObject } from '../../../src/core/versions/object-codec.js'
-import { decodeAccounts } from '../../../src/runtime/accounts/account-codec.js'
-import { Accounts } from '../../../src/runtime/accounts/accounts.js'
-import { Dispatcher } from '../../../src/runtime/dispatcher.js'
-import type { DispatcherTurn } from '../../../src/runtime/turn.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import type { Key } from '../../../dist/base/units.js'
+import { createRing, hashOf, partitionOf } from '../../../dist/core/ring/ring.js'
+import { endOf } from '../../../dist/core/versions/lifetime.js'
+import { withMode } from '../../../dist/core/versions/mode.js'
+import { encodeObject } from '../../../dist/core/versions/object-codec.js'
+import { decodeAccounts } from '../../../dist/runtime/accounts/account-codec.js'
+import { Accounts } from '../../../dist/runtime/accounts/accounts.js'
+import { Dispatcher } from '../../../dist/runtime/dispatcher.js'
+import type { DispatcherTurn } from '../../../dist/runtime/turn.js'
 import { handDriven } from '../hand-driven.js'
 
 const partitions = 16

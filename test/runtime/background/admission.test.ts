@@ -2,8 +2,8 @@
 // on any node, is unlimited when none are late, and is never zero. Tasks receive slices in FIFO order.
 
 import { describe, expect, it } from 'vitest'
-import type { Millis } from '../../../src/base/units.js'
-import { Admission, type Lateness } from '../../../src/runtime/background/admission.js'
+import type { Millis } from '../../../dist/base/units.js'
+import { Admission, type Lateness } from '../../../dist/runtime/background/admission.js'
 
 const stepMs = 5
 

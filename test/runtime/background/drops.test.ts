@@ -2,16 +2,16 @@
 // serves requests.
 
 import { describe, expect, it } from 'vitest'
-import { bucketPrefix } from '../../../src/base/internal-key.js'
-import type { Key, Millis } from '../../../src/base/units.js'
-import { hashKey } from '../../../src/core/ring/hash.js'
-import type { Accounts } from '../../../src/runtime/accounts/accounts.js'
-import { Admission } from '../../../src/runtime/background/admission.js'
-import { Drops } from '../../../src/runtime/background/drops.js'
-import type { Journal } from '../../../src/runtime/commit/journal.js'
-import { createGenerations, Generations } from '../../../src/runtime/shared/generations.js'
-import type { DispatcherTurn } from '../../../src/runtime/turn.js'
-import type { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
+import { bucketPrefix } from '../../../dist/base/internal-key.js'
+import type { Key, Millis } from '../../../dist/base/units.js'
+import { hashKey } from '../../../dist/core/ring/hash.js'
+import type { Accounts } from '../../../dist/runtime/accounts/accounts.js'
+import { Admission } from '../../../dist/runtime/background/admission.js'
+import { Drops } from '../../../dist/runtime/background/drops.js'
+import type { Journal } from '../../../dist/runtime/commit/journal.js'
+import { createGenerations, Generations } from '../../../dist/runtime/shared/generations.js'
+import type { DispatcherTurn } from '../../../dist/runtime/turn.js'
+import type { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
 import { handDriven } from '../hand-driven.js'
 
 /** Creates a node that holds the keys of a bucket that has just been cleared. */

@@ -3,12 +3,12 @@
 
 import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
-import type { Key } from '../../../src/base/units.js'
-import { keysIn } from '../../../src/core/protocol/key-list.js'
-import type { ListedForm, RowsRead } from '../../../src/core/protocol/pages.js'
-import { withMode } from '../../../src/core/versions/mode.js'
-import { encodeObject } from '../../../src/core/versions/object-codec.js'
-import { KeyLists, type KeysWanted } from '../../../src/runtime/background/key-lists.js'
+import type { Key } from '../../../dist/base/units.js'
+import { keysIn } from '../../../dist/core/protocol/key-list.js'
+import type { ListedForm, RowsRead } from '../../../dist/core/protocol/pages.js'
+import { withMode } from '../../../dist/core/versions/mode.js'
+import { encodeObject } from '../../../dist/core/versions/object-codec.js'
+import { KeyLists, type KeysWanted } from '../../../dist/runtime/background/key-lists.js'
 import { runs } from '../../support/runs.js'
 import { handDriven } from '../hand-driven.js'
 

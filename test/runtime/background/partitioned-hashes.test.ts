@@ -2,8 +2,8 @@
 
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { HashList } from '../../../src/base/hash-list.js'
-import { PartitionedHashes } from '../../../src/runtime/background/key-hashes.js'
+import { HashList } from '../../../dist/base/hash-list.js'
+import { PartitionedHashes } from '../../../dist/runtime/background/key-hashes.js'
 
 it('each partition receives its own hashes, in their original order', () => {
   fc.assert(

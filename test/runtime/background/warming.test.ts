@@ -3,13 +3,13 @@
 
 import { crc32 } from 'node:zlib'
 import { beforeEach, describe, expect, it } from 'vitest'
-import type { Key, NodeId } from '../../../src/base/units.js'
-import { hintKey } from '../../../src/core/protocol/hint.js'
-import { Admission } from '../../../src/runtime/background/admission.js'
-import { Warming } from '../../../src/runtime/background/warming.js'
-import { Journal } from '../../../src/runtime/commit/journal.js'
-import { objectRow } from '../../../src/storage/row-keys.js'
-import type { Row, Store } from '../../../src/storage/store.js'
+import type { Key, NodeId } from '../../../dist/base/units.js'
+import { hintKey } from '../../../dist/core/protocol/hint.js'
+import { Admission } from '../../../dist/runtime/background/admission.js'
+import { Warming } from '../../../dist/runtime/background/warming.js'
+import { Journal } from '../../../dist/runtime/commit/journal.js'
+import { objectRow } from '../../../dist/storage/row-keys.js'
+import type { Row, Store } from '../../../dist/storage/store.js'
 import { type HandDriven, handDriven } from '../hand-driven.js'
 
 const hashOf = (key: Key) => (Number(key.slice(1)) * 2_654_435_761) >>> 0

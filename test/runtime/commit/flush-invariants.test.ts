@@ -4,7 +4,7 @@
 // is written.
 
 import { expect, test } from 'vitest'
-import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
+import { type Random, randomBelow, seededRandom } from '../../../dist/base/random.js'
 import { seeds } from '../../support/runs.js'
 import { type End, RedoModel } from '../restart/redo-model.js'
 

@@ -2,10 +2,10 @@
 // obsolete. A record is obsolete only once its objects have rows.
 
 import { beforeEach, describe, expect, it } from 'vitest'
-import type { Key } from '../../../src/base/units.js'
-import { Flush } from '../../../src/runtime/commit/flush.js'
-import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
-import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
+import type { Key } from '../../../dist/base/units.js'
+import { Flush } from '../../../dist/runtime/commit/flush.js'
+import { createObjectBuffer } from '../../../dist/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
 
 let memory: ObjectBuffer
 

@@ -2,13 +2,13 @@
 // names.
 
 import { expect } from 'vitest'
-import { singleAddress } from '../../../src/core/protocol/address.js'
-import type { Envelope } from '../../../src/core/protocol/envelope.js'
-import { Journal } from '../../../src/runtime/commit/journal.js'
-import { decodeMeta, type Meta, metaRow } from '../../../src/storage/meta.js'
-import { readRedo, redoBounds } from '../../../src/storage/redo-log/redo-record.js'
-import { objectRow } from '../../../src/storage/row-keys.js'
-import type { CommitLevel } from '../../../src/storage/store.js'
+import { singleAddress } from '../../../dist/core/protocol/address.js'
+import type { Envelope } from '../../../dist/core/protocol/envelope.js'
+import { Journal } from '../../../dist/runtime/commit/journal.js'
+import { decodeMeta, type Meta, metaRow } from '../../../dist/storage/meta.js'
+import { readRedo, redoBounds } from '../../../dist/storage/redo-log/redo-record.js'
+import { objectRow } from '../../../dist/storage/row-keys.js'
+import type { CommitLevel } from '../../../dist/storage/store.js'
 import { type HandDriven, handDriven, key, type PendingCommit } from '../hand-driven.js'
 
 const self = singleAddress('host', 1)

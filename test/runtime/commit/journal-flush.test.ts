@@ -2,7 +2,7 @@
 // rows. Only the last batch of a graceful shutdown is marked clean, and it leaves no log behind.
 
 import { describe, expect, it } from 'vitest'
-import { type Meta, metaRow } from '../../../src/storage/meta.js'
+import { type Meta, metaRow } from '../../../dist/storage/meta.js'
 import type { PendingCommit } from '../hand-driven.js'
 import { bench, logOf, metaOf, rowOf, rowsOf } from './journal-bench.js'
 

@@ -3,10 +3,10 @@
 
 import { crc32 } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
-import { Malformed, Writer } from '../../../src/base/bytes.js'
-import type { Key } from '../../../src/base/units.js'
-import { RecordEncoder } from '../../../src/runtime/commit/record-encoder.js'
-import { readRedo, redoBounds, redoRow } from '../../../src/storage/redo-log/redo-record.js'
+import { Malformed, Writer } from '../../../dist/base/bytes.js'
+import type { Key } from '../../../dist/base/units.js'
+import { RecordEncoder } from '../../../dist/runtime/commit/record-encoder.js'
+import { readRedo, redoBounds, redoRow } from '../../../dist/storage/redo-log/redo-record.js'
 import { key } from '../hand-driven.js'
 
 /** Returns the records in chronological order. `readRedo` visits them in reverse. */

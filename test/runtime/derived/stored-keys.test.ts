@@ -2,8 +2,8 @@
 
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
-import { StoredKeys } from '../../../src/runtime/derived/stored-keys.js'
-import { objectRow } from '../../../src/storage/row-keys.js'
+import { StoredKeys } from '../../../dist/runtime/derived/stored-keys.js'
+import { objectRow } from '../../../dist/storage/row-keys.js'
 
 const keysOf = (length: number, keyAt: (at: number) => string) => Array.from({ length }, (_, at) => keyAt(at))
 

@@ -3,11 +3,11 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { beginAt } from '../../../src/runtime/relay/mailbox-ends.js'
-import { MailboxRelay } from '../../../src/runtime/relay/mailbox-relay.js'
-import { createMailbox } from '../../../src/runtime/shared/mailbox.js'
-import { MailboxReader } from '../../../src/runtime/shared/mailbox-reader.js'
-import { MailboxWriter } from '../../../src/runtime/shared/mailbox-writer.js'
+import { beginAt } from '../../../dist/runtime/relay/mailbox-ends.js'
+import { MailboxRelay } from '../../../dist/runtime/relay/mailbox-relay.js'
+import { createMailbox } from '../../../dist/runtime/shared/mailbox.js'
+import { MailboxReader } from '../../../dist/runtime/shared/mailbox-reader.js'
+import { MailboxWriter } from '../../../dist/runtime/shared/mailbox-writer.js'
 import { runs } from '../../support/runs.js'
 
 const node = 3

@@ -3,16 +3,16 @@
 // parts of the log are reported.
 
 import { describe, expect, it } from 'vitest'
-import { crc32 } from '../../../src/base/crc.js'
-import { hintKey } from '../../../src/core/protocol/hint.js'
-import { RecordEncoder } from '../../../src/runtime/commit/record-encoder.js'
-import { restoreRedo } from '../../../src/runtime/restart/replay-log.js'
-import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
-import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
-import { createMemoryStore, type MemoryStore } from '../../../src/storage/memory-store.js'
-import { redoRow } from '../../../src/storage/redo-log/redo-record.js'
-import { objectRow } from '../../../src/storage/row-keys.js'
-import { unsoundRow } from '../../../src/storage/tree-rows.js'
+import { crc32 } from '../../../dist/base/crc.js'
+import { hintKey } from '../../../dist/core/protocol/hint.js'
+import { RecordEncoder } from '../../../dist/runtime/commit/record-encoder.js'
+import { restoreRedo } from '../../../dist/runtime/restart/replay-log.js'
+import { createObjectBuffer } from '../../../dist/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
+import { createMemoryStore, type MemoryStore } from '../../../dist/storage/memory-store.js'
+import { redoRow } from '../../../dist/storage/redo-log/redo-record.js'
+import { objectRow } from '../../../dist/storage/row-keys.js'
+import { unsoundRow } from '../../../dist/storage/tree-rows.js'
 import { key } from '../hand-driven.js'
 
 const tasks: (() => void)[] = []

@@ -2,14 +2,14 @@
 // object that counts as flushed must have a row again.
 
 import { expect, test } from 'vitest'
-import { withMode } from '../../../src/core/versions/mode.js'
-import { encodeObject } from '../../../src/core/versions/object-codec.js'
-import { rewriteRows } from '../../../src/runtime/restart/recover.js'
-import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
-import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
-import { createMemoryStore } from '../../../src/storage/memory-store.js'
-import { redoRow } from '../../../src/storage/redo-log/redo-record.js'
-import { objectRow } from '../../../src/storage/row-keys.js'
+import { withMode } from '../../../dist/core/versions/mode.js'
+import { encodeObject } from '../../../dist/core/versions/object-codec.js'
+import { rewriteRows } from '../../../dist/runtime/restart/recover.js'
+import { createObjectBuffer } from '../../../dist/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
+import { createMemoryStore } from '../../../dist/storage/memory-store.js'
+import { redoRow } from '../../../dist/storage/redo-log/redo-record.js'
+import { objectRow } from '../../../dist/storage/row-keys.js'
 import { key } from '../hand-driven.js'
 
 const objects = 3_000

@@ -2,10 +2,10 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { singleAddress, vnodeAddress } from '../../../src/core/protocol/address.js'
-import { refusalOfRun } from '../../../src/core/protocol/run.js'
-import { RunSender, runCopiesMax } from '../../../src/runtime/runs/run-sender.js'
-import { splitRun } from '../../../src/runtime/runs/split-run.js'
+import { singleAddress, vnodeAddress } from '../../../dist/core/protocol/address.js'
+import { refusalOfRun } from '../../../dist/core/protocol/run.js'
+import { RunSender, runCopiesMax } from '../../../dist/runtime/runs/run-sender.js'
+import { splitRun } from '../../../dist/runtime/runs/split-run.js'
 import { runs } from '../../support/runs.js'
 
 const objects = [10, 11, 3_000].map((bytes) => Buffer.alloc(bytes, bytes))

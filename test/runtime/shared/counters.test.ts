@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { threadsMax } from '../../../src/core/protocol/address.js'
+import { threadsMax } from '../../../dist/core/protocol/address.js'
 import {
   Counters,
   createCounters,
@@ -10,7 +10,7 @@ import {
   latencyBuckets,
   latencyLimit,
   latencyPercentile,
-} from '../../../src/runtime/shared/counters.js'
+} from '../../../dist/runtime/shared/counters.js'
 import { runs } from '../../support/runs.js'
 
 test('counts are summed over all threads, and are visible through another view', () => {

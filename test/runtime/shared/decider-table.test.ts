@@ -2,8 +2,8 @@
 // and the word never repeats a value.
 
 import { expect, it } from 'vitest'
-import { deciderWord, nodeIn, noneYet, timestampIn } from '../../../src/actors/deciders.js'
-import { createDeciderTable, DeciderTable } from '../../../src/runtime/shared/decider-table.js'
+import { deciderWord, nodeIn, noneYet, timestampIn } from '../../../dist/actors/deciders.js'
+import { createDeciderTable, DeciderTable } from '../../../dist/runtime/shared/decider-table.js'
 
 const stamp = 1_700_000_000_000 * 2048
 

@@ -1,13 +1,13 @@
 // Threads record their decisions in shared memory. The operator can also have them written to the log.
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { logDecisions } from '../../../src/client/operator/logged-events.js'
+import { logDecisions } from '../../../dist/client/operator/logged-events.js'
 import {
   createDecisions,
   Decisions,
   describeDecision,
   withDecisions,
-} from '../../../src/runtime/shared/decisions.js'
+} from '../../../dist/runtime/shared/decisions.js'
 
 const start = 1_000_000
 const memory = () => createDecisions()

@@ -1,13 +1,13 @@
 // Tests the internal keys of cleared buckets, and the shared table that holds each bucket's generation.
 
 import { describe, expect, test } from 'vitest'
-import { bucketOf, bucketPrefix, withoutGeneration } from '../../../src/base/internal-key.js'
-import { limits } from '../../../src/base/limits.js'
-import type { Key } from '../../../src/base/units.js'
-import { hintKey } from '../../../src/core/protocol/hint.js'
-import { KeyWords } from '../../../src/core/ring/hash.js'
-import { createRing, hashOf, packAndHash } from '../../../src/core/ring/ring.js'
-import { ClearedKeys, createGenerations, Generations } from '../../../src/runtime/shared/generations.js'
+import { bucketOf, bucketPrefix, withoutGeneration } from '../../../dist/base/internal-key.js'
+import { limits } from '../../../dist/base/limits.js'
+import type { Key } from '../../../dist/base/units.js'
+import { hintKey } from '../../../dist/core/protocol/hint.js'
+import { KeyWords } from '../../../dist/core/ring/hash.js'
+import { createRing, hashOf, packAndHash } from '../../../dist/core/ring/ring.js'
+import { ClearedKeys, createGenerations, Generations } from '../../../dist/runtime/shared/generations.js'
 
 const keyOf = (bucket: string, generation: number, key: string) =>
   (bucketPrefix(bucket, generation) + key) as Key

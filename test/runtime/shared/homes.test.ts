@@ -2,10 +2,10 @@
 // reaped.
 
 import { expect, test } from 'vitest'
-import { bucketPrefix } from '../../../src/base/internal-key.js'
-import { limits } from '../../../src/base/limits.js'
-import type { Key } from '../../../src/base/units.js'
-import { createHomes, Homes } from '../../../src/runtime/shared/homes.js'
+import { bucketPrefix } from '../../../dist/base/internal-key.js'
+import { limits } from '../../../dist/base/limits.js'
+import type { Key } from '../../../dist/base/units.js'
+import { createHomes, Homes } from '../../../dist/runtime/shared/homes.js'
 
 const keyOf = (bucket: string, generation = 0) => `${bucketPrefix(bucket, generation)}k` as Key
 

@@ -3,9 +3,9 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { createMailbox } from '../../../src/runtime/shared/mailbox.js'
-import { MailboxReader } from '../../../src/runtime/shared/mailbox-reader.js'
-import { MailboxWriter } from '../../../src/runtime/shared/mailbox-writer.js'
+import { createMailbox } from '../../../dist/runtime/shared/mailbox.js'
+import { MailboxReader } from '../../../dist/runtime/shared/mailbox-reader.js'
+import { MailboxWriter } from '../../../dist/runtime/shared/mailbox-writer.js'
 import { runs } from '../../support/runs.js'
 import { MailboxModel, type Message } from './mailbox-model.js'
 

@@ -2,9 +2,9 @@
 // dies. The tests with real threads are in test/runtime/threads.
 
 import { describe, expect, test } from 'vitest'
-import { createMailbox } from '../../../src/runtime/shared/mailbox.js'
-import { MailboxReader } from '../../../src/runtime/shared/mailbox-reader.js'
-import { MailboxWriter } from '../../../src/runtime/shared/mailbox-writer.js'
+import { createMailbox } from '../../../dist/runtime/shared/mailbox.js'
+import { MailboxReader } from '../../../dist/runtime/shared/mailbox-reader.js'
+import { MailboxWriter } from '../../../dist/runtime/shared/mailbox-writer.js'
 
 const MiB = 1024 * 1024
 

@@ -2,11 +2,15 @@
 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { limits } from '../../../src/base/limits.js'
-import { fenceBytes } from '../../../src/base/system/fence-file.js'
-import { threadsMax } from '../../../src/core/protocol/address.js'
-import { createCounters } from '../../../src/runtime/shared/counters.js'
-import { createStatusTable, StatusTable, type ThreadState } from '../../../src/runtime/shared/status-table.js'
+import { limits } from '../../../dist/base/limits.js'
+import { fenceBytes } from '../../../dist/base/system/fence-file.js'
+import { threadsMax } from '../../../dist/core/protocol/address.js'
+import { createCounters } from '../../../dist/runtime/shared/counters.js'
+import {
+  createStatusTable,
+  StatusTable,
+  type ThreadState,
+} from '../../../dist/runtime/shared/status-table.js'
 
 function table(): StatusTable {
   return new StatusTable(createStatusTable(), createCounters())

@@ -4,8 +4,8 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import { MessageChannel } from 'node:worker_threads'
 import { describe, expect, test, vi } from 'vitest'
-import { createDoorbells, Doorbell, Ringer } from '../../../src/runtime/threads/doorbell.js'
-import { portRouterOver, Switchboard } from '../../../src/runtime/threads/port-router.js'
+import { createDoorbells, Doorbell, Ringer } from '../../../dist/runtime/threads/doorbell.js'
+import { portRouterOver, Switchboard } from '../../../dist/runtime/threads/port-router.js'
 
 const idle = () => false
 

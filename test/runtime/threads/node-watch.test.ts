@@ -2,10 +2,10 @@
 // cluster becomes idle.
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { loggedEvents } from '../../../src/client/operator/logged-events.js'
-import type { StatusTable } from '../../../src/runtime/shared/status-table.js'
-import type { MachineEvents, NodeIncarnation } from '../../../src/runtime/threads/machine-options.js'
-import type { StoreRepairs } from '../../../src/runtime/threads/store-repairs.js'
+import { loggedEvents } from '../../../dist/client/operator/logged-events.js'
+import type { StatusTable } from '../../../dist/runtime/shared/status-table.js'
+import type { MachineEvents, NodeIncarnation } from '../../../dist/runtime/threads/machine-options.js'
+import type { StoreRepairs } from '../../../dist/runtime/threads/store-repairs.js'
 
 // NodeWatch uses Node's own timers, which a test cannot advance. A path from the root refers to the source
 // file itself, which Vitest can mock.

@@ -4,9 +4,9 @@
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
-import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
+import { createObjectBuffer } from '../../../dist/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
 import { hashOf, isWhole, keyOf, makeValue, versionOf } from '../../storage/buffer/values.js'
 import { type Built, build } from './object-buffer-build.js'
 

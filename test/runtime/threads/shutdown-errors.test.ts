@@ -1,10 +1,10 @@
 // Tests which store failures make a graceful shutdown fail.
 
 import { expect, test } from 'vitest'
-import { createCounters } from '../../../src/runtime/shared/counters.js'
-import { createStatusTable, StatusTable } from '../../../src/runtime/shared/status-table.js'
-import { CorruptionReports } from '../../../src/runtime/threads/corrupt-store.js'
-import { StoreCorruption } from '../../../src/storage/store.js'
+import { createCounters } from '../../../dist/runtime/shared/counters.js'
+import { createStatusTable, StatusTable } from '../../../dist/runtime/shared/status-table.js'
+import { CorruptionReports } from '../../../dist/runtime/threads/corrupt-store.js'
+import { StoreCorruption } from '../../../dist/storage/store.js'
 
 const corrupt = new StoreCorruption('a page is unreadable')
 

@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { createLeases, type Lease, Leases } from '../../../src/runtime/threads/leases.js'
+import { createLeases, type Lease, Leases } from '../../../dist/runtime/threads/leases.js'
 
 const line = { low: 0xffff_fffd, high: 0x7fff_ffff, isLine: true }
 

@@ -3,7 +3,7 @@
 
 import { getEventListeners } from 'node:events'
 import { expect, test } from 'vitest'
-import { within } from '../../../src/runtime/threads/within.js'
+import { within } from '../../../dist/runtime/threads/within.js'
 
 const never = new Promise<string>(() => {})
 const late = () => new Error('late')

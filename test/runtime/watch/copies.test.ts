@@ -1,15 +1,15 @@
 // Tests how the replicator of a home learns of writes: from a node's change log to the replicator's watch.
 
 import { expect, test } from 'vitest'
-import type { Key } from '../../../src/base/units.js'
-import { type BucketWatch, BucketWatches, type KeyEvent } from '../../../src/client/watch/bucket-watches.js'
-import type { Changes } from '../../../src/core/protocol/watch.js'
-import { withPlace } from '../../../src/core/versions/mode.js'
-import type { Timestamp } from '../../../src/core/versions/object.js'
-import { encodeObject } from '../../../src/core/versions/object-codec.js'
-import { clockTimestamp } from '../../../src/core/versions/timestamp.js'
-import { createGenerations, Generations } from '../../../src/runtime/shared/generations.js'
-import { ChangeLog } from '../../../src/runtime/watch/change-log.js'
+import type { Key } from '../../../dist/base/units.js'
+import { type BucketWatch, BucketWatches, type KeyEvent } from '../../../dist/client/watch/bucket-watches.js'
+import type { Changes } from '../../../dist/core/protocol/watch.js'
+import { withPlace } from '../../../dist/core/versions/mode.js'
+import type { Timestamp } from '../../../dist/core/versions/object.js'
+import { encodeObject } from '../../../dist/core/versions/object-codec.js'
+import { clockTimestamp } from '../../../dist/core/versions/timestamp.js'
+import { createGenerations, Generations } from '../../../dist/runtime/shared/generations.js'
+import { ChangeLog } from '../../../dist/runtime/watch/change-log.js'
 
 const wall = Date.UTC(2026, 0, 1)
 const hash = 7

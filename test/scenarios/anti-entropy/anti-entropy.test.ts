@@ -3,15 +3,15 @@
 // comes back.
 
 import { describe, expect, it } from 'vitest'
-import { limits } from '../../../src/base/limits.js'
-import { vnodeAddress } from '../../../src/core/protocol/address.js'
-import { hashOf } from '../../../src/core/ring/ring.js'
-import { withMode } from '../../../src/core/versions/mode.js'
-import type { Conflicts, StoredObject } from '../../../src/core/versions/object.js'
-import { encodeObject } from '../../../src/core/versions/object-codec.js'
-import { internalKey } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
-import { objectRow } from '../../../src/storage/row-keys.js'
+import { limits } from '../../../dist/base/limits.js'
+import { vnodeAddress } from '../../../dist/core/protocol/address.js'
+import { hashOf } from '../../../dist/core/ring/ring.js'
+import { withMode } from '../../../dist/core/versions/mode.js'
+import type { Conflicts, StoredObject } from '../../../dist/core/versions/object.js'
+import { encodeObject } from '../../../dist/core/versions/object-codec.js'
+import { internalKey } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import { objectRow } from '../../../dist/storage/row-keys.js'
 import {
   copyAt,
   mustPut,

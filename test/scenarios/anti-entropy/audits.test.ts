@@ -2,7 +2,7 @@
 // page, and an audit of a node whose mailbox is full.
 
 import { describe, expect, it } from 'vitest'
-import { singleAddress, supervisorThread, vnodeAddress } from '../../../src/core/protocol/address.js'
+import { singleAddress, supervisorThread, vnodeAddress } from '../../../dist/core/protocol/address.js'
 import {
   answerOf,
   mustPut,

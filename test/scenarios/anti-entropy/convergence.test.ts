@@ -3,8 +3,8 @@
 // because read repair would hide a missing write.
 
 import { expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import { textsOf } from '../../../src/lab/sim/client.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import { textsOf } from '../../../dist/lab/sim/client.js'
 import { copyAt, hasNoHints, preference, settle, startWorld } from '../../lab/sim/helpers.js'
 import { seeds } from '../../support/runs.js'
 

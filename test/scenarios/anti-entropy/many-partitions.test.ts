@@ -1,7 +1,7 @@
 // A ring with so many partitions that each hash tree has one level only.
 
 import { expect, it } from 'vitest'
-import type { AuditAnswered } from '../../../src/core/protocol/sync.js'
+import type { AuditAnswered } from '../../../dist/core/protocol/sync.js'
 import {
   answerOf,
   mustPut,

@@ -2,9 +2,9 @@
 // the key, once. It costs nothing when the replicas are equal.
 
 import { describe, expect, it } from 'vitest'
-import type { Random } from '../../../src/base/random.js'
-import { textsOf } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { Random } from '../../../dist/base/random.js'
+import { textsOf } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   copyAt,
   fetchFrom,

@@ -1,7 +1,7 @@
 // A read of equal replicas causes no commit on any node (Riak's verify_no_writes_on_read).
 
 import { describe, expect, it } from 'vitest'
-import type { Done, Store } from '../../../src/storage/store.js'
+import type { Done, Store } from '../../../dist/storage/store.js'
 import { mustGet, mustPut, settle, startWorld, untilFlushed } from '../../lab/sim/helpers.js'
 
 describe('a key that all replicas have', () => {

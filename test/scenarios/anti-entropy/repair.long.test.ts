@@ -5,10 +5,10 @@
 import { rmSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
+import { hashOf, partitionOf } from '../../../dist/core/ring/ring.js'
 import { openRocksStore } from '../../../dist/storage/rocksdb/rocksdb-store.js'
 import { objectRow } from '../../../dist/storage/row-keys.js'
 import type { Store } from '../../../dist/storage/store.js'
-import { hashOf, partitionOf } from '../../../src/core/ring/ring.js'
 import { openCluster, quick, statesSeen, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 const keys = Array.from({ length: 2_000 }, (_, i) => `k${i}`)

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
 import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
 
 const script = fileURLToPath(new URL('./clearer.mjs', import.meta.url))

@@ -3,9 +3,9 @@
 // `absent` puts of a key wins, and a lock built on such puts has one holder.
 
 import { describe, expect, it } from 'vitest'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import type { NodeId } from '../../../src/base/units.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { setNetwork, startWorld } from '../../lab/sim/helpers.js'
 import { seeds } from '../../support/runs.js'
 

@@ -5,10 +5,10 @@
 // repair brings back an expired or deleted value.
 
 import { describe, expect, it } from 'vitest'
-import type { Put } from '../../../src/core/protocol/write.js'
-import { contextOf, liveSiblings } from '../../../src/core/versions/read.js'
-import type { SimRequest, SimWrite } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { Put } from '../../../dist/core/protocol/write.js'
+import { contextOf, liveSiblings } from '../../../dist/core/versions/read.js'
+import type { SimRequest, SimWrite } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   answerOf,
   copyAt,

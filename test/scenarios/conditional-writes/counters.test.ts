@@ -2,12 +2,12 @@
 // put that the decider missed is not lost.
 
 import { describe, expect, it } from 'vitest'
-import { decodeResult, encodeOperation, operation } from '../../../src/core/crdt/operation.js'
-import { numberOfCounter } from '../../../src/core/crdt/read.js'
-import type { ClientMessage } from '../../../src/core/protocol/envelope.js'
-import type { PutAnswered } from '../../../src/core/protocol/write.js'
-import type { SimWrite } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { decodeResult, encodeOperation, operation } from '../../../dist/core/crdt/operation.js'
+import { numberOfCounter } from '../../../dist/core/crdt/read.js'
+import type { ClientMessage } from '../../../dist/core/protocol/envelope.js'
+import type { PutAnswered } from '../../../dist/core/protocol/write.js'
+import type { SimWrite } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   answerOf,
   keyLedBy,

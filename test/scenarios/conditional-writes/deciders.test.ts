@@ -2,10 +2,10 @@
 // rule of conditional-puts.ts.
 
 import { expect, it } from 'vitest'
-import { inLogOrder } from '../../../src/actors/deciders.js'
-import { FaultyDisk, noDiskFaults } from '../../../src/lab/sim/disk.js'
-import { World } from '../../../src/lab/sim/world.js'
-import type { MemoryStore } from '../../../src/storage/memory-store.js'
+import { inLogOrder } from '../../../dist/actors/deciders.js'
+import { FaultyDisk, noDiskFaults } from '../../../dist/lab/sim/disk.js'
+import { World } from '../../../dist/lab/sim/world.js'
+import type { MemoryStore } from '../../../dist/storage/memory-store.js'
 import {
   answerOf,
   mustPut,

@@ -5,9 +5,9 @@ import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import { expect, onTestFinished } from 'vitest'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
 import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
 import type { Bucket, GetResult } from '../../../dist/index.js'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
 import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
 
 const url = new URL('../../../dist/ringspun.js', import.meta.url).href

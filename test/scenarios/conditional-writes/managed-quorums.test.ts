@@ -1,8 +1,8 @@
 // Requests to a managed bucket use its current quorums, whichever ones their client has asked for.
 
 import { expect, test } from 'vitest'
-import { simBucket } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { simBucket } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { drainHints, get, mustPut, preference, sendAway, startWorld, values } from '../../lab/sim/helpers.js'
 
 const read = { conflicts: 'last-write-wins', n: 1, r: 1, w: 1 } as const

@@ -3,11 +3,11 @@
 // out.
 
 import { describe, expect, it } from 'vitest'
-import { deciderWord, nodeIn, timestampIn } from '../../../src/actors/deciders.js'
-import type { NodeId } from '../../../src/base/units.js'
-import { textsOf } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
-import type { WorldOptions } from '../../../src/lab/sim/world-options.js'
+import { deciderWord, nodeIn, timestampIn } from '../../../dist/actors/deciders.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { textsOf } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import type { WorldOptions } from '../../../dist/lab/sim/world-options.js'
 import {
   answerOf,
   copyAt,

@@ -3,9 +3,9 @@
 // the lost write from the third.
 
 import { expect, test } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import { internalKey, textsOf } from '../../../src/lab/sim/client.js'
-import { objectRow } from '../../../src/storage/row-keys.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { internalKey, textsOf } from '../../../dist/lab/sim/client.js'
+import { objectRow } from '../../../dist/storage/row-keys.js'
 import {
   get,
   mustPut,

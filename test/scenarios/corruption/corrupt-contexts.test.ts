@@ -3,11 +3,11 @@
 
 import { createHmac } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
-import { Writer } from '../../../src/base/bytes.js'
-import { hashOf } from '../../../src/core/ring/ring.js'
-import { decodeContext, encodeContext } from '../../../src/core/versions/context-codec.js'
-import { checkMerge } from '../../../src/core/versions/merge-function.js'
-import { internalKey } from '../../../src/lab/sim/client.js'
+import { Writer } from '../../../dist/base/bytes.js'
+import { hashOf } from '../../../dist/core/ring/ring.js'
+import { decodeContext, encodeContext } from '../../../dist/core/versions/context-codec.js'
+import { checkMerge } from '../../../dist/core/versions/merge-function.js'
+import { internalKey } from '../../../dist/lab/sim/client.js'
 import { mustGet, mustPut, startWorld, values } from '../../lab/sim/helpers.js'
 
 type Write = (writer: Writer) => void

@@ -2,7 +2,7 @@
 // a value that changed in transit before it stores anything, so no replica has a trace of it.
 
 import { describe, expect, it } from 'vitest'
-import type { Put } from '../../../src/core/protocol/write.js'
+import type { Put } from '../../../dist/core/protocol/write.js'
 import {
   answerOf,
   askVnode,

@@ -4,11 +4,11 @@
 
 import { crc32 } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
-import { Writer } from '../../../src/base/bytes.js'
-import { hashOf } from '../../../src/core/ring/ring.js'
-import { internalKey } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
-import { objectRow } from '../../../src/storage/row-keys.js'
+import { Writer } from '../../../dist/base/bytes.js'
+import { hashOf } from '../../../dist/core/ring/ring.js'
+import { internalKey } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import { objectRow } from '../../../dist/storage/row-keys.js'
 import {
   answerOf,
   fetchFrom,

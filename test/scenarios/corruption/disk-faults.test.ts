@@ -2,10 +2,10 @@
 // write. A corrupt row is never returned, and the other replicas serve the read.
 
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import { contextOf } from '../../../src/core/versions/read.js'
-import { metaRow } from '../../../src/storage/meta.js'
-import type { Store } from '../../../src/storage/store.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import { contextOf } from '../../../dist/core/versions/read.js'
+import { metaRow } from '../../../dist/storage/meta.js'
+import type { Store } from '../../../dist/storage/store.js'
 import {
   fetchFrom,
   get,

@@ -2,10 +2,10 @@
 // or are refused before they have any effect. No acknowledged write is lost, then or later.
 
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import { internalKey, keyOf } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
-import type { Store } from '../../../src/storage/store.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import { internalKey, keyOf } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import type { Store } from '../../../dist/storage/store.js'
 import {
   answerOf,
   drainHints,

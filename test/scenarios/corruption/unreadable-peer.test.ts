@@ -2,8 +2,8 @@
 // node that may lack any write waits until that peer is repaired, because it may hold the last copy.
 
 import { expect, it } from 'vitest'
-import { metaRow } from '../../../src/storage/meta.js'
-import { type Store, StoreCorruption } from '../../../src/storage/store.js'
+import { metaRow } from '../../../dist/storage/meta.js'
+import { type Store, StoreCorruption } from '../../../dist/storage/store.js'
 import { mustPut, nodeOf, startWorld, untilFlushed, values } from '../../lab/sim/helpers.js'
 
 const cases = [1, 2, 3].flatMap(

@@ -3,12 +3,12 @@
 // while keys expire.
 
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import type { NodeId } from '../../../src/base/units.js'
-import { internalKey } from '../../../src/lab/sim/client.js'
-import { wrongAccount } from '../../../src/lab/sim/recount.js'
-import { World } from '../../../src/lab/sim/world.js'
-import type { Store } from '../../../src/storage/store.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { internalKey } from '../../../dist/lab/sim/client.js'
+import { wrongAccount } from '../../../dist/lab/sim/recount.js'
+import { World } from '../../../dist/lab/sim/world.js'
+import type { Store } from '../../../dist/storage/store.js'
 import {
   answerOf,
   keyLedBy,

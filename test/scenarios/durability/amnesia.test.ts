@@ -4,11 +4,11 @@
 // batch numbers that its peers remember.
 
 import { describe, expect, it } from 'vitest'
-import { sameObject } from '../../../src/core/versions/read.js'
-import { internalKey, textsOf } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
-import { createMemoryStore } from '../../../src/storage/memory-store.js'
-import { encodeMeta, type Meta, metaRow } from '../../../src/storage/meta.js'
+import { sameObject } from '../../../dist/core/versions/read.js'
+import { internalKey, textsOf } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import { createMemoryStore } from '../../../dist/storage/memory-store.js'
+import { encodeMeta, type Meta, metaRow } from '../../../dist/storage/meta.js'
 import {
   answerOf,
   copyAt,

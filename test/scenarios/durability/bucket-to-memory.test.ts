@@ -3,7 +3,7 @@
 // overwritten remain.
 
 import { describe, expect, it } from 'vitest'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   diskAt,
   mustPut,

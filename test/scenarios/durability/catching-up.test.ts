@@ -3,8 +3,8 @@
 // it.
 
 import { expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { mustGet, mustPut, nodeOf, setNetwork, startWorld, takeDown } from '../../lab/sim/helpers.js'
 
 const keys = Array.from({ length: 40 }, (_, index) => `k${index}`)

@@ -3,8 +3,8 @@
 // level `disk`.
 
 import { describe, expect, it } from 'vitest'
-import { type Random, randomBelow } from '../../../src/base/random.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { type Random, randomBelow } from '../../../dist/base/random.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { settle, startWorld } from '../../lab/sim/helpers.js'
 import { Workload } from '../../lab/sim/workload.js'
 import { runs, seeds } from '../../support/runs.js'

@@ -19,13 +19,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import type { Key } from '../../../dist/base/units.js'
 import { hintKey, hostsOwner } from '../../../dist/core/protocol/hint.js'
 import { Cluster } from '../../../dist/index.js'
 import { closeStore } from '../../../dist/runtime/threads/open-store.js'
 import { openRocksStore } from '../../../dist/storage/rocksdb/rocksdb-store.js'
 import { objectRow } from '../../../dist/storage/row-keys.js'
 import type { Store } from '../../../dist/storage/store.js'
-import type { Key } from '../../../src/base/units.js'
 import {
   all,
   openCluster,

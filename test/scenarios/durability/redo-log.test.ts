@@ -2,9 +2,9 @@
 // deletions and their effect on the hash trees. An unreadable log counts as data loss.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import type { World } from '../../../src/lab/sim/world.js'
-import { redoBounds } from '../../../src/storage/redo-log/redo-record.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import { redoBounds } from '../../../dist/storage/redo-log/redo-record.js'
 import {
   copyAt,
   diskAt,

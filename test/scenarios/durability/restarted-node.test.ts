@@ -2,10 +2,10 @@
 // and a false belief that its data is complete.
 
 import { describe, expect, it } from 'vitest'
-import { limits } from '../../../src/base/limits.js'
-import type { NodeId } from '../../../src/base/units.js'
-import type { World } from '../../../src/lab/sim/world.js'
-import type { Store } from '../../../src/storage/store.js'
+import { limits } from '../../../dist/base/limits.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import type { Store } from '../../../dist/storage/store.js'
 import {
   copyAt,
   get,

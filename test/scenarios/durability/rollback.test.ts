@@ -2,9 +2,9 @@
 // the objects of which no current store has a replica.
 
 import { describe, expect, it } from 'vitest'
-import type { StoredObject } from '../../../src/core/versions/object.js'
-import { contextOf } from '../../../src/core/versions/read.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { StoredObject } from '../../../dist/core/versions/object.js'
+import { contextOf } from '../../../dist/core/versions/read.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   copyAt,
   expectNoTrace,

@@ -3,7 +3,7 @@
 // more are in fault-injection.long.test.ts.
 
 import { expect, test } from 'vitest'
-import { now } from '../../../src/runtime/threads/clock.js'
+import { now } from '../../../dist/runtime/threads/clock.js'
 import { openCluster, statesSeen, until } from '../../runtime/threads/cluster-helpers.js'
 import { count, expectEqual, fill, healed, nodeOf } from './node-faults.js'
 

@@ -3,10 +3,10 @@
 // is partially written.
 
 import { describe, expect, it } from 'vitest'
-import { errorTable } from '../../../src/base/errors.js'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import type { SimRequest } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { errorTable } from '../../../dist/base/errors.js'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
+import type { SimRequest } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   answerOf,
   expectNoTrace,

@@ -3,8 +3,8 @@
 // equal soon after the last link is freed.
 
 import { describe, expect, it } from 'vitest'
-import { randomBelow, seededRandom, shuffled } from '../../../src/base/random.js'
-import { textsOf } from '../../../src/lab/sim/client.js'
+import { randomBelow, seededRandom, shuffled } from '../../../dist/base/random.js'
+import { textsOf } from '../../../dist/lab/sim/client.js'
 import { drainHints, mustGet, startWorld, valuesAtEach } from '../../lab/sim/helpers.js'
 import { seeds } from '../../support/runs.js'
 

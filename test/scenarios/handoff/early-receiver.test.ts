@@ -2,7 +2,7 @@
 // replicas, so its copy must not count toward a write's quorum.
 
 import { expect, it } from 'vitest'
-import { deciderWord, nodeIn, timestampIn } from '../../../src/actors/deciders.js'
+import { deciderWord, nodeIn, timestampIn } from '../../../dist/actors/deciders.js'
 import { mustPut, partitionOfKey, preference, startWorld, valuesAtEach } from '../../lab/sim/helpers.js'
 
 const exact = { exact: true, conflicts: 'last-write-wins', w: 3, dw: 3, pw: 3, level: 'disk' } as const

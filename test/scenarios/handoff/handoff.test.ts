@@ -2,12 +2,12 @@
 // partition is transferred once, and a node that dies during a transfer leaves no partial state.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import { placeOwners } from '../../../src/core/ring/placement.js'
-import { preferenceList } from '../../../src/core/ring/preference.js'
-import type { SimRequest } from '../../../src/lab/sim/client.js'
-import { textsOf } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { placeOwners } from '../../../dist/core/ring/placement.js'
+import { preferenceList } from '../../../dist/core/ring/preference.js'
+import type { SimRequest } from '../../../dist/lab/sim/client.js'
+import { textsOf } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   answerOf,
   copyAt,

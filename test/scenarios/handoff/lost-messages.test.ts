@@ -2,9 +2,9 @@
 // hosts. Each request is retried, and an old owner that never responds delays no other transfer.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import type { Message } from '../../../src/core/protocol/envelope.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import type { Message } from '../../../dist/core/protocol/envelope.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { mustPut, preference, startWorld, values } from '../../lab/sim/helpers.js'
 
 /** Drops the first `times` messages of this type from each vnode to each node. */

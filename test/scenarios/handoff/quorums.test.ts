@@ -3,10 +3,10 @@
 // replication could break this, because a replica that leaves the preference list may be one of the w.
 
 import { describe, expect, it } from 'vitest'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import type { NodeId } from '../../../src/base/units.js'
-import { textsOf } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { textsOf } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { setNetwork, startWorld } from '../../lab/sim/helpers.js'
 import { runs, seeds } from '../../support/runs.js'
 

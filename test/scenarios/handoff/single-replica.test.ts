@@ -3,13 +3,13 @@
 // yet.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import { singleAddress } from '../../../src/core/protocol/address.js'
-import { type AccountsFetched, unknownKeys } from '../../../src/core/protocol/count.js'
-import { internalKey } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
-import type { WorldOptions } from '../../../src/lab/sim/world-options.js'
-import type { Store } from '../../../src/storage/store.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { singleAddress } from '../../../dist/core/protocol/address.js'
+import { type AccountsFetched, unknownKeys } from '../../../dist/core/protocol/count.js'
+import { internalKey } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import type { WorldOptions } from '../../../dist/lab/sim/world-options.js'
+import type { Store } from '../../../dist/storage/store.js'
 import {
   ask,
   mustPut,

@@ -1,7 +1,7 @@
 // A put needs only w healthy nodes, whichever nodes were slow when it started.
 
 import { expect, test } from 'vitest'
-import { randomBelow, seededRandom, shuffled } from '../../../src/base/random.js'
+import { randomBelow, seededRandom, shuffled } from '../../../dist/base/random.js'
 import { answerOf, drainHints, hintsOf, preference, startWorld, valuesAtEach } from '../../lab/sim/helpers.js'
 import { seeds } from '../../support/runs.js'
 

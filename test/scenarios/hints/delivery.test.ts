@@ -1,7 +1,7 @@
 // Delivery of hints: every hint is delivered, without endless rounds or growing numbers of timers.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
+import type { NodeId } from '../../../dist/base/units.js'
 import {
   hintsOf,
   keyLedBy,

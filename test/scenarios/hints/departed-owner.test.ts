@@ -2,10 +2,10 @@
 // its keys.
 
 import { describe, expect, it } from 'vitest'
-import { singleAddress } from '../../../src/core/protocol/address.js'
-import type { HintedHandoffMessage } from '../../../src/core/protocol/envelope.js'
-import { placeOwners } from '../../../src/core/ring/placement.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { singleAddress } from '../../../dist/core/protocol/address.js'
+import type { HintedHandoffMessage } from '../../../dist/core/protocol/envelope.js'
+import { placeOwners } from '../../../dist/core/ring/placement.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   hasNoHints,
   hintsOf,

@@ -3,10 +3,10 @@
 // nodes in these tests die but keep their memory, so only hints can bring them the missed writes.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import { hintKey } from '../../../src/core/protocol/hint.js'
-import { internalKey } from '../../../src/lab/sim/client.js'
-import { objectRow } from '../../../src/storage/row-keys.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { hintKey } from '../../../dist/core/protocol/hint.js'
+import { internalKey } from '../../../dist/lab/sim/client.js'
+import { objectRow } from '../../../dist/storage/row-keys.js'
 import {
   copyAt,
   drainHints,

@@ -2,10 +2,10 @@
 // missing only at its primary, and anti-entropy restores it there.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import { singleAddress } from '../../../src/core/protocol/address.js'
-import { internalKey } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { singleAddress } from '../../../dist/core/protocol/address.js'
+import { internalKey } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   answerOf,
   hintsOf,

@@ -2,10 +2,10 @@
 // several owners that are dropped at the same time.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import { singleAddress } from '../../../src/core/protocol/address.js'
-import type { World } from '../../../src/lab/sim/world.js'
-import type { Store } from '../../../src/storage/store.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { singleAddress } from '../../../dist/core/protocol/address.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import type { Store } from '../../../dist/storage/store.js'
 import {
   drainHints,
   get,

@@ -2,7 +2,7 @@
 // volatile key.
 
 import { expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
+import type { NodeId } from '../../../dist/base/units.js'
 import {
   keyLedBy,
   mustPut,

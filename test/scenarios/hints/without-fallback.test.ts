@@ -3,7 +3,7 @@
 // quorum, but the primary gets the write as soon as it is back.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
+import type { NodeId } from '../../../dist/base/units.js'
 import {
   hintsOf,
   keyLedBy,

@@ -5,8 +5,8 @@
 import { existsSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
+import { singleAddress } from '../../../dist/core/protocol/address.js'
 import { RingspunError } from '../../../dist/index.js'
-import { singleAddress } from '../../../src/core/protocol/address.js'
 import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 const workers = 16

@@ -3,12 +3,12 @@
 // about the ring is lost, another node repeats it.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import type { Change } from '../../../src/core/membership/change.js'
-import { digestOf, membersOf } from '../../../src/core/membership/history.js'
-import { singleAddress, supervisorThread } from '../../../src/core/protocol/address.js'
-import type { Envelope, Message } from '../../../src/core/protocol/envelope.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import type { Change } from '../../../dist/core/membership/change.js'
+import { digestOf, membersOf } from '../../../dist/core/membership/history.js'
+import { singleAddress, supervisorThread } from '../../../dist/core/protocol/address.js'
+import type { Envelope, Message } from '../../../dist/core/protocol/envelope.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { mustPut, nodeOf, separate, setNetwork, settle, startWorld, values } from '../../lab/sim/helpers.js'
 
 const keys = Array.from({ length: 60 }, (_, index) => `k${index}`)

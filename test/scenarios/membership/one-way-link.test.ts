@@ -3,7 +3,7 @@
 // suspicion.
 
 import { expect, it } from 'vitest'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { answerOf, keyLedBy, nodeOf, preference, startLedWorld } from '../../lab/sim/helpers.js'
 
 /** Returns a key whose first primary is `coordinator`, and whose primaries include `replica`. */

@@ -2,10 +2,10 @@
 // executing it: with weights, hosts and zones, with nodes that leave, and for a first ring.
 
 import { describe, expect, it } from 'vitest'
-import type { Member } from '../../../src/core/ring/planning/members.js'
-import { describePlan, rebalance } from '../../../src/core/ring/planning/rebalance.js'
-import { preferenceList } from '../../../src/core/ring/preference.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { Member } from '../../../dist/core/ring/planning/members.js'
+import { describePlan, rebalance } from '../../../dist/core/ring/planning/rebalance.js'
+import { preferenceList } from '../../../dist/core/ring/preference.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { substitute } from '../../core/ring/planning/members.js'
 import { mustPut, settle, startWorld, values } from '../../lab/sim/helpers.js'
 

@@ -2,9 +2,9 @@
 // cluster would look for its data in the wrong places.
 
 import { describe, expect, it } from 'vitest'
-import { rebalance } from '../../../src/core/ring/planning/rebalance.js'
-import { createRing } from '../../../src/core/ring/ring.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { rebalance } from '../../../dist/core/ring/planning/rebalance.js'
+import { createRing } from '../../../dist/core/ring/ring.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { mustPut, settle, startWorld, values } from '../../lab/sim/helpers.js'
 
 type Stored = Record<string, unknown> & { change: Record<string, unknown> }

@@ -2,7 +2,7 @@
 // the client retries.
 
 import { describe, expect, it } from 'vitest'
-import { World } from '../../../src/lab/sim/world.js'
+import { World } from '../../../dist/lab/sim/world.js'
 import { answerOf, mustPut, values } from '../../lab/sim/helpers.js'
 
 describe('a gateway without a ring', () => {

@@ -3,13 +3,13 @@
 // for it.
 
 import { expect, test } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import { singleAddress, vnodeAddress } from '../../../src/core/protocol/address.js'
-import { Copy } from '../../../src/core/protocol/write.js'
-import { hashOf, partitionOf } from '../../../src/core/ring/ring.js'
-import { withMode } from '../../../src/core/versions/mode.js'
-import { encodeObject } from '../../../src/core/versions/object-codec.js'
-import { internalKey, textsOf } from '../../../src/lab/sim/client.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { singleAddress, vnodeAddress } from '../../../dist/core/protocol/address.js'
+import { Copy } from '../../../dist/core/protocol/write.js'
+import { hashOf, partitionOf } from '../../../dist/core/ring/ring.js'
+import { withMode } from '../../../dist/core/versions/mode.js'
+import { encodeObject } from '../../../dist/core/versions/object-codec.js'
+import { internalKey, textsOf } from '../../../dist/lab/sim/client.js'
 import { copyAt, preference, startWorld } from '../../lab/sim/helpers.js'
 
 test('a replica accepts a direct put, and any other node refuses it', () => {

@@ -3,13 +3,13 @@
 // hint covers it. A refused put leaves no trace, and an acknowledged put never loses to an earlier write.
 
 import { describe, expect, it } from 'vitest'
-import { errorTable } from '../../../src/base/errors.js'
-import { seededRandom } from '../../../src/base/random.js'
-import type { NodeId } from '../../../src/base/units.js'
-import type { PutAnswered, PutFailed } from '../../../src/core/protocol/write.js'
-import { textsOf } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
-import type { Store } from '../../../src/storage/store.js'
+import { errorTable } from '../../../dist/base/errors.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import type { PutAnswered, PutFailed } from '../../../dist/core/protocol/write.js'
+import { textsOf } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import type { Store } from '../../../dist/storage/store.js'
 import {
   answerOf,
   copyAt,

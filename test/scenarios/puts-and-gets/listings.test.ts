@@ -1,7 +1,7 @@
 // A listing returns every key that exists for its whole duration, whichever replicas serve its pages.
 
 import { describe, expect, it } from 'vitest'
-import { internalKey } from '../../../src/lab/sim/client.js'
+import { internalKey } from '../../../dist/lab/sim/client.js'
 import { askVnode, mustPut, partitionOfKey, preference, startWorld } from '../../lab/sim/helpers.js'
 
 describe('a page of a listing', () => {

@@ -2,8 +2,8 @@
 // thread or of any node, and a put's coordinator always comes from the key's preference list.
 
 import { describe, expect, it } from 'vitest'
-import type { Put } from '../../../src/core/protocol/write.js'
-import { textsOf } from '../../../src/lab/sim/client.js'
+import type { Put } from '../../../dist/core/protocol/write.js'
+import { textsOf } from '../../../dist/lab/sim/client.js'
 import {
   askVnode,
   get,

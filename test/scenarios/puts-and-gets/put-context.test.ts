@@ -1,9 +1,9 @@
 // The context that a put returns. With it, a writer replaces the versions that it has seen, and no others.
 
 import { describe, expect, test } from 'vitest'
-import type { Context } from '../../../src/core/versions/object.js'
-import { type SimRequest, textsOf } from '../../../src/lab/sim/client.js'
-import { World } from '../../../src/lab/sim/world.js'
+import type { Context } from '../../../dist/core/versions/object.js'
+import { type SimRequest, textsOf } from '../../../dist/lab/sim/client.js'
+import { World } from '../../../dist/lab/sim/world.js'
 
 const settle = (world: World, request: SimRequest) => {
   expect(world.runUntil(() => request.response !== undefined)).toBe(true)

@@ -2,11 +2,11 @@
 // from the coordinator's own replica.
 
 import { describe, expect, it } from 'vitest'
-import type { PutAnswered } from '../../../src/core/protocol/write.js'
-import { hashOf } from '../../../src/core/ring/ring.js'
-import { decodeObject } from '../../../src/core/versions/object-codec.js'
-import { internalKey, textsOf } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { PutAnswered } from '../../../dist/core/protocol/write.js'
+import { hashOf } from '../../../dist/core/ring/ring.js'
+import { decodeObject } from '../../../dist/core/versions/object-codec.js'
+import { internalKey, textsOf } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { mustPut, preference, put, sendAway, startWorld, takeDown, values } from '../../lab/sim/helpers.js'
 
 const latest = 'last-write-wins' as const

@@ -2,13 +2,13 @@
 // put on a second coordinator. Whatever replaces the version that was read also replaces the retry.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import { encodeOperation, operation } from '../../../src/core/crdt/operation.js'
-import { numberOfCounter } from '../../../src/core/crdt/read.js'
-import type { Context, StoredObject } from '../../../src/core/versions/object.js'
-import { contextOf } from '../../../src/core/versions/read.js'
-import { type SimWrite, textsOf } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { encodeOperation, operation } from '../../../dist/core/crdt/operation.js'
+import { numberOfCounter } from '../../../dist/core/crdt/read.js'
+import type { Context, StoredObject } from '../../../dist/core/versions/object.js'
+import { contextOf } from '../../../dist/core/versions/read.js'
+import { type SimWrite, textsOf } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   answerOf,
   copyAt,

@@ -4,8 +4,8 @@
 // and the client does not retry it.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { mustPut, separate, startLedWorld, values } from '../../lab/sim/helpers.js'
 
 const inTurn = { via: 'turn', w: 2, conflicts: 'last-write-wins' } as const

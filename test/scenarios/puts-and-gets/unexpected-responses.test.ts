@@ -2,17 +2,17 @@
 // completed. An actor neither counts them nor uses their content.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
+import type { NodeId } from '../../../dist/base/units.js'
 import {
   type Address,
   singleAddress,
   supervisorThread,
   vnodeAddress,
-} from '../../../src/core/protocol/address.js'
-import type { Message } from '../../../src/core/protocol/envelope.js'
-import { unknownSum } from '../../../src/core/protocol/pages.js'
-import { emptyReport } from '../../../src/core/protocol/sync.js'
-import type { World } from '../../../src/lab/sim/world.js'
+} from '../../../dist/core/protocol/address.js'
+import type { Message } from '../../../dist/core/protocol/envelope.js'
+import { unknownSum } from '../../../dist/core/protocol/pages.js'
+import { emptyReport } from '../../../dist/core/protocol/sync.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   answerOf,
   keyLedBy,

@@ -2,11 +2,11 @@
 // last-write-wins (sessions), and the read engine with R=1 and W=N (catalogs).
 
 import { describe, expect, it } from 'vitest'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import type { Context } from '../../../src/core/versions/object.js'
-import { contextOf } from '../../../src/core/versions/read.js'
-import { textsOf } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
+import type { Context } from '../../../dist/core/versions/object.js'
+import { contextOf } from '../../../dist/core/versions/read.js'
+import { textsOf } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   answerOf,
   keyLedBy,

@@ -4,8 +4,8 @@
 // were available, and has no effect on any node.
 
 import { describe, expect, it } from 'vitest'
-import type { PutFailed } from '../../../src/core/protocol/write.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { PutFailed } from '../../../dist/core/protocol/write.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   copyAt,
   expectNoTrace,

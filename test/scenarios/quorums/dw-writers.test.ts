@@ -2,7 +2,7 @@
 // ring order. If one of them does not respond, no other replica takes over its role, except a new fallback.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
+import type { NodeId } from '../../../dist/base/units.js'
 import {
   diskAt,
   keyLedBy,

@@ -2,9 +2,9 @@
 // stay there.
 
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import { replicaCountOf } from '../../../src/core/versions/mode.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import { replicaCountOf } from '../../../dist/core/versions/mode.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   copyAt,
   expectNoTrace,

@@ -2,8 +2,8 @@
 // while nodes die or are blocked.
 
 import { expect, test } from 'vitest'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
 import { RingspunError } from '../../../dist/index.js'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
 import { openCluster } from '../../runtime/threads/cluster-helpers.js'
 
 type Harm = 'nothing' | 'kill' | 'stall'

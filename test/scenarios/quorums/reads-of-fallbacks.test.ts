@@ -1,8 +1,8 @@
 // Reads that ask fallbacks for hints.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import { textsOf } from '../../../src/lab/sim/client.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { textsOf } from '../../../dist/lab/sim/client.js'
 import {
   answerOf,
   get,

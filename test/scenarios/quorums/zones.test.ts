@@ -3,10 +3,10 @@
 // two nodes, with n = 3.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import { rebalance } from '../../../src/core/ring/planning/rebalance.js'
-import { preferenceList } from '../../../src/core/ring/preference.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { rebalance } from '../../../dist/core/ring/planning/rebalance.js'
+import { preferenceList } from '../../../dist/core/ring/preference.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { mustPut, sendAway, settle, startWorld, values, valuesAtEach } from '../../lab/sim/helpers.js'
 import { audit } from '../../lab/sim/trees.js'
 

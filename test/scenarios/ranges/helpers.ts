@@ -1,15 +1,15 @@
 // Helpers for writes and range queries in the simulated world.
 
 import { expect } from 'vitest'
-import { pack } from '../../../src/client/values/pack.js'
-import { keyAt } from '../../../src/core/indexing/terms.js'
-import { textsIn } from '../../../src/core/protocol/key-list.js'
-import type { Range } from '../../../src/core/protocol/range.js'
-import { internalKey, keyIn, type SimWrite, simBucket } from '../../../src/lab/sim/client.js'
-import { wrongList } from '../../../src/lab/sim/list-check.js'
-import { placeField } from '../../../src/lab/sim/oracle.js'
-import type { World } from '../../../src/lab/sim/world.js'
-import { ListMemory } from '../../../src/runtime/lists/list-memory.js'
+import { pack } from '../../../dist/client/values/pack.js'
+import { keyAt } from '../../../dist/core/indexing/terms.js'
+import { textsIn } from '../../../dist/core/protocol/key-list.js'
+import type { Range } from '../../../dist/core/protocol/range.js'
+import { internalKey, keyIn, type SimWrite, simBucket } from '../../../dist/lab/sim/client.js'
+import { wrongList } from '../../../dist/lab/sim/list-check.js'
+import { placeField } from '../../../dist/lab/sim/oracle.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import { ListMemory } from '../../../dist/runtime/lists/list-memory.js'
 import { answerOf, mustPut } from '../../lab/sim/helpers.js'
 
 export const latest: SimWrite = { conflicts: 'last-write-wins' }

@@ -3,13 +3,13 @@
 // node's lists with its objects.
 
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import type { NodeId } from '../../../src/base/units.js'
-import { termsOf } from '../../../src/core/indexing/terms.js'
-import type { Range } from '../../../src/core/protocol/range.js'
-import { internalKey, keyIn, simBucket } from '../../../src/lab/sim/client.js'
-import { placedValue } from '../../../src/lab/sim/oracle.js'
-import { World } from '../../../src/lab/sim/world.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { termsOf } from '../../../dist/core/indexing/terms.js'
+import type { Range } from '../../../dist/core/protocol/range.js'
+import { internalKey, keyIn, simBucket } from '../../../dist/lab/sim/client.js'
+import { placedValue } from '../../../dist/lab/sim/oracle.js'
+import { World } from '../../../dist/lab/sim/world.js'
 import {
   keyLedBy,
   mustPut,

@@ -3,13 +3,13 @@
 // tombstone remains at the end.
 
 import { describe, expect, it } from 'vitest'
-import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
-import type { NodeId } from '../../../src/base/units.js'
-import { rebalance } from '../../../src/core/ring/planning/rebalance.js'
-import { hashOf } from '../../../src/core/ring/ring.js'
-import type { Conflicts } from '../../../src/core/versions/object.js'
-import { internalKey, type SimRequest, textsOf } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { type Random, randomBelow, seededRandom } from '../../../dist/base/random.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { rebalance } from '../../../dist/core/ring/planning/rebalance.js'
+import { hashOf } from '../../../dist/core/ring/ring.js'
+import type { Conflicts } from '../../../dist/core/versions/object.js'
+import { internalKey, type SimRequest, textsOf } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { diskAt, expectNoTrace, sendAway, separate, setNetwork, startWorld } from '../../lab/sim/helpers.js'
 import { seeds } from '../../support/runs.js'
 

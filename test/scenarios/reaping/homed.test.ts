@@ -2,9 +2,9 @@
 // from another host.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import { simBucket } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { simBucket } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   copyAt,
   expectNoTrace,

@@ -1,8 +1,8 @@
 // The reaper reads only the objects that are dead, so an idle cluster does not read its store at all.
 
 import { expect, it } from 'vitest'
-import { objectsOf } from '../../../src/lab/sim/recount.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { objectsOf } from '../../../dist/lab/sim/recount.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { mustPut, nodeOf, untilFlushed } from '../../lab/sim/helpers.js'
 import { dropDerivedRows, meteredWorld } from '../../lab/sim/store-meter.js'
 

@@ -2,7 +2,7 @@
 // store. The clock is simulated, so the result does not depend on the machine.
 
 import { expect, it } from 'vitest'
-import { objectsOf } from '../../../src/lab/sim/recount.js'
+import { objectsOf } from '../../../dist/lab/sim/recount.js'
 import { startWorld } from '../../lab/sim/helpers.js'
 
 const keysPerSecond = 5_000

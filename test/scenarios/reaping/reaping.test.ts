@@ -3,13 +3,13 @@
 // no replica that is down, no hint, and no message in flight. The passage of time alone is never enough.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import { sign } from '../../../src/core/merkle/signature.js'
-import { singleAddress, vnodeAddress } from '../../../src/core/protocol/address.js'
-import { hashOf } from '../../../src/core/ring/ring.js'
-import { encodeObject } from '../../../src/core/versions/object-codec.js'
-import { internalKey, textsOf } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { sign } from '../../../dist/core/merkle/signature.js'
+import { singleAddress, vnodeAddress } from '../../../dist/core/protocol/address.js'
+import { hashOf } from '../../../dist/core/ring/ring.js'
+import { encodeObject } from '../../../dist/core/versions/object-codec.js'
+import { internalKey, textsOf } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   copyAt,
   diskAt,

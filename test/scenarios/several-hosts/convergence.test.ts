@@ -3,12 +3,12 @@
 // concurrently with another host.
 
 import { describe, expect, it } from 'vitest'
-import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
-import { contextOf } from '../../../src/core/versions/read.js'
-import { textsOf } from '../../../src/lab/sim/client.js'
-import { planOf } from '../../../src/lab/sim/plan.js'
-import { runPlan } from '../../../src/lab/sim/run.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { type Random, randomBelow, seededRandom } from '../../../dist/base/random.js'
+import { contextOf } from '../../../dist/core/versions/read.js'
+import { textsOf } from '../../../dist/lab/sim/client.js'
+import { planOf } from '../../../dist/lab/sim/plan.js'
+import { runPlan } from '../../../dist/lab/sim/run.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { mustGet, mustPut, settle, startWorld, values, valuesAtEach } from '../../lab/sim/helpers.js'
 import { seeds } from '../../support/runs.js'
 import { replicateKey } from './replicate-key.js'

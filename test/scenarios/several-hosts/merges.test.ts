@@ -2,8 +2,8 @@
 // holds whichever node coordinates, however often the merge is repeated, and whichever nodes are down.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import type { StoredObject } from '../../../src/core/versions/object.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import type { StoredObject } from '../../../dist/core/versions/object.js'
 import {
   drainHints,
   fetchFrom,

@@ -1,11 +1,11 @@
 // Helpers for scenarios with two hosts, each a simulated world. They copy an object directly from one host to
 // the other, without a home.
 
-import { hashOf } from '../../../src/core/ring/ring.js'
-import type { StoredObject } from '../../../src/core/versions/object.js'
-import { encodeObject } from '../../../src/core/versions/object-codec.js'
-import { internalKey, type SimWrite } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { hashOf } from '../../../dist/core/ring/ring.js'
+import type { StoredObject } from '../../../dist/core/versions/object.js'
+import { encodeObject } from '../../../dist/core/versions/object-codec.js'
+import { internalKey, type SimWrite } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { answerOf, mustGet } from '../../lab/sim/helpers.js'
 
 /** Encodes the object for a host. The checksum depends on that host's hash of the key. */

@@ -2,13 +2,13 @@
 // recent version, deleted or not, even while nodes die and partitions move.
 
 import { describe, expect, it } from 'vitest'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import type { NodeId } from '../../../src/base/units.js'
-import { keysIn } from '../../../src/core/protocol/key-list.js'
-import { rebalance } from '../../../src/core/ring/planning/rebalance.js'
-import type { Timestamp } from '../../../src/core/versions/object.js'
-import { internalKey } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { keysIn } from '../../../dist/core/protocol/key-list.js'
+import { rebalance } from '../../../dist/core/ring/planning/rebalance.js'
+import type { Timestamp } from '../../../dist/core/versions/object.js'
+import { internalKey } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import { answerOf, mustPut, startWorld } from '../../lab/sim/helpers.js'
 import { seeds } from '../../support/runs.js'
 

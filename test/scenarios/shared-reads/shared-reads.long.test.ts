@@ -3,8 +3,8 @@
 // block the event loop.
 
 import { expect, test } from 'vitest'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
 import { RingspunError } from '../../../dist/index.js'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
 import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 import { some } from '../../support/runs.js'
 

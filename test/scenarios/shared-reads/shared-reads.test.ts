@@ -4,8 +4,8 @@
 // read misses a write that was acknowledged before it.
 
 import { describe, expect, it } from 'vitest'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   fetchFrom,
   glance,

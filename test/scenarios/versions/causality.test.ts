@@ -4,7 +4,7 @@
 // read, decides which results are correct.
 
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
+import { seededRandom } from '../../../dist/base/random.js'
 import { setNetwork, startWorld } from '../../lab/sim/helpers.js'
 import { Workload } from '../../lab/sim/workload.js'
 import { runs, seeds } from '../../support/runs.js'

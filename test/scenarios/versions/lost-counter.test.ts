@@ -4,11 +4,11 @@
 // also run with the bug planted, to show that they detect it.
 
 import { describe, expect, it } from 'vitest'
-import type { Context } from '../../../src/core/versions/object.js'
-import { decodeObject } from '../../../src/core/versions/object-codec.js'
-import { contextOf } from '../../../src/core/versions/read.js'
-import type { World } from '../../../src/lab/sim/world.js'
-import { decodeMeta, metaRow } from '../../../src/storage/meta.js'
+import type { Context } from '../../../dist/core/versions/object.js'
+import { decodeObject } from '../../../dist/core/versions/object-codec.js'
+import { contextOf } from '../../../dist/core/versions/read.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import { decodeMeta, metaRow } from '../../../dist/storage/meta.js'
 import {
   copyAt,
   keyLedBy,

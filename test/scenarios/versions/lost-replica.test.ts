@@ -2,12 +2,12 @@
 // restarting no longer holds all its own events, so it continues under a new actor ID.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import { internalKey } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
-import { createFaultyStore } from '../../../src/storage/faulty-store.js'
-import { objectRow } from '../../../src/storage/row-keys.js'
-import type { Store } from '../../../src/storage/store.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { internalKey } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
+import { createFaultyStore } from '../../../dist/storage/faulty-store.js'
+import { objectRow } from '../../../dist/storage/row-keys.js'
+import type { Store } from '../../../dist/storage/store.js'
 import {
   copyAt,
   fetchFrom,

@@ -3,8 +3,8 @@
 // value here is within `valueBytesMax`.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import { textsOf } from '../../../src/lab/sim/client.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { textsOf } from '../../../dist/lab/sim/client.js'
 import { copyAt, keyLedBy, mustGet, nodeOf, preference, startWorld } from '../../lab/sim/helpers.js'
 
 const memoryBytes = 1024 * 1024

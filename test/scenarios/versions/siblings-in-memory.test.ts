@@ -2,9 +2,9 @@
 // still hold values that it coordinated. Its next writes must not claim to replace those values.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import { hashOf } from '../../../src/core/ring/ring.js'
-import { internalKey } from '../../../src/lab/sim/client.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import { hashOf } from '../../../dist/core/ring/ring.js'
+import { internalKey } from '../../../dist/lab/sim/client.js'
 import {
   keyLedBy,
   mustPut,

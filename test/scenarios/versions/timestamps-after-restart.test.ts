@@ -2,9 +2,9 @@
 // clock has moved backwards in between. All writes in these tests are sequential.
 
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../../src/base/units.js'
-import type { SimWrite } from '../../../src/lab/sim/client.js'
-import type { World } from '../../../src/lab/sim/world.js'
+import type { NodeId } from '../../../dist/base/units.js'
+import type { SimWrite } from '../../../dist/lab/sim/client.js'
+import type { World } from '../../../dist/lab/sim/world.js'
 import {
   copyAt,
   keyLedBy,

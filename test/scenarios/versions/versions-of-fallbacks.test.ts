@@ -1,8 +1,8 @@
 // Versions that fallbacks create while the primaries are down, and large concurrent puts.
 
 import { describe, expect, it } from 'vitest'
-import type { StoredObject } from '../../../src/core/versions/object.js'
-import { contextOf } from '../../../src/core/versions/read.js'
+import type { StoredObject } from '../../../dist/core/versions/object.js'
+import { contextOf } from '../../../dist/core/versions/read.js'
 import {
   drainHints,
   get,

@@ -1,6 +1,6 @@
 // The type of a line in a scenario (see scenarios.ts), and replies that many lines share.
 
-import { errorTable } from '../../../src/base/errors.js'
+import { errorTable } from '../../../dist/base/errors.js'
 
 export type Line = readonly [command: string, resp2: string, resp3?: string]
 

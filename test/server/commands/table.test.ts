@@ -2,7 +2,7 @@
 // If redis-server is installed, it must send the same replies for the scenarios in `sameAsRedis`.
 
 import { describe, expect, test } from 'vitest'
-import { commandTable } from '../../../src/server/commands/table.js'
+import { commandTable } from '../../../dist/server/commands/table.js'
 import { Client, request, startServer, words } from '../harness.js'
 import { startRedis } from '../real-redis.js'
 import { arity, type Line } from './replies.js'

@@ -5,7 +5,7 @@
 import fc from 'fast-check'
 import RedisParser from 'redis-parser'
 import { describe, expect, test } from 'vitest'
-import { ProtocolError, RequestParser } from '../../../src/server/resp/parser.js'
+import { ProtocolError, RequestParser } from '../../../dist/server/resp/parser.js'
 import { runs } from '../../support/runs.js'
 import { request } from '../harness.js'
 

@@ -4,8 +4,8 @@
 import fc from 'fast-check'
 import RedisParser from 'redis-parser'
 import { describe, expect, test } from 'vitest'
-import { map, none, ok, type Reply, replyBytes, simple } from '../../../src/server/resp/reply.js'
-import { type ProtocolVersion, ReplyWriter } from '../../../src/server/resp/writer.js'
+import { map, none, ok, type Reply, replyBytes, simple } from '../../../dist/server/resp/reply.js'
+import { type ProtocolVersion, ReplyWriter } from '../../../dist/server/resp/writer.js'
 
 function written(replies: readonly Reply[], protocol: ProtocolVersion): Buffer {
   const writer = new ReplyWriter()

@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { deflateSync, inflateSync } from 'node:zlib'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { Rows, rowsIn } from '../../../src/storage/backup/contents.js'
-import { type Frame, FrameReader, FrameWriter, jsonOf } from '../../../src/storage/backup/frames.js'
+import { Rows, rowsIn } from '../../../dist/storage/backup/contents.js'
+import { type Frame, FrameReader, FrameWriter, jsonOf } from '../../../dist/storage/backup/frames.js'
 import { root } from '../../docs/pages.js'
 
 const hasPython = spawnSync('python3', ['--version']).status === 0

@@ -4,9 +4,9 @@
 import { createWriteStream } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { seededRandom } from '../../../dist/base/random.js'
 import { restoreTo } from '../../../dist/cli/recovery/restore.js'
 import { Cluster, RingspunError } from '../../../dist/index.js'
-import { seededRandom } from '../../../src/base/random.js'
 import { quick, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 import { seeds } from '../../support/runs.js'
 

@@ -5,9 +5,9 @@
 
 import assert from 'node:assert/strict'
 import { afterEach, expect, test, vi } from 'vitest'
-import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
-import { createObjectBuffer, headerWord } from '../../../src/storage/buffer/layout.js'
-import { ObjectBuffer, type ObjectState } from '../../../src/storage/buffer/object-buffer.js'
+import { type Random, randomBelow, seededRandom } from '../../../dist/base/random.js'
+import { createObjectBuffer, headerWord } from '../../../dist/storage/buffer/layout.js'
+import { ObjectBuffer, type ObjectState } from '../../../dist/storage/buffer/object-buffer.js'
 import { runs, seeds } from '../../support/runs.js'
 import { hashOf, isWhole, keyOf, makeValue, versionOf } from './values.js'
 

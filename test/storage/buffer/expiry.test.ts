@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { expect, test } from 'vitest'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import type { Key } from '../../../src/base/units.js'
-import { hintKey } from '../../../src/core/protocol/hint.js'
-import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
-import { ObjectBuffer, type ObjectState } from '../../../src/storage/buffer/object-buffer.js'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
+import type { Key } from '../../../dist/base/units.js'
+import { hintKey } from '../../../dist/core/protocol/hint.js'
+import { createObjectBuffer } from '../../../dist/storage/buffer/layout.js'
+import { ObjectBuffer, type ObjectState } from '../../../dist/storage/buffer/object-buffer.js'
 
 const KiB = 1024
 const MiB = 1024 * KiB

@@ -2,12 +2,12 @@
 // walks and flushes in progress. adopt.test.ts covers crashes during growth.
 
 import { afterEach, expect, test, vi } from 'vitest'
-import { HashList } from '../../../src/base/hash-list.js'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import { createObjectBuffer, headerWord } from '../../../src/storage/buffer/layout.js'
-import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
-import { ObjectCopy } from '../../../src/storage/buffer/object-copy.js'
-import { copied, ObjectReader } from '../../../src/storage/buffer/reader.js'
+import { HashList } from '../../../dist/base/hash-list.js'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
+import { createObjectBuffer, headerWord } from '../../../dist/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
+import { ObjectCopy } from '../../../dist/storage/buffer/object-copy.js'
+import { copied, ObjectReader } from '../../../dist/storage/buffer/reader.js'
 import { runs } from '../../support/runs.js'
 import { hashOf, keyOf, makeValue, soughtOf, versionOf } from './values.js'
 

@@ -6,12 +6,12 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { describe, expect, test } from 'vitest'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import type { Key } from '../../../src/base/units.js'
-import { hashKey } from '../../../src/core/ring/hash.js'
-import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
-import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
-import { type PoolUse, poolUse } from '../../../src/storage/buffer/pools.js'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
+import type { Key } from '../../../dist/base/units.js'
+import { hashKey } from '../../../dist/core/ring/hash.js'
+import { createObjectBuffer } from '../../../dist/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
+import { type PoolUse, poolUse } from '../../../dist/storage/buffer/pools.js'
 
 const MiB = 1024 * 1024
 const value = Buffer.alloc(500, 'x')

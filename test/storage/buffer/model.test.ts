@@ -7,9 +7,9 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { Stored } from '../../../src/core/merkle/signature.js'
-import { createObjectBuffer, entryHeaderBytes } from '../../../src/storage/buffer/layout.js'
-import { ObjectBuffer, type ObjectState } from '../../../src/storage/buffer/object-buffer.js'
+import type { Stored } from '../../../dist/core/merkle/signature.js'
+import { createObjectBuffer, entryHeaderBytes } from '../../../dist/storage/buffer/layout.js'
+import { ObjectBuffer, type ObjectState } from '../../../dist/storage/buffer/object-buffer.js'
 import { runs } from '../../support/runs.js'
 import { hashOf, isWhole, keyOf, makeValue, versionOf } from './values.js'
 

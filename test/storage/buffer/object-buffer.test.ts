@@ -1,14 +1,14 @@
 // The object buffer as a node uses it.
 
 import { expect, test } from 'vitest'
-import { randomBelow, seededRandom } from '../../../src/base/random.js'
-import type { Key } from '../../../src/base/units.js'
+import { randomBelow, seededRandom } from '../../../dist/base/random.js'
+import type { Key } from '../../../dist/base/units.js'
 import {
   createObjectBuffer,
   entryHeaderBytes,
   objectBufferBytes,
-} from '../../../src/storage/buffer/layout.js'
-import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
+} from '../../../dist/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
 import { runs } from '../../support/runs.js'
 import { hashOf, isWhole, keyOf, makeValue, versionOf } from './values.js'
 

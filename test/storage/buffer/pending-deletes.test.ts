@@ -2,9 +2,9 @@
 // incarnation finds the row, so the adopted memory must not claim to hold every row of the store.
 
 import { describe, expect, it } from 'vitest'
-import type { Key } from '../../../src/base/units.js'
-import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
-import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
+import type { Key } from '../../../dist/base/units.js'
+import { createObjectBuffer } from '../../../dist/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
 
 function bufferWithOne(): { memory: SharedArrayBuffer; buffer: ObjectBuffer } {
   const memory = createObjectBuffer(256 * 1024)

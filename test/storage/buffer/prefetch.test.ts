@@ -3,7 +3,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { Prefetcher } from '../../../src/storage/buffer/prefetch.js'
+import { Prefetcher } from '../../../dist/storage/buffer/prefetch.js'
 import { runs } from '../../support/runs.js'
 
 const hash = 77

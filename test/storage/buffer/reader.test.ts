@@ -3,11 +3,11 @@
 // test/runtime/threads/object-buffer.long.test.ts does the same with real threads.
 
 import { afterEach, expect, test, vi } from 'vitest'
-import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
-import { createObjectBuffer } from '../../../src/storage/buffer/layout.js'
-import { ObjectBuffer } from '../../../src/storage/buffer/object-buffer.js'
-import { ObjectCopy } from '../../../src/storage/buffer/object-copy.js'
-import { absent, copied, ObjectReader } from '../../../src/storage/buffer/reader.js'
+import { type Random, randomBelow, seededRandom } from '../../../dist/base/random.js'
+import { createObjectBuffer } from '../../../dist/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
+import { ObjectCopy } from '../../../dist/storage/buffer/object-copy.js'
+import { absent, copied, ObjectReader } from '../../../dist/storage/buffer/reader.js'
 import { hashOf, keyOf, makeValue, soughtOf, versionOf } from './values.js'
 
 afterEach(() => {

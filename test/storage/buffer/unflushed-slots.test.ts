@@ -3,7 +3,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { UnflushedSlots } from '../../../src/storage/buffer/unflushed-slots.js'
+import { UnflushedSlots } from '../../../dist/storage/buffer/unflushed-slots.js'
 import { runs } from '../../support/runs.js'
 
 const slots = 300

@@ -2,8 +2,8 @@
 // length, a fill pattern and a checksum, so that a torn, misplaced or stale value is detected.
 
 import { crc32 } from 'node:zlib'
-import type { Key } from '../../../src/base/units.js'
-import { hashKey, KeyWords } from '../../../src/core/ring/hash.js'
+import type { Key } from '../../../dist/base/units.js'
+import { hashKey, KeyWords } from '../../../dist/core/ring/hash.js'
 
 /** The minimum size of a value. */
 export const valueBytesMin = 16

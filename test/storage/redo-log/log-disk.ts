@@ -2,11 +2,11 @@
 // page cache. A power failure keeps an arbitrary subset of the unsynced sectors: later writes may survive
 // without earlier ones, and in one file but not in another. `schedule` runs the callbacks.
 
-import type { Random } from '../../../src/base/random.js'
-import type { MemoryStore } from '../../../src/storage/memory-store.js'
-import type { LogFile, LogFiles } from '../../../src/storage/redo-log/log-files.js'
-import type { Range, Rows } from '../../../src/storage/redo-log/logged-store.js'
-import type { Done, Write } from '../../../src/storage/store.js'
+import type { Random } from '../../../dist/base/random.js'
+import type { MemoryStore } from '../../../dist/storage/memory-store.js'
+import type { LogFile, LogFiles } from '../../../dist/storage/redo-log/log-files.js'
+import type { Range, Rows } from '../../../dist/storage/redo-log/logged-store.js'
+import type { Done, Write } from '../../../dist/storage/store.js'
 import { close, commit, remove, walk } from '../store-calls.js'
 
 const sectorBytes = 512

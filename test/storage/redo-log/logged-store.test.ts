@@ -4,8 +4,8 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { metaRow } from '../../../src/storage/meta.js'
-import type { CommitLevel, RowKey } from '../../../src/storage/store.js'
+import { metaRow } from '../../../dist/storage/meta.js'
+import type { CommitLevel, RowKey } from '../../../dist/storage/store.js'
 import { runs } from '../../support/runs.js'
 import type { Crash } from './log-disk.js'
 import { LoggedWorld, type Step } from './logged-world.js'

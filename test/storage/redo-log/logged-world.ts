@@ -3,12 +3,12 @@
 // determines how many tasks run, and the seed determines their order.
 
 import { expect } from 'vitest'
-import { type Random, randomBelow, seededRandom } from '../../../src/base/random.js'
-import { createMemoryStore, type MemoryStore } from '../../../src/storage/memory-store.js'
-import { metaRow } from '../../../src/storage/meta.js'
-import { type OpenedStore, openLoggedStore } from '../../../src/storage/redo-log/logged-store.js'
-import { redoRow } from '../../../src/storage/redo-log/redo-record.js'
-import type { CommitLevel, Row, RowKey, Store, Write } from '../../../src/storage/store.js'
+import { type Random, randomBelow, seededRandom } from '../../../dist/base/random.js'
+import { createMemoryStore, type MemoryStore } from '../../../dist/storage/memory-store.js'
+import { metaRow } from '../../../dist/storage/meta.js'
+import { type OpenedStore, openLoggedStore } from '../../../dist/storage/redo-log/logged-store.js'
+import { redoRow } from '../../../dist/storage/redo-log/redo-record.js'
+import type { CommitLevel, Row, RowKey, Store, Write } from '../../../dist/storage/store.js'
 import { close, read, text, walk } from '../store-calls.js'
 import { type Crash, LogDisk, memoryRows } from './log-disk.js'
 

@@ -2,8 +2,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import type { Database } from '../../../src/storage/rocksdb/binding.js'
-import { EarlyFlush } from '../../../src/storage/rocksdb/early-flush.js'
+import type { Database } from '../../../dist/storage/rocksdb/binding.js'
+import { EarlyFlush } from '../../../dist/storage/rocksdb/early-flush.js'
 
 const mib = 1024 * 1024
 

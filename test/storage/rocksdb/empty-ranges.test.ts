@@ -1,8 +1,8 @@
 // A range may count as empty only if it is, however writes and measurements interleave.
 
 import { expect, test } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import { EmptyRanges, endOfRows } from '../../../src/storage/rocksdb/empty-ranges.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import { EmptyRanges, endOfRows } from '../../../dist/storage/rocksdb/empty-ranges.js'
 import { seeds } from '../../support/runs.js'
 
 test.each(seeds(1, 40))('no row is hidden with seed %i', async (seed) => {

@@ -6,16 +6,16 @@ import { execFileSync } from 'node:child_process'
 import { cpSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeEach, describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.js'
-import { metaRow } from '../../../src/storage/meta.js'
-import { redoRow } from '../../../src/storage/redo-log/redo-record.js'
-import { sqlite } from '../../../src/storage/sqlite/binding.js'
+import { seededRandom } from '../../../dist/base/random.js'
+import { metaRow } from '../../../dist/storage/meta.js'
+import { redoRow } from '../../../dist/storage/redo-log/redo-record.js'
+import { sqlite } from '../../../dist/storage/sqlite/binding.js'
 import {
   openSqliteStore,
   openSqliteStoreToRead,
   type SqliteOptions,
-} from '../../../src/storage/sqlite/sqlite-store.js'
-import { isCorruption, isDiskFull, type Store } from '../../../src/storage/store.js'
+} from '../../../dist/storage/sqlite/sqlite-store.js'
+import { isCorruption, isDiskFull, type Store } from '../../../dist/storage/store.js'
 import { seeds } from '../../support/runs.js'
 import { hasSqlite } from '../../support/stores.js'
 import { Child, hasStrace, script } from '../built-storage.js'

@@ -1,6 +1,6 @@
 // Members for the planning tests, and simple reference checks of a plan.
 
-import type { Member } from '../../../../src/core/ring/planning/members.js'
+import type { Member } from '../../../../dist/core/ring/planning/members.js'
 
 export const nodesOf = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1)
 

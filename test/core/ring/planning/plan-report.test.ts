@@ -2,8 +2,8 @@
 // ones.
 
 import { describe, expect, test } from 'vitest'
-import { placeOwners } from '../../../../src/core/ring/placement.js'
-import { describePlan, rebalance } from '../../../../src/core/ring/planning/rebalance.js'
+import { placeOwners } from '../../../../dist/core/ring/placement.js'
+import { describePlan, rebalance } from '../../../../dist/core/ring/planning/rebalance.js'
 import { membersOf, movedBetween, nodesOf, replicasOf } from './members.js'
 
 describe('the report of a plan', () => {

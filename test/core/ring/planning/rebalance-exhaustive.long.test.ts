@@ -3,8 +3,8 @@
 // plan made from scratch.
 
 import { describe, expect, test } from 'vitest'
-import { placeOwners } from '../../../../src/core/ring/placement.js'
-import { rebalance } from '../../../../src/core/ring/planning/rebalance.js'
+import { placeOwners } from '../../../../dist/core/ring/placement.js'
+import { rebalance } from '../../../../dist/core/ring/planning/rebalance.js'
 import {
   countOf,
   fewestViolations,

@@ -1,10 +1,10 @@
 // Which partitions move when members join, leave, are replaced or change their weight (Dynamo 4.2, 6.2).
 
 import { describe, expect, test } from 'vitest'
-import { placeOwners } from '../../../../src/core/ring/placement.js'
-import type { Member } from '../../../../src/core/ring/planning/members.js'
-import { rebalance } from '../../../../src/core/ring/planning/rebalance.js'
-import { byOwners, efficiency } from '../../../../src/lab/paper/strategies.js'
+import { placeOwners } from '../../../../dist/core/ring/placement.js'
+import type { Member } from '../../../../dist/core/ring/planning/members.js'
+import { rebalance } from '../../../../dist/core/ring/planning/rebalance.js'
+import { byOwners, efficiency } from '../../../../dist/lab/paper/strategies.js'
 import { takeover } from '../../../lab/paper/takeover.js'
 import {
   countOf,

@@ -1,8 +1,8 @@
 // Which nodes have their shares rounded up.
 
 import { describe, expect, test } from 'vitest'
-import type { Member } from '../../../../src/core/ring/planning/members.js'
-import { chooseShares, memberSetOf } from '../../../../src/core/ring/planning/members.js'
+import type { Member } from '../../../../dist/core/ring/planning/members.js'
+import { chooseShares, memberSetOf } from '../../../../dist/core/ring/planning/members.js'
 import { membersOf, nodesOf } from './members.js'
 
 function sharesOf(
