@@ -1,9 +1,12 @@
 // A full disk on real threads. The nodes stay up, serve reads and refuse writes. Once space is freed, they
 // restart one at a time, with every acknowledged write. A cluster can also be opened on a full disk.
 
-import { cpSync, rmSync, writeFileSync } from 'node:fs'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { Cluster as ClusterClass } from '../../../dist/index.js'
 import type { StoreKind } from '../../../dist/storage/store.js'
@@ -12,6 +15,7 @@ import { quick, temporary, until } from '../../runtime/threads/cluster-helpers.j
 import { availableStores } from '../../support/stores.js'
 
 const plants = new URL('./full-disk-plants.mjs', import.meta.url).href
+const writer = fileURLToPath(new URL('./full-disk-child.mjs', import.meta.url))
 const keys = Array.from({ length: 200 }, (_, index) => `key ${index}`)
 
 const all = keys.map((key) => `first of ${key}`)
@@ -19,7 +23,7 @@ const statesOf = (cluster: ClusterClass) => cluster.status().nodes.map(({ state 
 const read = (from: ClusterClass) =>
   Promise.all(keys.map(async (key) => (await from.bucket('things').get(key, { r: 2 })).value))
 
-async function openedWithPuts(store: StoreKind) {
+async function plantedBuild(store: StoreKind) {
   const home = temporary()
   const flag = join(home, 'full')
   const dist = copyBuild(home)
@@ -29,6 +33,11 @@ async function openedWithPuts(store: StoreKind) {
     readonly Cluster: typeof ClusterClass
   }
   const options = { ...quick, dir: join(home, 'data'), store, conflicts: 'last-write-wins' } as const
+  return { Cluster, options, flag }
+}
+
+async function openedWithPuts(store: StoreKind) {
+  const { Cluster, options, flag } = await plantedBuild(store)
   const cluster = await Cluster.open(options)
   onTestFinished(() => cluster.close().catch(() => {}))
   const bucket = cluster.bucket('things')
@@ -115,17 +124,14 @@ describe.each(availableStores)('with the store %s', (store) => {
   test.each(['shut down gracefully', 'killed'])(
     'a cluster that was %s serves reads when reopened on a full disk, and accepts writes once space is freed',
     async (end) => {
-      const { Cluster, options, cluster, flag } = await openedWithPuts(store)
-      // The files of a running cluster are what `kill -9` leaves.
-      const dir = `${options.dir}-then`
-      const copy = () =>
-        cpSync(options.dir, dir, { recursive: true, filter: (path) => !path.endsWith('/processes') })
-      if (end === 'killed') copy()
-      await cluster.close()
-      if (end !== 'killed') copy()
+      const { Cluster, options, flag } = await plantedBuild(store)
+      const child = spawn(process.execPath, [writer, JSON.stringify({ options, keys, end })], {
+        stdio: 'inherit',
+      })
+      expect(await once(child, 'exit')).toEqual(end === 'killed' ? [null, 'SIGKILL'] : [0, null])
       writeFileSync(flag, '')
 
-      const again = await Cluster.open({ ...options, dir })
+      const again = await Cluster.open(options)
       onTestFinished(() => again.close().catch(() => {}))
       const bucket = again.bucket('things')
       expect(statesOf(again)).toEqual(['full', 'full', 'full'])
@@ -140,7 +146,7 @@ describe.each(availableStores)('with the store %s', (store) => {
       await bucket.put('key 1', 'second', { w: 3, dw: 3 })
       await again.close()
 
-      const last = await Cluster.open({ ...options, dir })
+      const last = await Cluster.open(options)
       onTestFinished(() => last.close())
       expect(await read(last)).toEqual(all.with(1, 'second'))
     },
