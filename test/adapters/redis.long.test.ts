@@ -208,6 +208,10 @@ describe.skipIf(!hasRedis)('a cache keeps working with a Redis', () => {
     const make = nodeRedis(server.path)
     const [one, other] = [await openHost(make, options), await openHost(make, options)]
     await one.set('ann', 'Oslo')
+    // A host drops a key if Redis dies before it has learned who wrote it. It checks the keys in order.
+    await one.set('eve', 'Lima')
+    await other.delete('eve')
+    await vi.waitFor(() => expect(one.peek('eve')).toBeUndefined(), 10_000)
     await server.kill()
     await vi.waitFor(() => expect(one.peek('ann')?.state).toBe('stale'), 10_000)
     expect(await one.getOrSet('bob', () => 'loaded')).toBe('loaded')
