@@ -329,13 +329,34 @@ it('no system test scales its runs, because only long tests run in full', () => 
   expectNone(repeating.map(({ path }) => `${path} never runs in full: rename it to *.long.test.ts`))
 })
 
+/** Earlier releases send these type strings, so they could not be renamed along with their interfaces. */
+const interfaceNames: Record<string, string> = {
+  'put-answered': 'PutResponse',
+  'get-answered': 'GetResponse',
+  'scan-answered': 'ScanResponse',
+  'range-answered': 'RangeResponse',
+  'audit-answered': 'AuditResponse',
+  tally: 'CountRequest',
+  'tally-answered': 'CountResponse',
+  'tally-failed': 'CountFailed',
+  'fetch-accounts': 'FetchKeyStats',
+  'accounts-fetched': 'KeyStatsFetched',
+  'accounts-failed': 'KeyStatsFailed',
+  'copies-changed': 'ReplicaCountsChanged',
+  'raise-copies': 'RaiseReplicaCount',
+  'raise-copies-due': 'RaiseReplicaCountDue',
+  'replicate-run': 'ReplicationBatch',
+  'run-stored': 'ReplicationBatchStored',
+  'run-failed': 'ReplicationBatchFailed',
+}
+
 describe('message types, interfaces and handlers share their names', () => {
   const messages = messagesOf(filesOf(['src/core/protocol'], ['.ts']).map(sourceOf))
   const understood = unionsOf(sourceOf('src/core/protocol/envelope.ts'))
 
   it('the type string of a message matches the name of its interface', () => {
     expect(messages.size).toBeGreaterThan(20)
-    const wrong = [...messages].filter(([name, { type }]) => pascal(type) !== name)
+    const wrong = [...messages].filter(([name, { type }]) => (interfaceNames[type] ?? pascal(type)) !== name)
     expectNone(
       wrong.map(([name, { type, at }]) => `${at} ${name} has the type '${type}': make the two names match`),
     )
