@@ -8,7 +8,7 @@ const { Acknowledgements, encodeEnvelope } = await load('core/protocol/codec')
 const { crossThreadTypes } = await load('core/protocol/roles')
 const { createRing } = await load('core/ring/ring')
 const { emptyHistory } = await load('core/membership/history')
-const run = await load('core/protocol/run')
+const batch = await load('core/protocol/replication-batch')
 
 const messages = shapeOf('core/protocol/envelope', 'Message').anyOf.flatMap(({ fields }) =>
   (fields.type.anyOf ?? [fields.type]).map((type) => ({ type: type.literal, fields: { ...fields, type } })),
@@ -82,7 +82,7 @@ export async function payloads() {
   const samples = {
     'key list': hex(listOf(['a', 'b'.repeat(130)])),
     'change of a copy': written(changes.writeCopy, 'key', time),
-    'copy in a run': written(run.writeCopy, 300, 70_000, {
+    'copy in a run': written(batch.writeCopy, 300, 70_000, {
       key: 'key',
       hash: 9,
       object: Buffer.from('object'),
@@ -91,7 +91,7 @@ export async function payloads() {
   for (const [label, change] of valuesOf(shapeOf('core/protocol/changes-codec', 'ReportedChange'), ''))
     samples[`change${label}`] = written(changes.writeChange, { ...change, copies: 3 })
   for (const [label, message] of valuesOf(shapeOf('core/protocol/write', 'Replicated'), ''))
-    samples[`acknowledgement in a run${label}`] = written(run.writeAcknowledgement, 300, 70_000, message)
+    samples[`acknowledgement in a run${label}`] = written(batch.writeAcknowledgement, 300, 70_000, message)
   return samples
 }
 

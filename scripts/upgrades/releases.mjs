@@ -38,7 +38,7 @@ export const releases = {
     [/const counterNames = \[/g, "$&'added',"],
     [/(?<=mailboxBytes: )/g, '2 * '],
     raise('putCode', 20),
-    raise('putAnsweredCode', 20),
+    raise('putResponseCode', 20),
   ],
   incompatible: [newVersion, raise('clientProtocol'), [/@snapshots/g, '@images']],
 }

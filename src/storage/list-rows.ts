@@ -13,7 +13,7 @@ import { crc32 } from 'node:zlib'
 import { float64At, Malformed, Reader, Writer } from '../base/bytes.js'
 import type { Incarnation, Millis } from '../base/units.js'
 import { type Bounds as EntryBounds, end } from '../core/indexing/pages.js'
-import type { Entry } from '../core/indexing/sorted-list.js'
+import type { IndexEntry } from '../core/indexing/sorted-list.js'
 import type { Bounds } from './row-keys.js'
 import type { Row, RowKey, Write } from './store.js'
 
@@ -76,7 +76,7 @@ export function entryDeletion(first: RowKey, entry: string): Write {
   return { row: `${first}${entry}\0`, value: undefined }
 }
 
-export function entryOfRow({ row, value }: Row): Entry {
+export function entryOfRow({ row, value }: Row): IndexEntry {
   const ends = value.length === 0 ? Number.POSITIVE_INFINITY : float64At(value, 0)
   return { entry: row.slice(entryAt, -1), ends }
 }

@@ -14,10 +14,10 @@
 //     lock-search.ts   releases their locks
 
 import type { Key, Millis, Partition } from '../base/units.js'
-import type { Scan, ScanAnswered } from '../core/protocol/pages.js'
-import type { Range, RangeAnswered } from '../core/protocol/range.js'
-import type { Get, GetAnswered } from '../core/protocol/read.js'
-import type { Level, Put, PutAnswered, PutFailed } from '../core/protocol/write.js'
+import type { Scan, ScanResponse } from '../core/protocol/pages.js'
+import type { Range, RangeResponse } from '../core/protocol/range.js'
+import type { Get, GetResponse } from '../core/protocol/read.js'
+import type { Level, Put, PutFailed, PutResponse } from '../core/protocol/write.js'
 import type { StoredObject } from '../core/versions/object.js'
 import type { Activity } from './activity.js'
 
@@ -57,11 +57,11 @@ export interface TransactionPorts {
   /** Returns a binary string of `transactionIdBytes` bytes that was never returned before. */
   newId(): string
   /** Requests reject with a `RingspunError`, and their responses may contain lock versions. */
-  get(message: Get, deadline: Millis): Promise<GetAnswered>
+  get(message: Get, deadline: Millis): Promise<GetResponse>
   /** A failed condition is a response, not an error. No node starts the write after the deadline. */
-  put(message: Put, deadline: Millis): Promise<PutAnswered | PutFailed>
-  range(message: Range, deadline: Millis): Promise<RangeAnswered>
-  scan(message: Scan, deadline: Millis): Promise<ScanAnswered>
+  put(message: Put, deadline: Millis): Promise<PutResponse | PutFailed>
+  range(message: Range, deadline: Millis): Promise<RangeResponse>
+  scan(message: Scan, deadline: Millis): Promise<ScanResponse>
   /** Returns the partitions in which any of the `n` replicas may have a live key with this prefix. */
   usedPartitions(prefix: string, n: number): Promise<Partition[]>
   /** Throws if the client is closed. */

@@ -12,7 +12,7 @@ import {
 import { Writer } from '../../dist/base/bytes.js'
 import { Heap } from '../../dist/base/heap.js'
 import { type Random, seededRandom } from '../../dist/base/random.js'
-import type { Change } from '../../dist/core/membership/change.js'
+import type { MemberChange } from '../../dist/core/membership/change.js'
 import { emptyHistory, type History, membersOf } from '../../dist/core/membership/history.js'
 import { type Address, singleAddress } from '../../dist/core/protocol/address.js'
 import { decodeEnvelope, encodeEnvelope } from '../../dist/core/protocol/codec.js'
@@ -132,7 +132,7 @@ export class GossipCluster {
   }
 
   /** Requests a change from a node. Returns the key of the response in `answers`. */
-  change(node: number, ...changes: Change[]): number {
+  change(node: number, ...changes: MemberChange[]): number {
     const request = ++this.requests
     const [to, from] = [singleAddress('gossip', node), singleAddress('client', node)]
     this.deliver({ to, from, request, deadline: 0, message: { type: 'change-membership', changes } })

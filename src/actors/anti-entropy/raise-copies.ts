@@ -11,7 +11,7 @@ import type { Key, Millis } from '../../base/units.js'
 import { vnodeAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { RowsRead } from '../../core/protocol/pages.js'
-import type { CopiesChanged } from '../../core/protocol/raise-copies.js'
+import type { ReplicaCountsChanged } from '../../core/protocol/replica-count.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import { modeOf } from '../../core/versions/encoded-object.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
@@ -39,7 +39,7 @@ export function newRaiseScan(): RaiseScan {
 
 export function copiesChanged(
   state: AntiEntropyState,
-  { defaultN, nByBucket }: CopiesChanged,
+  { defaultN, nByBucket }: ReplicaCountsChanged,
   turn: Turn,
 ): void {
   const { raising } = state

@@ -19,8 +19,8 @@ import {
   needsRead,
   type PriorRead,
   type Put,
-  type PutAnswered,
   type PutFailed,
+  type PutResponse,
   putForCoordinator,
 } from '../../core/protocol/write.js'
 import { preferenceList } from '../../core/ring/preference.js'
@@ -258,7 +258,7 @@ function closeAttempts(state: GatewayState, { requests }: CoordinatedPut): void 
   requests.length = 0
 }
 
-export function putAnswered(state: GatewayState, envelope: Envelope, message: PutAnswered, turn: Turn): void {
+export function putAnswered(state: GatewayState, envelope: Envelope, message: PutResponse, turn: Turn): void {
   const pending = state.pending.get(envelope.request)
   if (pending?.type !== 'attempt') return
   const { put } = pending

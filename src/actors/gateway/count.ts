@@ -9,7 +9,12 @@
 
 import type { NodeId, Partition, RequestId } from '../../base/units.js'
 import { type Address, singleAddress } from '../../core/protocol/address.js'
-import { type AccountsFetched, accountNumbers, type Tally, unknownKeys } from '../../core/protocol/count.js'
+import {
+  type CountRequest,
+  type KeyStatsFetched,
+  keyStatsFields,
+  unknownKeys,
+} from '../../core/protocol/count.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import type { Ring } from '../../core/ring/ring.js'
@@ -23,7 +28,7 @@ const comparedNumbers = [1, 4, 5] as const
 /** The offset of the empty account in `NodeAccounts`, which stands for any partition without keys. */
 const noAccount = 0
 
-export function tally(state: GatewayState, envelope: Envelope<Tally>, turn: Turn): void {
+export function tally(state: GatewayState, envelope: Envelope<CountRequest>, turn: Turn): void {
   const { ring } = state
   const { prefix, partitions, conflicts, n } = envelope.message
   if (ring === undefined || (partitions.at(-1) ?? 0) >= ring.partitions)
@@ -62,7 +67,7 @@ const noHints: PendingTally['hinted'] = new Map()
 /** Returns each partition's replicas that may be missing writes because other nodes store hints for them. */
 export function hintedReplicas(
   ring: Ring,
-  { partitions, n }: Pick<Tally, 'partitions' | 'n'>,
+  { partitions, n }: Pick<CountRequest, 'partitions' | 'n'>,
   turn: Turn,
 ): PendingTally['hinted'] {
   if (!ring.nodes.some((node) => turn.hasHintsBeside(node, []))) return noHints
@@ -78,13 +83,13 @@ export function hintedReplicas(
 export function accountsFetched(
   state: GatewayState,
   envelope: Envelope,
-  { accounts }: AccountsFetched,
+  { accounts }: KeyStatsFetched,
   turn: Turn,
 ): void {
-  const numbers = new Float64Array(accountNumbers + accounts.length / Float64Array.BYTES_PER_ELEMENT + 1)
-  new Uint8Array(numbers.buffer).set(accounts, accountNumbers * Float64Array.BYTES_PER_ELEMENT)
+  const numbers = new Float64Array(keyStatsFields + accounts.length / Float64Array.BYTES_PER_ELEMENT + 1)
+  new Uint8Array(numbers.buffer).set(accounts, keyStatsFields * Float64Array.BYTES_PER_ELEMENT)
   numbers[numbers.length - 1] = Number.POSITIVE_INFINITY
-  noteResponse(state, envelope, { numbers, next: accountNumbers, at: noAccount }, turn)
+  noteResponse(state, envelope, { numbers, next: keyStatsFields, at: noAccount }, turn)
 }
 
 export function accountsFailed(state: GatewayState, envelope: Envelope, turn: Turn): void {
@@ -158,7 +163,7 @@ function collectAccounts(
     const response = responses[node]
     if (response === undefined || lacking?.includes(node) === true) continue
     const { numbers } = response
-    while ((numbers[response.next] as number) < partition) response.next += accountNumbers
+    while ((numbers[response.next] as number) < partition) response.next += keyStatsFields
     response.at = numbers[response.next] === partition ? response.next : noAccount
     if (numbers[response.at + 1] !== unknownKeys) reported.push(response)
   }

@@ -2,7 +2,7 @@
 // its client may have created it before they changed.
 
 import type { Key } from '../../base/units.js'
-import type { Tally } from '../../core/protocol/count.js'
+import type { CountRequest } from '../../core/protocol/count.js'
 import { type Envelope, type Message, PlainEnvelope } from '../../core/protocol/envelope.js'
 import type { Scan } from '../../core/protocol/pages.js'
 import type { Range } from '../../core/protocol/range.js'
@@ -19,7 +19,7 @@ export function withQuorums(envelope: Envelope<Get | Put>, { n, r, w }: ExactQuo
 }
 
 /** A listing keeps an r that is greater than the bucket's. */
-export function currentListing<M extends Scan | Tally | Range>(
+export function currentListing<M extends Scan | CountRequest | Range>(
   envelope: Envelope<M>,
   turn: Turn,
 ): Envelope<M> {

@@ -10,7 +10,7 @@ import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { NodeId } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
-import type { Put, PutAnswered, PutFailed } from '../../core/protocol/write.js'
+import type { Put, PutFailed, PutResponse } from '../../core/protocol/write.js'
 import { latestTimestamp } from '../../core/versions/encoded-object.js'
 import { isLocked } from '../../core/versions/lock-version.js'
 import { latestOf } from '../../core/versions/merge.js'
@@ -36,14 +36,14 @@ export function responseWithoutWrite(
   message: Put,
   local: StoredObject | undefined,
   turn: Turn,
-): PutAnswered | PutFailed | undefined {
+): PutResponse | PutFailed | undefined {
   const failure = conditionFailure(state, message, local, turn)
   if (failure !== undefined || !isRead(message)) return failure
   return getResponse(message, local, turn)
 }
 
 /** Builds the response to a get, which carries the object. */
-export function getResponse(message: Put, local: StoredObject | undefined, turn: Turn): PutAnswered {
+export function getResponse(message: Put, local: StoredObject | undefined, turn: Turn): PutResponse {
   return {
     ...readResponse(message, local, turn),
     result: local && copyBytes(encodeObject(local, message.hash)),
@@ -51,7 +51,7 @@ export function getResponse(message: Put, local: StoredObject | undefined, turn:
 }
 
 /** Builds the response to a request that leaves the stored version unchanged. */
-export function readResponse(message: Put, local: StoredObject | undefined, turn: Turn): PutAnswered {
+export function readResponse(message: Put, local: StoredObject | undefined, turn: Turn): PutResponse {
   return {
     type: 'put-answered',
     context: local === undefined ? { clock: [], stamp: 0 } : contextOf(local),
@@ -137,7 +137,7 @@ export function respondFromStored(
   envelope: Envelope,
   message: Put,
   { local, list }: { readonly local: StoredObject | undefined; readonly list: readonly NodeId[] },
-  response: PutAnswered | PutFailed,
+  response: PutResponse | PutFailed,
   turn: Turn,
 ): void {
   if (needsNoWrite(state, message, local, turn)) {
@@ -192,7 +192,7 @@ function respondAbsent(
   envelope: Envelope,
   message: Put,
   list: readonly NodeId[],
-  response: PutAnswered | PutFailed,
+  response: PutResponse | PutFailed,
   turn: Turn,
 ): void {
   const object = renewed(state, message, newTombstone(state), turn)

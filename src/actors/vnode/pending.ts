@@ -9,7 +9,7 @@ import type { Signature } from '../../core/merkle/signature.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { FetchPage } from '../../core/protocol/pages.js'
 import type { FetchListing } from '../../core/protocol/sync.js'
-import type { Level, Put, PutAnswered, PutFailed } from '../../core/protocol/write.js'
+import type { Level, Put, PutFailed, PutResponse } from '../../core/protocol/write.js'
 import type { WriteTally } from '../../core/quorum/tally.js'
 import type { Context, StoredObject, Timestamp } from '../../core/versions/object.js'
 import { nextRequest } from '../actor.js'
@@ -46,9 +46,9 @@ export interface PendingPut {
   readonly previous: Uint8Array | undefined
   readonly result: Uint8Array | undefined
   /** The response, if the put writes no new version and is answered from the stored one. */
-  readonly response: PutAnswered | PutFailed | undefined
+  readonly response: PutResponse | PutFailed | undefined
   /** Other requests whose responses depend on the same version. */
-  readonly followers: { readonly envelope: Envelope; readonly response: PutAnswered | PutFailed }[]
+  readonly followers: { readonly envelope: Envelope; readonly response: PutResponse | PutFailed }[]
   /** The start of the term in which the put was decided (term.ts), or 0 for a put without a decider. */
   readonly term: Timestamp
   hasResponded: boolean

@@ -2,7 +2,7 @@
 // and anti-entropy then finds that the new replicas are missing them. The versions do not change, and merging
 // keeps the greater count (versions/merge).
 
-import type { RaiseCopies } from '../../core/protocol/raise-copies.js'
+import type { RaiseReplicaCount } from '../../core/protocol/replica-count.js'
 import { withReplicas } from '../../core/versions/mode.js'
 import { type Turn, unreadable } from '../actor.js'
 import type { VnodeState } from './state.js'
@@ -11,7 +11,7 @@ import type { VnodeState } from './state.js'
  * Updates one object's replica count. Skipping an object is safe, because anti-entropy sends `raise-copies`
  * until none is left.
  */
-export function raiseCopies(state: VnodeState, { key, hash, copies }: RaiseCopies, turn: Turn): void {
+export function raiseCopies(state: VnodeState, { key, hash, copies }: RaiseReplicaCount, turn: Turn): void {
   // A transfer's receiver would miss the change, because only writes are forwarded.
   if (turn.overloaded || state.transfers.length > 0) return
   const found = turn.get(key, hash)

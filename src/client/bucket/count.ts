@@ -4,7 +4,7 @@
 
 import { isTemporary, type RingspunError } from '../../base/errors.js'
 import type { Millis, Partition } from '../../base/units.js'
-import type { TallyAnswered } from '../../core/protocol/count.js'
+import type { CountResponse } from '../../core/protocol/count.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { wall } from '../../runtime/threads/clock.js'
@@ -38,7 +38,7 @@ class Sum {
     this.expirySum = 0
   }
 
-  add({ keys, expires, expirySum }: Pick<TallyAnswered, 'keys' | 'expires' | 'expirySum'>): void {
+  add({ keys, expires, expirySum }: Pick<CountResponse, 'keys' | 'expires' | 'expirySum'>): void {
     this.keys += keys
     this.expires += expires
     this.expirySum += expirySum

@@ -7,10 +7,10 @@
 import { refusalCodes } from '../../actors/vnode/operations.js'
 import { crc32 } from '../../base/crc.js'
 import { decodeOutcomes, encodeSequence, mayBeStep, sequenceLengthMax } from '../../core/crdt/sequence.js'
-import { ClientPut, type Put, type PutAnswered, type PutFailed } from '../../core/protocol/write.js'
+import { ClientPut, type Put, type PutFailed, type PutResponse } from '../../core/protocol/write.js'
 import { wall } from '../../runtime/threads/clock.js'
 
-type Outcome = PutAnswered | PutFailed
+type Outcome = PutResponse | PutFailed
 
 export interface Merger {
   /** Appends the next put. Returns false if it cannot join. */
@@ -43,9 +43,9 @@ function isStep({ change, value }: Put): boolean {
 }
 
 function responseLike(
-  { stored, durable, level, context, existed }: PutAnswered,
-  changes: Partial<PutAnswered>,
-): PutAnswered {
+  { stored, durable, level, context, existed }: PutResponse,
+  changes: Partial<PutResponse>,
+): PutResponse {
   return { type: 'put-answered', stored, durable, level, context, existed, previous: undefined, ...changes }
 }
 

@@ -4,7 +4,7 @@
 import { isTemporary } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, Partition } from '../../base/units.js'
-import type { TallyAnswered } from '../../core/protocol/count.js'
+import type { CountResponse } from '../../core/protocol/count.js'
 import type { BucketProperties, RequestOptions } from '../api/api.js'
 import { timeoutOf } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
@@ -37,7 +37,7 @@ export async function countPartitions(
     const some = partitions.slice(from, from + limits.tallyPartitionsMax)
     try {
       const message = { type: 'tally', prefix, partitions: some, conflicts, n, r } as const
-      const response = (await core.requests.send(message, timeoutMs, options.signal)) as TallyAnswered
+      const response = (await core.requests.send(message, timeoutMs, options.signal)) as CountResponse
       counts.keys += response.keys
       counts.expires += response.expires
       counts.expirySum += response.expirySum

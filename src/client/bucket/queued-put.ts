@@ -2,7 +2,7 @@
 // where possible (merge-puts.ts), so that a hot key costs one round trip per group and not per call.
 
 import { RingspunError } from '../../base/errors.js'
-import type { Put, PutAnswered, PutFailed } from '../../core/protocol/write.js'
+import type { Put, PutFailed, PutResponse } from '../../core/protocol/write.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api/api.js'
 import { timeoutOf } from '../arguments/option-checks.js'
@@ -40,8 +40,8 @@ export function sendPut<R>(
   return isLarge ? flow.track(length, sent) : sent
 }
 
-const outcomeReader: WriteReader<PutAnswered | PutFailed> = {
-  answered: (response: SuccessResponse) => response as PutAnswered,
+const outcomeReader: WriteReader<PutResponse | PutFailed> = {
+  answered: (response: SuccessResponse) => response as PutResponse,
   refused: (failure) => failure,
 }
 
@@ -122,7 +122,7 @@ export class QueuedPut<R> extends QueuedWrite<R> {
     }
   }
 
-  private finish(outcome: PutAnswered | PutFailed, mustCount: boolean): void {
+  private finish(outcome: PutResponse | PutFailed, mustCount: boolean): void {
     const { put, reader } = this
     const code = outcome.type === 'put-failed' ? outcome.code : undefined
     if (mustCount) this.requests.meter.ended(put, this.begunAt, code)

@@ -10,7 +10,7 @@ import type { Key } from '../../base/units.js'
 import { type Bounds, boundsAfter, boundsThrough, type Page } from '../../core/indexing/pages.js'
 import { keyAt, siblingsEntry } from '../../core/indexing/terms.js'
 import { textsIn } from '../../core/protocol/key-list.js'
-import type { Range, RangeAnswered } from '../../core/protocol/range.js'
+import type { Range, RangeResponse } from '../../core/protocol/range.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { now, threadClock, wall } from '../../runtime/threads/clock.js'
@@ -133,7 +133,7 @@ export async function fetchEntries(
   const wanted = { prefix, fields: names, from, to, limit, isReverse }
   const message = { type: 'range', ...wanted, isSkipped, conflicts, n, r } as const
   const response = await requests.send(message, timeoutOf(waits), waits.signal)
-  const { entries, isCut, count, isCertain = false } = response as RangeAnswered
+  const { entries, isCut, count, isCertain = false } = response as RangeResponse
   return { entries: textsIn(entries), isCut, count, isCertain }
 }
 

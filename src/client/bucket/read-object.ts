@@ -4,7 +4,7 @@
 // Invariant: the read is not counted as a get of the bucket. A caller that implements a get counts it itself.
 
 import type { Key } from '../../base/units.js'
-import type { Get, GetAnswered } from '../../core/protocol/read.js'
+import type { Get, GetResponse } from '../../core/protocol/read.js'
 import type { KeyWords } from '../../core/ring/hash.js'
 import { findLatest, type ValuePlace } from '../../core/versions/encoded-object.js'
 import type { StoredObject } from '../../core/versions/object.js'
@@ -38,7 +38,7 @@ export function readObject(
   const plain: Get = { type: 'get', key, hash, conflicts, n, r, pr: 0 }
   const message = exact === true ? { ...plain, w } : plain
   return requests.sendFor(message, timeoutOf(options), options.signal, (response) => {
-    const { object, fastest } = response as GetAnswered
+    const { object, fastest } = response as GetResponse
     return { object: shared?.withOwnWrites(message, w, object) ?? object, fastest }
   })
 }

@@ -7,7 +7,7 @@ import { limits } from '../../base/limits.js'
 import { retry } from '../../base/retry.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import { keysIn } from '../../core/protocol/key-list.js'
-import type { PageForm, Scan, ScanAnswered } from '../../core/protocol/pages.js'
+import type { PageForm, Scan, ScanResponse } from '../../core/protocol/pages.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { ReadView } from '../../transactions/isolated-read.js'
@@ -119,7 +119,7 @@ async function readPage<T, K extends keyof KeyTypes>(
   core: ClusterCore,
   options: ScanOptions<K>,
   form: PageForm,
-  entriesOf: (response: ScanAnswered) => Iterable<ListedEntry<T, K>>,
+  entriesOf: (response: ScanResponse) => Iterable<ListedEntry<T, K>>,
 ): Promise<ScanPage<T, K>> {
   const waits = copyWaitOptions(options, 'scan')
   const limitMax = form === 'keys' ? limits.listedKeysMax : limits.walkRowsMax
@@ -136,7 +136,7 @@ async function fillPage<T, K extends keyof KeyTypes>(
   from: PartitionCursor,
   isFirst: boolean,
   view: ReadView,
-  entriesOf: (response: ScanAnswered) => Iterable<ListedEntry<T, K>>,
+  entriesOf: (response: ScanResponse) => Iterable<ListedEntry<T, K>>,
 ): Promise<ScanPage<T, K>> {
   const { core, limit, form } = listing
   const { snapshot, isOutdated } = view
@@ -231,7 +231,7 @@ export async function readPartition(
   listing: Listing,
   cursor: PartitionCursor,
   view: ReadView,
-): Promise<ScanAnswered> {
+): Promise<ScanResponse> {
   const { bucket, core, prefix, form, waits } = listing
   if (!view.mayHaveLocks && form !== 'objects') return readStoredPage(listing, cursor)
   const limit = Math.min(listing.limit, limits.walkRowsMax)
@@ -252,7 +252,7 @@ export async function readPartition(
 async function readStoredPage(
   { bucket, core, prefix, limit, form, waits }: Listing,
   cursor: PartitionCursor,
-): Promise<ScanAnswered> {
+): Promise<ScanResponse> {
   const { n, r, conflicts } = bucket.properties
   const { partition, after, begunAt } = cursor
   // The bucket may have been cleared since the last page. The listing then continues at the same position in
@@ -275,7 +275,7 @@ async function readStoredPage(
     timeoutOf(waits),
     waits.signal,
   )
-  return response as ScanAnswered
+  return response as ScanResponse
 }
 
 /** The timeout for one page. A node that is busy with other requests may take several seconds. */
@@ -290,10 +290,10 @@ export async function readPageWithRetries(
   core: ClusterCore,
   timing: Timing,
   question: Scan,
-): Promise<ScanAnswered> {
+): Promise<ScanResponse> {
   const policy = { deadline: timing.now() + triesMsMax, pauseMsMin, pauseMsMax }
   const read = () => core.requests.send(question, pageTimeoutMs, undefined)
-  return (await retry(timing, policy, read)) as ScanAnswered
+  return (await retry(timing, policy, read)) as ScanResponse
 }
 
 /** Yields the pages of one partition in order, retrying each as necessary. */
@@ -301,7 +301,7 @@ export async function* pagesWithRetries(
   core: ClusterCore,
   timing: Timing,
   question: Omit<Scan, 'type' | 'after' | 'limit'>,
-): AsyncGenerator<ScanAnswered> {
+): AsyncGenerator<ScanResponse> {
   for (let after: string | undefined = ''; after !== undefined; ) {
     const page = await readPageWithRetries(core, timing, {
       type: 'scan',

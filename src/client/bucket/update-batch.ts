@@ -6,7 +6,7 @@
 // succeeded. Otherwise the function runs again.
 
 import type { Millis } from '../../base/units.js'
-import { ClientPut, type Put, type PutAnswered, type PutFailed } from '../../core/protocol/write.js'
+import { ClientPut, type Put, type PutFailed, type PutResponse } from '../../core/protocol/write.js'
 import type { Context } from '../../core/versions/object.js'
 import { contextOf } from '../../core/versions/read.js'
 import { now, wall } from '../../runtime/threads/clock.js'
@@ -42,8 +42,8 @@ interface Step {
   readonly isWrite: boolean
 }
 
-const conditionalReader: WriteReader<PutAnswered | PutFailed> = {
-  answered: (response) => response as PutAnswered,
+const conditionalReader: WriteReader<PutResponse | PutFailed> = {
+  answered: (response) => response as PutResponse,
   refused: (failure) => failure,
 }
 
@@ -178,7 +178,7 @@ class UpdateBatch {
     const { change, expires, keepExpiry } = last
     const wanted = { change, expires, keepExpiry, condition: 'unchanged', returnPrevious: false } as const
     const put = new ClientPut(last, wanted, last, { context: base.context, coordinator: base.fastest }, last)
-    let response: PutAnswered | PutFailed | undefined
+    let response: PutResponse | PutFailed | undefined
     try {
       response = await traced('bucket', this, 'put', this.send, this.first.userKey, put, writers)
     } catch (error) {
@@ -200,7 +200,7 @@ class UpdateBatch {
     _key: unknown,
     put: Put,
     writers: readonly Update[],
-  ): Promise<PutAnswered | PutFailed | undefined> {
+  ): Promise<PutResponse | PutFailed | undefined> {
     // Gets that were called before this write must not see it.
     this.first.writes.core.group?.read()
     return sendForAll(writers, put, conditionalReader)

@@ -7,7 +7,7 @@ import { type ErrorCode, RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import { keysIn } from '../../core/protocol/key-list.js'
-import type { PageForm, ScanAnswered } from '../../core/protocol/pages.js'
+import type { PageForm, ScanResponse } from '../../core/protocol/pages.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { Bucket, KeyTypes, ListedEntry, PrefixOptions, ScanOptions } from '../api/api.js'
@@ -29,7 +29,7 @@ import {
 
 const listingMsDefault: Millis = 60_000
 
-type Rows = ScanAnswered['rows']
+type Rows = ScanResponse['rows']
 
 /** The walk yields to the event loop after this many keys, so the thread's other requests make progress. */
 const keysPerYieldMax = 1024
@@ -40,18 +40,18 @@ export interface Walk extends Listing {
   readonly partitions?: readonly Partition[] | undefined
 }
 
-function isolatedPages(walk: Walk): AsyncGenerator<ScanAnswered> {
+function isolatedPages(walk: Walk): AsyncGenerator<ScanResponse> {
   return isolatedLoop(walk.core, walk.bucket, walk.waits, (step) => pagesOf(walk, step))
 }
 
 /** Yields all non-empty pages of the walk, in no particular order. */
-export async function* pagesOf(walk: Walk, step: LoopStep): AsyncGenerator<ScanAnswered> {
+export async function* pagesOf(walk: Walk, step: LoopStep): AsyncGenerator<ScanResponse> {
   const { core } = walk
   const { from, partitions } = await step(async (view) => ({
     from: view.hasTransactions ? { ...walk.from, begunAt: now() } : walk.from,
     partitions: walk.partitions ?? [...(await liveFrom(walk, walk.from.partition, view.snapshot)).partitions],
   }))
-  const inFlight: { readonly cursor: PartitionCursor; readonly response: Promise<ScanAnswered> }[] = []
+  const inFlight: { readonly cursor: PartitionCursor; readonly response: Promise<ScanResponse> }[] = []
   const read = (cursor: PartitionCursor): void => {
     const response = step((view) => readPartition(walk, cursor, view))
     // A failure surfaces when this page is awaited, or never if the application has left the loop.

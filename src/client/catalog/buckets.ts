@@ -9,7 +9,7 @@
 import { RingspunError } from '../../base/errors.js'
 import { cacheBucketPrefix, generationMax } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
-import type { CopiesChanged } from '../../core/protocol/raise-copies.js'
+import type { ReplicaCountsChanged } from '../../core/protocol/replica-count.js'
 import type { ExactQuorums } from '../../core/quorum/transition.js'
 import type { Conflicts } from '../../core/versions/object.js'
 import { corruptFile, type DataDirectory, bucketsFile as file } from '../../storage/data-directory.js'
@@ -549,7 +549,7 @@ export class Buckets {
   }
 
   /** Returns the message that tells the nodes each bucket's n. */
-  copiesChanged(): CopiesChanged {
+  copiesChanged(): ReplicaCountsChanged {
     const { n: defaultN } = this.settings.defaults
     const nByBucket = [...this.effective].flatMap(([name, { n }]) =>
       n === defaultN || name.startsWith(cacheBucketPrefix) ? [] : [[name, n] as const],

@@ -7,7 +7,7 @@ import { bucketPrefix } from '../../base/internal-key.js'
 import { retry } from '../../base/retry.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import { keysIn } from '../../core/protocol/key-list.js'
-import type { GetAnswered } from '../../core/protocol/read.js'
+import type { GetResponse } from '../../core/protocol/read.js'
 import { isVolatile, withReplicas } from '../../core/versions/mode.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
 import { now, threadClock } from '../../runtime/threads/clock.js'
@@ -74,7 +74,7 @@ function copyKey(
   return retry(threadClock, { deadline: now() + keyMsMax }, async () => {
     core.requests.check(undefined)
     const deadline = now() + travelMs
-    const { object } = (await core.requests.sendRaw(get, deadline)) as GetAnswered
+    const { object } = (await core.requests.sendRaw(get, deadline)) as GetResponse
     if (object === undefined) return true
     const needs = isVolatile(object) ? ({ ...all, dw: 0, level: 'memory' } as const) : all
     await core.requests.sendRaw(mergingPut(get, encodeObject(withReplicas(object, n), hash), needs), deadline)

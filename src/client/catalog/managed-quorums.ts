@@ -6,7 +6,7 @@
 // that was written before them, including tombstones, is on the disks of all replicas.
 
 import type { Millis } from '../../base/units.js'
-import { travelMsOf } from '../../core/protocol/reap.js'
+import { transitMsOf } from '../../core/protocol/reap.js'
 import { areSameQuorums, type ExactQuorums, jointQuorums } from '../../core/quorum/transition.js'
 import { DeciderTable } from '../../runtime/shared/decider-table.js'
 import { LockTable } from '../../runtime/shared/lock-table.js'
@@ -142,7 +142,7 @@ export class ManagedQuorums {
   private async finish(name: string, wanted: ExactQuorums): Promise<void> {
     const { core, buckets, settings, membership } = this.ports
     const joint = buckets.get(name)
-    await copyBucket(core, name, joint, travelMsOf(settings.reapAfterMs))
+    await copyBucket(core, name, joint, transitMsOf(settings.reapAfterMs))
     // Every change creates a new object. The next review then starts over.
     if (!this.isRunning || buckets.get(name) !== joint) return
     buckets.setQuorums(name, wanted)

@@ -10,7 +10,7 @@ import type { NodeId } from '../../base/units.js'
 import { singleAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
-import { travelMsOf } from '../../core/protocol/reap.js'
+import { transitMsOf } from '../../core/protocol/reap.js'
 import { hashOf, packAndHash, type Ring } from '../../core/ring/ring.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import { Dispatcher } from '../../runtime/dispatcher.js'
@@ -213,7 +213,7 @@ export class ClientThread {
       count: (what, by) => this.status.counters.add(thread, what, by),
       note: (text, detail) => this.decisions.note(thread, wall(), text, detail),
       antiEntropyEveryMs: 0,
-      travelMsMax: travelMsOf(settings.reapAfterMs),
+      travelMsMax: transitMsOf(settings.reapAfterMs),
       reapAfterMs: 0,
       incarnationInfo: new ClientIncarnation(this.status),
       storage: undefined,

@@ -8,11 +8,11 @@ import { cacheBucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import { collectSharedMemorySoon } from '../../base/system/shared-memory.js'
 import type { NodeId } from '../../base/units.js'
-import type { Change } from '../../core/membership/change.js'
+import type { MemberChange } from '../../core/membership/change.js'
 import { encodeHistory } from '../../core/membership/history.js'
 import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
 import type { ClaimantMessage, Envelope, SupervisorMessage } from '../../core/protocol/envelope.js'
-import { travelMsOf } from '../../core/protocol/reap.js'
+import { transitMsOf } from '../../core/protocol/reap.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { type BucketMode, latestModes } from '../../runtime/background/bucket-modes.js'
 import type { Dispatcher } from '../../runtime/dispatcher.js'
@@ -172,7 +172,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     return new BucketChanges({
       core: this.core,
       buckets: this.buckets_,
-      travelMs: travelMsOf(this.settings.reapAfterMs),
+      travelMs: transitMsOf(this.settings.reapAfterMs),
       nodes: () => this.status().nodes,
       hasHints: (owner) => this.serving.hasHintsBeside(owner, []),
       announce: (name, drains) => this.attached.announceBucket(name, drains),
@@ -345,7 +345,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   }
 
   /** Issues a membership change. Any node can do that, and gossip informs the others. */
-  private issueChanges(changes: readonly Change[]): Promise<unknown> {
+  private issueChanges(changes: readonly MemberChange[]): Promise<unknown> {
     const { nodes } = this.ring
     const node = nodes.find((each) => this.machine.status.state(each) === 'up') ?? (nodes[0] as NodeId)
     const to = singleAddress('gossip', node)
@@ -391,7 +391,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       for (const repair of this.directory?.repair() ?? []) this.settings.log('warn', repair)
       await this.managed.start()
       this.housekeeping.startSweeping()
-      await this.home?.start(travelMsOf(this.settings.reapAfterMs))
+      await this.home?.start(transitMsOf(this.settings.reapAfterMs))
     } catch (error) {
       // A node in this thread cannot be stopped while its disk hangs. The directory stays locked until then.
       await within(this.abandon(), { ms: abandonMsMax })

@@ -12,7 +12,7 @@ import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Partition } from '../../base/units.js'
 import { version } from '../../base/version.js'
-import type { Scan, ScanAnswered } from '../../core/protocol/pages.js'
+import type { Scan, ScanResponse } from '../../core/protocol/pages.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
 import { liveSiblings } from '../../core/versions/read.js'
@@ -258,7 +258,7 @@ async function* readablePages(
   core: ClusterCore,
   question: Omit<Scan, 'type' | 'after' | 'limit'>,
   skipped: Set<Partition>,
-): AsyncGenerator<ScanAnswered> {
+): AsyncGenerator<ScanResponse> {
   let scan: Scan = { type: 'scan', ...question, after: '', limit: limits.walkRowsMax }
   for (;;) {
     try {

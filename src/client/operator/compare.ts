@@ -3,7 +3,7 @@
 import { RingspunError } from '../../base/errors.js'
 import { timeLeft } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
-import { type AuditAnswered, addReports, emptyReport } from '../../core/protocol/sync.js'
+import { type AuditResponse, addReports, emptyReport } from '../../core/protocol/sync.js'
 import { now, threadClock } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api/api.js'
 import type { Comparison } from '../api/reports.js'
@@ -58,7 +58,7 @@ async function compare(
       const message = { type: 'audit', partition, n: copies, repairs, deep } as const
       const left = timeLeft(threadClock, until)
       try {
-        const response = (await core.requests.send(message, left, signal)) as AuditAnswered
+        const response = (await core.requests.send(message, left, signal)) as AuditResponse
         sum = addReports(sum, response.report)
         if (response.missing.length > 0) missing++
       } catch (error) {

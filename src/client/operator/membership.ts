@@ -9,7 +9,7 @@
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import type { Change } from '../../core/membership/change.js'
+import type { MemberChange } from '../../core/membership/change.js'
 import { nextOwners, ringOf } from '../../core/membership/fold.js'
 import {
   appendChange,
@@ -89,7 +89,7 @@ interface MembershipPorts {
   /** Tells the claimant to move partitions to these owners. */
   readonly beginChange: (owners: Uint16Array) => void
   /** Asks a node to issue changes. Resolves when the node has stored them. */
-  readonly issue: (changes: readonly Change[]) => Promise<unknown>
+  readonly issue: (changes: readonly MemberChange[]) => Promise<unknown>
   /** Called when a ring from the claimant is on disk. */
   readonly stored: (ring: Ring, before: Ring) => void
   /** The fewest nodes that the application's buckets need. */
@@ -286,9 +286,9 @@ export class Membership {
     return plan
   }
 
-  private changesOf(options: PlanOptions): Change[] {
+  private changesOf(options: PlanOptions): MemberChange[] {
     checkOptions(options, { join: onUse, leave: onUse, replace: onUse, weight: onUse }, 'plan')
-    const changes: Change[] = []
+    const changes: MemberChange[] = []
     const taken = new Set(this.ring.nodes)
     const fresh = (): NodeId => {
       let node = 1
@@ -314,7 +314,7 @@ export class Membership {
   }
 
   /** Resolves when the claimant has started on these changes, or they turn out not to affect the ring. */
-  private whenBegun(changes: readonly Change[]): Promise<void> {
+  private whenBegun(changes: readonly MemberChange[]): Promise<void> {
     const text = JSON.stringify(changes)
     const isSettled = () => this.settled.entries.some((entry) => JSON.stringify(entry.changes) === text)
     return new Promise((resolve, reject) => {
@@ -358,7 +358,7 @@ export class Membership {
 
 interface Staged {
   readonly plan: Plan
-  readonly changes: readonly Change[]
+  readonly changes: readonly MemberChange[]
   readonly joined: readonly NodeId[]
 }
 

@@ -6,8 +6,8 @@
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { listOf } from '../../core/protocol/key-list.js'
-import type { PageForm, ScanAnswered } from '../../core/protocol/pages.js'
-import type { Get, GetAnswered, GetFailed } from '../../core/protocol/read.js'
+import type { PageForm, ScanResponse } from '../../core/protocol/pages.js'
+import type { Get, GetFailed, GetResponse } from '../../core/protocol/read.js'
 import type { Put, PutFailed } from '../../core/protocol/write.js'
 import { isLocked } from '../../core/versions/lock-version.js'
 import { now, wall } from '../../runtime/threads/clock.js'
@@ -22,7 +22,7 @@ export async function passLock(
   core: ClusterCore,
   message: Get | Put,
   deadline: Millis,
-): Promise<GetAnswered | GetFailed | PutFailed | undefined> {
+): Promise<GetResponse | GetFailed | PutFailed | undefined> {
   const { resolver } = transactionsOf(core)
   try {
     if (message.type === 'get')
@@ -61,7 +61,7 @@ export async function visibleRows(
 }
 
 /** Builds the page that a node would have sent. Like a merged page, the rows may include dead objects. */
-export function pageOf(visible: readonly Row[], form: PageForm, next: string | undefined): ScanAnswered {
+export function pageOf(visible: readonly Row[], form: PageForm, next: string | undefined): ScanResponse {
   const at = wall()
   const rows = visible.filter(({ object }) => isLive(valueIn(object), at))
   const keys = listOf(form === 'keys' ? rows.map(({ key }) => key.slice(key.indexOf('\0') + 1)) : [])

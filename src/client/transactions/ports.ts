@@ -4,10 +4,10 @@ import { randomBytes } from 'node:crypto'
 import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
 import { timeLeft } from '../../base/retry.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
-import type { Scan, ScanAnswered } from '../../core/protocol/pages.js'
-import type { Range, RangeAnswered } from '../../core/protocol/range.js'
-import type { Get, GetAnswered } from '../../core/protocol/read.js'
-import type { Put, PutAnswered, PutFailed } from '../../core/protocol/write.js'
+import type { Scan, ScanResponse } from '../../core/protocol/pages.js'
+import type { Range, RangeResponse } from '../../core/protocol/range.js'
+import type { Get, GetResponse } from '../../core/protocol/read.js'
+import type { Put, PutFailed, PutResponse } from '../../core/protocol/write.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import { transactionIdBytes } from '../../core/versions/lock-version.js'
 import { clearTimeout, now, setTimeout, wall } from '../../runtime/threads/clock.js'
@@ -67,21 +67,21 @@ class ClientPorts implements TransactionPorts {
     return this.id.toString('latin1')
   }
 
-  get(message: Get, deadline: Millis): Promise<GetAnswered> {
-    return this.core.requests.sendRaw(message, deadline) as Promise<GetAnswered>
+  get(message: Get, deadline: Millis): Promise<GetResponse> {
+    return this.core.requests.sendRaw(message, deadline) as Promise<GetResponse>
   }
 
-  put(message: Put, deadline: Millis): Promise<PutAnswered | PutFailed> {
-    return this.core.requests.sendRaw(message, deadline) as Promise<PutAnswered | PutFailed>
+  put(message: Put, deadline: Millis): Promise<PutResponse | PutFailed> {
+    return this.core.requests.sendRaw(message, deadline) as Promise<PutResponse | PutFailed>
   }
 
-  range(message: Range, deadline: Millis): Promise<RangeAnswered> {
-    return this.core.requests.sendRaw(message, deadline) as Promise<RangeAnswered>
+  range(message: Range, deadline: Millis): Promise<RangeResponse> {
+    return this.core.requests.sendRaw(message, deadline) as Promise<RangeResponse>
   }
 
   /** Unlike the other requests, it is refused during a shutdown, which therefore ends a search for locks. */
-  scan(message: Scan, deadline: Millis): Promise<ScanAnswered> {
-    return this.core.requests.send(message, timeLeft(this, deadline), undefined) as Promise<ScanAnswered>
+  scan(message: Scan, deadline: Millis): Promise<ScanResponse> {
+    return this.core.requests.send(message, timeLeft(this, deadline), undefined) as Promise<ScanResponse>
   }
 
   async usedPartitions(prefix: string, n: number): Promise<Partition[]> {

@@ -17,13 +17,13 @@ export function memberItem(name: string, part: string, event: Seen): Item {
 }
 
 /** The result of applying an operation to a draft, or the reason why nothing changed. */
-export interface Change {
+export interface DraftResult {
   readonly refused?: Refusal
   readonly count: bigint
   readonly parts?: readonly Uint8Array[]
 }
 
-export function counted(count: number): Change {
+export function counted(count: number): DraftResult {
   return count === 0 ? { refused: 'unchanged', count: 0n } : { count: BigInt(count) }
 }
 

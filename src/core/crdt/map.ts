@@ -4,12 +4,12 @@
 
 import { add, latestValue, numberIn } from './counter.js'
 import { addDecimals } from './decimals.js'
-import { type Change, counted, type Draft, memberItem, textOfPart, valueItem } from './draft.js'
+import { counted, type Draft, type DraftResult, memberItem, textOfPart, valueItem } from './draft.js'
 import { codecs } from './numbers.js'
 import type { Operation } from './operation.js'
 import { type Item, kinds, type Seen } from './typed-value.js'
 
-export function changeMap(draft: Draft, operation: Operation, event: Seen): Change {
+export function changeMap(draft: Draft, operation: Operation, event: Seen): DraftResult {
   const { action, parts } = operation
   const name = textOfPart(parts[0])
   switch (action) {
@@ -30,7 +30,7 @@ export function changeMap(draft: Draft, operation: Operation, event: Seen): Chan
   }
 }
 
-function putFields(draft: Draft, parts: readonly Uint8Array[], event: Seen): Change {
+function putFields(draft: Draft, parts: readonly Uint8Array[], event: Seen): DraftResult {
   let added = 0
   for (let at = 0; at + 1 < parts.length; at += 2) {
     const name = textOfPart(parts[at])
@@ -47,7 +47,7 @@ export function isSetField(items: readonly Item[]): boolean {
   return latest?.kind === kinds.member
 }
 
-function addToField(draft: Draft, name: string, operation: Operation, event: Seen): Change {
+function addToField(draft: Draft, name: string, operation: Operation, event: Seen): DraftResult {
   const items = draft.get(name) ?? []
   if (isSetField(items)) return { refused: 'wrong-type', count: 0n }
   const added = add(items, name, operation, event)
@@ -60,7 +60,7 @@ function addToField(draft: Draft, name: string, operation: Operation, event: See
  * Adds a decimal to a field. The result is a last-write-wins value rather than a counter, because
  * floating-point sums depend on the order of the additions.
  */
-function addDecimal(draft: Draft, name: string, amount: string, event: Seen): Change {
+function addDecimal(draft: Draft, name: string, amount: string, event: Seen): DraftResult {
   const items = draft.get(name) ?? []
   if (isSetField(items)) return { refused: 'wrong-type', count: 0n }
   const sum = addDecimals(items.length === 0 ? '0' : textOfField(items), amount)
@@ -82,7 +82,7 @@ function changeMembers(
   parts: readonly Uint8Array[],
   event: Seen,
   isAddition: boolean,
-): Change {
+): DraftResult {
   const items = draft.get(name) ?? []
   if (items.length > 0 && !isSetField(items)) return { refused: 'wrong-type', count: 0n }
   const members = new Set(parts.map(textOfPart))

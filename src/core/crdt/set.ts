@@ -1,7 +1,7 @@
 // The add-wins set CRDT. Each member is the name of an item, and additions win over removals that have not
 // seen them.
 
-import { type Change, counted, type Draft, memberItem, textOfPart } from './draft.js'
+import { counted, type Draft, type DraftResult, memberItem, textOfPart } from './draft.js'
 import type { Operation } from './operation.js'
 import type { Seen } from './typed-value.js'
 
@@ -11,7 +11,7 @@ export function changeSet(
   { action, amount, parts }: Operation,
   event: Seen,
   random: () => number,
-): Change {
+): DraftResult {
   if (action === 'take-members') return takeMembers(draft, Number(amount), random)
   let changed = 0
   for (const part of parts) {
@@ -25,7 +25,7 @@ export function changeSet(
   return counted(changed)
 }
 
-function takeMembers(draft: Draft, count: number, random: () => number): Change {
+function takeMembers(draft: Draft, count: number, random: () => number): DraftResult {
   const members = [...draft.keys()]
   const taken = sampleMembers(members, count, random)
   for (const member of taken) draft.delete(member)

@@ -20,7 +20,7 @@ const never = Number.POSITIVE_INFINITY
 export const entryBytes = 40
 const pieceBytes = 256
 
-export interface Entry {
+export interface IndexEntry {
   readonly entry: string
   /** When the entry expires, or Infinity. */
   readonly ends: Millis
@@ -219,7 +219,7 @@ export class SortedList {
   // -- loading and unloading ------------------------------------------------------------------------------
 
   /** Loads a gap. `stored` must be sorted, and hold every entry within the bounds that is not in memory. */
-  fill({ from, to }: Bounds, stored: readonly Entry[]): void {
+  fill({ from, to }: Bounds, stored: readonly IndexEntry[]): void {
     const { pieces } = this
     const first = this.split(this.pieceOf(from), from)
     const last = this.split(this.pieceOf(to), to)

@@ -37,10 +37,10 @@ export interface Reweigh {
   readonly weight: number
 }
 
-export type Change = Join | Leave | Replace | Reweigh
+export type MemberChange = Join | Leave | Replace | Reweigh
 
 /** A plan: a set of changes that are issued together and produce one new ring. */
-export interface Entry {
+export interface HistoryEntry {
   /**
    * The time of issue. It is the issuer's wall clock, raised if necessary to exceed the time of every entry
    * that the issuer knew.
@@ -50,7 +50,7 @@ export interface Entry {
   /** The issuer's own sequence number, starting at 1. */
   readonly serial: number
   /** Between 1 and `nodesMax` changes. No node is named twice, so their order does not matter. */
-  readonly changes: readonly Change[]
+  readonly changes: readonly MemberChange[]
 }
 
 export const weightMin = 0.001
@@ -67,9 +67,9 @@ export function problemIn(changes: unknown): string | undefined {
   const named = new Set<NodeId>()
   for (const change of changes as unknown[]) {
     if (typeof change !== 'object' || change === null) return 'a change is an object'
-    const problem = problemInChange(change as Change)
+    const problem = problemInChange(change as MemberChange)
     if (problem !== undefined) return problem
-    for (const node of nodesOf(change as Change)) {
+    for (const node of nodesOf(change as MemberChange)) {
       if (named.has(node)) return `node ${node} is named twice in one plan`
       named.add(node)
     }
@@ -77,11 +77,11 @@ export function problemIn(changes: unknown): string | undefined {
   return undefined
 }
 
-function nodesOf(change: Change): readonly NodeId[] {
+function nodesOf(change: MemberChange): readonly NodeId[] {
   return change.kind === 'replace' ? [change.node, change.successor] : [change.node]
 }
 
-function problemInChange(change: Change): string | undefined {
+function problemInChange(change: MemberChange): string | undefined {
   if (!isNode(change.node))
     return `a node must be an integer from 1 to ${limits.nodesMax}, got ${String(change.node)}`
   switch (change.kind) {

@@ -14,7 +14,7 @@ import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { Member } from '../ring/planning/members.js'
-import { type Change, type Entry, isNode, problemIn } from './change.js'
+import { type HistoryEntry, isNode, type MemberChange, problemIn } from './change.js'
 
 // Applying a plan to the current members. The node that issues a plan refuses it unless every change is
 // possible. Nodes that fold a history instead skip the impossible changes, because plans issued concurrently
@@ -24,7 +24,7 @@ import { type Change, type Entry, isNode, problemIn } from './change.js'
 
 export type Roster = Map<NodeId, Member>
 
-export interface Outcome {
+export interface PlanEffect {
   /** Maps each replaced node to its successor. */
   readonly successors: ReadonlyMap<NodeId, NodeId>
   /** True when partitions must also move because a node joined, left or changed its weight. */
@@ -37,12 +37,12 @@ export interface Outcome {
  */
 export function applyPlan(
   roster: Roster,
-  plan: readonly Change[],
-  reject: (change: Change, reason: string) => void = () => {},
-): Outcome {
+  plan: readonly MemberChange[],
+  reject: (change: MemberChange, reason: string) => void = () => {},
+): PlanEffect {
   const successors = new Map<NodeId, NodeId>()
   let isReshaped = false
-  const apply = (change: Change) => {
+  const apply = (change: MemberChange) => {
     const reason = reasonToReject(roster, change)
     if (reason !== undefined) return reject(change, reason)
     if (reshapes(roster, change)) isReshaped = true
@@ -55,7 +55,7 @@ export function applyPlan(
 }
 
 /** Returns why these members do not allow the change, or undefined if they do. */
-function reasonToReject(roster: Roster, change: Change): string | undefined {
+function reasonToReject(roster: Roster, change: MemberChange): string | undefined {
   const member = roster.get(change.node)
   switch (change.kind) {
     case 'join':
@@ -72,13 +72,13 @@ function reasonToReject(roster: Roster, change: Change): string | undefined {
   }
 }
 
-function reshapes(roster: Roster, change: Change): boolean {
+function reshapes(roster: Roster, change: MemberChange): boolean {
   if (change.kind !== 'replace') return true
   const member = roster.get(change.node)
   return member?.weight !== change.weight || member.zone !== change.zone
 }
 
-function applyChange(roster: Roster, change: Change): void {
+function applyChange(roster: Roster, change: MemberChange): void {
   const { node } = change
   switch (change.kind) {
     case 'join':
@@ -100,13 +100,13 @@ function applyChange(roster: Roster, change: Change): void {
 
 /** An immutable membership history. */
 export interface History {
-  readonly entries: readonly Entry[]
+  readonly entries: readonly HistoryEntry[]
 }
 
 export const emptyHistory: History = Object.freeze({ entries: Object.freeze([]) })
 
 /** Returns a negative number if `a` comes first, and 0 only for equal entries. */
-export function compareEntries(a: Entry, b: Entry): number {
+export function compareEntries(a: HistoryEntry, b: HistoryEntry): number {
   if (a === b) return 0
   const order = a.at - b.at || a.issuer - b.issuer || a.serial - b.serial
   if (order !== 0) return order
@@ -115,12 +115,12 @@ export function compareEntries(a: Entry, b: Entry): number {
 }
 
 /** Returns a string that uniquely identifies the entry. */
-function textOf({ at, issuer, serial, changes }: Entry): string {
+function textOf({ at, issuer, serial, changes }: HistoryEntry): string {
   return JSON.stringify([at, issuer, serial, changes.map(fieldsOf)])
 }
 
 /** Lists the fields in a fixed order, because the order of an object's own properties may vary. */
-function fieldsOf(change: Change): readonly (string | number)[] {
+function fieldsOf(change: MemberChange): readonly (string | number)[] {
   switch (change.kind) {
     case 'join':
       return ['join', change.node, change.weight, change.host, change.zone]
@@ -136,12 +136,12 @@ function fieldsOf(change: Change): readonly (string | number)[] {
 /** Returns the union (commutative, associative and idempotent), or `a` itself if `b` adds nothing. */
 export function mergeHistories(a: History, b: History): History {
   if (a === b) return a
-  const entries: Entry[] = []
+  const entries: HistoryEntry[] = []
   let next = 0
   for (const entry of b.entries) {
     let order = -1
     while (next < a.entries.length) {
-      const own = a.entries[next] as Entry
+      const own = a.entries[next] as HistoryEntry
       order = compareEntries(own, entry)
       if (order > 0) break
       entries.push(own)
@@ -150,7 +150,7 @@ export function mergeHistories(a: History, b: History): History {
     }
     if (order !== 0) entries.push(entry)
   }
-  while (next < a.entries.length) entries.push(a.entries[next++] as Entry)
+  while (next < a.entries.length) entries.push(a.entries[next++] as HistoryEntry)
   return entries.length === a.entries.length ? a : { entries }
 }
 
@@ -188,7 +188,7 @@ export function appendChange(
   history: History,
   issuer: NodeId,
   wall: Millis,
-  changes: readonly Change[],
+  changes: readonly MemberChange[],
 ): History {
   const problem = problemIn(changes)
   if (problem !== undefined) throw refusal(problem)
@@ -247,7 +247,7 @@ export function decodeHistory(bytes: Uint8Array): History {
   const reader = new Reader(bytes)
   if (reader.u8() !== format) throw new Malformed('unknown format of a history')
   const count = reader.varint()
-  const entries: Entry[] = []
+  const entries: HistoryEntry[] = []
   // The array grows as entries are read, so a corrupt count cannot cause a large allocation.
   for (let i = 0; i < count; i++) {
     const entry = readEntry(reader)
@@ -260,20 +260,20 @@ export function decodeHistory(bytes: Uint8Array): History {
   return { entries }
 }
 
-function readEntry(reader: Reader): Entry {
+function readEntry(reader: Reader): HistoryEntry {
   const at = reader.varint()
   const issuer = reader.u8()
   const serial = reader.varint()
   if (!isNode(issuer) || serial < 1) throw new Malformed('an entry without an issuer')
   const count = reader.varint()
-  const changes: Change[] = []
+  const changes: MemberChange[] = []
   for (let i = 0; i < count; i++) changes.push(readChange(reader))
   const problem = problemIn(changes)
   if (problem !== undefined) throw new Malformed(problem)
   return { at, issuer, serial, changes }
 }
 
-function writeChange(writer: Writer, change: Change): void {
+function writeChange(writer: Writer, change: MemberChange): void {
   switch (change.kind) {
     case 'join':
       writer.u8(joinCode)
@@ -294,7 +294,7 @@ function writeChange(writer: Writer, change: Change): void {
   }
 }
 
-function readChange(reader: Reader): Change {
+function readChange(reader: Reader): MemberChange {
   const kind = reader.u8()
   const node = reader.u8()
   switch (kind) {

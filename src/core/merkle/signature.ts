@@ -14,7 +14,7 @@ export interface Signature {
 }
 
 /** A signature together with the object's replica count. */
-export interface Stored extends Signature {
+export interface RowSignature extends Signature {
   copies: number
 }
 

@@ -1,5 +1,5 @@
-// The messages for counting a bucket without reading it. Each node reports its accounts, the per-partition
-// key statistics of runtime/accounts. A partition's count is the one on which r replicas agree.
+// The messages for counting a bucket without reading it. Each node reports the key statistics of its
+// partitions, from runtime/accounts. A partition's count is the one on which r replicas agree.
 //
 //     client --tally--> gateway --fetch-accounts--> dispatchers of the nodes
 //            <--tally-answered | tally-failed--     <--accounts-fetched | accounts-failed--
@@ -12,7 +12,7 @@ import type { Conflicts } from '../versions/object.js'
  * Client to gateway: count a bucket's live keys in these partitions. The response is `tally-answered` or
  * `tally-failed`.
  */
-export interface Tally {
+export interface CountRequest {
   readonly type: 'tally'
   /** The bucket's mode, which decides whether older siblings count (runtime/accounts/shadowed-values.ts). */
   readonly conflicts?: Conflicts | undefined
@@ -24,7 +24,7 @@ export interface Tally {
   readonly r: number
 }
 
-export interface TallyAnswered {
+export interface CountResponse {
   readonly type: 'tally-answered'
   readonly keys: number
   /** How many of the keys have an expiry, and the sum of their expiry times. */
@@ -36,18 +36,18 @@ export interface TallyAnswered {
   readonly unknown: readonly Partition[]
 }
 
-export interface TallyFailed {
+export interface CountFailed {
   readonly type: 'tally-failed'
   readonly code: ErrorCode
   readonly details: ErrorDetails
 }
 
 /** Gateway to a node's dispatcher. The response is `accounts-fetched` or `accounts-failed`. */
-export interface FetchAccounts {
+export interface FetchKeyStats {
   readonly type: 'fetch-accounts'
-  readonly conflicts?: Tally['conflicts']
+  readonly conflicts?: CountRequest['conflicts']
   readonly prefix: string
-  /** The partitions that the node replicates, as ascending runs. Each run is a start and an exclusive end. */
+  /** The partitions that the node replicates, as ascending ranges, each a start and an exclusive end. */
   readonly runs: readonly number[]
   /** The bucket's replica count. A node reports no statistics for a partition that others have taken over. */
   readonly n: number
@@ -59,24 +59,24 @@ export interface FetchAccounts {
 }
 
 /**
- * The number of fields per account in `AccountsFetched`: the partition, its keys, its expiring keys, the sum
- * of their expiry times, and two signature words.
+ * The number of fields per partition in `KeyStatsFetched`: the partition, its keys, its expiring keys, the
+ * sum of their expiry times, and two signature words.
  */
-export const accountNumbers = 6
+export const keyStatsFields = 6
 /** The key count reported for a partition that the node does not fully serve or has not counted. */
 export const unknownKeys = -1
 
-export interface AccountsFetched {
+export interface KeyStatsFetched {
   readonly type: 'accounts-fetched'
   /**
-   * `accountNumbers` 64-bit floats for each partition with live keys or `unknownKeys`, in ascending order.
+   * `keyStatsFields` 64-bit floats for each partition with live keys or `unknownKeys`, in ascending order.
    * They are sent as raw bytes, because a process's first counts would otherwise spend most of their time
    * packing individual numbers.
    */
   readonly accounts: Uint8Array
 }
 
-export interface AccountsFailed {
+export interface KeyStatsFailed {
   readonly type: 'accounts-failed'
   readonly code: ErrorCode
 }

@@ -10,7 +10,7 @@
 //            <--membership-changed | membership-refused--  <--membership-persisted--
 
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
-import type { Change } from '../membership/change.js'
+import type { MemberChange } from '../membership/change.js'
 import type { History } from '../membership/history.js'
 
 /** Gossip actor to the gossip actor of a random node, about once a second. */
@@ -37,7 +37,7 @@ export interface GossipDue {
 /** Client to the gossip actor of any node. The changes are applied atomically. */
 export interface ChangeMembership {
   readonly type: 'change-membership'
-  readonly changes: readonly Change[]
+  readonly changes: readonly MemberChange[]
 }
 
 /** The change is on the disk of the node that was asked, and has been sent to the others. */

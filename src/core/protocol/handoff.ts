@@ -1,5 +1,5 @@
 // The handoff messages (Dynamo 4.9). One position in a partition's preference list is transferred from the
-// node that holds it (the source, or `giver`) to the node that the next ring names (the receiver).
+// node that holds it (the source) to the node that the next ring names (the receiver).
 //
 //     claimant --start-transfer--> receiver
 //         receiver --forward-writes--> source       every new write also goes to the receiver

@@ -50,7 +50,7 @@ export interface Scan {
   readonly skipsLost?: true | undefined
 }
 
-export interface ScanAnswered {
+export interface ScanResponse {
   readonly type: 'scan-answered'
   /** The objects as r replicas hold them. Empty unless the form is 'objects'. */
   readonly rows: readonly { readonly key: Key; readonly object: StoredObject }[]

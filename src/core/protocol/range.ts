@@ -34,7 +34,7 @@ export interface Range extends EntriesQuery {
   readonly isSkipped?: boolean
 }
 
-export interface RangeAnswered {
+export interface RangeResponse {
   readonly type: 'range-answered'
   /** The union of the entries of r replicas (key-list.ts). */
   readonly entries: Uint8Array

@@ -23,7 +23,7 @@ export interface Get {
   readonly w?: number
 }
 
-export interface GetAnswered {
+export interface GetResponse {
   readonly type: 'get-answered'
   /** The merge of all responses, or undefined if no replica has the key. */
   readonly object: StoredObject | undefined

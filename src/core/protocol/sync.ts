@@ -157,7 +157,7 @@ export interface Audit {
   readonly deep: boolean
 }
 
-export interface AuditAnswered {
+export interface AuditResponse {
   readonly type: 'audit-answered'
   readonly report: SyncReport
   /** The replicas that were down or did not respond. */

@@ -15,13 +15,18 @@ const replicasShift = 2
 const replicasBits = 0x0f
 
 /**
- * Builds the encoding byte of a new sibling. `codec` is the client's codec (0 to 3), and `copies` is the
- * bucket's n (1 to 16).
+ * Builds the encoding byte of a new sibling. `codec` is the client's codec (0 to 3), and `replicaCount` is
+ * the bucket's n (1 to 16).
  */
-export function withMode(codec: number, conflicts: Conflicts, volatile: boolean, copies: number): number {
+export function withMode(
+  codec: number,
+  conflicts: Conflicts,
+  volatile: boolean,
+  replicaCount: number,
+): number {
   return (
     (codec & codecBits) |
-    (((copies - 1) & replicasBits) << replicasShift) |
+    (((replicaCount - 1) & replicasBits) << replicasShift) |
     (conflicts === 'last-write-wins' ? lastWriteWinsBit : 0) |
     (volatile ? volatileBit : 0)
   )
@@ -50,9 +55,10 @@ export function isVolatile(object: StoredObject): boolean {
 
 /** Returns the object's replica count, which is the greatest among its values. */
 export function replicaCountOf(object: StoredObject): number {
-  let copies = 1
-  for (const { encoding } of object.siblings) copies = Math.max(copies, replicasOfEncoding(encoding))
-  return copies
+  let replicaCount = 1
+  for (const { encoding } of object.siblings)
+    replicaCount = Math.max(replicaCount, replicasOfEncoding(encoding))
+  return replicaCount
 }
 
 export function replicasOfEncoding(encoding: number): number {
@@ -60,10 +66,10 @@ export function replicasOfEncoding(encoding: number): number {
 }
 
 /** Returns the same version with at least this replica count, or `object` itself if nothing changes. */
-export function withReplicas(object: StoredObject, copies: number): StoredObject {
-  const isEnough = (encoding: number) => replicasOfEncoding(encoding) >= copies
+export function withReplicas(object: StoredObject, replicaCount: number): StoredObject {
+  const isEnough = (encoding: number) => replicasOfEncoding(encoding) >= replicaCount
   if (object.siblings.every(({ encoding }) => isEnough(encoding))) return object
-  const raised = (copies - 1) << replicasShift
+  const raised = (replicaCount - 1) << replicasShift
   const siblings = object.siblings.map((sibling) => {
     const { encoding } = sibling
     if (isEnough(encoding)) return sibling
@@ -79,9 +85,9 @@ export function withReplicas(object: StoredObject, copies: number): StoredObject
 export function withPlace(
   { clock, siblings }: StoredObject,
   volatile: boolean,
-  copies: number,
+  replicaCount: number,
 ): StoredObject {
-  const place = ((copies - 1) << replicasShift) | (volatile ? volatileBit : 0)
+  const place = ((replicaCount - 1) << replicasShift) | (volatile ? volatileBit : 0)
   return {
     clock,
     siblings: siblings.map((sibling) => {

@@ -4,7 +4,7 @@
 
 import { countEntry, emptyCounts } from '../../core/indexing/counts.js'
 import { end } from '../../core/indexing/pages.js'
-import type { Entry, Piece } from '../../core/indexing/sorted-list.js'
+import type { IndexEntry, Piece } from '../../core/indexing/sorted-list.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
@@ -49,7 +49,7 @@ function wrongInMemory(list: List, disk: MemoryStore, ring: Ring, held: Objects)
   const stored = storedEntries(list, disk).filter(({ entry }) => !list.hasChange(list.keyOf(entry)))
   const { sorted } = list
   for (const [at, piece] of sorted.pieces.entries()) {
-    const isWithin = ({ entry }: Entry) => entry >= piece.from && entry < sorted.endOf(at)
+    const isWithin = ({ entry }: IndexEntry) => entry >= piece.from && entry < sorted.endOf(at)
     const found = piece.entries.map((entry, place) => ({ entry, ends: piece.ends[place] as number }))
     const own = expected.filter(isWithin)
     const wrong =
@@ -60,7 +60,7 @@ function wrongInMemory(list: List, disk: MemoryStore, ring: Ring, held: Objects)
   return undefined
 }
 
-function wrongSummary({ sorted: { slots } }: List, { tally, lastEnd }: Piece, own: readonly Entry[]) {
+function wrongSummary({ sorted: { slots } }: List, { tally, lastEnd }: Piece, own: readonly IndexEntry[]) {
   if (own.some(({ ends }) => ends > lastEnd)) return 'an entry outlives its piece'
   if (tally === undefined || slots === undefined) return undefined
   const counted = emptyCounts(slots)
@@ -69,8 +69,8 @@ function wrongSummary({ sorted: { slots } }: List, { tally, lastEnd }: Piece, ow
 }
 
 /** Returns undefined if an object of the bucket is corrupt, so that its entry is unknown. */
-function entriesOf(list: List, objects: Objects, ring: Ring): Entry[] | undefined {
-  const entries: Entry[] = []
+function entriesOf(list: List, objects: Objects, ring: Ring): IndexEntry[] | undefined {
+  const entries: IndexEntry[] = []
   for (const { key, object } of objects) {
     if (!key.startsWith(list.prefix)) continue
     if (!hasValidChecksum(object, hashOf(ring, key))) return undefined
@@ -81,13 +81,13 @@ function entriesOf(list: List, objects: Objects, ring: Ring): Entry[] | undefine
   return entries
 }
 
-function storedEntries({ id }: List, disk: MemoryStore): Entry[] {
+function storedEntries({ id }: List, disk: MemoryStore): IndexEntry[] {
   const { after, before } = entryBounds(id, { from: '', to: end })
   return disk.rowsWithin(after, before).map(entryOfRow)
 }
 
-function difference(found: readonly Entry[], expected: readonly Entry[]): string | undefined {
-  const namesOf = (entries: readonly Entry[]) =>
+function difference(found: readonly IndexEntry[], expected: readonly IndexEntry[]): string | undefined {
+  const namesOf = (entries: readonly IndexEntry[]) =>
     new Set(entries.map(({ entry, ends }) => `${JSON.stringify(entry)} until ${ends}`))
   const left = namesOf(found)
   for (const name of namesOf(expected)) if (!left.delete(name)) return `${name} is missing`

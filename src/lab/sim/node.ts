@@ -10,8 +10,8 @@ import type { Incarnation, Millis, NodeId } from '../../base/units.js'
 import { decodeHistory, emptyHistory, type History } from '../../core/membership/history.js'
 import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
-import type { CopiesChanged } from '../../core/protocol/raise-copies.js'
-import { travelMsOf } from '../../core/protocol/reap.js'
+import { transitMsOf } from '../../core/protocol/reap.js'
+import type { ReplicaCountsChanged } from '../../core/protocol/replica-count.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import type { Timestamp } from '../../core/versions/object.js'
@@ -98,7 +98,7 @@ export interface SimNodeWorld {
   readonly warms: boolean
   readonly members: Pick<SimMembership, 'gossip'>
   readonly gossipEveryMs: Millis
-  readonly replicasWanted: CopiesChanged | undefined
+  readonly replicasWanted: ReplicaCountsChanged | undefined
   /** The pause between two comparisons of replicas, or 0 to disable them. */
   readonly antiEntropyEveryMs: Millis
   readonly reapAfterMs: Millis
@@ -286,7 +286,7 @@ export class SimNode {
       serving: new ServingEntries(world.serving, this.node, this.generation),
       antiEntropyEveryMs: world.antiEntropyEveryMs,
       ...(world.gossipEveryMs > 0 && world.members.gossip(this.node, this.history)),
-      travelMsMax: travelMsOf(world.reapAfterMs),
+      travelMsMax: transitMsOf(world.reapAfterMs),
       reapAfterMs: world.reapAfterMs,
       ...(world.rarely && { rarely: world.rarely }),
       incarnationInfo: begun,

@@ -9,8 +9,8 @@ import { seededRandom } from '../../base/random.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
 import type { Envelope, SupervisorMessage } from '../../core/protocol/envelope.js'
-import type { CopiesChanged } from '../../core/protocol/raise-copies.js'
-import { travelMsOf } from '../../core/protocol/reap.js'
+import { transitMsOf } from '../../core/protocol/reap.js'
+import type { ReplicaCountsChanged } from '../../core/protocol/replica-count.js'
 import { refusalOf } from '../../core/protocol/roles.js'
 import { createRing, type Ring } from '../../core/ring/ring.js'
 import { Dispatcher } from '../../runtime/dispatcher.js'
@@ -90,7 +90,7 @@ export class World implements SimNodeWorld {
   /** Called with the node and ring updates that the client's thread receives. */
   news: DispatcherPorts['news'] | undefined
   /** The n of all buckets, for anti-entropy. It is undefined if n has never changed. */
-  replicasWanted: CopiesChanged | undefined
+  replicasWanted: ReplicaCountsChanged | undefined
   readonly threads: Threads
   private readonly timeline: Timeline
   /** The nodes whose mailboxes are full, with the time until which they stay full. */
@@ -184,7 +184,7 @@ export class World implements SimNodeWorld {
       fatal: () => {},
       note: (text, detail = '') => this.note(`the opener: ${text}${detail}`),
       antiEntropyEveryMs: 0,
-      travelMsMax: travelMsOf(this.reapAfterMs),
+      travelMsMax: transitMsOf(this.reapAfterMs),
       reapAfterMs: 0,
       ...(this.gossipEveryMs > 0 && this.members.gossip(supervisorThread)),
       ...(this.rarely && { rarely: this.rarely }),

@@ -4,7 +4,7 @@
 // Invariant: each method is called before the object buffer changes, because `before` points into it.
 
 import type { Key, Millis, Partition } from '../../base/units.js'
-import type { Stored } from '../../core/merkle/signature.js'
+import type { RowSignature } from '../../core/merkle/signature.js'
 import type { Located } from '../../core/versions/encoded-object.js'
 import type { Accounts } from '../accounts/accounts.js'
 import type { Lists } from '../lists/lists.js'
@@ -25,7 +25,7 @@ export class DerivedData {
     before: Located | undefined,
     after: Uint8Array | undefined,
     now: Millis,
-  ): Stored {
+  ): RowSignature {
     const { trees, derived, shadowed } = this.storage
     const stored = trees.update(hash, before, after, now)
     this.accounts?.update(partition, key, hash, before, after, stored, trees.signatureAfter)
@@ -37,7 +37,7 @@ export class DerivedData {
     return stored
   }
 
-  rowDeleted(key: Key, hash: number, row: Stored): void {
+  rowDeleted(key: Key, hash: number, row: RowSignature): void {
     this.storage.trees.deleteStored(hash, row)
     this.storage.derived?.deleting(key, hash, row)
   }

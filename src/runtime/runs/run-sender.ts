@@ -1,5 +1,5 @@
 // Sends a turn's messages, and combines the consecutive copies for each node into a run
-// (core/protocol/run.ts). If several nodes get the same copies, these are encoded once.
+// (core/protocol/replication-batch.ts). If several nodes get the same copies, these are encoded once.
 //
 // Invariant: each node receives the messages in the order in which they were sent. Only `replicated`, whose
 // order does not matter, may overtake a copy.
@@ -10,7 +10,7 @@ import type { NodeId } from '../../base/units.js'
 import { singleAddress } from '../../core/protocol/address.js'
 import { type Envelope, PlainEnvelope } from '../../core/protocol/envelope.js'
 import { levelNumber } from '../../core/protocol/replicated-codec.js'
-import { writeCopy } from '../../core/protocol/run.js'
+import { writeCopy } from '../../core/protocol/replication-batch.js'
 import type { Replicate } from '../../core/protocol/write.js'
 
 /** A larger object gains little from a run, which copies it once more. */

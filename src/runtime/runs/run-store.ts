@@ -9,7 +9,12 @@ import type { Partition } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import { levels } from '../../core/protocol/replicated-codec.js'
-import { eachCopy, type ReplicateRun, readHashes, writeAcknowledgement } from '../../core/protocol/run.js'
+import {
+  eachCopy,
+  type ReplicationBatch,
+  readHashes,
+  writeAcknowledgement,
+} from '../../core/protocol/replication-batch.js'
 import type { Copy, Level } from '../../core/protocol/write.js'
 import type { Backpressure } from '../backpressure.js'
 import type { PendingReads } from '../pending-reads.js'
@@ -38,7 +43,7 @@ export class RunStore {
     private readonly parts: RunStoreParts,
   ) {}
 
-  receive(envelope: Envelope<ReplicateRun>): void {
+  receive(envelope: Envelope<ReplicationBatch>): void {
     const { turn, counters, dispatch } = this.parts
     const { message: run, from } = envelope
     readHashes(run, this.hashes)

@@ -2,7 +2,7 @@
 
 import type { Partition, RequestId } from '../../base/units.js'
 import { type Envelope, type Message, PlainEnvelope } from '../../core/protocol/envelope.js'
-import { actorAt, eachCopy, eachResponse } from '../../core/protocol/run.js'
+import { actorAt, eachCopy, eachResponse } from '../../core/protocol/replication-batch.js'
 
 export function partOfRun(
   { to, from, deadline }: Envelope,

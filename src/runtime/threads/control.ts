@@ -12,8 +12,8 @@ import nodeEndpoint from 'comlink/dist/umd/node-adapter.js'
 import { type ErrorDetails, isErrorCode, RingspunError } from '../../base/errors.js'
 import { runtime } from '../../base/system/node-process.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import type { CopiesChanged } from '../../core/protocol/raise-copies.js'
 import type { DeclaredIndexes } from '../../core/protocol/range.js'
+import type { ReplicaCountsChanged } from '../../core/protocol/replica-count.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import type { DamageRecord, Loss } from '../../storage/damage-record.js'
 import type { Meta } from '../../storage/meta.js'
@@ -92,7 +92,7 @@ export interface NodeControl {
   /** Pauses or resumes the delivery of hints to `owner`, or drops them. */
   operateHints(owner: NodeId, what: 'pause' | 'resume' | 'drop'): Promise<void>
   /** Announces each bucket's n, so that anti-entropy adds replicas for objects written with a smaller n. */
-  wantReplicas(wanted: CopiesChanged): Promise<void>
+  wantReplicas(wanted: ReplicaCountsChanged): Promise<void>
   /** Replaces the declared indexes of all buckets, which the node builds and maintains. */
   declareIndexes(declared: DeclaredIndexes, wall: Millis): Promise<void>
   /** Sets this node's memory limit, in bytes, for the given buckets, and removes the limits of all others. */

@@ -18,7 +18,7 @@
 import { assert } from '../../base/assert.js'
 import { latin1Write, setBytes } from '../../base/bytes.js'
 import type { Key } from '../../base/units.js'
-import type { Stored } from '../../core/merkle/signature.js'
+import type { RowSignature } from '../../core/merkle/signature.js'
 import type { Located } from '../../core/versions/encoded-object.js'
 import { type Adoption, adoptMemory, dropFlushed, type IsIntact } from './adopt.js'
 import { mainQueue, poolOf, type Queue, smallQueue } from './arena.js'
@@ -43,7 +43,7 @@ import { UnflushedEntries, writeStaleRow } from './unflushed-entries.js'
  */
 export type ObjectState = 'flushed' | 'unflushed' | 'volatile'
 
-const noRow: Stored = { high: 0, low: 0, copies: 1 }
+const noRow: RowSignature = { high: 0, low: 0, copies: 1 }
 
 /** For keys shorter than this, a loop is faster than a native call. */
 const shortKey = 12
@@ -142,7 +142,7 @@ export class ObjectBuffer extends UnflushedEntries {
    * Returns false if too much is unflushed, or if the object is larger than a quarter of the capacity. This
    * key is then unchanged, but others may have been evicted.
    */
-  put(key: Key, hash: number, value: Uint8Array, state: ObjectState, stored: Stored = noRow): boolean {
+  put(key: Key, hash: number, value: Uint8Array, state: ObjectState, stored: RowSignature = noRow): boolean {
     const { index, arena } = this
     const units = entryUnits(key.length, value.length)
     if (units > arena.segmentUnits) return this.putLarge(key, hash, value, state, stored, units)
@@ -196,7 +196,7 @@ export class ObjectBuffer extends UnflushedEntries {
     hash: number,
     value: Uint8Array,
     state: ObjectState,
-    stored: Stored,
+    stored: RowSignature,
     units: number,
   ): boolean {
     if (units > this.arena.unitsMax) return false
@@ -223,7 +223,7 @@ export class ObjectBuffer extends UnflushedEntries {
     hash: number,
     value: Uint8Array,
     state: ObjectState,
-    stored: Stored,
+    stored: RowSignature,
   ): boolean {
     const { words, index, arena } = this
     if (slot < 0 && !index.canFill(~slot)) {

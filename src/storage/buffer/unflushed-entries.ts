@@ -13,7 +13,7 @@
 import { assert } from '../../base/assert.js'
 import type { HashList } from '../../base/hash-list.js'
 import type { Key } from '../../base/units.js'
-import type { Stored } from '../../core/merkle/signature.js'
+import type { RowSignature } from '../../core/merkle/signature.js'
 import { entryState, entryWord, replicasMask, replicasShift } from './layout.js'
 import { LiveEntries } from './live-entries.js'
 
@@ -21,12 +21,12 @@ import { LiveEntries } from './live-entries.js'
  * `stored` is the signature of the row that this one replaces. `value` and `stored` are valid until the
  * callback returns.
  */
-export type HandOut = (key: Key, hash: number, value: Uint8Array, token: number, stored: Stored) => void
+export type HandOut = (key: Key, hash: number, value: Uint8Array, token: number, stored: RowSignature) => void
 
 export interface HandedOut {
   readonly value: Uint8Array
   readonly token: number
-  readonly stored: Stored
+  readonly stored: RowSignature
 }
 
 /**
@@ -49,7 +49,7 @@ export function writeStaleRow(
   unit: number,
   old: number,
   oldState: number,
-  stored: Stored,
+  stored: RowSignature,
 ): number {
   const at = unit * 2
   if (hasStaleRow(oldState)) {
@@ -63,7 +63,7 @@ export function writeStaleRow(
 }
 
 export class UnflushedEntries extends LiveEntries {
-  private readonly staleSignature: Stored = { high: 0, low: 0, copies: 1 }
+  private readonly staleSignature: RowSignature = { high: 0, low: 0, copies: 1 }
   private readonly nextHashes = new Uint32Array(prefetchedAtOnce)
   /** The slots of the entries to be handed out next. */
   private readonly due: number[] = []
@@ -72,14 +72,14 @@ export class UnflushedEntries extends LiveEntries {
    * Returns the signature of the key's row if the row is older than the object. Returns undefined if they are
    * equal, or if the row is being written.
    */
-  staleRow(key: Key, hash: number): Stored | undefined {
+  staleRow(key: Key, hash: number): RowSignature | undefined {
     const slot = this.index.find(key, hash)
     if (slot < 0) return undefined
     const unit = this.index.unit(slot)
     return hasStaleRow(this.state(unit)) ? this.rowOf(unit) : undefined
   }
 
-  private rowOf(unit: number): Stored {
+  private rowOf(unit: number): RowSignature {
     const { staleSignature } = this
     const { words } = this
     staleSignature.high = (words[unit * 2 + entryWord.storedHigh] as number) >>> 0
@@ -90,7 +90,7 @@ export class UnflushedEntries extends LiveEntries {
   }
 
   /** Replaces the recorded signature of the key's row with one that was read from the store. */
-  correctStaleRow(key: Key, hash: number, stored: Stored): void {
+  correctStaleRow(key: Key, hash: number, stored: RowSignature): void {
     const { index, words } = this
     const slot = index.find(key, hash)
     if (slot < 0) return

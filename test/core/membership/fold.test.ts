@@ -3,7 +3,7 @@
 
 import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
-import type { Change } from '../../../dist/core/membership/change.js'
+import type { MemberChange } from '../../../dist/core/membership/change.js'
 import { ringOf } from '../../../dist/core/membership/fold.js'
 import {
   appendChange,
@@ -26,7 +26,7 @@ import {
 
 const ring = (history: History) => ringOf(history, base, plainRebalance)
 const begun = founded([1, 2, 3])
-const replacing = (node: number, successor: number, weight = 1): Change => ({
+const replacing = (node: number, successor: number, weight = 1): MemberChange => ({
   kind: 'replace',
   node,
   successor,

@@ -1,7 +1,7 @@
 // Generators of membership histories, and a simple rebalancing function, for the membership tests.
 
 import fc from 'fast-check'
-import type { Change, Entry } from '../../../dist/core/membership/change.js'
+import type { HistoryEntry, MemberChange } from '../../../dist/core/membership/change.js'
 import type { RingBase } from '../../../dist/core/membership/fold.js'
 import {
   appendChange,
@@ -18,7 +18,7 @@ const weight = fc.oneof(
   fc.double({ min: 0.001, max: 1_000, noNaN: true }),
 )
 const name = fc.oneof(fc.constantFrom('', 'a', 'b'), fc.stringMatching(/^[\x21-\x7e]{0,64}$/))
-const change: fc.Arbitrary<Change> = fc.oneof(
+const change: fc.Arbitrary<MemberChange> = fc.oneof(
   fc.record({ kind: fc.constant('join'), node, weight, host: name, zone: name }),
   fc.record({ kind: fc.constant('leave'), node }),
   fc.record({ kind: fc.constant('replace'), node, successor: node, weight, host: name, zone: name }),
@@ -26,7 +26,7 @@ const change: fc.Arbitrary<Change> = fc.oneof(
 )
 
 /** A plan, filtered so that it names each node only once. */
-export const plan: fc.Arbitrary<readonly Change[]> = fc
+export const plan: fc.Arbitrary<readonly MemberChange[]> = fc
   .array(change, { minLength: 1, maxLength: 4 })
   .map((changes) => {
     const named = new Set<number>()
@@ -40,7 +40,7 @@ export const plan: fc.Arbitrary<readonly Change[]> = fc
   .filter((changes) => changes.length > 0)
 
 /** An entry whose time, issuer and serial often coincide with those of an entry with different changes. */
-export const anyEntry: fc.Arbitrary<Entry> = fc.record({
+export const anyEntry: fc.Arbitrary<HistoryEntry> = fc.record({
   at: fc.oneof(fc.integer({ min: 0, max: 6 }), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER })),
   issuer: fc.integer({ min: 1, max: 3 }),
   serial: fc.integer({ min: 1, max: 3 }),
@@ -48,10 +48,12 @@ export const anyEntry: fc.Arbitrary<Entry> = fc.record({
 })
 
 /** The reference implementation: sorted, without duplicates. */
-export function historyOf(entries: readonly Entry[]): History {
+export function historyOf(entries: readonly HistoryEntry[]): History {
   const sorted = [...entries].sort(compareEntries)
   return {
-    entries: sorted.filter((entry, i) => i === 0 || compareEntries(sorted[i - 1] as Entry, entry) !== 0),
+    entries: sorted.filter(
+      (entry, i) => i === 0 || compareEntries(sorted[i - 1] as HistoryEntry, entry) !== 0,
+    ),
   }
 }
 
@@ -97,11 +99,11 @@ export function plainRebalance(
   return after
 }
 
-export function joining(node: number, weight = 1, host = '', zone = ''): Change {
+export function joining(node: number, weight = 1, host = '', zone = ''): MemberChange {
   return { kind: 'join', node, weight, host, zone }
 }
 
-export function leaving(node: number): Change {
+export function leaving(node: number): MemberChange {
   return { kind: 'leave', node }
 }
 

@@ -5,7 +5,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { RingspunError } from '../../../dist/base/errors.js'
 import { limits } from '../../../dist/base/limits.js'
-import type { Change } from '../../../dist/core/membership/change.js'
+import type { MemberChange } from '../../../dist/core/membership/change.js'
 import {
   appendChange,
   compareEntries,
@@ -71,7 +71,7 @@ describe('merging two histories', () => {
 })
 
 describe('the members', () => {
-  const of = (history: History, issuer: number, at: number, ...changes: Change[]) =>
+  const of = (history: History, issuer: number, at: number, ...changes: MemberChange[]) =>
     appendChange(history, issuer, at, changes)
   const begun = founded([1, 2, 3])
 
@@ -124,7 +124,7 @@ describe('the members', () => {
   })
 
   it('include only the earlier of two concurrent successors of one node', () => {
-    const replace = (successor: number): Change => ({
+    const replace = (successor: number): MemberChange => ({
       kind: 'replace',
       node: 3,
       successor,
@@ -167,7 +167,7 @@ describe('a plan', () => {
 
   const code = (plan: unknown, history = begun) => {
     try {
-      appendChange(history, 1, 5_000, plan as Change[])
+      appendChange(history, 1, 5_000, plan as MemberChange[])
       return 'issued'
     } catch (error) {
       if (error instanceof RingspunError) return `${error.code}: ${error.message}`

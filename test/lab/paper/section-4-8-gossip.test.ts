@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../dist/base/random.js'
-import type { Change } from '../../../dist/core/membership/change.js'
+import type { MemberChange } from '../../../dist/core/membership/change.js'
 import { ringOf } from '../../../dist/core/membership/fold.js'
 import { emptyHistory, type History, membersOf } from '../../../dist/core/membership/history.js'
 import { everyMs, GossipCluster } from '../../actors/gossip-cluster.js'
@@ -95,7 +95,7 @@ describe('4.8.1: a change that is issued at one node reaches all', () => {
 describe('4.8.1: all views eventually agree, despite partitions and concurrent changes', () => {
   const nodes = range(1, 8)
 
-  function anyChange(random: () => number): Change {
+  function anyChange(random: () => number): MemberChange {
     const [node, successor, kind] = [
       1 + randomBelow(random, 8),
       1 + randomBelow(random, 8),

@@ -11,8 +11,8 @@ import {
   vnodeAddress,
 } from '../../../dist/core/protocol/address.js'
 import type { ClientMessage, Envelope, Message } from '../../../dist/core/protocol/envelope.js'
-import type { Fetched, FetchFailed, GetAnswered } from '../../../dist/core/protocol/read.js'
-import type { PutAnswered, PutFailed } from '../../../dist/core/protocol/write.js'
+import type { Fetched, FetchFailed, GetResponse } from '../../../dist/core/protocol/read.js'
+import type { PutFailed, PutResponse } from '../../../dist/core/protocol/write.js'
 import { KeyWords } from '../../../dist/core/ring/hash.js'
 import { preferenceList } from '../../../dist/core/ring/preference.js'
 import { hashOf, packAndHash, partitionOf } from '../../../dist/core/ring/ring.js'
@@ -61,8 +61,8 @@ export function put(
   key: string,
   value: string | Uint8Array,
   options: SimWrite = {},
-): PutAnswered | PutFailed {
-  return answerOf(world, world.client.put(key, value, options)) as PutAnswered | PutFailed
+): PutResponse | PutFailed {
+  return answerOf(world, world.client.put(key, value, options)) as PutResponse | PutFailed
 }
 
 export function mustPut(
@@ -70,20 +70,20 @@ export function mustPut(
   key: string,
   value: string | Uint8Array,
   options: SimWrite = {},
-): PutAnswered {
+): PutResponse {
   const response = put(world, key, value, options)
   if (response.type !== 'put-answered') expect.fail(`put ${key} in seed ${world.seed}: ${inspect(response)}`)
-  return response as PutAnswered
+  return response as PutResponse
 }
 
 export function get(world: World, key: string, options: SimRead = {}): ClientMessage {
   return answerOf(world, world.client.get(key, options))
 }
 
-export function mustGet(world: World, key: string, options: SimRead = {}): GetAnswered {
+export function mustGet(world: World, key: string, options: SimRead = {}): GetResponse {
   const response = get(world, key, options)
   if (response.type !== 'get-answered') expect.fail(`get ${key} in seed ${world.seed}: ${inspect(response)}`)
-  return response as GetAnswered
+  return response as GetResponse
 }
 
 /** The values of a key as a quorum reads them. */

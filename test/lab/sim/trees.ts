@@ -4,7 +4,7 @@
 import { expect } from 'vitest'
 import type { Key } from '../../../dist/base/units.js'
 import { isHintKey } from '../../../dist/core/protocol/hint.js'
-import type { AuditAnswered, SyncReport } from '../../../dist/core/protocol/sync.js'
+import type { AuditResponse, SyncReport } from '../../../dist/core/protocol/sync.js'
 import { addReports, emptyReport } from '../../../dist/core/protocol/sync.js'
 import { hashOf } from '../../../dist/core/ring/ring.js'
 import type { SimNode } from '../../../dist/lab/sim/node.js'
@@ -18,7 +18,7 @@ import { answerOf } from './helpers.js'
 export function audit(world: World, how: { readonly repairs: boolean; readonly deep: boolean }): SyncReport {
   let sum = emptyReport
   for (let partition = 0; partition < world.ring.partitions; partition++) {
-    const answer = answerOf(world, world.client.audit(partition, how)) as AuditAnswered
+    const answer = answerOf(world, world.client.audit(partition, how)) as AuditResponse
     expect(answer).toMatchObject({ type: 'audit-answered', missing: [] })
     sum = addReports(sum, answer.report)
   }

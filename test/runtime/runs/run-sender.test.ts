@@ -3,7 +3,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { singleAddress, vnodeAddress } from '../../../dist/core/protocol/address.js'
-import { refusalOfRun } from '../../../dist/core/protocol/run.js'
+import { refusalOfBatch } from '../../../dist/core/protocol/replication-batch.js'
 import { RunSender, runCopiesMax } from '../../../dist/runtime/runs/run-sender.js'
 import { splitRun } from '../../../dist/runtime/runs/split-run.js'
 import { runs } from '../../support/runs.js'
@@ -79,7 +79,7 @@ test('a refused run fails each copy at its own coordinator', () => {
     from: to,
     request: 0,
     deadline: 0,
-    message: refusalOfRun('overloaded', message),
+    message: refusalOfBatch('overloaded', message),
   }
   const failed = { type: 'replicate-failed', code: 'overloaded' }
   expect(split([refusal])).toMatchObject(

@@ -1,7 +1,7 @@
 // A ring with so many partitions that each hash tree has one level only.
 
 import { expect, it } from 'vitest'
-import type { AuditAnswered } from '../../../dist/core/protocol/sync.js'
+import type { AuditResponse } from '../../../dist/core/protocol/sync.js'
 import {
   answerOf,
   mustPut,
@@ -30,7 +30,7 @@ it.each((['md5', 'halfsip'] as const).slice(0, runs(2)))(
       answerOf(
         world,
         world.client.audit(partitionOfKey(world, key), { repairs: true, deep: false }),
-      ) as AuditAnswered
+      ) as AuditResponse
     for (const key of keys) audit(key)
     settle(world)
     for (const key of keys) {

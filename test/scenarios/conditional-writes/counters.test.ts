@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { decodeResult, encodeOperation, operation } from '../../../dist/core/crdt/operation.js'
 import { numberOfCounter } from '../../../dist/core/crdt/read.js'
 import type { ClientMessage } from '../../../dist/core/protocol/envelope.js'
-import type { PutAnswered } from '../../../dist/core/protocol/write.js'
+import type { PutResponse } from '../../../dist/core/protocol/write.js'
 import type { SimWrite } from '../../../dist/lab/sim/client.js'
 import type { World } from '../../../dist/lab/sim/world.js'
 import {
@@ -59,9 +59,9 @@ describe('a counter', () => {
 
   it('is replaced by a later put, even through a gateway whose clock is behind the timestamp of the counter', () => {
     const world = startWorld({ seed: 3, nodes: 3 })
-    const { context } = add(world, 'k', 1) as PutAnswered
+    const { context } = add(world, 'k', 1) as PutResponse
     const ahead = { clock: [], stamp: context.stamp + 2_048_000 }
-    const added = add(world, 'k', 1, '', { context: ahead }) as PutAnswered
+    const added = add(world, 'k', 1, '', { context: ahead }) as PutResponse
     expect(added.context.stamp).toBeGreaterThan(ahead.stamp)
     mustPut(world, 'k', 'put', { ...latest, via: 2 })
     settle(world)

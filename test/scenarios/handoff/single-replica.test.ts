@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../dist/base/units.js'
 import { singleAddress } from '../../../dist/core/protocol/address.js'
-import { type AccountsFetched, unknownKeys } from '../../../dist/core/protocol/count.js'
+import { type KeyStatsFetched, unknownKeys } from '../../../dist/core/protocol/count.js'
 import { internalKey } from '../../../dist/lab/sim/client.js'
 import type { World } from '../../../dist/lab/sim/world.js'
 import type { WorldOptions } from '../../../dist/lab/sim/world-options.js'
@@ -194,7 +194,7 @@ it('a node reports the key count of a partition as unknown after handing it off'
       n: 1,
     } as const
     const answer = ask(world, singleAddress('host', 1), { ...question, asOf: world.wall() })
-    const { accounts } = answer as AccountsFetched
+    const { accounts } = answer as KeyStatsFetched
     const [told, count] = new Float64Array(Uint8Array.from(accounts).buffer)
     return told === partition && count === unknownKeys
   }

@@ -4,7 +4,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../dist/base/units.js'
-import type { Change } from '../../../dist/core/membership/change.js'
+import type { MemberChange } from '../../../dist/core/membership/change.js'
 import { digestOf, membersOf } from '../../../dist/core/membership/history.js'
 import { singleAddress, supervisorThread } from '../../../dist/core/protocol/address.js'
 import type { Envelope, Message } from '../../../dist/core/protocol/envelope.js'
@@ -23,7 +23,7 @@ function filled(seed: number, nodes = 4): World {
 let requests = 5_000_000
 
 /** Requests a change from one node. The returned object gets its `answer` when the response arrives. */
-function wish(world: World, node: NodeId, ...changes: Change[]): { response: Message | undefined } {
+function wish(world: World, node: NodeId, ...changes: MemberChange[]): { response: Message | undefined } {
   const asked: { response: Message | undefined } = { response: undefined }
   const request = ++requests
   const { client } = world
@@ -42,7 +42,7 @@ function wish(world: World, node: NodeId, ...changes: Change[]): { response: Mes
   return asked
 }
 
-function join(node: NodeId): Change {
+function join(node: NodeId): MemberChange {
   return { kind: 'join', node, weight: 1, host: '', zone: '' }
 }
 

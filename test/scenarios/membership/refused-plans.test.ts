@@ -4,7 +4,7 @@
 import { crc32 } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
 import { Writer } from '../../../dist/base/bytes.js'
-import type { Change } from '../../../dist/core/membership/change.js'
+import type { MemberChange } from '../../../dist/core/membership/change.js'
 import { digestOf, encodeHistory, type History, membersOf } from '../../../dist/core/membership/history.js'
 import { singleAddress, supervisorThread } from '../../../dist/core/protocol/address.js'
 import type { Envelope, Message } from '../../../dist/core/protocol/envelope.js'
@@ -29,7 +29,7 @@ function ask(world: World, changes: unknown): Message {
     from: singleAddress('client', supervisorThread),
     request,
     deadline: 0,
-    message: { type: 'change-membership', changes: changes as readonly Change[] },
+    message: { type: 'change-membership', changes: changes as readonly MemberChange[] },
   })
   expect(world.runUntil(() => response !== undefined, 5_000)).toBe(true)
   client.respond = forward

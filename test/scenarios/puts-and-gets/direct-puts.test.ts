@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest'
 import { errorTable } from '../../../dist/base/errors.js'
 import { seededRandom } from '../../../dist/base/random.js'
 import type { NodeId } from '../../../dist/base/units.js'
-import type { PutAnswered, PutFailed } from '../../../dist/core/protocol/write.js'
+import type { PutFailed, PutResponse } from '../../../dist/core/protocol/write.js'
 import { textsOf } from '../../../dist/lab/sim/client.js'
 import type { World } from '../../../dist/lab/sim/world.js'
 import type { Store } from '../../../dist/storage/store.js'
@@ -42,7 +42,7 @@ function ledPuts(world: World): () => number {
   return () => count() - before
 }
 
-function outcomeOf(response: PutAnswered | PutFailed): string {
+function outcomeOf(response: PutResponse | PutFailed): string {
   return response.type === 'put-failed' ? errorTable[response.code].outcome : 'ok'
 }
 
@@ -131,7 +131,7 @@ describe('the field `existed` of a delete', () => {
       const racing = [0, 1 + (round % 3)].map((via) => world.client.put(`k${round}`, '', { ...gone, via }))
       const found = racing
         .map((request) => answerOf(world, request))
-        .filter((response) => (response as PutAnswered).existed)
+        .filter((response) => (response as PutResponse).existed)
       expect(found.length).toBeLessThanOrEqual(1)
       told += found.length
     }

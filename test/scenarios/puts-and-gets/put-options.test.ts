@@ -2,7 +2,7 @@
 // from the coordinator's own replica.
 
 import { describe, expect, it } from 'vitest'
-import type { PutAnswered } from '../../../dist/core/protocol/write.js'
+import type { PutResponse } from '../../../dist/core/protocol/write.js'
 import { hashOf } from '../../../dist/core/ring/ring.js'
 import { decodeObject } from '../../../dist/core/versions/object-codec.js'
 import { internalKey, textsOf } from '../../../dist/lab/sim/client.js'
@@ -13,7 +13,7 @@ const latest = 'last-write-wins' as const
 const seeds = [1, 2, 3]
 
 /** Returns the previous values in the response, or undefined if the key did not exist. */
-function previousOf(world: World, key: string, response: PutAnswered): string[] | undefined {
+function previousOf(world: World, key: string, response: PutResponse): string[] | undefined {
   const { previous } = response
   return previous && textsOf(decodeObject(previous, hashOf(world.ring, internalKey(key))))
 }
@@ -51,7 +51,7 @@ describe('the previous value', () => {
     world.start()
     const response = put(world, 'k', 'newest', { returnPrevious: true, conflicts: latest, timeoutMs: 30_000 })
     expect(response.type).toBe('put-answered')
-    expect(previousOf(world, 'k', response as PutAnswered)).toEqual(['new'])
+    expect(previousOf(world, 'k', response as PutResponse)).toEqual(['new'])
   })
 })
 

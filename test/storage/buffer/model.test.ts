@@ -7,7 +7,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { Stored } from '../../../dist/core/merkle/signature.js'
+import type { RowSignature } from '../../../dist/core/merkle/signature.js'
 import { createObjectBuffer, entryHeaderBytes } from '../../../dist/storage/buffer/layout.js'
 import { ObjectBuffer, type ObjectState } from '../../../dist/storage/buffer/object-buffer.js'
 import { runs } from '../../support/runs.js'
@@ -25,7 +25,7 @@ interface Known {
 }
 
 /** Returns a unique signature that stands for a version in the store. */
-function signatureOf(version: number): Stored {
+function signatureOf(version: number): RowSignature {
   return { high: Math.imul(version, 0x9e3779b1) >>> 0, low: version, copies: (version % 16) + 1 }
 }
 

@@ -13,7 +13,7 @@ import { ClientEvents } from '../../../client/watch/client-events.js'
 import type { Timing } from '../../../client/watch/event-clock.js'
 import { supervisorThread } from '../../../core/protocol/address.js'
 import type { GatewayMessage } from '../../../core/protocol/envelope.js'
-import { travelMsOf } from '../../../core/protocol/reap.js'
+import { transitMsOf } from '../../../core/protocol/reap.js'
 import { packAndHash } from '../../../core/ring/ring.js'
 import type { Timestamp } from '../../../core/versions/object.js'
 import type { Home, HomedKey, HomeNews } from '../../../replication/home.js'
@@ -107,7 +107,7 @@ export class SimHost {
       },
       random,
       log: (level, text) => world.note(`${level}: ${text}`),
-      travelMsMax: travelMsOf(world.reapAfterMs),
+      travelMsMax: transitMsOf(world.reapAfterMs),
       ...{ forgetAfterMs, hostAwayMs },
       join: true,
     })

@@ -8,10 +8,10 @@ import { type Random, randomBelow } from '../../../base/random.js'
 import type { Key, Millis, Partition } from '../../../base/units.js'
 import { supervisorThread } from '../../../core/protocol/address.js'
 import type { ClientMessage, GatewayMessage } from '../../../core/protocol/envelope.js'
-import type { Scan, ScanAnswered } from '../../../core/protocol/pages.js'
-import type { Range, RangeAnswered } from '../../../core/protocol/range.js'
-import type { Get, GetAnswered } from '../../../core/protocol/read.js'
-import type { Put, PutAnswered, PutFailed } from '../../../core/protocol/write.js'
+import type { Scan, ScanResponse } from '../../../core/protocol/pages.js'
+import type { Range, RangeResponse } from '../../../core/protocol/range.js'
+import type { Get, GetResponse } from '../../../core/protocol/read.js'
+import type { Put, PutFailed, PutResponse } from '../../../core/protocol/write.js'
 import { KeyWords } from '../../../core/ring/hash.js'
 import { hashOf, packAndHash, partitionOf } from '../../../core/ring/ring.js'
 import { lockCodec, transactionIdBytes } from '../../../core/versions/lock-version.js'
@@ -148,21 +148,21 @@ export class TransactionClient implements TransactionPorts {
     return String(++this.around.ids).padStart(transactionIdBytes, '0')
   }
 
-  get(message: Get, deadline: Millis): Promise<GetAnswered> {
-    return this.send(message, deadline) as Promise<GetAnswered>
+  get(message: Get, deadline: Millis): Promise<GetResponse> {
+    return this.send(message, deadline) as Promise<GetResponse>
   }
 
-  put(message: Put, deadline: Millis): Promise<PutAnswered | PutFailed> {
+  put(message: Put, deadline: Millis): Promise<PutResponse | PutFailed> {
     if (message.encoding === lockCodec) this.around.lockedKeys.add(message.key)
-    return this.send(message, deadline) as Promise<PutAnswered | PutFailed>
+    return this.send(message, deadline) as Promise<PutResponse | PutFailed>
   }
 
-  range(message: Range, deadline: Millis): Promise<RangeAnswered> {
-    return this.send(message, deadline) as Promise<RangeAnswered>
+  range(message: Range, deadline: Millis): Promise<RangeResponse> {
+    return this.send(message, deadline) as Promise<RangeResponse>
   }
 
-  scan(message: Scan, deadline: Millis): Promise<ScanAnswered> {
-    return this.send(message, deadline) as Promise<ScanAnswered>
+  scan(message: Scan, deadline: Millis): Promise<ScanResponse> {
+    return this.send(message, deadline) as Promise<ScanResponse>
   }
 
   async usedPartitions(prefix: string): Promise<Partition[]> {

@@ -36,7 +36,7 @@ export const writeBugs = [
   {
     name: 'a failed run is split into acknowledgements',
     breaks: 'durability',
-    file: 'core/protocol/run.js',
+    file: 'core/protocol/replication-batch.js',
     of: 'eachResponse',
     plant: (eachResponse) => (run, visit) => eachResponse({ ...run, type: 'run-stored' }, visit),
     found: [...premature, ...tooFew],

@@ -8,7 +8,7 @@
 import type { Key } from '../../base/units.js'
 
 /** Client to the anti-entropy actor of each node. There is no response. */
-export interface CopiesChanged {
+export interface ReplicaCountsChanged {
   readonly type: 'copies-changed'
   /** The n of every bucket that is not in `nByBucket`. */
   readonly defaultN: number
@@ -17,7 +17,7 @@ export interface CopiesChanged {
 }
 
 /** Anti-entropy to a local vnode, with no response: raise this key's replica count to at least `copies`. */
-export interface RaiseCopies {
+export interface RaiseReplicaCount {
   readonly type: 'raise-copies'
   readonly key: Key
   readonly hash: number
@@ -25,6 +25,6 @@ export interface RaiseCopies {
 }
 
 /** Anti-entropy's timer for scanning for objects whose replica count is too small. */
-export interface RaiseCopiesDue {
+export interface RaiseReplicaCountDue {
   readonly type: 'raise-copies-due'
 }

@@ -1,13 +1,14 @@
-// A run carries the copies that one turn sends to one node, and one response acknowledges them. Dispatchers
-// form and open runs (runtime/runs/), so actors still send `replicate` and receive `replicated`.
+// A replication batch carries the copies that one turn sends to one node, and one response acknowledges them.
+// Dispatchers pack and unpack batches (runtime/runs/), so actors still send `replicate` and receive
+// `replicated`.
 //
 //     a copy:              u16 partition, u32 request, u32 hash, varint length, key, varint length, object
 //     an acknowledgement:  u16 partition, u32 request, `replicated` (replicated-codec.ts)
 //
-// The copies of a run come either from the gateway, which then is the sender of the run, or each from the
+// The copies of a batch come either from the gateway, which then is the sender of the batch, or each from the
 // vnode of its partition. In that case the sender is the dispatcher.
 //
-// Invariant: a run means exactly the same as the envelopes that `splitRun` returns.
+// Invariant: a batch means exactly the same as the envelopes that `splitRun` returns.
 
 import { Reader, Writer } from '../../base/bytes.js'
 import type { ErrorCode } from '../../base/errors.js'
@@ -17,14 +18,14 @@ import { levels, readReplicated, writeReplicated } from './replicated-codec.js'
 import { Copy, type Level, type Replicate, type Replicated, type ReplicateFailed } from './write.js'
 
 /** The recipient is a dispatcher. It may also respond to some of the copies one by one. */
-export interface ReplicateRun {
+export interface ReplicationBatch {
   readonly type: 'replicate-run'
   /** The level of each copy. They are sent separately, so that all replicas can get the same `copies`. */
   readonly levels: Uint8Array
   readonly copies: Uint8Array
 }
 
-export interface RunStored {
+export interface ReplicationBatchStored {
   readonly type: 'run-stored'
   /** The level of all acknowledgements. */
   readonly level: Level
@@ -32,13 +33,13 @@ export interface RunStored {
 }
 
 /** The copies that these acknowledgements name were refused, or did not become durable. */
-export interface RunFailed {
+export interface ReplicationBatchFailed {
   readonly type: 'run-failed'
   readonly code: ErrorCode
   readonly acknowledgements: Uint8Array
 }
 
-/** A part of a run or of its response. */
+/** A part of a batch or of its response. */
 export type VisitPart<M> = (partition: Partition, request: RequestId, message: M) => void
 
 export function writeCopy(
@@ -56,22 +57,22 @@ export function writeCopy(
   writer.raw(object)
 }
 
-export function eachCopy(run: ReplicateRun, visit: VisitPart<Copy>): void {
-  const reader = new Reader(run.copies)
-  for (let at = 0; at < run.levels.length; at++) {
+export function eachCopy(batch: ReplicationBatch, visit: VisitPart<Copy>): void {
+  const reader = new Reader(batch.copies)
+  for (let at = 0; at < batch.levels.length; at++) {
     const partition = reader.u16()
     const request = reader.u32()
     const hash = reader.u32()
     const key = reader.latin1(reader.varint()) as Key
-    const level = levels[run.levels[at] as number] as Level
+    const level = levels[batch.levels[at] as number] as Level
     visit(partition, request, new Copy(key, hash, reader.raw(reader.varint()), level))
   }
 }
 
-/** Fills `hashes` with those of the run's keys. */
-export function readHashes(run: ReplicateRun, hashes: Uint32Array): void {
-  const reader = new Reader(run.copies)
-  for (let at = 0; at < run.levels.length; at++) {
+/** Fills `hashes` with those of the batch's keys. */
+export function readHashes(batch: ReplicationBatch, hashes: Uint32Array): void {
+  const reader = new Reader(batch.copies)
+  for (let at = 0; at < batch.levels.length; at++) {
     reader.skip(6)
     hashes[at] = reader.u32()
     reader.skip(reader.varint())
@@ -91,12 +92,12 @@ export function writeAcknowledgement(
 }
 
 export function eachResponse(
-  run: RunStored | RunFailed,
+  batch: ReplicationBatchStored | ReplicationBatchFailed,
   visit: VisitPart<Replicated | ReplicateFailed>,
 ): void {
   const failure =
-    run.type === 'run-failed' ? ({ type: 'replicate-failed', code: run.code } as const) : undefined
-  for (const reader = new Reader(run.acknowledgements); reader.rest > 0; ) {
+    batch.type === 'run-failed' ? ({ type: 'replicate-failed', code: batch.code } as const) : undefined
+  for (const reader = new Reader(batch.acknowledgements); reader.rest > 0; ) {
     const partition = reader.u16()
     const request = reader.u32()
     const stored = readReplicated(reader)
@@ -104,15 +105,15 @@ export function eachResponse(
   }
 }
 
-export function refusalOfRun(code: ErrorCode, run: ReplicateRun): RunFailed {
+export function refusalOfBatch(code: ErrorCode, batch: ReplicationBatch): ReplicationBatchFailed {
   const writer = new Writer()
-  eachCopy(run, (partition, request, { level }) =>
+  eachCopy(batch, (partition, request, { level }) =>
     writeAcknowledgement(writer, partition, request, { type: 'replicated', level }),
   )
   return { type: 'run-failed', code, acknowledgements: writer.copy() }
 }
 
-/** Returns the actor for which the sender or the recipient of a run stands. */
+/** Returns the actor for which the sender or the recipient of a batch stands. */
 export function actorAt(end: Address, partition: Partition): Address {
   return end.kind === 'gateway' ? end : vnodeAddress(end.node, partition)
 }
