@@ -131,7 +131,7 @@ function makeHost(thread, serving, post, outside) {
     },
     viewReceived: () => {},
     antiEntropyEveryMs: 0,
-    travelMsMax: 60_000,
+    transitMsMax: 60_000,
     reapAfterMs: 0,
     incarnationInfo: { incarnation: thread + 10, stampFloor: 0, catchUp: undefined, volatile: [] },
     peers: () => [],

@@ -6,13 +6,13 @@
 /** `'refused'`: the operation had no effect. `'indeterminate'`: it may have taken effect, or still may. */
 export type Outcome = 'refused' | 'indeterminate'
 
-interface Entry {
+interface ErrorDefinition {
   readonly outcome: Outcome
   readonly remedy: string
 }
 
-const refused = (remedy: string): Entry => ({ outcome: 'refused', remedy })
-const indeterminate = (remedy: string): Entry => ({ outcome: 'indeterminate', remedy })
+const refused = (remedy: string): ErrorDefinition => ({ outcome: 'refused', remedy })
+const indeterminate = (remedy: string): ErrorDefinition => ({ outcome: 'indeterminate', remedy })
 
 export const errorTable = {
   // Invalid arguments.
@@ -171,7 +171,7 @@ export const errorTable = {
     "correct the line given in the message, or specify the trace's columns and encoding",
   ),
   'load-failed': refused('fix the workload or the target, as described by the cause of this error'),
-} as const satisfies Record<string, Entry>
+} as const satisfies Record<string, ErrorDefinition>
 
 /** The stable identifier of an error. `docs/reference/errors.md` lists every code. */
 export type ErrorCode = keyof typeof errorTable

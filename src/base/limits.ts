@@ -62,7 +62,7 @@ export const limits = {
   /** Maximum unflushed data per node, or half of its `memory` if that is less. Further puts are refused. */
   dirtyBytesMax: 256 * MiB,
   /** Maximum number of partitions covered by one message of a `count`. */
-  tallyPartitionsMax: 4096,
+  countPartitionsMax: 4096,
   /** Maximum number of rows in one page of a scan or repair. */
   walkRowsMax: 512,
   /** Maximum number of keys in one page of a listing without values. */
@@ -84,7 +84,7 @@ export const limits = {
   /** Maximum number of hints in flight from one node to another. */
   hintsInFlightMax: 128,
   /** How long a copy may be in transit between two stores. A copy that arrives later is refused. */
-  travelMsMax: 60_000 as Millis,
+  transitMsMax: 60_000 as Millis,
   /** How long tombstones and expired values are kept, unless the `reapAfterMs` option changes it. */
   reapAfterMsDefault: 600_000 as Millis,
   /** Highest allowed `reapAfterMs`. */

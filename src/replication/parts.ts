@@ -37,7 +37,7 @@ export interface ReplicatorOptions {
   readonly random: () => number
   readonly log: (level: 'info' | 'warn' | 'error', text: string) => void
   /** The maximum time between the creation of a write and its report to the replicator. */
-  readonly travelMsMax: Millis
+  readonly transitMsMax: Millis
   readonly forgetAfterMs: Millis
   readonly hostAwayMs: Millis
   readonly join: boolean

@@ -124,7 +124,7 @@ export class Progress {
 // A lower bound on the timestamps of writes in flight: none of them is earlier than `least`.
 //
 // A write takes its timestamp from the wall clock when it is created, and reaches the replicator at most
-// `travelMsMax` later. The bound is therefore the lowest clock reading within that window, which also holds
+// `transitMsMax` later. The bound is therefore the lowest clock reading within that window, which also holds
 // if the clock has jumped. The window is measured in readings rather than in time, because a stalled thread
 // neither takes readings nor learns of writes.
 
@@ -132,9 +132,9 @@ export class WallWindow {
   private readonly readings: Millis[]
   private readonly readingsMax: number
 
-  constructor(travelMsMax: Millis, readEveryMs: Millis, wall: Millis) {
+  constructor(transitMsMax: Millis, readEveryMs: Millis, wall: Millis) {
     this.readings = [wall]
-    this.readingsMax = Math.ceil(travelMsMax / readEveryMs) + 2
+    this.readingsMax = Math.ceil(transitMsMax / readEveryMs) + 2
   }
 
   /** Records a reading. Call this every `readEveryMs`, and no more often. */

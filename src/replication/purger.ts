@@ -58,11 +58,11 @@ export class Purger {
    * the home's clock.
    */
   purgeDue(at: Millis): void {
-    const { hosts, host, clock, forgetAfterMs, hostAwayMs, travelMsMax } = this.parts
+    const { hosts, host, clock, forgetAfterMs, hostAwayMs, transitMsMax } = this.parts
     const receivedByAll = hosts.receivedByAll(at, hostAwayMs)
     const diedBefore = Math.min(at, clock.wall()) - forgetAfterMs
     // A replica from before the deletion may still be in flight for this long.
-    const receivedBefore = clock.now() - travelMsMax
+    const receivedBefore = clock.now() - transitMsMax
     for (let checks = checksMin + this.dead.size / 100; checks > 0; checks--) {
       this.cursor ??= this.dead.entries()
       const { value, done } = this.cursor.next()

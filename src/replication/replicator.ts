@@ -236,7 +236,7 @@ export class Replicator {
 }
 
 function newParts(options: ReplicatorOptions, failed: ReplicatorParts['failed']): AllParts {
-  const { clock, local, random, travelMsMax } = options
+  const { clock, local, random, transitMsMax } = options
   const record = options.record ?? emptyRecord(random)
   const onUnsent = () => {
     parts.progress.isDirty = true
@@ -257,7 +257,7 @@ function newParts(options: ReplicatorOptions, failed: ReplicatorParts['failed'])
   const sync = new KeySync(shared)
   const purger = new Purger(shared)
   const walks = new UnsentScans(shared)
-  const walls = new WallWindow(travelMsMax, heartbeatEveryMs, clock.wall())
+  const walls = new WallWindow(transitMsMax, heartbeatEveryMs, clock.wall())
   const uploader = new Uploader({ ...shared, sync, throttle: new Throttle(() => local.areRequestsLate()) })
   const receiver = new Receiver({ ...shared, sync, purger }, record.position)
   const progress = new Progress({ ...shared, sync, receiver, walks, walls }, record)

@@ -45,7 +45,7 @@ function start() {
       return clock.now
     },
     incarnation: 1,
-    travelMsMax: 60_000,
+    transitMsMax: 60_000,
     objectBytesMax: 1e6,
     mergedBytesMax: 1e6,
     overloaded: false,

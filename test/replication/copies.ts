@@ -13,7 +13,7 @@ import { deathOf } from '../../dist/replication/purger.js'
 import type { VirtualTime } from './virtual-time.js'
 
 /** These hosts use short times, since a scenario lasts only a minute or two. */
-export const travelMsMax = 3_000
+export const transitMsMax = 3_000
 const entriesMax = 40
 const copies = 3
 
@@ -121,7 +121,7 @@ export class Copies implements LocalCopies {
     time.after(1_000, () => {
       if (this.isOver) return
       for (const [key, object] of this.memory) {
-        const isNew = time.now - (this.changedAt.get(key) ?? 0) < 2 * travelMsMax
+        const isNew = time.now - (this.changedAt.get(key) ?? 0) < 2 * transitMsMax
         const isKept = object.siblings.some(({ stamp }) => stamp >= this.keptFrom)
         if (isNew || isKept || deathOf(object) > wall()) continue
         this.memory.delete(key)

@@ -6,7 +6,7 @@ import type { StoredObject } from '../../dist/core/versions/object.js'
 import type { Home, HomedKey } from '../../dist/replication/home.js'
 import { hostText, parseHostText } from '../../dist/replication/record.js'
 import type { Replicator } from '../../dist/replication/replicator.js'
-import { Copies, type CopiesOptions, travelMsMax } from './copies.js'
+import { Copies, type CopiesOptions, transitMsMax } from './copies.js'
 import type { VirtualTime } from './virtual-time.js'
 
 /** The true wall-clock time at the start of a scenario. */
@@ -69,7 +69,7 @@ export class Host {
       },
       random,
       log: (_level, text) => this.logged.push(text),
-      ...{ travelMsMax, forgetAfterMs, hostAwayMs, join },
+      ...{ transitMsMax, forgetAfterMs, hostAwayMs, join },
     })
     this.copies = copies
     this.replicator = replicator

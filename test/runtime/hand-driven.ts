@@ -172,7 +172,7 @@ export function handDriven(
     viewReceived: () => {},
     deciders: new DeciderTable(createDeciderTable(16)),
     antiEntropyEveryMs: 0,
-    travelMsMax: 60_000,
+    transitMsMax: 60_000,
     reapAfterMs: 0,
     peers: () => [0, 3, 4],
   }

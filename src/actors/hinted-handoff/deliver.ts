@@ -141,7 +141,7 @@ function deliver(
     request,
     // A copy must not arrive long after it was read (docs/internals/reaping.md). It was read no earlier than
     // `askedAt`.
-    round.walk.askedAt + Math.max(deliveryMsMax, turn.travelMsMax),
+    round.walk.askedAt + Math.max(deliveryMsMax, turn.transitMsMax),
   )
 }
 

@@ -180,7 +180,7 @@ export function needsNoWrite(
  */
 export function staysAbsent({ term }: VnodeState, { key, priorRead }: Put, turn: Turn): boolean {
   if (turn.isCleared(key)) return true
-  return priorRead?.isAgreed === true && priorRead.travelEnd - turn.travelMsMax >= term.strayUntil
+  return priorRead?.isAgreed === true && priorRead.travelEnd - turn.transitMsMax >= term.strayUntil
 }
 
 /**

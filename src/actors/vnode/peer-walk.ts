@@ -127,8 +127,8 @@ function askPeer(state: VnodeState, walk: PeerWalk, { node, replicasMin }: Walke
     begunAt,
     since: 0,
   } as const
-  // The rows inherit this deadline, and no copy may be in transit for longer than `travelMsMax`.
-  const timeoutMs = Math.min(state.readTimeout.timeoutMs, limits.travelMsMax)
+  // The rows inherit this deadline, and no copy may be in transit for longer than `transitMsMax`.
+  const timeoutMs = Math.min(state.readTimeout.timeoutMs, limits.transitMsMax)
   walk.pageDeadline = turn.now + timeoutMs
   turn.send(vnodeAddress(node, state.self.partition), page, walk.request, walk.pageDeadline)
   turn.after(timeoutMs, state.self, { type: 'catch-up-due' })

@@ -108,7 +108,7 @@ export function loggedFetched(
   if (responses.size < primaries.length) return
   const all = [...responses.values()]
   const mayMissWrite = all.filter((each) => !each.intact).length >= message.w
-  if (mayMissWrite || !isInTerm(state, pending.term, turn) || turn.now > pending.askedAt + turn.travelMsMax)
+  if (mayMissWrite || !isInTerm(state, pending.term, turn) || turn.now > pending.askedAt + turn.transitMsMax)
     return abandonUnwritableGet(state, request, pending, turn)
   state.pending.delete(request)
   let object: StoredObject | undefined
@@ -151,7 +151,7 @@ function pinVersion(
   state.term.doubted.add(key)
   const copy = { type: 'pin', key, hash, object } as const
   for (const node of responses.keys())
-    turn.send(vnodeAddress(node, state.self.partition), copy, 0, askedAt + turn.travelMsMax)
+    turn.send(vnodeAddress(node, state.self.partition), copy, 0, askedAt + turn.transitMsMax)
 }
 
 // The primaries' side of the conversation.

@@ -33,8 +33,8 @@ export async function countPartitions(
 ): Promise<PartitionCounts> {
   const counts: PartitionCounts = { keys: 0, expires: 0, expirySum: 0, live: [], unknown: [] }
   const timeoutMs = Math.min(timeoutOf(options), countMsMax)
-  for (let from = 0; from < partitions.length; from += limits.tallyPartitionsMax) {
-    const some = partitions.slice(from, from + limits.tallyPartitionsMax)
+  for (let from = 0; from < partitions.length; from += limits.countPartitionsMax) {
+    const some = partitions.slice(from, from + limits.countPartitionsMax)
     try {
       const message = { type: 'tally', prefix, partitions: some, conflicts, n, r } as const
       const response = (await core.requests.send(message, timeoutMs, options.signal)) as CountResponse

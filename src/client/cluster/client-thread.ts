@@ -213,7 +213,7 @@ export class ClientThread {
       count: (what, by) => this.status.counters.add(thread, what, by),
       note: (text, detail) => this.decisions.note(thread, wall(), text, detail),
       antiEntropyEveryMs: 0,
-      travelMsMax: transitMsOf(settings.reapAfterMs),
+      transitMsMax: transitMsOf(settings.reapAfterMs),
       reapAfterMs: 0,
       incarnationInfo: new ClientIncarnation(this.status),
       storage: undefined,

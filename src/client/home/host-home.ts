@@ -96,7 +96,7 @@ export class HostHome implements HomeLink {
   }
 
   /** Resolves when this host has joined the home. The home only needs to be reachable the first time. */
-  async start(travelMsMax: Millis): Promise<void> {
+  async start(transitMsMax: Millis): Promise<void> {
     const { directory, log, settings } = this
     const { copies, publish } = this.served as Served
     const { name: _name, ...given } = settings
@@ -115,7 +115,7 @@ export class HostHome implements HomeLink {
       // Work in flight fails when the cluster closes. That is not logged, because it is replicated after the
       // next open.
       log: (level, text) => this.isClosed || log(level, text),
-      travelMsMax,
+      transitMsMax,
     })
     this.replicator = replicator
     const { secret } = await replicator.start()

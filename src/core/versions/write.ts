@@ -70,7 +70,7 @@ function prunedClock(
 
 /** The cutoff for young entries. Copies of versions covered by later entries may still be in flight. */
 function youngAt(timeSeconds: number): number {
-  return timeSeconds - limits.travelMsMax / 1000
+  return timeSeconds - limits.transitMsMax / 1000
 }
 
 /**

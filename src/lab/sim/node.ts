@@ -286,7 +286,7 @@ export class SimNode {
       serving: new ServingEntries(world.serving, this.node, this.generation),
       antiEntropyEveryMs: world.antiEntropyEveryMs,
       ...(world.gossipEveryMs > 0 && world.members.gossip(this.node, this.history)),
-      travelMsMax: transitMsOf(world.reapAfterMs),
+      transitMsMax: transitMsOf(world.reapAfterMs),
       reapAfterMs: world.reapAfterMs,
       ...(world.rarely && { rarely: world.rarely }),
       incarnationInfo: begun,

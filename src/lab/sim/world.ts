@@ -184,7 +184,7 @@ export class World implements SimNodeWorld {
       fatal: () => {},
       note: (text, detail = '') => this.note(`the opener: ${text}${detail}`),
       antiEntropyEveryMs: 0,
-      travelMsMax: transitMsOf(this.reapAfterMs),
+      transitMsMax: transitMsOf(this.reapAfterMs),
       reapAfterMs: 0,
       ...(this.gossipEveryMs > 0 && this.members.gossip(supervisorThread)),
       ...(this.rarely && { rarely: this.rarely }),

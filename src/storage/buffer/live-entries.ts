@@ -51,7 +51,7 @@ export type EvictionListener = (entry: EntryPlace, hasRow: boolean) => void
 const forEver: Lifetimes = { wall: () => 0, endOf: () => Number.POSITIVE_INFINITY }
 
 /** After this long, no older value of the key is still in flight, and most replicas have been compared. */
-const tombstoneGraceMs = limits.travelMsMax
+const tombstoneGraceMs = limits.transitMsMax
 
 /** The number of index slots that `findKeys` visits at a time. */
 const slotsPerStep = 512

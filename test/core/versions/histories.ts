@@ -113,7 +113,7 @@ export class History {
         return this.joinContexts(b, c)
       case 'hear': {
         const copy = this.sent[b % Math.max(1, this.sent.length)]
-        const isTooLate = copy === undefined || this.seconds - copy.at > limits.travelMsMax / 1000
+        const isTooLate = copy === undefined || this.seconds - copy.at > limits.transitMsMax / 1000
         return isTooLate ? undefined : this.merge(at, copy, 'merges an old copy')
       }
       case 'repair':

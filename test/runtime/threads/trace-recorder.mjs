@@ -81,7 +81,7 @@ function recorded(Host, ports, dir) {
     memoryBytes: task.shared.memories[task.node].byteLength,
     antiEntropyEveryMs: ports.antiEntropyEveryMs,
     reapAfterMs: ports.reapAfterMs,
-    travelMsMax: ports.travelMsMax,
+    transitMsMax: ports.transitMsMax,
     history: textOf(encodeHistory(gossip.history)),
     everyMs: gossip.everyMs,
     seeds: gossip.seeds,

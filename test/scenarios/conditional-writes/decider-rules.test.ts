@@ -102,7 +102,7 @@ class Scenario {
     const { object } = fetchFrom(world, node, key) as Fetched
     const hash = hashOf(world.ring, internalKey(key))
     const message = { type: 'replicate', key: internalKey(key), hash, object, level: 'memory' } as Replicate
-    const deadline = world.now() + limits.travelMsMax
+    const deadline = world.now() + limits.transitMsMax
     return (other) => {
       const from = singleAddress('gateway', supervisorThread)
       world.client.sendTo({ to: vnodeAddress(other, partition), from, request: 0, deadline, message })
@@ -341,7 +341,7 @@ it('a read of an absent key writes nothing, unless writes of an earlier decider 
   story.take(decider)
   expect(values(world, second, read)).toEqual([])
   expect(copyAt(world, 1, second)?.siblings).toMatchObject([{ deleted: true }])
-  world.pass(limits.travelMsMax)
+  world.pass(limits.transitMsMax)
   expect(values(world, third, read)).toEqual([])
   expectNoTrace(world, third)
 })

@@ -107,7 +107,7 @@ export class SimHost {
       },
       random,
       log: (level, text) => world.note(`${level}: ${text}`),
-      travelMsMax: transitMsOf(world.reapAfterMs),
+      transitMsMax: transitMsOf(world.reapAfterMs),
       ...{ forgetAfterMs, hostAwayMs },
       join: true,
     })
