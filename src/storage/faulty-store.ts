@@ -59,7 +59,7 @@ export function createFaultyStore(inner: Store, plan: readonly Fault[], ports: F
   return new PlannedStore(inner, plan, ports)
 }
 
-type Answer<T> = (error: Error | undefined, result: T) => void
+type Callback<T> = (error: Error | undefined, result: T) => void
 
 class PlannedStore implements FaultyStore {
   private readonly planned: readonly Fault[]
@@ -115,7 +115,7 @@ class PlannedStore implements FaultyStore {
     return undefined
   }
 
-  read(rows: readonly RowKey[], done: Answer<readonly (Uint8Array | Error | undefined)[]>): void {
+  read(rows: readonly RowKey[], done: Callback<readonly (Uint8Array | Error | undefined)[]>): void {
     this.calls.read++
     const respond = this.late('read', done)
     const failure = this.failure('read')
@@ -133,7 +133,7 @@ class PlannedStore implements FaultyStore {
     after: RowKey,
     before: RowKey,
     limit: number,
-    done: Answer<readonly Row[]>,
+    done: Callback<readonly Row[]>,
     backwards?: boolean,
   ): void {
     this.calls.walk++

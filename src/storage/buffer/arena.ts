@@ -1,6 +1,6 @@
 // The segments of an object buffer, managed as in a log-structured file system. New entries are appended to
-// an open segment. An entry larger than a segment gets a run of adjacent segments to itself. This file tracks
-// what each segment holds, and reclaim.ts empties them.
+// an open segment. An entry larger than a segment gets an extent: adjacent segments of its own. This file
+// tracks what each segment holds, and reclaim.ts empties them.
 //
 //     free --openNext--> open --seal--> sealed --reserve--> reserved --unreserve--> free
 //                                                               (or sealed, if an entry is still live)
@@ -9,8 +9,8 @@
 // first, so that memory that is never needed never becomes resident.
 //
 // Invariants: for each segment, 0 <= unflushed <= live <= used, in units. When a put returns, at least one
-// segment is free, so that another segment's live entries can be moved. A segment gets a new generation after
-// its last entry has died and before it is written again.
+// segment is free, so that another segment's live entries can be moved. A segment's reuse count increases
+// after its last entry has died and before it is written again.
 
 import { assert } from '../../base/assert.js'
 import { headerWord } from './layout.js'
@@ -44,11 +44,11 @@ export const free = 0
 /** The one segment in each queue that receives new entries. */
 export const open = 1
 export const sealed = 2
-/** The first segment of a run. */
-export const runStart = 3
-/** A later segment of a run. */
-const runRest = 4
-/** About to be emptied, or to become part of a run. */
+/** The first segment of an extent. */
+export const extentStart = 3
+/** A later segment of an extent. */
+const extentRest = 4
+/** About to be emptied, or to become part of an extent. */
 const reserved = 5
 
 export class Arena {
@@ -71,8 +71,8 @@ export class Arena {
   readonly scanAt: Float64Array
   /** The number of units at the start of each segment that hold no live entry (trim.ts). */
   readonly trimmed: Int32Array
-  /** The length of each run, stored at its first segment. */
-  private readonly runSegments: Int32Array
+  /** The length of each extent, stored at its first segment. */
+  private readonly extentSegments: Int32Array
   private openings = 0
   /** The number of segments in each queue that are not free. */
   readonly queueSegments: Int32Array
@@ -112,7 +112,7 @@ export class Arena {
     this.openedAt = new Float64Array(segments)
     this.scanAt = new Float64Array(segments)
     this.trimmed = new Int32Array(segments)
-    this.runSegments = new Int32Array(segments)
+    this.extentSegments = new Int32Array(segments)
     this.freeSegments = segments
     const queues = { length: (geometry.pools + 1) * 2 }
     this.queueSegments = new Int32Array(queues.length)
@@ -164,14 +164,14 @@ export class Arena {
 
   /** True if no more entries are appended to the segment. */
   isFull(segment: number): boolean {
-    return this.state[segment] === sealed || this.state[segment] === runStart
+    return this.state[segment] === sealed || this.state[segment] === extentStart
   }
 
-  isRun(segment: number): boolean {
-    return this.state[segment] === runStart
+  isExtent(segment: number): boolean {
+    return this.state[segment] === extentStart
   }
 
-  /** Returns the units that an entry occupies, which are whole segments if it has a run. */
+  /** Returns the units that an entry occupies, which are whole segments if it has an extent. */
   footprint(units: number): number {
     const { segmentUnits } = this
     return units <= segmentUnits ? units : Math.ceil(units / segmentUnits) * segmentUnits
@@ -206,7 +206,7 @@ export class Arena {
     if (queue > mainQueue) this.pools.count(queue, -footprint, -1)
     if (this.live[segment] !== 0) return
     if (this.state[segment] === sealed) this.free(segment)
-    else if (this.state[segment] === runStart) this.freeRun(segment)
+    else if (this.state[segment] === extentStart) this.freeExtent(segment)
     // A bucket that was emptied gives back all its space.
     else if (queue > mainQueue && this.state[segment] === open) this.seal(queue)
   }
@@ -242,8 +242,8 @@ export class Arena {
       this.state[segment] === sealed && (this.openSegment[queue] as number) < 0,
       'only a sealed segment is opened again',
     )
-    // A reader may be copying a dead entry there. The new generation makes it retry.
-    this.newGeneration(segment)
+    // A reader may be copying a dead entry there. The new reuse count makes it retry.
+    this.countReuse(segment)
     this.enqueue(segment, queue, 1)
     this.state[segment] = open
     this.openSegment[queue] = segment
@@ -253,12 +253,12 @@ export class Arena {
   }
 
   /** Call this before anything overwrites the segment's old entries. */
-  private newGeneration(segment: number): void {
-    // The atomic load orders the following writes after the new generation. On ARM, a plain store may be
+  private countReuse(segment: number): void {
+    // The atomic load orders the following writes after the new reuse count. On ARM, a plain store may be
     // reordered before an earlier atomic store, but not before an earlier atomic load.
-    const generation = this.tableWord + segment * 2
-    Atomics.add(this.words, generation, 1)
-    Atomics.load(this.words, generation)
+    const reuseCount = this.tableWord + segment * 2
+    Atomics.add(this.words, reuseCount, 1)
+    Atomics.load(this.words, reuseCount)
   }
 
   private startSegment(segment: number, queue: Queue, length: number): void {
@@ -266,12 +266,12 @@ export class Arena {
     this.live[segment] = 0
     this.unflushed[segment] = 0
     this.trimmed[segment] = 0
-    this.runSegments[segment] = length
+    this.extentSegments[segment] = length
     this.queues[segment] = queue
     this.queueSegments[queue] = (this.queueSegments[queue] as number) + length
     this.openedAt[segment] = this.openings++
     if (this.trimming[queue] === segment) this.trimming[queue] = -1
-    // Make a scan due immediately. A run is never sealed, so it would otherwise not be scanned.
+    // Make a scan due immediately. An extent is never sealed, so it would otherwise not be scanned.
     this.scanAt[segment] = 0
     this.words[this.tableWord + segment * 2 + 1] = queue
     this.touched = Math.max(this.touched, segment + length)
@@ -306,7 +306,7 @@ export class Arena {
   }
 
   private makeFree(segment: number): void {
-    this.newGeneration(segment)
+    this.countReuse(segment)
     this.queues[segment] = mainQueue
     this.state[segment] = free
     this.used[segment] = 0
@@ -314,22 +314,24 @@ export class Arena {
     if (segment < this.freeFrom) this.freeFrom = segment
   }
 
-  private freeRun(first: number): void {
+  private freeExtent(first: number): void {
     const queue = this.queues[first] as Queue
-    for (let segment = first + (this.runSegments[first] as number) - 1; segment >= first; segment--) {
+    for (let segment = first + (this.extentSegments[first] as number) - 1; segment >= first; segment--) {
       this.queues[segment] = queue
       this.free(segment)
     }
   }
 
-  /** Moves a run to the end of a queue, without moving its bytes. */
-  moveRun(first: number, queue: Queue): void {
-    this.enqueue(first, queue, this.runSegments[first] as number)
+  /** Moves an extent to the end of a queue, without moving its bytes. */
+  moveExtent(first: number, queue: Queue): void {
+    this.enqueue(first, queue, this.extentSegments[first] as number)
     this.openedAt[first] = this.openings++
     if (this.trimming[queue] === first) this.trimming[queue] = -1
   }
 
-  /** Moves a segment, or a run of `length` segments, to another queue. Only a run may change its pool. */
+  /**
+   * Moves a segment, or an extent of `length` segments, to another queue. Only an extent may change its pool.
+   */
   private enqueue(first: number, queue: Queue, length: number): void {
     const { queueSegments, pools } = this
     const old = this.queues[first] as Queue
@@ -360,7 +362,10 @@ export class Arena {
     }
   }
 
-  /** Takes a segment out of use, to empty it or add it to a run. Returns false if it is already in a run. */
+  /**
+   * Takes a segment out of use, to empty it or add it to an extent. Returns false if it is already in an
+   * extent.
+   */
   reserve(segment: number): boolean {
     const queue = this.queues[segment] as Queue
     if (this.openSegment[queue] === segment) this.seal(queue)
@@ -379,21 +384,21 @@ export class Arena {
     if (this.live[segment] === 0) this.free(segment)
   }
 
-  /** Returns the first segment of the run that `segment` belongs to, or -1. */
-  firstOfRun(segment: number): number {
+  /** Returns the first segment of the extent that `segment` belongs to, or -1. */
+  firstOfExtent(segment: number): number {
     let first = segment
-    while (this.state[first] === runRest) first--
-    return this.state[first] === runStart ? first : -1
+    while (this.state[first] === extentRest) first--
+    return this.state[first] === extentStart ? first : -1
   }
 
-  /** Turns adjacent reserved segments into a run for one entry. Returns the entry's unit. */
-  openRun(first: number, count: number, queue: Queue): number {
+  /** Turns adjacent reserved segments into an extent for one entry. Returns the entry's unit. */
+  openExtent(first: number, count: number, queue: Queue): number {
     for (let segment = first; segment < first + count; segment++) this.leaveQueue(segment)
     this.startSegment(first, queue, count)
     for (let segment = first; segment < first + count; segment++) {
-      assert(this.state[segment] === reserved, 'a run consists of reserved segments')
-      this.newGeneration(segment)
-      this.state[segment] = segment === first ? runStart : runRest
+      assert(this.state[segment] === reserved, 'an extent consists of reserved segments')
+      this.countReuse(segment)
+      this.state[segment] = segment === first ? extentStart : extentRest
     }
     const units = count * this.segmentUnits
     this.used[first] = units
@@ -420,12 +425,12 @@ export class Arena {
     const footprint = this.footprint(units)
     if (this.live[segment] === 0) {
       this.openedAt[segment] = age
-      this.runSegments[segment] = count
-      this.state[segment] = count === 1 ? sealed : runStart
+      this.extentSegments[segment] = count
+      this.state[segment] = count === 1 ? sealed : extentStart
       const queue = this.adoptQueue(segment)
       this.queues[segment] = queue
       this.queueSegments[queue] = (this.queueSegments[queue] as number) + count
-      for (let rest = segment + 1; rest < segment + count; rest++) this.state[rest] = runRest
+      for (let rest = segment + 1; rest < segment + count; rest++) this.state[rest] = extentRest
     }
     this.openedAt[segment] = Math.min(this.openedAt[segment] as number, age)
     const used = unit + footprint - this.firstUnit(segment)

@@ -33,11 +33,13 @@ function binOf(ms: Millis): number {
   return doublings * 4 + ((rest >>> (doublings - 2)) & 3)
 }
 
-/** Scans a full segment or a run, and records when to rescan. Removes expired entries if `drops` is true. */
+/**
+ * Scans a full segment or an extent, and records when to rescan. Removes expired entries if `drops` is true.
+ */
 export function scanSegment(entries: LiveEntries, segment: number, drops: boolean): void {
   const { arena, index, words, now } = entries
   const end = arena.endUnit(segment)
-  const isRun = arena.isRun(segment)
+  const isExtent = arena.isExtent(segment)
   binUnits.fill(0)
   for (let unit = arena.firstUnit(segment); unit < end && arena.liveIn(segment) > 0; ) {
     const units = entries.units(unit)
@@ -54,8 +56,8 @@ export function scanSegment(entries: LiveEntries, segment: number, drops: boolea
       binEnds[bin] = binUnits[bin] === 0 ? expiresAt : Math.max(binEnds[bin] as number, expiresAt)
       binUnits[bin] = (binUnits[bin] as number) + units
     }
-    // A run has one entry.
-    unit = isRun ? end : unit + units
+    // An extent has one entry.
+    unit = isExtent ? end : unit + units
   }
   arena.scanAt[segment] = nextScanAt(arena.segmentUnits >>> 4)
 }

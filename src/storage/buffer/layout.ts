@@ -3,14 +3,14 @@
 //
 //     header | pools | segment table | index | second index area | segments: entry entry ... | entry ...
 //     pools, per pool:             a bucket with its own limit, and its usage    (pools.ts)
-//     segment table, per segment:  generation, queue                             (arena.ts)
+//     segment table, per segment:  reuse count, queue                            (arena.ts)
 //     index, per slot:             hash, unit of the entry, and a use count      (object-index.ts, levels.ts)
 //     entry:                       7-word header, key, value; padded to 8 bytes
 //
 // A `unit` is an offset from the start of the memory, in multiples of 8 bytes. No entry has unit 0, so 0
-// marks an empty slot. A segment's generation changes whenever the segment is reused.
+// marks an empty slot. A segment's reuse count changes whenever the segment is reused.
 //
-// Invariant: an entry's key and value never change while its segment keeps its generation. Everything else
+// Invariant: an entry's key and value never change while its segment keeps its reuse count. Everything else
 // that a node knows about its buffer is recomputed when its next incarnation adopts the memory (adopt.ts).
 
 import { assert } from '../../base/assert.js'

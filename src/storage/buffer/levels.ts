@@ -22,7 +22,7 @@ export interface Geometry {
   readonly segmentUnitsShift: number
   /** The capacity of the pool table (pools.ts). */
   readonly pools: number
-  /** The first word of the segment table, which has two words per segment: generation and queue. */
+  /** The first word of the segment table, which has two words per segment: reuse count and queue. */
   readonly tableWord: number
   /** The first word of the area for even levels, which include the full-size index. */
   readonly indexWord: number

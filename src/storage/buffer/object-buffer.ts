@@ -33,7 +33,7 @@ import {
   objectBytesMaxOf,
 } from './layout.js'
 import type { Lifetimes, LiveEntries } from './live-entries.js'
-import { makeRoom, makeRun, makeSlot } from './reclaim.js'
+import { makeExtent, makeRoom, makeSlot } from './reclaim.js'
 import { limitPools, settlePools, trim } from './trim.js'
 import { UnflushedEntries, writeStaleRow } from './unflushed-entries.js'
 
@@ -55,7 +55,7 @@ interface Room {
   /** The entry's first unit in the arena, and its size in units. */
   readonly unit: number
   readonly units: number
-  /** Undefined for a large entry, which has a run of segments. */
+  /** Undefined for a large entry, which has an extent. */
   readonly queue: Queue | undefined
 }
 
@@ -203,17 +203,17 @@ export class ObjectBuffer extends UnflushedEntries {
     this.markWritten()
     const own = value.buffer === this.memory ? Buffer.from(value) : value
     const row = this.staleRow(key, hash) ?? stored
-    const unit = this.replace(key, () => this.makeRunFor(key, hash, units))
+    const unit = this.replace(key, () => this.makeExtentFor(key, hash, units))
     if (unit === 0) return false
     const room = { slot: this.index.find(key, hash), unit, units, queue: undefined }
     return this.writeEntry(room, key, hash, own, state, row)
   }
 
-  /** Returns the unit of a new run for a large entry, or 0 if there is no room. */
-  private makeRunFor(key: Key, hash: number, units: number): number {
+  /** Returns the unit of a new extent for a large entry, or 0 if there is no room. */
+  private makeExtentFor(key: Key, hash: number, units: number): number {
     const pool = this.poolFor(key)
     if (pool > 0) trim(this, pool, this.arena.footprint(units))
-    return this.findSlot(key, hash) >= 0 || makeSlot(this) ? makeRun(this, units, pool * 2) : 0
+    return this.findSlot(key, hash) >= 0 || makeSlot(this) ? makeExtent(this, units, pool * 2) : 0
   }
 
   /** Writes the entry, then points the slot to it. */
@@ -240,8 +240,8 @@ export class ObjectBuffer extends UnflushedEntries {
     words[at + entryWord.hash] = hash
     words[at + entryWord.valueLength] = value.length
     words[at + entryWord.sequence] = ++this.puts
-    const copies = writeStaleRow(words, unit, old, oldState, stored)
-    words[at + entryWord.state] = (key.length << keyLengthShift) | copies | newState
+    const replicaBits = writeStaleRow(words, unit, old, oldState, stored)
+    words[at + entryWord.state] = (key.length << keyLengthShift) | replicaBits | newState
     this.writeKeyAndValue(key, value, unit * 8 + entryHeaderBytes)
     words[at + entryWord.sum] = entrySum(words, at, entryHeaderBytes + key.length + value.length)
     if (queue !== undefined) arena.append(units, queue)

@@ -2,12 +2,12 @@
 // a reader validates its copy afterwards. If validation fails, it retries or leaves the read to the node.
 //
 //     1. search the index for the key's entry            plain loads, may see garbage
-//     2. load the generation of the entry's segment      atomic
-//     3. check that the slot still points to the entry   atomic: the entry is of this generation or later
+//     2. load the reuse count of the entry's segment     atomic
+//     3. check that the slot still points to the entry   atomic: the entry is no older than that count
 //     4. compare the key, copy the entry                 plain loads, may see garbage
-//     5. fence, and load the generation again            if it is unchanged, the copy is intact
+//     5. fence, and load the reuse count again           if it is unchanged, the copy is intact
 //
-// Step 5 works because a segment is only ever overwritten under a new generation.
+// Step 5 works because a segment is only ever overwritten under a new reuse count.
 //
 // `absent` means that the search found nothing, `moveCount` was even and did not change, and memory has all
 // of the bucket's rows. `undefined` proves nothing.
@@ -34,7 +34,7 @@ const tryAgain = -2
 const lineWords = 16
 /** From this many words on, a native call copies and compares faster than a loop. */
 const manyWords = 128
-/** For a larger value, the generation is rechecked before allocating, because the length may be garbage. */
+/** For a larger value, the reuse count is rechecked before allocating, because the length may be garbage. */
 const smallValue = 16 * 1024
 
 /** The result of an attempt that must be repeated. */
@@ -55,8 +55,8 @@ export const placeWord = {
   /** The offset of the index word that points to the entry. */
   slot: 0,
   unit: 1,
-  generationAt: 2,
-  generation: 3,
+  reuseCountAt: 2,
+  reuseCount: 3,
   /** The node whose memory it is (runtime/shared/shared-reads.ts). */
   node: 4,
   uses: 5,
@@ -71,8 +71,8 @@ export class ObjectReader {
   private shape: IndexShape
   /** Results of `find`. */
   private unit = 0
-  private generationWord = 0
-  private generation = 0
+  private reuseCountWord = 0
+  private reuseCount = 0
   private same = false
   /** The slot of the last entry copied. */
   private slot = 0
@@ -122,28 +122,28 @@ export class ObjectReader {
     const { shape, slot } = this
     places[at + placeWord.slot] = shape.word + slot * 2 + 1
     places[at + placeWord.unit] = this.unit
-    places[at + placeWord.generationAt] = this.generationWord
-    places[at + placeWord.generation] = this.generation
+    places[at + placeWord.reuseCountAt] = this.reuseCountWord
+    places[at + placeWord.reuseCount] = this.reuseCount
     places[at + placeWord.uses] = shape.usesByte + slot
   }
 
   /**
    * Whether the entry that was copied from this location is still its key's current entry. Within a
-   * generation, each unit is written once, and a slot points to an entry only while that entry is current.
-   * The slot is checked first. If the generation is unchanged afterwards, the slot pointed to this entry and
+   * reuse count, each unit is written once, and a slot points to an entry only while that entry is current.
+   * The slot is checked first. If the reuse count is unchanged afterwards, the slot pointed to this entry and
    * not to a later one at the same unit.
    */
   isCurrent(places: Int32Array, at: number): boolean {
-    return this.isInSlot(places, at) && this.isSameGeneration(places, at)
+    return this.isInSlot(places, at) && this.hasSameReuseCount(places, at)
   }
 
   private isInSlot(places: Int32Array, at: number): boolean {
     return loadWord(this.words, places[at + placeWord.slot] as number) === places[at + placeWord.unit]
   }
 
-  private isSameGeneration(places: Int32Array, at: number): boolean {
-    const generation = loadWord(this.words, places[at + placeWord.generationAt] as number)
-    return generation === places[at + placeWord.generation]
+  private hasSameReuseCount(places: Int32Array, at: number): boolean {
+    const reuseCount = loadWord(this.words, places[at + placeWord.reuseCountAt] as number)
+    return reuseCount === places[at + placeWord.reuseCount]
   }
 
   /**
@@ -183,7 +183,7 @@ export class ObjectReader {
     const slot = this.find(sought)
     if (slot === tryAgain) return again
     if (slot < 0) return this.proveAbsent(sought)
-    const { unit, generationWord, generation } = this
+    const { unit, reuseCountWord, reuseCount } = this
     const from = unit * 2
     const keyEnd = entryHeaderBytes + sought.length
     const valueLength = words[from + entryWord.valueLength] as number
@@ -191,7 +191,7 @@ export class ObjectReader {
     if (valueLength < 0 || unit * 8 + end > this.bytes.length) return again
     if (valueLength > smallValue) {
       this.fence()
-      if (Atomics.load(words, generationWord) !== generation) return again
+      if (Atomics.load(words, reuseCountWord) !== reuseCount) return again
     }
     const count = (end + 3) >>> 2
     copy.reserve(count * 4)
@@ -200,7 +200,7 @@ export class ObjectReader {
     if (count < manyWords) for (let i = 0; i < count; i++) target[to + i] = words[from + i] as number
     else target.set(new Int32Array(this.memory, from * 4, count), to)
     this.fence()
-    if (Atomics.load(words, generationWord) !== generation) return again
+    if (Atomics.load(words, reuseCountWord) !== reuseCount) return again
     copy.valueStart = copy.start + keyEnd
     copy.valueEnd = copy.start + end
     copy.keep()
@@ -216,9 +216,9 @@ export class ObjectReader {
       const found = this.proveAbsent(sought)
       return found === absent ? false : (found as undefined | typeof again)
     }
-    const { same, generationWord, generation } = this
+    const { same, reuseCountWord, reuseCount } = this
     this.fence()
-    if (Atomics.load(this.words, generationWord) !== generation) return again
+    if (Atomics.load(this.words, reuseCountWord) !== reuseCount) return again
     this.countRead(this.shape.usesByte + slot)
     return same
   }
@@ -238,7 +238,7 @@ export class ObjectReader {
     )
   }
 
-  /** Compares the lengths, key and value. If the entry is garbage, the later generation check detects it. */
+  /** Compares the lengths, key and value. If the entry is garbage, step 5 detects it. */
   private isSameEntry(unit: number, copy: ObjectCopy): boolean {
     const { words, bytes } = this
     const from = unit * 2
@@ -265,7 +265,7 @@ export class ObjectReader {
   }
 
   /**
-   * Returns a key's slot, -1 or `tryAgain`. Sets `unit`, `generationWord` and `generation`. If given a `copy`
+   * Returns a key's slot, -1 or `tryAgain`. Sets `unit`, `reuseCountWord` and `reuseCount`. If given a `copy`
    * of this key's entry, it also sets `same`.
    */
   private find(sought: KeyWords, copy?: ObjectCopy): number {
@@ -282,21 +282,21 @@ export class ObjectReader {
       if (words[at] !== wanted) continue
       // An entry that will be copied spans several cache lines, so load them all at once.
       if (copy === undefined) this.preloadEntry(unit)
-      const generationWord =
+      const reuseCountWord =
         geometry.tableWord + ((unit - geometry.arenaUnit) >> geometry.segmentUnitsShift) * 2
-      const generation = Atomics.load(words, generationWord)
-      // Step 3: the entry belongs to this generation or a later one.
+      const reuseCount = Atomics.load(words, reuseCountWord)
+      // Step 3: the entry was written under this reuse count or a later one.
       if (Atomics.load(words, at + 1) !== unit) return tryAgain
       const same = copy !== undefined && this.isSameEntry(unit, copy)
       if (!same && !this.hasKey(sought, unit)) {
         // This is a hash collision, unless the entry was overwritten during the comparison.
         this.fence()
-        if (Atomics.load(words, generationWord) !== generation) return tryAgain
+        if (Atomics.load(words, reuseCountWord) !== reuseCount) return tryAgain
         continue
       }
       this.unit = unit
-      this.generationWord = generationWord
-      this.generation = generation
+      this.reuseCountWord = reuseCountWord
+      this.reuseCount = reuseCount
       this.same = same
       return slot
     }

@@ -74,8 +74,8 @@ export function makeSlot(entries: LiveEntries): boolean {
   return hasPlace()
 }
 
-/** Allocates a run for one large entry in this queue. Returns its unit, or 0 if too much is unflushed. */
-export function makeRun(entries: LiveEntries, units: number, queue: Queue): number {
+/** Allocates an extent for one large entry in this queue. Returns its unit, or 0 if too much is unflushed. */
+export function makeExtent(entries: LiveEntries, units: number, queue: Queue): number {
   const { arena } = entries
   const count = Math.ceil(units / arena.segmentUnits)
   entries.now = entries.lifetimes.wall()
@@ -86,18 +86,18 @@ export function makeRun(entries: LiveEntries, units: number, queue: Queue): numb
   if (!isFree) first = cheapestNeighbours(arena, count, poolOf(queue))
   if (first < 0) return 0
   for (let segment = first; segment < first + count; segment++) {
-    const head = arena.firstOfRun(segment)
-    if (head >= 0) evictRun(entries, head)
-    assert(arena.reserve(segment), 'a run is made of segments that can be emptied')
+    const head = arena.firstOfExtent(segment)
+    if (head >= 0) evictExtent(entries, head)
+    assert(arena.reserve(segment), 'an extent is made of segments that can be emptied')
   }
   if (!isFree && !emptyReserved(entries, first, count, poolOf(queue))) {
     for (let segment = first; segment < first + count; segment++) arena.unreserve(segment)
     return 0
   }
-  return arena.openRun(first, count, queue)
+  return arena.openExtent(first, count, queue)
 }
 
-/** Empties the segments reserved for a run in this pool. The entries of other limited pools survive. */
+/** Empties the segments reserved for an extent in this pool. The entries of other limited pools survive. */
 function emptyReserved(entries: LiveEntries, first: number, count: number, pool: number): boolean {
   const { arena } = entries
   for (let segment = first; segment < first + count; segment++) {
@@ -122,7 +122,7 @@ function ensureFree(entries: LiveEntries, wanted: number): boolean {
     if (victim < 0) return false
     const queue = mainOf(arena.queueOfSegment(victim))
     if (!arena.hasRoom(arena.unflushedIn(victim), queue)) return false
-    if (arena.isRun(victim)) evictRun(entries, victim)
+    if (arena.isExtent(victim)) evictExtent(entries, victim)
     else emptySegment(entries, victim, 'none', queue)
   }
   for (let tries = 0; arena.freeSegments < wanted; tries++) {
@@ -163,7 +163,7 @@ function evictOldest(entries: LiveEntries, sparesUsed: boolean): boolean {
   const victim = nextToEvict(arena, poolToEvict(arena, entries.pools))
   if (victim < 0) return false
   const queue = arena.queueOfSegment(victim)
-  if (!arena.isRun(victim)) {
+  if (!arena.isExtent(victim)) {
     emptySegment(entries, victim, sparesUsed ? 'used' : 'none', mainOf(queue))
     return true
   }
@@ -174,11 +174,11 @@ function evictOldest(entries: LiveEntries, sparesUsed: boolean): boolean {
     return true
   }
   noteSurvival(entries, slot, queue)
-  arena.moveRun(victim, mainOf(queue))
+  arena.moveExtent(victim, mainOf(queue))
   return true
 }
 
-function evictRun(entries: LiveEntries, first: number): void {
+function evictExtent(entries: LiveEntries, first: number): void {
   const unit = entries.arena.firstUnit(first)
   entries.evict(entries.index.findUnit(entries.words[unit * 2 + entryWord.hash] as number, unit), unit)
 }

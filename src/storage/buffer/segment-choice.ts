@@ -2,16 +2,16 @@
 // in a queue for eviction, and adjacent ones for a large entry. Each choice scans a few numbers per segment,
 // which takes a microsecond per thousand segments.
 //
-// Nothing here modifies the arena. Reserved segments are never chosen, and open ones only for a run.
+// Nothing here modifies the arena. Reserved segments are never chosen, and open ones only for an extent.
 
 import {
   type Arena,
+  extentStart,
   free,
   mainQueue,
   open,
   poolOf,
   type Queue,
-  runStart,
   sealed,
   smallQueue,
 } from './arena.js'
@@ -67,9 +67,9 @@ export function poolToEvict(arena: Arena, pools: Pools): number {
 }
 
 /**
- * Returns the segment or run to evict from. That is the oldest in the pool's small queue while that queue has
- * more than a tenth of the pool's segments, and otherwise the oldest in its main queue. If the pool has no
- * candidate, pool 0 is tried, and then the largest pool. Segments that are mostly unflushed come last.
+ * Returns the segment or extent to evict from. That is the oldest in the pool's small queue while that queue
+ * has more than a tenth of the pool's segments, and otherwise the oldest in its main queue. If the pool has
+ * no candidate, pool 0 is tried, and then the largest pool. Segments that are mostly unflushed come last.
  * Returns -1 if even the best one would yield less than an eighth of its size.
  */
 export function nextToEvict(arena: Arena, pool: number): number {
@@ -119,7 +119,7 @@ function oldestIn(arena: Arena, queue: Queue, unflushedMax: number): number {
   for (let segment = 0; segment < touched; segment++) {
     if (queues[segment] !== queue || (openedAt[segment] as number) >= least) continue
     if (segment === arena.spared) continue
-    const most = state[segment] === sealed ? unflushedMax : state[segment] === runStart ? 0 : -1
+    const most = state[segment] === sealed ? unflushedMax : state[segment] === extentStart ? 0 : -1
     if ((unflushed[segment] as number) > most) continue
     best = segment
     least = openedAt[segment] as number
@@ -141,13 +141,13 @@ export function firstToExpire(arena: Arena, pool?: number): number {
   return best
 }
 
-/** The segment or run with the fewest unflushed units, or -1. */
+/** The segment or extent with the fewest unflushed units, or -1. */
 export function leastUnflushed(arena: Arena): number {
   const { touched, state, unflushed } = arena
   let best = -1
   let least = Number.POSITIVE_INFINITY
   for (let segment = 0; segment < touched; segment++) {
-    if ((state[segment] !== sealed && state[segment] !== runStart) || segment === arena.spared) continue
+    if ((state[segment] !== sealed && state[segment] !== extentStart) || segment === arena.spared) continue
     if ((unflushed[segment] as number) >= least) continue
     best = segment
     least = unflushed[segment] as number
@@ -210,7 +210,7 @@ function costOf(arena: Arena, segment: number, pool: number): number {
   if (state === free) return 0
   if (state === sealed || state === open)
     return (arena.liveIn(segment) + 3 * arena.unflushedIn(segment)) * costFor(arena, segment, pool)
-  const first = arena.firstOfRun(segment)
+  const first = arena.firstOfExtent(segment)
   if (first < 0 || arena.unflushedIn(first) > 0) return -1
   return arena.segmentUnits * costFor(arena, first, pool)
 }

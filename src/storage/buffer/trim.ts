@@ -9,13 +9,13 @@
 // written.
 
 import {
+  extentStart,
   isSmall,
   mainOf,
   mainQueue,
   open,
   poolOf,
   type Queue,
-  runStart,
   sealed,
   smallQueue,
 } from './arena.js'
@@ -115,11 +115,11 @@ class Trimming {
       this.steps < sparingStepsMax &&
       wasUsed(entries, slot, unit) &&
       entries.endOf(unit) > entries.now
-    const isRun = arena.isRun(segment)
-    if (isUsed && !isRun && !arena.hasRoom(units, mainOf(queue)))
+    const isExtent = arena.isExtent(segment)
+    if (isUsed && !isExtent && !arena.hasRoom(units, mainOf(queue)))
       return this.makeRoom(units, mainOf(queue)) ? 'go-on' : 'stuck'
     if (isUsed) noteSurvival(entries, slot, queue)
-    if (isRun && isUsed) arena.moveRun(segment, mainOf(queue))
+    if (isExtent && isUsed) arena.moveExtent(segment, mainOf(queue))
     else {
       // Update this first, because the segment may be free afterwards.
       arena.trimmed[segment] = (arena.trimmed[segment] as number) + units
@@ -144,7 +144,7 @@ class Trimming {
       if (isAlive && (entries.state(unit) & entryState.unflushed) !== 0)
         overdue.set(entries.key(unit), hash >>> 0)
       if (isAlive) excess -= units
-      unit = arena.isRun(segment) ? end : unit + units
+      unit = arena.isExtent(segment) ? end : unit + units
     }
   }
 
@@ -170,7 +170,7 @@ class Trimming {
 
 function isTrimmed({ arena }: LiveEntries, segment: number): boolean {
   const state = arena.state[segment]
-  const isInUse = state === open || state === sealed || state === runStart
+  const isInUse = state === open || state === sealed || state === extentStart
   return !isInUse || arena.firstUnit(segment) + (arena.trimmed[segment] as number) >= arena.endUnit(segment)
 }
 
@@ -220,7 +220,7 @@ export function settlePools(entries: LiveEntries, slot: number): void {
     const queue = pool * 2 + mainQueue
     const units = entries.units(unit)
     const segment = arena.segmentOf(unit)
-    if (arena.isRun(segment)) arena.moveRun(segment, isSmall(old) ? queue - 1 : queue)
+    if (arena.isExtent(segment)) arena.moveExtent(segment, isSmall(old) ? queue - 1 : queue)
     else if (arena.hasRoom(units, queue)) entries.move(slot, unit, units, queue)
     // Another entry may be in the slot now.
     else if (makeRoom(entries, units, queue) && index.unit(slot) !== 0) return settlePools(entries, slot)

@@ -47,12 +47,12 @@ export class EarlierRecords {
     for (const row of rows) if ('file' in row) records.push(row)
     records.sort((a, b) => a.file - b.file || a.from - b.from)
     const places = new Map<LoggedRecord, number>()
-    const runs = runsOf(records, places)
-    const length = runs.reduce((sum, { from, to }) => sum + to - from, 0)
+    const spans = spansOf(records, places)
+    const length = spans.reduce((sum, { from, to }) => sum + to - from, 0)
     if (this.room.length < length) this.room = Buffer.allocUnsafeSlow(length)
     const { room } = this
     let at = 0
-    for (const { file, from, to } of runs) {
+    for (const { file, from, to } of spans) {
       const end = at + to - from
       if (this.files.read(file, from, viewOf(room, at, end)) < to - from) {
         const reason = 'a file of the redo log has become shorter'
@@ -69,21 +69,21 @@ export class EarlierRecords {
 }
 
 /**
- * Coalesces neighboring records into runs. Records in `places` the offset at which each record lands when the
- * runs are read back to back.
+ * Coalesces neighboring records into spans. Records in `places` the offset at which each record lands when
+ * the spans are read back to back.
  */
-function runsOf(records: readonly LoggedRecord[], places: Map<LoggedRecord, number>) {
-  const runs: { readonly file: number; readonly from: number; to: number }[] = []
+function spansOf(records: readonly LoggedRecord[], places: Map<LoggedRecord, number>) {
+  const spans: { readonly file: number; readonly from: number; to: number }[] = []
   let before = 0
   for (const record of records) {
-    let run = runs.at(-1)
-    if (run === undefined || run.file !== record.file || record.from > run.to + gapMax) {
-      if (run !== undefined) before += run.to - run.from
-      run = { file: record.file, from: record.from, to: record.to }
-      runs.push(run)
+    let span = spans.at(-1)
+    if (span === undefined || span.file !== record.file || record.from > span.to + gapMax) {
+      if (span !== undefined) before += span.to - span.from
+      span = { file: record.file, from: record.from, to: record.to }
+      spans.push(span)
     }
-    run.to = record.to
-    places.set(record, before + record.from - run.from)
+    span.to = record.to
+    places.set(record, before + record.from - span.from)
   }
-  return runs
+  return spans
 }

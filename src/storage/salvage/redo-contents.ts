@@ -8,7 +8,7 @@ import { copyBytes, onlyMalformed } from '../../base/bytes.js'
 import { partitionOf } from '../../core/ring/ring.js'
 import { metaRow } from '../meta.js'
 import { type EntryNote, marksRow, readEntryNote, readMarks } from '../redo-log/entry-format.js'
-import { type Entry, findLog } from '../redo-log/entry-log.js'
+import { findLog, type LogEntry } from '../redo-log/entry-log.js'
 import { logFileName, logFileNumbers, logFolder } from '../redo-log/log-files.js'
 import { readRedo, redoBounds } from '../redo-log/redo-record.js'
 import { objectRow } from '../row-keys.js'
@@ -16,7 +16,7 @@ import type { Row, RowKey } from '../store.js'
 import { allRows, onlyRow, rangeOf } from './gaps.js'
 import type { Contents, Inspection, StoreFile } from './inspection.js'
 import { carveObjects, rowOfKey } from './remnants.js'
-import { bytesOf, type Change, type Scan, SortedChanges } from './sorted-changes.js'
+import { bytesOf, type RowChange, type Scan, SortedChanges } from './sorted-changes.js'
 
 type Files = ReadonlyMap<number, StoreFile>
 
@@ -65,7 +65,7 @@ type Visit = Parameters<Scan>[0]
 function scanEntries(
   inspection: Inspection,
   files: Files,
-  entries: readonly Entry<EntryNote>[],
+  entries: readonly LogEntry<EntryNote>[],
   visit: Visit,
 ) {
   for (const [number, file] of files) {
@@ -84,7 +84,7 @@ function scanEntries(
 function visitRecord(
   inspection: Inspection,
   record: Row,
-  keep: (value: Uint8Array) => Change['value'],
+  keep: (value: Uint8Array) => RowChange['value'],
   visit: Visit,
 ): void {
   const { ring } = inspection

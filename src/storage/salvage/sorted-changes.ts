@@ -10,7 +10,7 @@ import type { Range } from '../redo-log/logged-store.js'
 import type { RowKey } from '../store.js'
 import { allRows } from './gaps.js'
 
-export interface Change {
+export interface RowChange {
   readonly row: RowKey
   /** Orders the changes of one row. It is 0 for a remnant. */
   readonly sequence: number
@@ -19,13 +19,13 @@ export interface Change {
 }
 
 /** Visits changes in any order, and the same ones at every call. */
-export type Scan = (visit: (change: Change) => void) => void
+export type Scan = (visit: (change: RowChange) => void) => void
 
-export function bytesOf({ value }: Change): Uint8Array | undefined {
+export function bytesOf({ value }: RowChange): Uint8Array | undefined {
   return typeof value === 'function' ? value() : value
 }
 
-export function newerOf(a: Change, b: Change): Change {
+export function newerOf(a: RowChange, b: RowChange): RowChange {
   return b.sequence > a.sequence ? b : a
 }
 
@@ -36,7 +36,7 @@ const keptShare = 2 / 3
 
 interface Window extends Range {
   readonly rows: readonly RowKey[]
-  readonly changes: ReadonlyMap<RowKey, Change>
+  readonly changes: ReadonlyMap<RowKey, RowChange>
 }
 
 export class SortedChanges {
@@ -54,19 +54,19 @@ export class SortedChanges {
   }
 
   /** Yields one combined change per row, in order. */
-  *within(range: Range): Generator<Change> {
+  *within(range: Range): Generator<RowChange> {
     for (let { from } = range; from < range.to; ) {
       if (this.last === undefined || from < this.last.from || from >= this.last.to)
         this.last = this.load(from)
       const { rows, changes, to } = this.last
       for (let at = firstNotBefore(rows, from); at < rows.length && (rows[at] as RowKey) < range.to; at++)
-        yield changes.get(rows[at] as RowKey) as Change
+        yield changes.get(rows[at] as RowKey) as RowChange
       from = to
     }
   }
 
   private load(from: RowKey): Window {
-    const changes = new Map<RowKey, Change>()
+    const changes = new Map<RowKey, RowChange>()
     let { to } = allRows
     let bytes = 0
     this.scan((change) => {
@@ -88,7 +88,7 @@ export class SortedChanges {
   }
 }
 
-function sizeOf(change: Change | undefined): number {
+function sizeOf(change: RowChange | undefined): number {
   if (change === undefined) return 0
   const { row, value } = change
   return changeOverheadBytes + row.length + (isBytes(value) ? value.length : 0)

@@ -22,7 +22,7 @@ import { type Contents, type Fault, Inspection, type Steps } from './inspection.
 import { inspectRedoLog } from './redo-contents.js'
 import { isIntactObject, mergeCopies } from './remnants.js'
 import { inspectRocksDB } from './rocksdb/contents.js'
-import { bytesOf, type Change, groupByRow, SortedChanges } from './sorted-changes.js'
+import { bytesOf, groupByRow, type RowChange, SortedChanges } from './sorted-changes.js'
 import { inspectSqlite } from './sqlite/contents.js'
 
 export interface ReaderOptions {
@@ -164,7 +164,7 @@ export class StoreReader {
   }
 }
 
-function mergeRemnants(ring: Ring, a: Change, b: Change): Change {
+function mergeRemnants(ring: Ring, a: RowChange, b: RowChange): RowChange {
   const [first, second] = [bytesOf(a), bytesOf(b)] as [Uint8Array, Uint8Array]
   const value = mergeCopies(ring, a.row, first, second)
   return value === first ? a : value === second ? b : { ...a, value }

@@ -43,7 +43,7 @@ export const lines = {
     },
   },
   'the slot has another entry': reader('isInSlot', yes),
-  'the place has another entry': reader('isSameGeneration', yes),
+  'the place has another entry': reader('hasSameReuseCount', yes),
 }
 
 export const plants = (line) => lines[line]

@@ -8,7 +8,7 @@ import type { Range } from '../../redo-log/logged-store.js'
 import type { Row } from '../../store.js'
 import { allRows, byStart } from '../gaps.js'
 import type { Contents, Inspection, Steps, StoreFile } from '../inspection.js'
-import { bytesOf, type Change, groupByRow, newerOf, SortedChanges } from '../sorted-changes.js'
+import { bytesOf, groupByRow, newerOf, type RowChange, SortedChanges } from '../sorted-changes.js'
 import type { RangeDeletion } from './internal-keys.js'
 import { findManifest, type Manifest } from './manifest.js'
 import { Table } from './table.js'
@@ -63,7 +63,7 @@ function selectTables(inspection: Inspection, manifest: Manifest | undefined, lo
 }
 
 /** `deletions` are sorted by their start. */
-function* liveRows(groups: Iterable<Change[]>, deletions: readonly RangeDeletion[]): Generator<Row> {
+function* liveRows(groups: Iterable<RowChange[]>, deletions: readonly RangeDeletion[]): Generator<Row> {
   let covering: RangeDeletion[] = []
   let next = 0
   for (const group of groups) {

@@ -7,27 +7,27 @@ import type { RowKey } from '../../store.js'
 import { allRows, clamp, successorOf } from '../gaps.js'
 import type { Inspection, Steps, StoreFile } from '../inspection.js'
 import { carveObjects, isIntactObject } from '../remnants.js'
-import type { Change } from '../sorted-changes.js'
+import type { RowChange } from '../sorted-changes.js'
 import { changeType, type InternalKey, parseKey, type RangeDeletion } from './internal-keys.js'
 import { blockAt, type Extent, nextCandidate, readEntries, readLayout, saltOf } from './table-blocks.js'
 
-/** Adjacent intact blocks. The runs serve as a sparse index. */
-interface Run {
+/** Adjacent intact blocks. The groups serve as a sparse index. */
+interface BlockGroup {
   readonly at: number
   readonly first: RowKey
   end: number
   last: RowKey
 }
 
-interface Entry extends InternalKey {
+interface TableEntry extends InternalKey {
   readonly value: Buffer | undefined
 }
 
-const runBytes = 512 * 1024
+const groupBytes = 512 * 1024
 
 export class Table {
   readonly deletions: RangeDeletion[] = []
-  private readonly runs: Run[] = []
+  private readonly groups: BlockGroup[] = []
   private readonly corrupt: Extent[] = []
   private salt: number | undefined
 
@@ -39,7 +39,7 @@ export class Table {
   ) {}
 
   get firstRow(): RowKey {
-    return this.runs[0]?.first ?? allRows.to
+    return this.groups[0]?.first ?? allRows.to
   }
 
   *verify(): Steps<void> {
@@ -77,17 +77,17 @@ export class Table {
   }
 
   /** Without a footer, the blocks that follow the data arrive here too. */
-  private addBlock(entries: readonly Entry[], at: number, end: number): void {
+  private addBlock(entries: readonly TableEntry[], at: number, end: number): void {
     if (entries.every(({ type }) => type === changeType.rangeDeletion)) this.addDeletions(entries)
     if (entries.some(({ type }) => type > changeType.put)) return
-    const last = (entries.at(-1) as Entry).row
-    const run = this.runs.at(-1)
-    if (run?.end === at && end - run.at <= runBytes) Object.assign(run, { end, last })
-    else this.runs.push({ at, end, first: (entries[0] as Entry).row, last })
+    const last = (entries.at(-1) as TableEntry).row
+    const group = this.groups.at(-1)
+    if (group?.end === at && end - group.at <= groupBytes) Object.assign(group, { end, last })
+    else this.groups.push({ at, end, first: (entries[0] as TableEntry).row, last })
   }
 
   /** A compaction copies a deletion into each table that it overlaps, where it applies only to that range. */
-  private addDeletions(entries: readonly Entry[]): void {
+  private addDeletions(entries: readonly TableEntry[]): void {
     for (const { row, sequence, value } of entries) {
       const range = { from: row, to: (value as Buffer).toString('latin1') }
       this.deletions.push({ ...clamp(range, this.range), sequence, isUnbounded: this.range === allRows })
@@ -95,10 +95,10 @@ export class Table {
   }
 
   private reportCorruptBlocks(): void {
-    const { runs, range } = this
+    const { groups, range } = this
     for (const { at, end } of this.corrupt) {
-      const before = runs.findLast((run) => run.end <= at)
-      const after = runs.find((run) => run.at >= end)
+      const before = groups.findLast((group) => group.end <= at)
+      const after = groups.find((group) => group.at >= end)
       // Versions of a row are stored newest first, so the next row may have lost a newer one.
       this.inspection.report(this.file.name, `the block at byte ${at} is corrupt`, {
         from: before === undefined ? range.from : successorOf(before.last),
@@ -107,11 +107,11 @@ export class Table {
     }
   }
 
-  *changes({ from, to }: Range): Generator<Change> {
+  *changes({ from, to }: Range): Generator<RowChange> {
     const read = this.file.sequential()
-    for (const run of this.runs) {
-      if (run.last < from || run.first >= to) continue
-      for (let { at } = run; at < run.end; ) {
+    for (const group of this.groups) {
+      if (group.last < from || group.first >= to) continue
+      for (let { at } = group; at < group.end; ) {
         const block = blockAt(read, at)
         if (block === undefined || saltOf(block, at) !== this.salt) throw this.file.changedError()
         at += block.length
@@ -124,7 +124,7 @@ export class Table {
   }
 
   /** Tries each zero byte in the corrupt blocks as the start of an entry with a complete key. */
-  remnants(visit: (change: Change) => void): void {
+  remnants(visit: (change: RowChange) => void): void {
     const { ring } = this.inspection
     for (const { at, end } of this.corrupt) {
       const bytes = this.file.read(at, end - at)
@@ -143,8 +143,8 @@ export class Table {
   }
 }
 
-function entriesOf(block: Buffer): Entry[] {
-  const entries: Entry[] = []
+function entriesOf(block: Buffer): TableEntry[] {
+  const entries: TableEntry[] = []
   readEntries(block, 0, (key, keyBytes, value) => {
     const { row, type, sequence } = parseKey(key, keyBytes)
     entries.push({ row, type, sequence, value: type === changeType.deletion ? undefined : value })

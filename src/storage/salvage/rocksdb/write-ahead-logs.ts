@@ -9,7 +9,7 @@ import { Reader } from '../../../base/bytes.js'
 import { allRows } from '../gaps.js'
 import type { Inspection, Steps, StoreFile } from '../inspection.js'
 import { carveObjects } from '../remnants.js'
-import type { Change, Scan } from '../sorted-changes.js'
+import type { RowChange, Scan } from '../sorted-changes.js'
 import { changeType, type RangeDeletion } from './internal-keys.js'
 import { lazyPayload, readLog } from './log-records.js'
 
@@ -77,7 +77,7 @@ export function* inspectLogs(
 function readBatch(
   file: StoreFile,
   { position, bytes }: { position: number; bytes: Buffer },
-  visit: ((change: Change) => void) | undefined,
+  visit: ((change: RowChange) => void) | undefined,
   deletions: RangeDeletion[],
 ): number {
   let sequence = bytes.readUIntLE(0, 6)

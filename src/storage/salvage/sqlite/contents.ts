@@ -6,12 +6,12 @@
 import { viewOf } from '../../../base/bytes.js'
 import type { Range } from '../../redo-log/logged-store.js'
 import { redoBounds } from '../../redo-log/redo-record.js'
-import { databaseFile, type Entry, intactEntry, schema } from '../../sqlite/row-table.js'
+import { databaseFile, intactEntry, schema, type VerifiedRow } from '../../sqlite/row-table.js'
 import type { Row, RowKey } from '../../store.js'
 import { allRows, onlyRow, successorOf } from '../gaps.js'
 import type { Contents, Inspection, Steps } from '../inspection.js'
 import { carveObjects, isIntactObject } from '../remnants.js'
-import type { Change } from '../sorted-changes.js'
+import type { RowChange } from '../sorted-changes.js'
 import {
   type Cell,
   cellAt,
@@ -92,14 +92,14 @@ class SqliteContents implements Contents {
   *rows(range: Range): Generator<Row> {
     for (const found of this.walk(rootPage, 0, allRows, range)) {
       const value = 'page' in found ? undefined : this.valueOf(found)
-      if (value !== undefined) yield { row: (found as Entry).row, value }
+      if (value !== undefined) yield { row: (found as VerifiedRow).row, value }
       else if (!('page' in found ? this.corruptPages.has(found.page) : this.hasLostValues))
         throw this.inspection.file(databaseFile).changedError()
     }
   }
 
   /** Walks the part of a subtree that overlaps `wanted`. Its ancestors confine its rows to `allowed`. */
-  private *walk(number: number, depth: number, allowed: Range, wanted: Range): Generator<Entry | Hole> {
+  private *walk(number: number, depth: number, allowed: Range, wanted: Range): Generator<VerifiedRow | Hole> {
     if (allowed.from >= wanted.to || allowed.to <= wanted.from) return
     const hole = { page: number }
     const page = this.pages.page(number)
@@ -133,16 +133,16 @@ class SqliteContents implements Contents {
     }
   }
 
-  private entryOf(page: Buffer, cell: Cell): Entry | undefined {
+  private entryOf(page: Buffer, cell: Cell): VerifiedRow | undefined {
     const [key, checksum, value, large] = columnsOf(this.pages, page, cell)
     return intactEntry({ key, checksum, value, large })
   }
 
-  private valueOf({ row, value }: Entry): Uint8Array | undefined {
+  private valueOf({ row, value }: VerifiedRow): Uint8Array | undefined {
     return typeof value === 'number' ? this.large.get(row, value) : value
   }
 
-  remnants(visit: (change: Change) => void): void {
+  remnants(visit: (change: RowChange) => void): void {
     const { ring } = this.inspection
     const carve = (bytes: Buffer) =>
       carveObjects(ring, bytes, (row, at, length) =>
