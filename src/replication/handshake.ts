@@ -104,13 +104,13 @@ export async function openWatch(
   home: Home,
   clock: ReplicatorClock,
   after: Revision,
-  tell: (news: HomeNews) => void | Promise<void>,
+  onNews: (news: HomeNews) => void | Promise<void>,
   interrupted: () => void = () => {},
 ): Promise<HomeWatch> {
   let isOver = false
   const opening = home.watch(
     after,
-    (news) => (isOver ? undefined : tell(news)),
+    (news) => (isOver ? undefined : onNews(news)),
     () => isOver || interrupted(),
   )
   try {
@@ -150,16 +150,16 @@ const joinMsMax: Millis = 10_000
  * seconds after their server is back. A new descriptor would make it a different home, which those hosts
  * would refuse.
  */
-const patienceMs: Millis = 3_000
+const joinWaitMs: Millis = 3_000
 
 async function identityOf(
   { home, clock }: ReplicatorParts,
   proposed: Identity,
   ms: Millis,
-  patience: Millis = 0,
+  waitMs: Millis = 0,
 ): Promise<Identity> {
-  const join = () => home.join(homeText(proposed), patience).catch(refusedByHome)
-  return parseHomeText(await withTimeout(clock, 'a join', join, ms + patience))
+  const join = () => home.join(homeText(proposed), waitMs).catch(refusedByHome)
+  return parseHomeText(await withTimeout(clock, 'a join', join, ms + waitMs))
 }
 
 /** Rethrows any error with a ringspun code as a `RingspunError`. This is how a custom home refuses a join. */
@@ -206,7 +206,7 @@ async function joinFirstTime(parts: ReplicatorParts): Promise<Identity> {
   const until = clock.now() + firstMsMax
   for (let failures = 0; ; failures++) {
     try {
-      const found = await identityOf(parts, proposed, until - clock.now(), patienceMs)
+      const found = await identityOf(parts, proposed, until - clock.now(), joinWaitMs)
       if (found.set === proposed.set || join || !(await hasKeys(local)) || !(await hasEntries(home, clock)))
         return found
       throw mismatch('both the data directory and the home have data, and they have never been connected')

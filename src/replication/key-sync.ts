@@ -24,7 +24,7 @@ import { withTimeout } from './timing.js'
  * - fetch: the home's entry must be fetched first.
  * - full: too many bytes are in flight, so other puts must finish first.
  */
-export type Outcome = 'uploaded' | 'again' | 'fetch' | 'too-large' | 'full'
+export type UploadResult = 'uploaded' | 'again' | 'fetch' | 'too-large' | 'full'
 
 /** A put starts only while fewer bytes are in flight, so responses do not time out on a 5 Mbit/s link. */
 const sentBytesMax = 2_097_152
@@ -35,7 +35,7 @@ const othersFirstMs: Millis = 20
 const othersFirstRandomMs: Millis = 80
 
 export class KeySync {
-  /** Set while this host is resynchronizing after a long absence (walks.ts). */
+  /** Set while this host is resynchronizing after a long absence (resynchronization.ts). */
   renewSince: Timestamp | undefined
   readonly ownPuts: OwnPuts
 
@@ -43,7 +43,7 @@ export class KeySync {
     this.ownPuts = new OwnPuts(parts.home, parts.clock)
   }
 
-  async upload(key: HomedKey, mustFetch: boolean): Promise<Outcome> {
+  async upload(key: HomedKey, mustFetch: boolean): Promise<UploadResult> {
     const { home, local, known } = this.parts
     if (mustFetch) await this.fetch(key)
     // Look up the known entry before the read, so that the home refuses the put if a newer entry is merged in

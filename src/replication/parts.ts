@@ -3,7 +3,7 @@
 //
 //     nodes --follow--> unsent --> uploader --> sync --put--> home
 //                          ^                                     |
-//                        walks                                 watch
+//                        scans                                 watch
 //                                                                v
 //     nodes <--merge-- sync <-------- receiver <------------- session
 //                                        '--> purger --forget--> home
@@ -45,7 +45,7 @@ export interface ReplicatorOptions {
 
 export interface ReplicatorParts extends ReplicatorOptions {
   /** Identifies this run of the replicator. */
-  readonly life: string
+  readonly instanceId: string
   /** Returns a new event of this host. */
   readonly nextDot: () => Dot
   /** Records an error for the log and the status. */

@@ -12,7 +12,7 @@ import type { KeySync } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
 import type { Receiver } from './receiver.js'
 import type { HostRecord, Identity } from './record.js'
-import type { UnsentScans } from './walks.js'
+import type { UnsentScans } from './unsent-scans.js'
 
 /** The checkpoint interval while nothing is being written or received. */
 const saveEveryMs: Millis = 30_000
@@ -20,8 +20,8 @@ const saveEveryMs: Millis = 30_000
 interface ProgressParts extends ReplicatorParts {
   readonly sync: KeySync
   readonly receiver: Receiver
-  readonly walks: UnsentScans
-  readonly walls: WallWindow
+  readonly scans: UnsentScans
+  readonly wallWindow: WallWindow
 }
 
 export class Progress {
@@ -64,9 +64,9 @@ export class Progress {
    * because it decreases when the clock moves backwards or the home is rolled back.
    */
   get through(): Timestamp {
-    const { walls, unsent, walks, receiver } = this.parts
+    const { wallWindow, unsent, scans, receiver } = this.parts
     const reconciliation = receiver.reconciliation?.since ?? Number.POSITIVE_INFINITY
-    return Math.min(walls.least, unsent.leastTimestamp, walks.since, reconciliation)
+    return Math.min(wallWindow.least, unsent.leastTimestamp, scans.since, reconciliation)
   }
 
   private get record(): HostRecord {

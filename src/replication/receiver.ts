@@ -12,7 +12,7 @@ import type { KeySync } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
 import { deathOf, type Purger } from './purger.js'
 import type { Reconciliation } from './reconciliation.js'
-import { Position } from './stored-revision.js'
+import { StoredRevision } from './stored-revision.js'
 import { backOff } from './timing.js'
 
 const mergingMax = 256
@@ -26,7 +26,7 @@ interface ReceiverParts extends ReplicatorParts {
 }
 
 export class Receiver {
-  position: Position
+  position: StoredRevision
   reconciliation: Reconciliation | undefined
   /**
    * The keys whose entries this host knew before the watch started and that the watch has not yet delivered,
@@ -41,7 +41,7 @@ export class Receiver {
     private readonly parts: ReceiverParts,
     position: Revision,
   ) {
-    this.position = new Position(position)
+    this.position = new StoredRevision(position)
   }
 
   /** True if further entries must wait for merges to finish. */

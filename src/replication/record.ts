@@ -36,8 +36,8 @@ export interface HostRecord extends Identity {
   /** When this host last reconciled all keys, on the home's clock, or 0 if it never has. */
   readonly comparedAt: Millis
   /**
-   * Set while the host is resynchronizing (walks.ts). Versions with an earlier timestamp are dropped unless
-   * the home has them.
+   * Set while the host is resynchronizing (resynchronization.ts). Versions with an earlier timestamp are
+   * dropped unless the home has them.
    */
   readonly renewSince?: Timestamp | undefined
   readonly hosts: readonly HostSeen[]

@@ -22,12 +22,12 @@ import { randomName } from './record.js'
 import { dotsOf } from './resynchronization.js'
 import type { SessionParts } from './session.js'
 import { heartbeatEveryMs, Session } from './session.js'
-import { Position } from './stored-revision.js'
+import { StoredRevision } from './stored-revision.js'
 import { Throttle } from './throttle.js'
 import { Pauses, withTimeout } from './timing.js'
 import { UnsentKeys } from './unsent-keys.js'
+import { UnsentScans } from './unsent-scans.js'
 import { Uploader } from './uploader.js'
-import { UnsentScans } from './walks.js'
 
 export interface ReplicatorStatus {
   readonly connected: boolean
@@ -44,7 +44,7 @@ const closingPollMs: Millis = 10
 /** The nodes report a write a few milliseconds after acknowledging it, or later on a busy machine. */
 const reportDelayMsMax: Millis = 50
 
-type AllParts = SessionParts & { readonly walls: WallWindow; readonly session: Session }
+type AllParts = SessionParts & { readonly wallWindow: WallWindow; readonly session: Session }
 
 export class Replicator {
   private readonly parts: AllParts
@@ -61,7 +61,7 @@ export class Replicator {
    * `home-invalid` or `unavailable`, and the replicator is then closed.
    */
   async start(): Promise<HostRecord> {
-    const { clock, local, record, unsent, known, uploader, walks, walls, progress, session } = this.parts
+    const { clock, local, record, unsent, known, uploader, scans, wallWindow, progress, session } = this.parts
     try {
       local.keepFrom(0)
       const { identity, hasResponded } = await joinAtStartup(this.parts, record)
@@ -75,9 +75,9 @@ export class Replicator {
           })
         },
         (until) => {
-          // Writes before `walls.least` have already been reported.
-          if (until === undefined) walks.request(walls.least)
-          else void walks.requestAfter(until, walls.least)
+          // Writes before `wallWindow.least` have already been reported.
+          if (until === undefined) scans.request(wallWindow.least)
+          else void scans.requestAfter(until, wallWindow.least)
         },
       )
       if (identity.set !== record?.set) this.forgetHome()
@@ -98,7 +98,7 @@ export class Replicator {
     const { known, hosts, receiver, progress } = this.parts
     known.clear()
     hosts.clear()
-    receiver.position = new Position(0)
+    receiver.position = new StoredRevision(0)
     progress.beat = 0
     progress.beatAt = 0
     progress.comparedAt = 0
@@ -106,24 +106,24 @@ export class Replicator {
   }
 
   private resume(record: HostRecord | undefined): void {
-    const { receiver, sync, walks, clock } = this.parts
+    const { receiver, sync, scans, clock } = this.parts
     // If the clock has moved backwards, timestamps cannot identify the new writes.
     if (record === undefined || record.through === 0 || clock.wall() < record.savedAt) {
       receiver.reconciliation = new Reconciliation(0)
       return
     }
-    walks.request(record.through)
+    scans.request(record.through)
     if (record.renewSince === undefined) return
     sync.renewSince = record.renewSince
     receiver.reconciliation = new Reconciliation(Number.POSITIVE_INFINITY)
   }
 
   private async tick(): Promise<void> {
-    const { clock, pauses, walls, session, receiver, progress, purger } = this.parts
+    const { clock, pauses, wallWindow, session, receiver, progress, purger } = this.parts
     for (;;) {
       await pauses.for(heartbeatEveryMs)
       if (pauses.isOver) return
-      walls.note(clock.wall())
+      wallWindow.note(clock.wall())
       // Until the host has caught up, the home may turn out to have lost entries that the host knew of.
       if (session.phase === 'caught-up') receiver.position.settle(clock.now())
       await progress.saveIfDue()
@@ -153,7 +153,7 @@ export class Replicator {
    * Resolves once the home has everything that this host held for the key at the time of the call. Rejects
    * only if the replicator is closed.
    */
-  carried(key: HomedKey): Promise<void> {
+  whenUploaded(key: HomedKey): Promise<void> {
     const { unsent, clock, pauses } = this.parts
     if (pauses.isOver) return Promise.reject(closedError())
     return new Promise((resolve, reject) => {
@@ -246,22 +246,22 @@ function newParts(options: ReplicatorOptions, failed: ReplicatorParts['failed'])
     ...options,
     log: (level, text) => options.log(level, `home: ${text}`),
     nextDot: dotsOf(random),
-    life: randomName(random),
+    instanceId: randomName(random),
     failed,
     pauses: new Pauses(clock),
     known: new KnownEntries(),
-    unsent: new UnsentKeys(onUnsent, (stamp) => parts.walks.request(stamp)),
+    unsent: new UnsentKeys(onUnsent, (stamp) => parts.scans.request(stamp)),
     hosts: new Hosts(record.hosts),
   }
   shared.known.latest = Math.max(record.position, record.beat)
   const sync = new KeySync(shared)
   const purger = new Purger(shared)
-  const walks = new UnsentScans(shared)
-  const walls = new WallWindow(transitMsMax, heartbeatEveryMs, clock.wall())
+  const scans = new UnsentScans(shared)
+  const wallWindow = new WallWindow(transitMsMax, heartbeatEveryMs, clock.wall())
   const uploader = new Uploader({ ...shared, sync, throttle: new Throttle(() => local.areRequestsLate()) })
   const receiver = new Receiver({ ...shared, sync, purger }, record.position)
-  const progress = new Progress({ ...shared, sync, receiver, walks, walls }, record)
-  const parts = { ...shared, sync, purger, walks, walls, uploader, receiver, progress }
+  const progress = new Progress({ ...shared, sync, receiver, scans, wallWindow }, record)
+  const parts = { ...shared, sync, purger, scans, wallWindow, uploader, receiver, progress }
   return { ...parts, session: new Session(parts) }
 }
 

@@ -8,7 +8,7 @@
 //               '------------ pause <-- `check` throws, or `ending` is set <-------------'
 //
 // Unsent keys are uploaded only while the session is open, and not while this host is resynchronizing after
-// a long absence (walks.ts).
+// a long absence (resynchronization.ts).
 
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
@@ -22,10 +22,10 @@ import type { Progress } from './progress.js'
 import type { Purger } from './purger.js'
 import type { Receiver } from './receiver.js'
 import { Reconciliation } from './reconciliation.js'
-import { Position } from './stored-revision.js'
+import { StoredRevision } from './stored-revision.js'
 import { backOff, responseMsMax, withTimeout } from './timing.js'
+import type { UnsentScans } from './unsent-scans.js'
 import type { Uploader } from './uploader.js'
-import type { UnsentScans } from './walks.js'
 
 export const heartbeatEveryMs: Millis = 1_000
 const silentMsMax: Millis = 5_000
@@ -55,7 +55,7 @@ const notJoined = new Error('the handshake with the home has not completed yet')
 export interface SessionParts extends ReplicatorParts {
   readonly sync: KeySync
   readonly uploader: Uploader
-  readonly walks: UnsentScans
+  readonly scans: UnsentScans
   readonly receiver: Receiver
   readonly purger: Purger
   readonly progress: Progress
@@ -201,13 +201,13 @@ export class Session {
         'this host was offline for too long, or was restored from a backup: it is downloading everything from the home again',
       )
       sync.renewSince ??= progress.through
-      receiver.position = new Position(0)
+      receiver.position = new StoredRevision(0)
       receiver.reconciliation = new Reconciliation(never)
     } else if (this.isReconcileDue(at)) {
       receiver.reconciliation ??= new Reconciliation(never)
     }
     // The home still has the last heartbeat, but may have lost later entries and reused their revisions.
-    if (receiver.position.settled > progress.beat) receiver.position = new Position(progress.beat)
+    if (receiver.position.settled > progress.beat) receiver.position = new StoredRevision(progress.beat)
     const { reconciliation } = receiver
     if (reconciliation !== undefined)
       reconciliation.position = Math.min(reconciliation.position, progress.beat)
@@ -224,7 +224,7 @@ export class Session {
     purger.clear()
     hosts.resetPositions()
     sync.renewSince = undefined
-    receiver.position = new Position(0)
+    receiver.position = new StoredRevision(0)
     receiver.reconciliation = new Reconciliation(0)
   }
 
@@ -252,7 +252,7 @@ export class Session {
   }
 
   private heartbeatText(isAfterLoss = false): string {
-    const { clock, life, progress } = this.parts
+    const { clock, instanceId, progress } = this.parts
     const { directory, saved, through } = progress
     const now = clock.now()
     // While two hosts share a name, the heartbeats report the position of the host that is further behind.
@@ -261,7 +261,7 @@ export class Session {
         ? this.duplicateHost.position
         : never
     const position = Math.min(saved.position, others)
-    const beat: Heartbeat = { directory, life, sent: now, position, through, isAfterLoss }
+    const beat: Heartbeat = { directory, life: instanceId, sent: now, position, through, isAfterLoss }
     return JSON.stringify(beat)
   }
 
@@ -303,14 +303,14 @@ export class Session {
   }
 
   private receiveHeartbeat({ host, text, revision, at }: Extract<HomeNews, { type: 'beat' }>): void {
-    const { life, hosts, progress, clock, host: own } = this.parts
+    const { instanceId, hosts, progress, clock, host: own } = this.parts
     const beat = parseHeartbeat(text)
     hosts.recordHeartbeat(host, beat?.position ?? 0, revision, at)
     if (host !== own) return
     const isLater = revision > progress.beat
     progress.beat = Math.max(progress.beat, revision)
     if (beat !== undefined && isLater && beat.directory !== progress.directory) this.reportDuplicateHost(beat)
-    if (beat?.life !== life) return
+    if (beat?.life !== instanceId) return
     progress.beatAt = at
     progress.proven = beat.through
     this.receivedUntil = beat.sent
@@ -362,11 +362,11 @@ export class Session {
 
   /** The second half of a reconciliation: finds local keys that the home did not mention. Never rejects. */
   private async findUnnamed(reconciliation: Reconciliation): Promise<void> {
-    const { clock, pauses, receiver, sync, walks, unsent, known, progress, uploader } = this.parts
+    const { clock, pauses, receiver, sync, scans, unsent, known, progress, uploader } = this.parts
     reconciliation.stage = 'scanning'
     const { renewSince } = sync
     const { beat } = progress
-    await walks.visit(0, (key) => {
+    await scans.visit(0, (key) => {
       if (receiver.reconciliation !== reconciliation || reconciliation.named.has(homeKeyOf(key)))
         return undefined
       if (renewSince !== undefined) return sync.drop(key, renewSince)

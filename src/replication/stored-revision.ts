@@ -15,7 +15,7 @@ interface Delivery {
   isMerged: boolean
 }
 
-export class Position {
+export class StoredRevision {
   /** All entries up to this revision have been merged. */
   private merged: Revision
   private readonly deliveries: Delivery[] = []

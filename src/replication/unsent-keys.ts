@@ -9,7 +9,7 @@ import type { Millis } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
 import type { HomedKey } from './home.js'
 
-/** Beyond this many keys, only the timestamp is recorded, and a walk finds the keys later (walks.ts). */
+/** Beyond this many keys, only the timestamp is recorded, and a scan finds them later (unsent-scans.ts). */
 export const unsentKeysMax = 262_144
 /** Keys that became unsent within the same interval of this length share one lowest timestamp. */
 const groupMs: Millis = 10_000

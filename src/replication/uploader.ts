@@ -10,7 +10,7 @@
 
 import type { Millis } from '../base/units.js'
 import type { HomedKey } from './home.js'
-import type { KeySync, Outcome } from './key-sync.js'
+import type { KeySync, UploadResult } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
 import type { Throttle } from './throttle.js'
 import { backOff } from './timing.js'
@@ -124,7 +124,7 @@ export class Uploader {
     this.pump()
   }
 
-  private ended(item: UnsentKey, outcome: Outcome): void {
+  private ended(item: UnsentKey, outcome: UploadResult): void {
     const { unsent, known, clock, random } = this.parts
     const { key } = item
     if (outcome === 'full') {

@@ -6,9 +6,9 @@ import { Hosts } from '../../dist/replication/hosts.js'
 import { KeySync } from '../../dist/replication/key-sync.js'
 import { WallWindow } from '../../dist/replication/progress.js'
 import { Session } from '../../dist/replication/session.js'
-import { Position } from '../../dist/replication/stored-revision.js'
+import { StoredRevision } from '../../dist/replication/stored-revision.js'
 import { UnsentKeys } from '../../dist/replication/unsent-keys.js'
-import { UnsentScans } from '../../dist/replication/walks.js'
+import { UnsentScans } from '../../dist/replication/unsent-scans.js'
 import type { Trouble, Violation } from './random-scenario.js'
 
 // biome-ignore lint/suspicious/noExplicitAny: replacements reach what is private.
@@ -40,7 +40,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'the position is saved before entries are merged',
-    of: Position,
+    of: StoredRevision,
     method: 'begin',
     plant: (begin) =>
       function (revision) {

@@ -134,7 +134,7 @@ export class RandomScenario {
     const isBlind = !isDelete && random() < 0.4
     const written = copies.put(key, value, isBlind, conflictsOf(key))
     this.fateOf(nameOf(written.dot)).written = written
-    if (random() < 0.1) replicator?.carried(key).catch(() => {})
+    if (random() < 0.1) replicator?.whenUploaded(key).catch(() => {})
     if (random() < 0.1) replicator?.refresh(key).catch(() => {})
   }
 

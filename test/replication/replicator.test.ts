@@ -118,7 +118,7 @@ describe('while the home is unreachable', () => {
     isAway = false
     scene.home.reconnect('one')
     put(one, key, 'milk')
-    await scene.wait(one.replicator?.carried(key) as Promise<void>, 2_200)
+    await scene.wait(one.replicator?.whenUploaded(key) as Promise<void>, 2_200)
   })
 
   it('a known host can start, but a new one is refused', async () => {
@@ -138,17 +138,17 @@ describe('while the home is unreachable', () => {
     const scene = new Scenario()
     const [one, two] = await scene.begin('one', 'two')
     put(one as Host, key, 'milk')
-    await scene.wait(one?.replicator?.carried(key) as Promise<void>)
+    await scene.wait(one?.replicator?.whenUploaded(key) as Promise<void>)
     expect(scene.inHome(key)).toEqual(['milk'])
     scene.home.silence(hour, true)
     put(one as Host, key, 'bread')
-    await scene.wait(one?.replicator?.carried(key) as Promise<void>, 4_000)
+    await scene.wait(one?.replicator?.whenUploaded(key) as Promise<void>, 4_000)
     expect(at(two as Host, key)).toEqual(['milk'])
     await scene.wait(two?.replicator?.refresh(key) as Promise<void>, 4_000)
     expect(at(two as Host, key)).toEqual(['bread'])
     scene.home.silence(hour)
     put(one as Host, key, 'eggs')
-    const pending = one?.replicator?.carried(key) as Promise<void>
+    const pending = one?.replicator?.whenUploaded(key) as Promise<void>
     const told = expect(pending).rejects.toMatchObject({ code: 'home-pending', outcome: 'indeterminate' })
     await scene.wait((one as Host).close())
     await told
@@ -200,7 +200,7 @@ describe('a process', () => {
     const kept: string[] = []
     const keep = (text: string) => {
       kept.push(text)
-      replicator?.carried(key).catch(() => {})
+      replicator?.whenUploaded(key).catch(() => {})
     }
     Object.defineProperty(one, 'file', { set: keep })
     await scene.wait(replicator?.close(1_000) as Promise<void>)

@@ -247,7 +247,7 @@ export class AttachedThreads {
     }
     if (!['carry', 'refresh'].includes(wanted.type)) throw unknownFeature(`the request '${wanted.type}'`)
     if (core.home === undefined) throw new Error('the cluster has no home')
-    return wanted.type === 'carry' ? core.home.carried(wanted.key) : core.home.refresh(wanted.key)
+    return wanted.type === 'carry' ? core.home.whenUploaded(wanted.key) : core.home.refresh(wanted.key)
   }
 
   private storeBucket([name, given]: GivenBucket, isWritten: boolean): NotStored | undefined {

@@ -247,7 +247,7 @@ export class Attachment {
       get entryBytesMax() {
         return news().entryBytesMax
       },
-      carried: (key) => this.askOwningThread({ type: 'carry', key }, {}, 'closed'),
+      whenUploaded: (key) => this.askOwningThread({ type: 'carry', key }, {}, 'closed'),
       refresh: (key) => this.askOwningThread({ type: 'refresh', key }, {}, 'closed'),
       status: () => news().status,
     }

@@ -17,7 +17,7 @@ export interface HomeLink {
   readonly secret: Secret
   readonly entryBytesMax: number
   /** Resolves when the home has every version of the key that this host had at the time of the call. */
-  carried(key: HomedKey): Promise<unknown>
+  whenUploaded(key: HomedKey): Promise<unknown>
   /** Resolves when this host has every version of the key that the home had at the time of the call. */
   refresh(key: HomedKey): Promise<unknown>
   status(): HomeStatus

@@ -113,7 +113,7 @@ export class HomeWaits {
   carry<R>(written: Promise<R>): Promise<R> {
     const run = async () => {
       const result = await written
-      await waitForHome(() => this.ask('carried'), timeLeft(threadClock, this.until), this.signal, {
+      await waitForHome(() => this.ask('whenUploaded'), timeLeft(threadClock, this.until), this.signal, {
         failed: (why, cause) => {
           const reason = `this host has the write, and the home does not have it yet: ${why}`
           return new RingspunError('home-pending', reason, {}, cause)
@@ -129,7 +129,7 @@ export class HomeWaits {
     return traced('bucket', this, 'carryToHome', run, this.keys)
   }
 
-  private ask(what: 'refresh' | 'carried'): Promise<unknown>[] {
+  private ask(what: 'refresh' | 'whenUploaded'): Promise<unknown>[] {
     const home = this.core.home as HomeLink
     return this.keys.map((key) => home[what](`${this.name}\0${keyText(key)}`))
   }

@@ -147,8 +147,8 @@ export class HostHome implements HomeLink {
     return { status: this.status(), entryBytesMax: this.entryBytesMax }
   }
 
-  async carried(key: HomedKey): Promise<void> {
-    await this.replicator?.carried(key)
+  async whenUploaded(key: HomedKey): Promise<void> {
+    await this.replicator?.whenUploaded(key)
   }
 
   async refresh(key: HomedKey): Promise<void> {

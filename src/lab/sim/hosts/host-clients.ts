@@ -115,10 +115,10 @@ export class HostClients {
 
   /** Waits for the upload, as a put with `home: true` does. */
   private waitForHome(host: SimHost, write: SimWritten): void {
-    host.carried(write.key)?.then(
+    host.whenUploaded(write.key)?.then(
       () => {
         this.outcomes.carried++
-        this.judge.carried(write)
+        this.judge.noteUploaded(write)
       },
       () => {},
     )

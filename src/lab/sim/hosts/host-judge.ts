@@ -49,7 +49,7 @@ export class HostJudge {
     this.hostOf.set(write, host)
   }
 
-  carried(write: SimWritten): void {
+  noteUploaded(write: SimWritten): void {
     this.inHome.add(write)
   }
 

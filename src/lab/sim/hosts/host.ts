@@ -138,8 +138,8 @@ export class SimHost {
     this.die('process', 1, 0)
   }
 
-  carried(key: string): Promise<void> | undefined {
-    return this.replicator?.carried(homedKey(key))
+  whenUploaded(key: string): Promise<void> | undefined {
+    return this.replicator?.whenUploaded(homedKey(key))
   }
 
   refresh(key: string): Promise<void> | undefined {

@@ -16,7 +16,7 @@ const roomEveryMs: Millis = 50
 export class UnsentScans {
   private requested = never
   private running = never
-  /** The starting timestamps of the walks that cannot start yet. */
+  /** The starting timestamps of the scans that cannot start yet. */
   private readonly later = new Set<{ readonly since: Timestamp }>()
 
   constructor(private readonly parts: ReplicatorParts) {}
@@ -31,12 +31,12 @@ export class UnsentScans {
     return least
   }
 
-  /** Schedules a walk for when `begin` resolves. Until then, new writes may go unreported. */
+  /** Schedules a scan for when `begin` resolves. Until then, new writes may go unreported. */
   async requestAfter(begin: Promise<void>, since: Timestamp): Promise<void> {
-    const walk = { since }
-    this.later.add(walk)
+    const scan = { since }
+    this.later.add(scan)
     await begin
-    this.later.delete(walk)
+    this.later.delete(scan)
     this.request(since)
   }
 
