@@ -16,13 +16,13 @@ export class BatchRead {
 
   /** `timeoutMs` applies to each step. */
   constructor(
-    private readonly shared: Transactions,
+    private readonly transactions: Transactions,
     private readonly timeoutMs: Millis,
   ) {}
 
   async pass(keys: readonly Key[], { snapshot }: ReadView): Promise<Versions> {
     if (snapshot !== undefined) return snapshot.readKeys(keys)
-    const { keys: exact, ports, resolver } = this.shared
+    const { keys: exact, ports, resolver } = this.transactions
     const current = await exact.inGroups(keys, (key) => resolver.read(key, ports.now() + this.timeoutMs))
     this.isConsistent = this.previous !== undefined && areUnchanged(this.previous, current)
     this.previous = current

@@ -32,7 +32,7 @@ export class LockSearch {
   private readonly searches = new Map<string, Search>()
 
   constructor(
-    private readonly shared: Transactions,
+    private readonly transactions: Transactions,
     private readonly table: AbandonedAttempts,
   ) {}
 
@@ -50,17 +50,17 @@ export class LockSearch {
 
   /** Never rejects. The next call continues a search that has failed. */
   async sweep(): Promise<void> {
-    this.plan(this.shared.ports.now() + commitWindowMs)
+    this.plan(this.transactions.ports.now() + commitWindowMs)
     for (const [bucket, search] of this.searches) await this.advance(bucket, search).catch(() => {})
   }
 
   /** A first scan releases the locks promptly, and a final one proves that none is left. */
   private async advance(bucket: string, search: Search): Promise<void> {
-    const isFinal = this.shared.ports.now() > search.finalAt
+    const isFinal = this.transactions.ports.now() > search.finalAt
     if (search.scan?.isFinal !== isFinal)
       search.scan = { isFinal, partitions: await this.partitionsOf(bucket) }
     const { partitions } = search.scan
-    const begunAt = this.shared.ports.now()
+    const begunAt = this.transactions.ports.now()
     for (; partitions.length > 0; partitions.pop())
       await this.release(bucket, partitions.at(-1) as Partition, begunAt)
     if (!isFinal) return
@@ -69,13 +69,13 @@ export class LockSearch {
   }
 
   private partitionsOf(bucket: string): Promise<Partition[]> {
-    const { ports } = this.shared
+    const { ports } = this.transactions
     return ports.usedPartitions(ports.prefixOf(bucket), ports.quorumsOf(bucket).n)
   }
 
   /** A lock that has reached only one replica could spread later, so the scan reads all of them. */
   private async release(bucket: string, partition: Partition, begunAt: Millis): Promise<void> {
-    const { ports, resolver } = this.shared
+    const { ports, resolver } = this.transactions
     const { n } = ports.quorumsOf(bucket)
     const scan = {
       type: 'scan',

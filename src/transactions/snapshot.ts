@@ -17,7 +17,7 @@ import { imageName, imagesOf, markerTag, partitionBytes, snapshotKey } from './s
 import { lostSnapshot, type Registration } from './snapshot-registration.js'
 import { isQuiet, type View } from './view.js'
 
-export interface Row {
+export interface SnapshotObject {
   readonly key: Key
   readonly object: StoredObject
 }
@@ -97,7 +97,10 @@ export class Snapshot {
   }
 
   /** Returns the live objects of a span, given the page of its stored objects. */
-  async readSpan({ prefix, partition, after, last }: Span, rows: readonly Row[]): Promise<Row[]> {
+  async readSpan(
+    { prefix, partition, after, last }: Span,
+    rows: readonly SnapshotObject[],
+  ): Promise<SnapshotObject[]> {
     const found = new Map<Key, StoredObject | undefined>()
     // After a clear, the page has the keys of a later generation, which the snapshot does not include.
     for (const { key, object } of rows) if (key.startsWith(prefix)) found.set(key, object)

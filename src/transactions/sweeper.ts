@@ -19,11 +19,11 @@ export class Sweeper {
   /** When each record or marker was first listed. */
   private known = new Map<string, Millis>()
 
-  constructor(private readonly shared: Transactions) {}
+  constructor(private readonly transactions: Transactions) {}
 
   /** Rejects if the nodes are unavailable. The next sweep starts over. */
   async sweep(): Promise<void> {
-    const { ports, keys, resolver, snapshots } = this.shared
+    const { ports, keys, resolver, snapshots } = this.transactions
     const listed = new Map<string, Millis>()
     for await (const transactions of keys.list(recordsBucket, '', timeoutMs)) {
       for (const each of transactions) listed.set(each, this.known.get(each) ?? ports.now())
@@ -41,7 +41,7 @@ export class Sweeper {
   }
 
   private async sweepRecord(transaction: string, knownSince: Millis): Promise<void> {
-    const { ports, keys, resolver } = this.shared
+    const { ports, keys, resolver } = this.transactions
     const deadline = ports.now() + timeoutMs
     // The age is taken first, so that the owner cannot replace the record between the read and the deletion.
     const isOld = this.isOld(knownSince)
@@ -54,6 +54,6 @@ export class Sweeper {
   }
 
   private isOld(knownSince: Millis): boolean {
-    return this.shared.ports.now() - knownSince > keptMs
+    return this.transactions.ports.now() - knownSince > keptMs
   }
 }

@@ -64,7 +64,7 @@ export class Transaction {
   private interrupt = () => {}
 
   constructor(
-    private readonly shared: Transactions,
+    private readonly transactions: Transactions,
     private readonly call: TransactionCall,
   ) {
     this.receipt = call.id === undefined ? undefined : ((bucketPrefix(receiptsBucket) + call.id) as Key)
@@ -79,40 +79,40 @@ export class Transaction {
 
   /** Resolves at the commit point. The keys are unlocked afterwards. */
   async run(): Promise<TransactionOutcome> {
-    const { shared, call } = this
+    const { transactions, call } = this
     const keys = call.keys()
-    const ticket = shared.mutex.join(keys)
+    const ticket = transactions.mutex.join(keys)
     const first = keys.reduce((least, key) => (key < least ? key : least))
-    this.waitlist = shared.ports.waitlistOf(first)
-    shared.running++
+    this.waitlist = transactions.ports.waitlistOf(first)
+    transactions.running++
     try {
       if (ticket.ready !== undefined) await this.wait(ticket.ready, 'earlier transactions on its keys')
       return await this.tryUntilDone()
     } finally {
-      shared.running--
+      transactions.running--
       const unlocked: Promise<void> = Promise.resolve(this.attempt?.finish()).then(() => {
-        shared.unlocking.delete(unlocked)
+        transactions.unlocking.delete(unlocked)
         this.waitlist?.leave()
         ticket.leave()
       })
-      shared.unlocking.add(unlocked)
+      transactions.unlocking.add(unlocked)
     }
   }
 
   private async tryUntilDone(): Promise<TransactionOutcome> {
-    const { shared, call, waitlist } = this
+    const { transactions, call, waitlist } = this
     let failure: RingspunError | undefined
     for (let pauseMs = 2; ; ) {
       if (waitlist !== undefined && (this.tries > 0 || waitlist.isContested))
         await waitlist.waitUntilFirst(() => !this.isOver())
       if (this.isOver()) throw this.failure(`after ${this.tries} tries`, failure)
       this.tries++
-      const triedAt = shared.ports.now()
+      const triedAt = transactions.ports.now()
       try {
         const outcome = await this.tryOnce()
         if (outcome !== undefined) return outcome
         call.note?.('a key has changed, so the transaction starts again')
-        shared.ports.count('conflicts')
+        transactions.ports.count('conflicts')
         this.conflicts++
         failure = undefined
       } catch (error) {
@@ -123,11 +123,11 @@ export class Transaction {
         failure = error
         pauseMs = Math.min(2 * pauseMs, retryMsMax)
       }
-      this.lostMs += shared.ports.now() - triedAt
+      this.lostMs += transactions.ports.now() - triedAt
       const finished = this.attempt?.finish()
       this.attempt = undefined
       if (finished !== undefined) await this.wait(finished, 'its keys to be unlocked')
-      if (failure !== undefined) await this.wait(shared.keys.sleep(pauseMs), 'the nodes', failure)
+      if (failure !== undefined) await this.wait(transactions.keys.sleep(pauseMs), 'the nodes', failure)
     }
   }
 
@@ -141,7 +141,7 @@ export class Transaction {
     const versions = await (locksFirst ? this.lockInOrder(keys) : this.readTogether(keys))
     if (versions === undefined) return undefined
     call.note?.(`try ${tries} has ${locksFirst ? 'locked and read' : 'read'} ${own.length} keys`)
-    const readAt = this.shared.ports.wall()
+    const readAt = this.transactions.ports.wall()
     const read = versions.slice(0, own.length)
     const decision = await this.decide(own, read, versions[own.length]).catch(async (error: unknown) => {
       // An exception is a result too, and must not rest on a write that was never acknowledged.
@@ -163,7 +163,7 @@ export class Transaction {
     versions: Versions,
     receipt: StoredObject | undefined,
   ): Promise<Decision> {
-    const { ports } = this.shared
+    const { ports } = this.transactions
     if (isLive(valueIn(receipt), ports.wall())) return { result: 'replayed' }
     const calledAt = ports.now()
     const returned = this.call.change(versions, keys)
@@ -179,14 +179,14 @@ export class Transaction {
   private async readTogether(keys: readonly Key[]): Promise<Versions | undefined> {
     const first = await this.readAll(keys, (key) => this.readUnlocked(key))
     if (keys.length === 1) return first
-    const second = await this.readAll(keys, (key) => this.shared.keys.read(key, this.call.deadline))
+    const second = await this.readAll(keys, (key) => this.transactions.keys.read(key, this.call.deadline))
     return areSame(first, second) ? first : undefined
   }
 
   private readAll(keys: readonly Key[], read: (key: Key) => Promise<StoredObject | undefined>) {
     return Promise.all(
       keys.map((key) => {
-        const found = this.shared.ports.peek(key)
+        const found = this.transactions.ports.peek(key)
         return found === undefined || isLocked(found.object) ? read(key) : found.object
       }),
     )
@@ -194,7 +194,7 @@ export class Transaction {
 
   /** Waits until the key is not locked, and returns its version. */
   private async readUnlocked(key: Key): Promise<StoredObject | undefined> {
-    const { keys, resolver } = this.shared
+    const { keys, resolver } = this.transactions
     let object = await keys.read(key, this.call.deadline)
     while (isLocked(object)) {
       this.call.note?.('a key is locked by another transaction')
@@ -205,7 +205,7 @@ export class Transaction {
 
   /** Confirms the versions with linearizable reads, for a result that no lock confirms. */
   private async areCurrent(keys: readonly Key[], versions: Versions): Promise<boolean> {
-    const current = await Promise.all(keys.map((key) => this.shared.keys.read(key, this.call.deadline)))
+    const current = await Promise.all(keys.map((key) => this.transactions.keys.read(key, this.call.deadline)))
     return areSame(versions, current) && !this.isAnyCleared(keys)
   }
 
@@ -214,9 +214,9 @@ export class Transaction {
     const versions = new Map<Key, StoredObject | undefined>()
     for (const key of keys.toSorted()) {
       do {
-        if (this.isOver() || this.shared.keys.isCleared(key)) return undefined
+        if (this.isOver() || this.transactions.keys.isCleared(key)) return undefined
         const object = await this.readUnlocked(key)
-        this.mayLockFirst = !holdsDataType(object, this.shared.ports.wall())
+        this.mayLockFirst = !holdsDataType(object, this.transactions.ports.wall())
         if (!this.mayLockFirst) return undefined
         versions.set(key, object)
       } while (!(await attempt.lock(key, versions.get(key))))
@@ -230,31 +230,31 @@ export class Transaction {
   private async lockRest(keys: readonly Key[], versions: Versions, writes: Writes): Promise<boolean> {
     const [rest, before] = this.attempt === undefined ? [keys, versions] : [[], []]
     const attempt = this.attempt ?? (await this.begin(keys))
-    const isIndexed = [...writes.keys()].some((key) => this.shared.ports.hasIndexes(bucketOf(key)))
+    const isIndexed = [...writes.keys()].some((key) => this.transactions.ports.hasIndexes(bucketOf(key)))
     return isIndexed
       ? attempt.lockAll([...rest, attempt.marker], [...before, undefined])
       : attempt.lockAll(rest, before)
   }
 
   private async begin(keys: readonly Key[]): Promise<Attempt> {
-    const { shared, call } = this
+    const { transactions, call } = this
     await this.declare(keys)
     // On a slow machine, a fixed time could be too short for every attempt.
     const heldMs = holdMs + keys.length * holdMsPerKey + 2 * this.lostMs
-    this.attempt = new Attempt(shared.keys, shared.resolver, heldMs, call.deadline)
+    this.attempt = new Attempt(transactions.keys, transactions.resolver, heldMs, call.deadline)
     return this.attempt
   }
 
   private async declare(keys: readonly Key[]): Promise<void> {
     for (const key of keys) {
-      const declared = this.shared.ports.declare(bucketOf(key))
+      const declared = this.transactions.ports.declare(bucketOf(key))
       if (declared !== undefined) await this.wait(declared, 'the data directory')
     }
   }
 
   /** Commits an attempt that holds all its locks. Returns false after a conflict. */
   private async commit(keys: readonly Key[], versions: Versions, writes: Writes, readAt: Millis) {
-    const { ports, snapshots } = this.shared
+    const { ports, snapshots } = this.transactions
     const attempt = this.attempt as Attempt
     const replaced = () => new Map(keys.flatMap((key, at) => (writes.has(key) ? [[key, versions[at]]] : [])))
     if (!(await snapshots.preserve(attempt, replaced))) return false
@@ -266,16 +266,16 @@ export class Transaction {
   }
 
   private isAnyCleared(keys: readonly Key[]): boolean {
-    return keys.some((key) => this.shared.keys.isCleared(key))
+    return keys.some((key) => this.transactions.keys.isCleared(key))
   }
 
   private isOver(): boolean {
-    return this.isCancelled || this.shared.ports.now() >= this.call.deadline
+    return this.isCancelled || this.transactions.ports.now() >= this.call.deadline
   }
 
   /** Waits for an event, but not beyond the deadline or a cancellation. */
   private wait<R>(event: Promise<R>, what: string, cause?: RingspunError): Promise<R> {
-    const { ports } = this.shared
+    const { ports } = this.transactions
     return new Promise((resolve, reject) => {
       const giveUp = () => {
         this.isCancelled = true

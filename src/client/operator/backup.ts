@@ -20,7 +20,7 @@ import { now, wall } from '../../runtime/threads/clock.js'
 import { Rows } from '../../storage/backup/contents.js'
 import { FrameWriter, type Summary } from '../../storage/backup/frames.js'
 import { receiptsBucket } from '../../transactions/ports.js'
-import type { Row, Snapshot } from '../../transactions/snapshot.js'
+import type { Snapshot, SnapshotObject } from '../../transactions/snapshot.js'
 import type { BucketProperties, Cluster, ClusterOptions } from '../api/api.js'
 import { isBucketName, isDatabaseBucket } from '../arguments/keys.js'
 import { noOptions } from '../arguments/option-checks.js'
@@ -187,7 +187,7 @@ export function packed(rows: Rows): [packed: Uint8Array, count: number] {
   return [deflateSync(rows.take(), deflateOptions), count]
 }
 
-function addPage(rows: Rows, page: readonly Row[], core: ClusterCore): void {
+function addPage(rows: Rows, page: readonly SnapshotObject[], core: ClusterCore): void {
   for (const { key, object } of page) {
     if (liveSiblings(object, wall()).length === 0) continue
     rows.add(key.slice(key.indexOf('\0') + 1), encodeObject(object, core.hash(key)))
@@ -227,7 +227,7 @@ async function* pagesOf(
   name: string,
   generation: number,
   { snapshot, skipped }: Reading,
-): AsyncGenerator<readonly Row[]> {
+): AsyncGenerator<readonly SnapshotObject[]> {
   const { core } = cluster
   const prefix = bucketPrefix(name, generation)
   const partitions = await snapshot.step(name, async (view) => {

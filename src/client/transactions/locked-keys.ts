@@ -13,7 +13,7 @@ import { isLocked } from '../../core/versions/lock-version.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import { isLive, valueIn } from '../../transactions/exact-keys.js'
 import type { ReadView } from '../../transactions/isolated-read.js'
-import type { Row, Span } from '../../transactions/snapshot.js'
+import type { SnapshotObject, Span } from '../../transactions/snapshot.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { transactionsOf } from './ports.js'
 
@@ -43,9 +43,9 @@ export async function visibleRows(
   core: ClusterCore,
   { snapshot }: ReadView,
   span: Span,
-  rows: readonly Row[],
+  rows: readonly SnapshotObject[],
   timeoutMs: Millis,
-): Promise<readonly Row[]> {
+): Promise<readonly SnapshotObject[]> {
   if (snapshot !== undefined) return snapshot.readSpan(span, rows)
   // Even a view without locks meets those of a transaction that has just made it outdated.
   if (!rows.some(({ object }) => isLocked(object))) return rows
@@ -61,7 +61,11 @@ export async function visibleRows(
 }
 
 /** Builds the page that a node would have sent. Like a merged page, the rows may include dead objects. */
-export function pageOf(visible: readonly Row[], form: PageForm, next: string | undefined): ScanResponse {
+export function pageOf(
+  visible: readonly SnapshotObject[],
+  form: PageForm,
+  next: string | undefined,
+): ScanResponse {
   const at = wall()
   const rows = visible.filter(({ object }) => isLive(valueIn(object), at))
   const keys = listOf(form === 'keys' ? rows.map(({ key }) => key.slice(key.indexOf('\0') + 1)) : [])

@@ -8,7 +8,7 @@ import { fieldOf, keyAt, siblingsEntry } from '../../../core/indexing/terms.js'
 import { textsIn } from '../../../core/protocol/key-list.js'
 import { isLocked } from '../../../core/versions/lock-version.js'
 import { type IsolatedRead, type ReadView, readIsolated } from '../../../transactions/isolated-read.js'
-import type { Row } from '../../../transactions/snapshot.js'
+import type { SnapshotObject } from '../../../transactions/snapshot.js'
 import { SnapshotRange } from '../../../transactions/snapshot-range.js'
 import { placeField } from '../oracle.js'
 import { bankBucket, type TransactionClient } from './client.js'
@@ -25,7 +25,7 @@ export interface AccountRange {
 const timeoutMs: Millis = 30_000
 const prefix = bucketPrefix(bankBucket)
 
-export function readAccounts(client: TransactionClient, range: AccountRange): Promise<Row[]> {
+export function readAccounts(client: TransactionClient, range: AccountRange): Promise<SnapshotObject[]> {
   return readBank(client, range.isIteration, { read: (view) => readPages(client, range, view) })
 }
 
@@ -45,7 +45,7 @@ async function readPages(
   client: TransactionClient,
   range: AccountRange,
   { snapshot, mayHaveLocks }: ReadView,
-): Promise<Row[]> {
+): Promise<SnapshotObject[]> {
   const { keys: exact, resolver } = client.transactions
   const { isByBalance, isReverse, limit } = range
   const fields = isByBalance ? [fieldOf(placeField)] : []
@@ -59,7 +59,7 @@ async function readPages(
     snapshot && new SnapshotRange(snapshot, { ...rest, fields, isReverse, prefix: () => prefix, fetch })
   if (isByBalance && mayHaveLocks && snapshot === undefined)
     await resolver.completeCommitted(prefix, client.now() + timeoutMs)
-  const rows: Row[] = []
+  const rows: SnapshotObject[] = []
   for (;;) {
     const { entries, isCut } = await (inSnapshot?.take(limit) ?? fetch(rest, limit))
     if (entries.length === 0) return rows

@@ -16,7 +16,7 @@ import type { StoredObject } from '../../../core/versions/object.js'
 import { BatchRead } from '../../../transactions/batch-read.js'
 import { type Value, valueIn } from '../../../transactions/exact-keys.js'
 import type { ReadView } from '../../../transactions/isolated-read.js'
-import type { Row } from '../../../transactions/snapshot.js'
+import type { SnapshotObject } from '../../../transactions/snapshot.js'
 import { Transaction, type TransactionCall, type Versions } from '../../../transactions/transaction.js'
 import { currentView, isQuiet } from '../../../transactions/view.js'
 import { placedValue, placeIn } from '../oracle.js'
@@ -350,7 +350,11 @@ export class TransactionWorkload {
   }
 
   /** Returns the stored objects. Counts and key lists are right only if a quiet bucket has no lock. */
-  async readPartition(client: TransactionClient, bucket: string, partition: Partition): Promise<Row[]> {
+  async readPartition(
+    client: TransactionClient,
+    bucket: string,
+    partition: Partition,
+  ): Promise<SnapshotObject[]> {
     const view = currentView(client.activity, bucket)
     const rows = await storedRows(client, bucketPrefix(bucket), partition)
     const locked = rows.find(({ object }) => isLocked(object))
@@ -379,8 +383,12 @@ export class TransactionWorkload {
   }
 }
 
-async function storedRows(client: TransactionClient, prefix: string, partition: Partition): Promise<Row[]> {
-  const rows: Row[] = []
+async function storedRows(
+  client: TransactionClient,
+  prefix: string,
+  partition: Partition,
+): Promise<SnapshotObject[]> {
+  const rows: SnapshotObject[] = []
   const { keys } = client.transactions
   const { n, r } = client.quorumsOf()
   const scan = { type: 'scan', form: 'objects', conflicts: 'last-write-wins', isStrict: true, n, r } as const
