@@ -22,11 +22,11 @@ type Log = (level: 'info' | 'warn' | 'error', text: string) => void
 const retryMs: Millis = 2_000
 
 export function openService(cluster: Cluster, log: Log): OperatorService {
-  const openFigures = () => {
+  const openMetrics = () => {
     const source = new ClusterSource(titleOf(cluster), cluster)
     return () => ({ title: source.title, ...source.sample() })
   }
-  const connections = takeConnections({ cluster, openFigures, log }, { host: '', port: 0 }, operatorTable())
+  const connections = takeConnections({ cluster, openMetrics, log }, { host: '', port: 0 }, operatorTable())
   const page = new Page(cluster, log)
   return {
     serve: (socket) => {

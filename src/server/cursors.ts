@@ -5,7 +5,7 @@
 // first. Each iteration keeps its two latest cursors, so that a client can retry its last request. Numbers
 // issued by an earlier process are unknown.
 
-interface Entry {
+interface StoredCursor {
   readonly bucket: string
   readonly cursor: string
   /** The number of the preceding cursor in the same iteration. */
@@ -18,7 +18,7 @@ export interface CursorLimits {
 }
 
 export class CursorTable {
-  private readonly entries = new Map<number, Entry>()
+  private readonly entries = new Map<number, StoredCursor>()
   private readonly cursorsMax: number
   private readonly bytesMax: number
   private bytes = 0

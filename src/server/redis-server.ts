@@ -49,7 +49,7 @@ export interface RedisServerOptions {
   /** Allows RS.FAULT. Defaults to false. */
   readonly faults?: boolean
   /** Creates an RS.FIGURES metrics source for each connection, as rates span the time since it last asked. */
-  readonly openFigures?: (() => () => object) | undefined
+  readonly openMetrics?: (() => () => object) | undefined
   /** Overrides for the default connection limits. */
   readonly limits?: Partial<ConnectionLimits>
   readonly log?: (level: 'info' | 'warn' | 'error', text: string) => void
@@ -259,7 +259,7 @@ function makeState(
       faults: options.faults ?? false,
     },
     passwords: options.passwords,
-    openFigures: options.openFigures,
+    openMetrics: options.openMetrics,
     valueSize: new SizeEstimate(cluster.options.valueBytesMax),
     startedAt: Date.now(),
     log,

@@ -8,8 +8,8 @@ import type { Lane, Ticket } from './key-order.js'
 import type { Reply } from './resp/reply.js'
 import type { WriteGroup } from './write-barrier.js'
 
-export class Slot implements Ticket<Slot> {
-  next: Slot | undefined
+export class RequestSlot implements Ticket<RequestSlot> {
+  next: RequestSlot | undefined
   args: readonly Buffer[] = []
   command: Command | undefined
   requestBytes = 0
@@ -23,14 +23,17 @@ export class Slot implements Ticket<Slot> {
   silent = false
   write = false
   blockedOn = 0
-  lane: Lane<Slot> | undefined
-  moreLanes: Lane<Slot>[] | undefined
+  lane: Lane<RequestSlot> | undefined
+  moreLanes: Lane<RequestSlot>[] | undefined
   /** Set while the command is an unfinished write. */
-  group: WriteGroup<Slot> | undefined
+  group: WriteGroup<RequestSlot> | undefined
   readonly resolve: (reply: Reply) => void
   readonly reject: (failure: unknown) => void
 
-  constructor(resolve: (slot: Slot, reply: Reply) => void, reject: (slot: Slot, failure: unknown) => void) {
+  constructor(
+    resolve: (slot: RequestSlot, reply: Reply) => void,
+    reject: (slot: RequestSlot, failure: unknown) => void,
+  ) {
     this.resolve = (reply) => resolve(this, reply)
     this.reject = (failure) => reject(this, failure)
   }
@@ -41,22 +44,22 @@ const spareSlotsMax = 256
 const noArguments: readonly Buffer[] = []
 
 export class SlotQueue {
-  head: Slot | undefined
-  private tail: Slot | undefined
+  head: RequestSlot | undefined
+  private tail: RequestSlot | undefined
   length = 0
   /** The slots that may run now. The same array is reused for every call. */
-  readonly ready: Slot[] = []
-  private spare: Slot | undefined
+  readonly ready: RequestSlot[] = []
+  private spare: RequestSlot | undefined
   private spareCount = 0
 
   constructor(
-    private readonly resolve: (slot: Slot, reply: Reply) => void,
-    private readonly reject: (slot: Slot, failure: unknown) => void,
+    private readonly resolve: (slot: RequestSlot, reply: Reply) => void,
+    private readonly reject: (slot: RequestSlot, failure: unknown) => void,
   ) {}
 
-  push(args: readonly Buffer[]): Slot {
+  push(args: readonly Buffer[]): RequestSlot {
     let slot = this.spare
-    if (slot === undefined) slot = new Slot(this.resolve, this.reject)
+    if (slot === undefined) slot = new RequestSlot(this.resolve, this.reject)
     else {
       this.spare = slot.next
       this.spareCount--

@@ -70,9 +70,9 @@ class ClientTracking implements SessionTracking {
     this.ownTimestamps.add(stamp)
   }
 
-  unlessOwn(stamp: number, tell: () => void): void {
+  unlessOwn(stamp: number, notify: () => void): void {
     const decide = () => {
-      if (!this.ownTimestamps.has(stamp)) tell()
+      if (!this.ownTimestamps.has(stamp)) notify()
     }
     if (this.openWrites.size === 0) decide()
     else void Promise.all(this.openWrites).then(decide)
@@ -230,12 +230,12 @@ export class Tracking implements ServerTracking {
   private notifyUnlessOwn(session: Session | undefined, key: string, stamp: number): void {
     const tracking = session?.tracking
     if (session === undefined || tracking === undefined) return
-    const tell = () => {
+    const notify = () => {
       if (tracking.options.broadcast === undefined) this.invalidate(session, [key])
       else this.gather(session, key)
     }
-    if (tracking.options.skipsOwn) tracking.unlessOwn(stamp, tell)
-    else tell()
+    if (tracking.options.skipsOwn) tracking.unlessOwn(stamp, notify)
+    else notify()
   }
 
   /** Batches invalidations, so that keys written together are reported in one message. */

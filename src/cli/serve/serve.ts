@@ -236,7 +236,7 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
     ...(connectionsMax !== undefined && { connectionsMax }),
     ...access,
     faults,
-    openFigures: () => {
+    openMetrics: () => {
       const source = new ClusterSource(title, cluster, () => countsOf(server))
       return () => ({ title: source.title, ...source.sample() })
     },

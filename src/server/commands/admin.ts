@@ -33,7 +33,7 @@ const metricsSources = new WeakMap<Session, () => object>()
 
 /** RS.FIGURES: the dashboard's current metrics. Rates cover the time since this connection last asked. */
 function showMetrics(session: Session): Reply {
-  const readMetrics = metricsSources.get(session) ?? session.server.openFigures?.()
+  const readMetrics = metricsSources.get(session) ?? session.server.openMetrics?.()
   if (readMetrics === undefined) throw new CommandError('ERR this server does not provide metrics')
   metricsSources.set(session, readMetrics)
   return JSON.stringify(readMetrics())

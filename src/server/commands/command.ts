@@ -60,7 +60,7 @@ export interface ServerState {
   /** Undefined if the server requires no authentication. */
   readonly passwords: Passwords | undefined
   /** Creates a function that returns the dashboard's metrics, for use by one connection. */
-  readonly openFigures: (() => () => object) | undefined
+  readonly openMetrics: (() => () => object) | undefined
   /** The memory to reserve for each read that a command with many keys, or a transaction, has in flight. */
   readonly valueSize: SizeEstimate
   readonly startedAt: Millis
@@ -115,7 +115,7 @@ export interface SessionTracking {
    * Calls the callback unless this connection made the write. First waits for any write in flight, since that
    * might be the one.
    */
-  unlessOwn(stamp: number, tell: () => void): void
+  unlessOwn(stamp: number, notify: () => void): void
 }
 
 /** The maximum number of tracked keys. Beyond it, the oldest keys are invalidated. */
