@@ -3,7 +3,7 @@
 // Invariant: a name that the user gives selects exactly one column, or the file is refused.
 
 import { describe } from '../client/arguments/keys.js'
-import { type Row, type Sample, shown, utf8Of } from '../tables/rows.js'
+import { type CsvRow, type Sample, shown, utf8Of } from '../tables/rows.js'
 import {
   detectTable,
   filledCells,
@@ -103,14 +103,14 @@ function keyNames(names: readonly string[], { key = 'key', numbersRows }: CsvOpt
       )
 }
 
-function namesKey({ cells, error }: Row, options: CsvOptions): boolean {
+function namesKey({ cells, error }: CsvRow, options: CsvOptions): boolean {
   const names = cells.map(nameIn)
   const isNamed = (key: string) =>
     key === '' ? names[0] === '' : names.some((name) => isSameName(name, key))
   return error === undefined && keyNames(names, options).every(isNamed)
 }
 
-function matchNames(row: Row, options: CsvOptions): HeaderMatch {
+function matchNames(row: CsvRow, options: CsvOptions): HeaderMatch {
   if (options.columns === undefined ? !namesKey(row, options) : !hasNames(row, options.columns))
     return undefined
   const names = row.cells.map(nameIn)
@@ -118,9 +118,9 @@ function matchNames(row: Row, options: CsvOptions): HeaderMatch {
 }
 
 /** With no name to look for, the header is the first row that is not a single cell above wider rows. */
-function matchFirstRow(row: Row, below: readonly Row[], above: readonly Row[]): HeaderMatch {
+function matchFirstRow(row: CsvRow, below: readonly CsvRow[], above: readonly CsvRow[]): HeaderMatch {
   const isWide = 2 * below.filter((each) => filledCells(each) > 1).length > below.length
-  const isTitle = (each: Row) => isWide && filledCells(each) === 1 && each.cells[0] !== ''
+  const isTitle = (each: CsvRow) => isWide && filledCells(each) === 1 && each.cells[0] !== ''
   return !isTitle(row) && above.every(isTitle) ? 'loose' : undefined
 }
 
@@ -176,7 +176,7 @@ function columnOf({ names, header }: Table, name: string, option: 'key' | 'types
 }
 
 function withoutHeader(
-  splits: readonly { readonly rows: readonly Row[] }[],
+  splits: readonly { readonly rows: readonly CsvRow[] }[],
   options: CsvOptions,
   fault: Fault,
 ): Error {

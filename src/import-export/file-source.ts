@@ -8,7 +8,7 @@ import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import { describe } from '../client/arguments/keys.js'
 import { encodeValue } from '../client/values/codec.js'
-import { peekSample, type Row, sampleOf, utf8Of } from '../tables/rows.js'
+import { type CsvRow, peekSample, sampleOf, utf8Of } from '../tables/rows.js'
 import { type Fault, readText, type Source } from '../tables/text.js'
 import { type Csv, type CsvOptions, detectCsv } from './csv-columns.js'
 import { type BucketRules, jsonTextOf, notUtf8 } from './entries.js'
@@ -176,7 +176,7 @@ async function* jsonRecords(
 }
 
 /** The key and the cells without a type keep their text, so `0017` keeps its zeros. */
-function rowRecord(row: Row, number: number, { names, keys, value, types }: Csv): KeyedValue {
+function rowRecord(row: CsvRow, number: number, { names, keys, value, types }: Csv): KeyedValue {
   const cells = names.map((_, at) => utf8Of(row.cells[at] as string) ?? refuse(notUtf8))
   const keyParts = keys.length === 0 ? [String(number)] : keys.map((at) => cells[at] as string)
   const fields: unknown[] = cells

@@ -11,7 +11,7 @@ import { isUtf8 } from 'node:buffer'
 import { limits } from '../base/limits.js'
 import { type Fault, type Peeked, peek } from './text.js'
 
-export interface Row {
+export interface CsvRow {
   /** The line on which the row starts, counted from 1. */
   readonly line: number
   readonly cells: readonly string[]
@@ -58,9 +58,9 @@ export class RowParser {
   constructor(private readonly layout: Layout) {}
 
   /** Returns the rows that this chunk completes. Blank rows are omitted. */
-  push(chunk: Buffer): Row[] {
+  push(chunk: Buffer): CsvRow[] {
     const text = this.heldBack + chunk.toString('latin1')
-    const rows: Row[] = []
+    const rows: CsvRow[] = []
     let start = 0
     this.heldBack = ''
     lineBreaks.lastIndex = 0
@@ -79,8 +79,8 @@ export class RowParser {
   }
 
   /** Returns the last row, if no line feed follows it. */
-  end(): Row[] {
-    const rows: Row[] = []
+  end(): CsvRow[] {
+    const rows: CsvRow[] = []
     if (this.partialBytes > 0) this.endLine('', rows)
     if (this.quoted !== undefined) this.fail('a quoted cell starts here and is never closed', rows)
     return rows
@@ -91,7 +91,7 @@ export class RowParser {
     this.partial = this.partialBytes > this.layout.rowBytesMax ? '' : this.partial + text
   }
 
-  private endLine(lineBreak: string, rows: Row[]): void {
+  private endLine(lineBreak: string, rows: CsvRow[]): void {
     const { partial: text, partialBytes, layout } = this
     this.partial = ''
     this.partialBytes = 0
@@ -153,11 +153,11 @@ export class RowParser {
     return true
   }
 
-  private failAsTooLarge(rows: Row[]): void {
+  private failAsTooLarge(rows: CsvRow[]): void {
     this.fail(`the row is longer than the limit of ${this.layout.rowBytesMax} bytes`, rows)
   }
 
-  private fail(reason: string, rows: Row[]): void {
+  private fail(reason: string, rows: CsvRow[]): void {
     const extent = this.line > this.rowLine ? ` (the row extends to line ${this.line})` : ''
     rows.push({ line: this.rowLine, cells: [], error: reason + extent, isQuoted: this.isQuoted })
     this.cells = []
@@ -227,9 +227,9 @@ export function sampleOf({ head, isComplete }: Peeked, fault: Fault): Sample {
 }
 
 /** The first rows of a sample in this layout, including malformed ones, but without the `sep=` line. */
-export function sampleRows({ bytes, isComplete, declared }: Sample, layout: Layout): readonly Row[] {
+export function sampleRows({ bytes, isComplete, declared }: Sample, layout: Layout): readonly CsvRow[] {
   const parser = new RowParser(layout)
-  const rows: Row[] = []
+  const rows: CsvRow[] = []
   const step = 4096
   for (let at = 0; at < bytes.length && rows.length < limits.csvSampleRowsMax; at += step) {
     rows.push(...parser.push(bytes.subarray(at, at + step)))

@@ -4,7 +4,7 @@
 // mention. A stray quote never joins rows without an error or a note, wherever it is in the file.
 
 import { describe } from '../client/arguments/keys.js'
-import { type Row, RowParser } from './rows.js'
+import { type CsvRow, RowParser } from './rows.js'
 import { mayBeUnquoted, misfitOf, repeatsHeader, type Table, type TableRules } from './table.js'
 
 export class TableReader {
@@ -21,7 +21,7 @@ export class TableReader {
   }
 
   /** Yields the data rows of each chunk. A row that does not fit the table has an `error`. */
-  async *rows(chunks: AsyncIterable<Buffer>): AsyncGenerator<Row[]> {
+  async *rows(chunks: AsyncIterable<Buffer>): AsyncGenerator<CsvRow[]> {
     const parser = new RowParser(this.table)
     for await (const chunk of chunks) yield this.dataOf(parser.push(chunk))
     yield this.dataOf(parser.end())
@@ -47,9 +47,9 @@ export class TableReader {
     return `If the quotes are part of the data, add ${this.option('quotes', 'none')}`
   }
 
-  private dataOf(rows: readonly Row[]): Row[] {
+  private dataOf(rows: readonly CsvRow[]): CsvRow[] {
     const { table } = this
-    const data: Row[] = []
+    const data: CsvRow[] = []
     for (const row of rows) {
       if (row.line < table.firstLine) continue
       if (repeatsHeader(row, table)) this.repeatedHeaders++
@@ -63,7 +63,7 @@ export class TableReader {
   }
 
   /** Checks a row with a quoted cell, in a file that is not known to use quoting. */
-  private checkQuoted(row: Row): string | undefined {
+  private checkQuoted(row: CsvRow): string | undefined {
     const { table } = this
     const isUncertain = mayBeUnquoted(table)
     const misfit = misfitOf(row, table)
@@ -79,7 +79,7 @@ export class TableReader {
 }
 
 /** Counts the line breaks in a row if two of its lines could be complete rows. Otherwise, returns 0. */
-function joinedLines({ cells }: Row, { separator = ',', names }: Table): number {
+function joinedLines({ cells }: CsvRow, { separator = ',', names }: Table): number {
   if (!cells.some((cell) => cell.includes('\n') || cell.includes('\r'))) return 0
   const lines = cells.join(separator).split(/\r{0,2}\n|\r/)
   const complete = lines.filter((line) => line.split(separator, names.length).length === names.length)

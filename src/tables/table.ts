@@ -6,9 +6,9 @@
 
 import { describe } from '../client/arguments/keys.js'
 import {
+  type CsvRow,
   type Layout,
   type Quotes,
-  type Row,
   type Sample,
   type Separator,
   sampleRows,
@@ -38,16 +38,16 @@ export interface TableRules {
   readonly fault: Fault
   /** Spells an option for a message, such as `--header 1` or `header=1`. */
   option(name: string, value?: string | number): string
-  matchHeader(row: Row, below: readonly Row[], above: readonly Row[]): HeaderMatch
+  matchHeader(row: CsvRow, below: readonly CsvRow[], above: readonly CsvRow[]): HeaderMatch
   /** Returns the column names, or undefined if the rows cannot be read with this header. */
-  namesOf(header: Row | undefined, below: readonly Row[]): readonly string[] | undefined
+  namesOf(header: CsvRow | undefined, below: readonly CsvRow[]): readonly string[] | undefined
   /** Among the layouts that fit, only those with the lowest rank are considered. */
   rankOf?(table: Table): number
 }
 
 /** One way to read a file. A column whose name is '' must be empty, unless it holds the row index. */
 export interface Table extends Layout {
-  readonly header: Row | undefined
+  readonly header: CsvRow | undefined
   readonly names: readonly string[]
   /** The number of rows above the table. */
   readonly titles: number
@@ -56,7 +56,7 @@ export interface Table extends Layout {
   /** The first line that can hold data. */
   readonly firstLine: number
   /** The data rows of the sample. */
-  readonly data: readonly Row[]
+  readonly data: readonly CsvRow[]
 }
 
 export const separators = [',', ';', '\t', '|'] as const
@@ -80,7 +80,7 @@ export function splitsOf(
   sample: Sample,
   { separator: given, quotes }: LayoutOptions,
   { separators: all, rowBytesMax, keepsBlanks }: TableRules,
-): { readonly layout: Layout; readonly rows: readonly Row[] }[] {
+): { readonly layout: Layout; readonly rows: readonly CsvRow[] }[] {
   const known = given ?? sample.declared
   return (known === undefined ? all : [known]).map((separator) => {
     const layout = { separator, quotes, rowBytesMax, keepsBlanks }
@@ -132,19 +132,23 @@ export function isSameName(a: string | undefined, b: string | undefined): boolea
   return a?.toLowerCase() === b?.toLowerCase()
 }
 
-export function hasNames({ cells }: Row, names: readonly string[]): boolean {
+export function hasNames({ cells }: CsvRow, names: readonly string[]): boolean {
   return cells.length === names.length && cells.every((cell, at) => isSameName(nameIn(cell), names[at]))
 }
 
-export const filledCells = ({ cells }: Row): number => cells.filter((cell) => cell.trim() !== '').length
-export const hasNumber = ({ cells }: Row): boolean =>
+export const filledCells = ({ cells }: CsvRow): number => cells.filter((cell) => cell.trim() !== '').length
+export const hasNumber = ({ cells }: CsvRow): boolean =>
   cells.some((cell) => /^[+-]?\d[\d.,]*$/.test(cell.trim()))
 
 /** The rows that can be the header. Undefined stands for a table without one. */
-function headersIn(rows: readonly Row[], { header }: LayoutOptions, rules: TableRules): (Row | undefined)[] {
+function headersIn(
+  rows: readonly CsvRow[],
+  { header }: LayoutOptions,
+  rules: TableRules,
+): (CsvRow | undefined)[] {
   if (header === 0) return [undefined]
   if (header !== undefined) return rows.filter((row) => row.line === header)
-  const found: Row[] = []
+  const found: CsvRow[] = []
   for (const [at, row] of rows.slice(0, headerRowsMax).entries()) {
     const match = rules.matchHeader(row, rows.slice(at + 1), rows.slice(0, at))
     const isRepeated = found.some(({ cells }) => hasNames(row, cells.map(nameIn)))
@@ -157,8 +161,8 @@ function headersIn(rows: readonly Row[], { header }: LayoutOptions, rules: Table
  * A title fills a single cell. If the row clearly looks like a header, a title may also fill several cells,
  * provided that it fills fewer than the header or that a blank line sets it apart.
  */
-function hasOnlyTitlesAbove(rows: readonly Row[], at: number, isExact: boolean): boolean {
-  const row = rows[at] as Row
+function hasOnlyTitlesAbove(rows: readonly CsvRow[], at: number, isExact: boolean): boolean {
+  const row = rows[at] as CsvRow
   const followsGap = (index: number) => (rows[index]?.line ?? 0) > (rows[index - 1]?.line ?? 0) + 1
   if (isExact && !hasNumber(row) && followsGap(at) && !followsGap(at + 1)) return true
   const filled = filledCells(row)
@@ -167,14 +171,14 @@ function hasOnlyTitlesAbove(rows: readonly Row[], at: number, isExact: boolean):
 }
 
 /** Counts the rows with a single cell at the top. They are titles only if they are the exception. */
-function leadingTitles(rows: readonly Row[]): number {
-  const isSingle = (row: Row) => filledCells(row) === 1
+function leadingTitles(rows: readonly CsvRow[]): number {
+  const isSingle = (row: CsvRow) => filledCells(row) === 1
   const count = rows.slice(0, headerRowsMax).findIndex((row) => !isSingle(row))
   return count < 0 || 2 * count > rows.length || rows.slice(count).some(isSingle) ? 0 : count
 }
 
 /** The most common number of cells, and the share of the rows that have it. */
-export function usualWidth(rows: readonly Row[]): { readonly width: number; readonly share: number } {
+export function usualWidth(rows: readonly CsvRow[]): { readonly width: number; readonly share: number } {
   const counts = new Map<number, number>()
   const wellFormed = rows.filter(({ error }) => error === undefined)
   for (const { cells } of wellFormed) counts.set(cells.length, (counts.get(cells.length) ?? 0) + 1)
@@ -182,7 +186,7 @@ export function usualWidth(rows: readonly Row[]): { readonly width: number; read
   return { width, share: count === 0 ? 1 : count / wellFormed.length }
 }
 
-function indexOf(names: readonly string[], data: readonly Row[]): Table['index'] {
+function indexOf(names: readonly string[], data: readonly CsvRow[]): Table['index'] {
   const cells = names[0] === '' ? data.flatMap((row) => row.cells[0]?.trim() || []) : []
   return cells.length === 0 ? undefined : cells.every(isRowNumber) ? 'numbers' : 'labels'
 }
@@ -190,14 +194,17 @@ function indexOf(names: readonly string[], data: readonly Row[]): Table['index']
 const isRowNumber = (cell: string): boolean => /^\d+$/.test(cell)
 
 /** True for a copy of the header further down, as in files that were concatenated. */
-export function repeatsHeader({ cells }: Row, { header, names }: Pick<Table, 'header' | 'names'>): boolean {
+export function repeatsHeader(
+  { cells }: CsvRow,
+  { header, names }: Pick<Table, 'header' | 'names'>,
+): boolean {
   const nameAt = (at: number) => (header === undefined ? names[at] : nameIn(header.cells[at] as string))
   const count = header?.cells.length ?? names.length
   return cells.length === count && cells.every((cell, at) => nameIn(cell) === nameAt(at))
 }
 
 /** Why a row does not belong to the table, or undefined if it does. */
-export function misfitOf({ cells, error }: Row, { names, index }: Table): string | undefined {
+export function misfitOf({ cells, error }: CsvRow, { names, index }: Table): string | undefined {
   if (error !== undefined) return error
   if (cells.length < names.length) return `the row has only ${cells.length} of ${names.length} cells`
   const stray = cells.findIndex((cell, at) => !names[at] && cell.trim() !== '' && (at > 0 || !index))
@@ -232,7 +239,8 @@ function choose(all: readonly Table[], rules: TableRules): Table {
   const { table: best, fit, rank } = first as (typeof rated)[number]
   if (second === undefined || second.rank > rank) return best
   const other = second.table
-  if (best.separator === other.separator) throw twoHeaders(best.header as Row, other.header as Row, rules)
+  if (best.separator === other.separator)
+    throw twoHeaders(best.header as CsvRow, other.header as CsvRow, rules)
   const both = `${describe(best.separator)} and ${describe(other.separator)}`
   const reason =
     fit === 0
@@ -241,7 +249,7 @@ function choose(all: readonly Table[], rules: TableRules): Table {
   throw rules.fault(best.header?.line ?? best.data[0]?.line, reason)
 }
 
-export function twoHeaders(a: Row, b: Row, { fault, option }: TableRules): Error {
+export function twoHeaders(a: CsvRow, b: CsvRow, { fault, option }: TableRules): Error {
   const [first, second] = [a.line, b.line].sort((x, y) => x - y)
   const remedy = `choose one with ${option('header', 'LINE')}`
   return fault(first, `either this line or line ${second} could be the header: ${remedy}`)

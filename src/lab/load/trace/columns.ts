@@ -6,7 +6,7 @@
 import { closest } from '../../../base/closest.js'
 import { RingspunError } from '../../../base/errors.js'
 import { limits } from '../../../base/limits.js'
-import { type Row, type Sample, shown } from '../../../tables/rows.js'
+import { type CsvRow, type Sample, shown } from '../../../tables/rows.js'
 import {
   detectTable,
   filledCells,
@@ -102,7 +102,7 @@ function rulesOf(listed: readonly string[] | undefined, fault: Fault): TableRule
 }
 
 /** A header names the key, or has words above columns of numbers, times or operations. */
-function matchHeader(row: Row, below: readonly Row[]): HeaderMatch {
+function matchHeader(row: CsvRow, below: readonly CsvRow[]): HeaderMatch {
   const { cells } = row
   const named = roles.filter((role) => columnsNamed(role, row).length > 0)
   if (named.includes('key') && named.length > 1) return 'exact'
@@ -119,12 +119,16 @@ function matchHeader(row: Row, below: readonly Row[]): HeaderMatch {
     : undefined
 }
 
-function isTyped(rows: readonly Row[], column: number): boolean {
+function isTyped(rows: readonly CsvRow[], column: number): boolean {
   const kind = kindOf(rows, column)
   return kind !== 'text' && kind !== 'empty'
 }
 
-function namesOf(header: Row | undefined, below: readonly Row[], listed?: number): string[] | undefined {
+function namesOf(
+  header: CsvRow | undefined,
+  below: readonly CsvRow[],
+  listed?: number,
+): string[] | undefined {
   const { width, share } = usualWidth(below)
   const known = listed ?? header?.cells.length
   // Two columns need more evidence, because the separator may simply be part of many keys.
@@ -142,19 +146,19 @@ function rankOf(table: Table): number {
   return (isPlausible ? 0 : 2) + (separator === ' ' ? 1 : 0)
 }
 
-function fittingRows(table: Table): Row[] {
+function fittingRows(table: Table): CsvRow[] {
   return table.data.filter((row) => misfitOf(row, table) === undefined)
 }
 
 /** Returns the columns with the best claim to a role. */
-function columnsNamed(role: Role, { cells }: Row): number[] {
+function columnsNamed(role: Role, { cells }: CsvRow): number[] {
   // A cell such as /path is a key, not a name.
   const names = cells.map((cell) => cell.toLowerCase().replace(/[^a-z0-9/]/g, ''))
   const group = headerNames[role].find((each) => names.some((name) => each.includes(name))) ?? []
   return names.flatMap((name, at) => (group.includes(name) ? at : []))
 }
 
-function columnsOfHeader(header: Row, fault: Fault): Columns {
+function columnsOfHeader(header: CsvRow, fault: Fault): Columns {
   const { line, cells } = header
   if (cells.length === 1) return { key: 0 }
   return columnsFrom((role) => {

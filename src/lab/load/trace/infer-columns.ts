@@ -3,7 +3,7 @@
 // Invariant: a column that could be the time is never used as the key or as a changing size.
 
 import { limits } from '../../../base/limits.js'
-import type { Row } from '../../../tables/rows.js'
+import type { CsvRow } from '../../../tables/rows.js'
 import { type Columns, isNumber, operationOf } from './requests.js'
 
 /** `ordered` numbers are constant or move in one direction, which times do, but so can sizes and keys. */
@@ -16,11 +16,11 @@ const unixTime = /^(?:1[1-9]|2[01])\d{8}(?:\d{3}){0,3}(?:\.\d+)?$/
 /** Fewer values than this can show a trend by chance. */
 const trendValuesMin = 20
 
-function cellsOf(rows: readonly Row[], column: number): string[] {
+function cellsOf(rows: readonly CsvRow[], column: number): string[] {
   return rows.map((row) => row.cells[column] ?? '').filter((cell) => cell !== '')
 }
 
-export function kindOf(rows: readonly Row[], column: number): Kind {
+export function kindOf(rows: readonly CsvRow[], column: number): Kind {
   const cells = cellsOf(rows, column)
   if (cells.length === 0) return 'empty'
   if (cells.every((cell) => operationOf(cell) !== undefined)) return 'operation'
@@ -43,7 +43,7 @@ function isOrdered(values: readonly number[]): boolean {
 }
 
 /** Returns undefined if the cells are ambiguous. */
-export function inferColumns(rows: readonly Row[], width: number): Columns | undefined {
+export function inferColumns(rows: readonly CsvRow[], width: number): Columns | undefined {
   if (width === 1) return { key: 0 }
   const kinds = Array.from({ length: width }, (_, at) => kindOf(rows, at))
   const where = (...wanted: Kind[]) => kinds.flatMap((kind, at) => (wanted.includes(kind) ? at : []))
@@ -79,7 +79,7 @@ export function inferColumns(rows: readonly Row[], width: number): Columns | und
 }
 
 /** The time usually comes first, so other ordered columns need more evidence. */
-function isClock(rows: readonly Row[], column: number, hasOtherNumbers: boolean): boolean {
+function isClock(rows: readonly CsvRow[], column: number, hasOtherNumbers: boolean): boolean {
   const { size: distinct } = new Set(cellsOf(rows, column))
   return column === 0 ? distinct >= 3 || hasOtherNumbers : distinct >= trendValuesMin
 }

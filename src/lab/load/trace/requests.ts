@@ -2,7 +2,7 @@
 
 import { limits } from '../../../base/limits.js'
 import type { Millis } from '../../../base/units.js'
-import { type Row, shown, utf8Of } from '../../../tables/rows.js'
+import { type CsvRow, shown, utf8Of } from '../../../tables/rows.js'
 import type { Fault } from '../../../tables/text.js'
 
 export const roles = ['key', 'size', 'operation', 'ttl', 'count'] as const
@@ -46,7 +46,7 @@ export function isNumber(cell: string): boolean {
 
 export const columnsAdvice = 'name the columns, as in columns=time.key.size, with "other" for those to ignore'
 
-export function readRequest(columns: Columns, row: Row, fault: Fault): TraceRequest {
+export function readRequest(columns: Columns, row: CsvRow, fault: Fault): TraceRequest {
   const { line } = row
   const key = keyOf(cellOf(row, columns.key), line, fault)
   const size = integerOf(cellOf(row, columns.size), 'the size must be a whole number of bytes', line, fault)
@@ -60,11 +60,11 @@ export function readRequest(columns: Columns, row: Row, fault: Fault): TraceRequ
 }
 
 /** Returns the number of identical requests for which a row stands. */
-export function readCount({ count }: Columns, row: Row, fault: Fault): number {
+export function readCount({ count }: Columns, row: CsvRow, fault: Fault): number {
   return integerOf(cellOf(row, count), 'the count must be a whole number', row.line, fault) ?? 1
 }
 
-function cellOf({ cells }: Row, column: number | undefined): string {
+function cellOf({ cells }: CsvRow, column: number | undefined): string {
   return column === undefined ? '' : (cells[column] as string)
 }
 
