@@ -42,14 +42,14 @@ export interface BucketRules {
   readonly indexes?: Readonly<Record<string, readonly string[]>>
 }
 
-export interface Entry {
+export interface ImportEntry {
   readonly key: Buffer
   /** More than one version means siblings. */
-  readonly versions: readonly Version[]
+  readonly versions: readonly ImportVersion[]
 }
 
 /** A value to put, or the operation that replaces the key with a counter, map or set. */
-export type Version = { readonly expiresAt: Millis } & (
+export type ImportVersion = { readonly expiresAt: Millis } & (
   | { readonly encoded: EncodedValue }
   | { readonly operation: Operation }
 )
@@ -67,7 +67,7 @@ const versionNames = ['value', 'type', 'expiresAt']
 const keyHint = 'to store whole objects, name their key property, as in --key id'
 
 /** Throws `import-invalid`, `value-invalid` or `value-too-large`. */
-export function entryOf(line: Buffer, rules: BucketRules): Entry {
+export function entryOf(line: Buffer, rules: BucketRules): ImportEntry {
   const isLong = line.length > rules.valueBytesMax
   const { rest, siblings: detached } = isLong ? detachSiblings(line) : { rest: line, siblings: [] }
   const json = parseJson(jsonTextOf(rest, rules))
@@ -90,7 +90,7 @@ export function entryOf(line: Buffer, rules: BucketRules): Entry {
 }
 
 /** The versions of an entry that have not expired at this time. */
-export function liveVersions({ versions }: Entry, now: Millis): readonly Version[] {
+export function liveVersions({ versions }: ImportEntry, now: Millis): readonly ImportVersion[] {
   return versions.filter(({ expiresAt }) => expiresAt === 0 || expiresAt > now)
 }
 
@@ -110,7 +110,7 @@ function refuseSiblings(): never {
 /** Upper bounds for the clock of a stored object, and for the header of each sibling. */
 const [clockBytes, siblingHeaderBytes] = [2048, 64]
 
-function checkSiblings(versions: readonly Version[], { conflicts, objectBytesMax }: BucketRules): void {
+function checkSiblings(versions: readonly ImportVersion[], { conflicts, objectBytesMax }: BucketRules): void {
   let bytes = clockBytes
   for (const version of versions) {
     if (!('encoded' in version)) refuse('a counter, map or set cannot have siblings')
@@ -136,7 +136,7 @@ function keyOf(json: Json): Buffer {
   return refuse(`the key has ${key.length} bytes, and the limit is ${limits.keyBytesMax}`)
 }
 
-function versionOf({ value, type, expiresAt: expiry }: JsonObject, rules: BucketRules): Version {
+function versionOf({ value, type, expiresAt: expiry }: JsonObject, rules: BucketRules): ImportVersion {
   if (value === undefined) return refuse('the object has no "value"')
   const expiresAt = expiry === undefined ? 0 : expiryOf(expiry)
   const { valueBytesMax } = rules

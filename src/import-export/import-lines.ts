@@ -14,7 +14,7 @@ import { writeWithRetries } from '../client/operator/restore.js'
 import { decodeValue } from '../client/values/codec.js'
 import { wall } from '../runtime/threads/clock.js'
 import { objectBytesMaxOf } from '../storage/buffer/layout.js'
-import { type BucketRules, entryOf, liveVersions, type Version } from './entries.js'
+import { type BucketRules, entryOf, type ImportVersion, liveVersions } from './entries.js'
 
 /** The parts of a cluster that an import uses. */
 export interface ImportTarget extends Pick<WithDatabases, 'storedBucket' | 'inspectBucket'> {
@@ -131,7 +131,7 @@ export function concernsLine(error: unknown): error is RingspunError {
 async function replace(
   { decoded, raw }: Readonly<Record<'decoded' | 'raw', ClusterBucket<unknown>>>,
   key: Buffer,
-  versions: readonly Version[],
+  versions: readonly ImportVersion[],
 ): Promise<boolean> {
   let existed: boolean | undefined
   await writeWithRetries(async () => {
@@ -154,6 +154,6 @@ async function replace(
 }
 
 /** A value without an expiry never expires, even in a bucket with a default `ttl`. */
-function expiryOf({ expiresAt }: Version): { readonly expiresAt: number } | { readonly ttl: number } {
+function expiryOf({ expiresAt }: ImportVersion): { readonly expiresAt: number } | { readonly ttl: number } {
   return expiresAt === 0 ? { ttl: Number.POSITIVE_INFINITY } : { expiresAt }
 }
