@@ -19,8 +19,17 @@ import { ClusterKeys } from './cluster-keys.js'
 import { conflictsOf, familiesOf, getsOf } from './cluster-metrics.js'
 import { bytes, count, duration, percent } from './format-number.js'
 import { nodeEvents } from './node-events.js'
-import { ClusterReader, type Measured, type Reading, type ServerCounts, sliceReason } from './reading.js'
-import type { Copies, KeyBrowser, MonitorSource, Panel, Row, Sample, Table, Tile } from './source.js'
+import { ClusterReader, type GroupReading, type Reading, type ServerCounts, sliceReason } from './reading.js'
+import type {
+  KeyBrowser,
+  MonitorSource,
+  Panel,
+  ReplicaChart,
+  Sample,
+  Table,
+  TableRow,
+  Tile,
+} from './source.js'
 
 const panels: readonly Panel[] = [
   {
@@ -168,7 +177,7 @@ export class ClusterSource implements MonitorSource {
       ],
       notices: this.notices(status.nodes),
       events: nodeEvents(status.nodes, before.nodes),
-      copies: copiesOf(this.cluster.ring, status),
+      copies: replicaChartOf(this.cluster.ring, status),
     }
   }
 
@@ -199,7 +208,7 @@ export class ClusterSource implements MonitorSource {
 
 const awayStates: readonly NodeStatus['state'][] = ['down', 'failed', 'starting', 'draining']
 
-function copiesOf(ring: Ring, { n, nodes }: Reading['status']): Copies {
+function replicaChartOf(ring: Ring, { n, nodes }: Reading['status']): ReplicaChart {
   const away = new Set(nodes.filter(({ state }) => awayStates.includes(state)).map(({ node }) => node))
   const wanted = Math.min(n, ring.nodes.length)
   const held = nodes.reduce((sum, { partitions }) => sum + partitions, 0)
@@ -318,7 +327,7 @@ const reasons = {
 } as const
 
 function nodeTable({ status, counters }: Reading, before: PreviousSample, seconds: number): Table {
-  const rows = status.nodes.map((node): Row => {
+  const rows = status.nodes.map((node): TableRow => {
     const last = before.nodes.find((each) => each.node === node.node)
     const stored = Math.max(0, node.replications - (last?.replications ?? 0)) / seconds
     return {
@@ -359,7 +368,7 @@ function nodeTable({ status, counters }: Reading, before: PreviousSample, second
 const memoryColumns = ['memory', 'evictions'] as const
 
 /** Only buckets and caches with their own `memory` budget have memory metrics. */
-function memoryCells({ memory }: Measured): string[] {
+function memoryCells({ memory }: GroupReading): string[] {
   return memory === undefined
     ? ['shared', '–']
     : [`${bytes(memory.bytes)} of ${bytes(memory.most)}`, count(memory.evictions)]
@@ -369,7 +378,7 @@ function bucketTable(buckets: Reading['buckets'], before: Reading['buckets'], se
   // Unless the limit on named buckets is exceeded, "all others" contains only caches, which have their own
   // table.
   const shown = buckets.filter(({ name }) => name !== '' || buckets.length > limits.bucketsNamedMax)
-  const rows = shown.map((bucket): Row => {
+  const rows = shown.map((bucket): TableRow => {
     const last = before.filter(({ name }) => name === bucket.name)
     const gets = getsOf([bucket])
     const written = fieldOf(bucket, 'writes') - sum(last.map((each) => fieldOf(each, 'writes')))
@@ -400,7 +409,7 @@ function bucketTable(buckets: Reading['buckets'], before: Reading['buckets'], se
 }
 
 function cacheTable(caches: Reading['caches'], before: Reading['caches'], seconds: number): Table {
-  const rows = caches.map((cache): Row => {
+  const rows = caches.map((cache): TableRow => {
     const last = before.filter(({ name }) => name === cache.name)
     const calls = callsOf(cache)
     const loads = fieldOf(cache, 'loads')
@@ -435,12 +444,12 @@ function cacheTable(caches: Reading['caches'], before: Reading['caches'], second
 }
 
 /** The number of a cache's leading counters that classify its calls by result. */
-const cacheAnswers = fieldsOf.cache.indexOf('loads')
+const cacheResultFields = fieldsOf.cache.indexOf('loads')
 
-const callsOf = ({ values }: Measured) => sum(values.slice(0, cacheAnswers))
-const hitsOf = (cache: Measured) => fieldOf(cache, 'hits') + fieldOf(cache, 'staleHits')
+const callsOf = ({ values }: GroupReading) => sum(values.slice(0, cacheResultFields))
+const hitsOf = (cache: GroupReading) => fieldOf(cache, 'hits') + fieldOf(cache, 'staleHits')
 
-function fieldOf({ kind, values }: Measured, name: (typeof fieldsOf)[GroupKind][number]): number {
+function fieldOf({ kind, values }: GroupReading, name: (typeof fieldsOf)[GroupKind][number]): number {
   return values[(fieldsOf[kind] as readonly string[]).indexOf(name)] ?? 0
 }
 

@@ -108,7 +108,7 @@ export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
   server.on('connection', (socket) => socket.unref())
   const broadcast = new Broadcast(source, (text) => log('warn', text))
 
-  const answer = (request: IncomingMessage, response: ServerResponse) => {
+  const route = (request: IncomingMessage, response: ServerResponse) => {
     const path = (request.url ?? '').split('?')[0] as string
     const file = files.get(path)
     if (file !== undefined) return send(response, 200, file.body, { 'Content-Type': file.type })
@@ -132,7 +132,7 @@ export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
   const respond = (refused: Refusal | undefined, request: IncomingMessage, response: ServerResponse) => {
     try {
       if (refused !== undefined) send(response, refused.status, refused.text, refused.headers)
-      else answer(request, response)
+      else route(request, response)
     } catch (error) {
       log('error', `http: ${(error as Error).message}`)
       if (response.headersSent) response.destroy()

@@ -28,7 +28,7 @@ export interface Disk {
 }
 
 /** The counters of a bucket or a cache. */
-export interface Measured extends Group {
+export interface GroupReading extends Group {
   /** Its memory usage, if it has its own `memory` budget. `most` is that budget. */
   readonly memory?: (PoolUse & { readonly most: number }) | undefined
 }
@@ -37,9 +37,9 @@ export interface Reading {
   readonly status: ClusterStatus
   readonly counters: Counters
   /** A limited number of buckets. If there are more, the last item has the name '' and holds their totals. */
-  readonly buckets: readonly Measured[]
+  readonly buckets: readonly GroupReading[]
   /** A limited number of caches. If there are more, the last item has the name '' and holds their totals. */
-  readonly caches: readonly Measured[]
+  readonly caches: readonly GroupReading[]
   readonly disk: Disk | undefined
   readonly server: ServerCounts | undefined
 }
@@ -70,9 +70,9 @@ export class ClusterReader {
     }
   }
 
-  private limited(kind: 'bucket' | 'cache', all: readonly Group[]): Measured[] {
+  private limited(kind: 'bucket' | 'cache', all: readonly Group[]): GroupReading[] {
     const named = this.named[kind]
-    const shown: Measured[] = []
+    const shown: GroupReading[] = []
     const rest: number[] = []
     for (const group of all) {
       // The buckets behind caches count as "others", because caches have their own metrics.
@@ -85,7 +85,7 @@ export class ClusterReader {
     return shown
   }
 
-  private memoryOf({ kind, name }: Group): Measured['memory'] {
+  private memoryOf({ kind, name }: Group): GroupReading['memory'] {
     const bucket = kind === 'cache' ? cacheBucket(name) : name
     const { core } = this.cluster
     const use = core.memoryOf(bucket)

@@ -25,7 +25,7 @@ export interface Tile {
   readonly isAlarming?: boolean
 }
 
-export interface Row {
+export interface TableRow {
   /** The node that the row describes. The row is marked with that node's colour from the replica chart. */
   readonly node?: number
   readonly isAlarming?: boolean
@@ -38,7 +38,7 @@ export interface Table {
   readonly columns: readonly string[]
   /** True if the table belongs in the section on nodes, below the section on requests. */
   readonly isOfNodes?: boolean
-  readonly rows: readonly Row[]
+  readonly rows: readonly TableRow[]
 }
 
 /** The current state, and what has happened since the previous sample. */
@@ -51,11 +51,11 @@ export interface Sample {
   readonly notices: readonly string[]
   /** What has happened since the last sample. */
   readonly events: readonly string[]
-  readonly copies?: Copies
+  readonly copies?: ReplicaChart
 }
 
 /** The distribution of replicas, and how many of them are reachable. */
-export interface Copies {
+export interface ReplicaChart {
   /** The number of replicas that each key should have, by the cluster's default. */
   readonly wanted: number
   /** The lowest number of reachable replicas of any key. */

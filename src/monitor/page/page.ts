@@ -4,8 +4,8 @@
 
 import { type LiveChart, openChart } from '../charts/charts.js'
 import type { Panel, Sample, Table } from '../source.js'
-import { dot, drawCopies } from './copies.js'
 import { openKeys } from './keys.js'
+import { dot, drawReplicaChart } from './replica-chart.js'
 
 type At<T> = readonly [at: number, value: T]
 
@@ -81,7 +81,7 @@ function show(sample: Sample): void {
     showTables(byId(isOfNodes ? 'node-tables' : 'tables'), tables)
   }
   byId('copies-section').hidden = sample.copies === undefined
-  if (sample.copies !== undefined) drawCopies(sample.copies)
+  if (sample.copies !== undefined) drawReplicaChart(sample.copies)
   const notices = byId('notices')
   const texts = [...notices.children].map((child) => child.textContent)
   // Update only on a change, because a screen reader announces every update.

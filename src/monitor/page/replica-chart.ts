@@ -1,7 +1,7 @@
 // Draws the distribution of replicas as a donut chart. Each node has an arc proportional to its share, and
 // the centre shows how many replicas of each key are reachable.
 
-import type { Copies } from '../source.js'
+import type { ReplicaChart } from '../source.js'
 
 const colours = 8
 const outer = 50
@@ -23,11 +23,11 @@ const svg = (tag: string) => document.createElementNS('http://www.w3.org/2000/sv
 
 let drawn = ''
 
-export function drawCopies(copies: Copies): void {
-  const state = JSON.stringify(copies)
+export function drawReplicaChart(replicas: ReplicaChart): void {
+  const state = JSON.stringify(replicas)
   if (state === drawn) return
   drawn = state
-  const { wanted, fewest, nodes } = copies
+  const { wanted, fewest, nodes } = replicas
   let from = 0
   const arcs = nodes.map(({ node, share, isAway }) => {
     const created = arc(from, from + share - (nodes.length > 1 ? gap : 0))
@@ -41,7 +41,7 @@ export function drawCopies(copies: Copies): void {
   if (fewest < wanted) text.classList.add('alarm')
   const place = document.getElementById('copies') as Element
   place.replaceChildren(...arcs, text)
-  const sentence = sentenceOf(copies)
+  const sentence = sentenceOf(replicas)
   place.setAttribute('aria-label', sentence)
   ;(document.getElementById('copies-text') as Element).textContent = sentence
   ;(document.getElementById('legend') as Element).replaceChildren(
@@ -57,7 +57,7 @@ export function drawCopies(copies: Copies): void {
   )
 }
 
-function sentenceOf({ wanted, fewest }: Copies): string {
+function sentenceOf({ wanted, fewest }: ReplicaChart): string {
   const each =
     wanted === 1 ? 'Each key has one replica' : `Each key has ${wanted} replicas on different nodes`
   if (fewest === wanted) return `${each}. All replicas are reachable.`
