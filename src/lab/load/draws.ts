@@ -225,20 +225,20 @@ function aliasTables(weights: ArrayLike<number>): {
   for (let i = 0; i < length; i++) sum += weights[i] as number
   const keep = Float64Array.from(weights, (weight) => (weight * length) / sum)
   const other = Uint32Array.from(weights, (_, index) => index)
-  const poor: number[] = []
-  const rich: number[] = []
+  const underfull: number[] = []
+  const overfull: number[] = []
   keep.forEach((share, index) => {
-    ;(share < 1 ? poor : rich).push(index)
+    ;(share < 1 ? underfull : overfull).push(index)
   })
-  while (poor.length > 0 && rich.length > 0) {
-    const taker = poor.pop() as number
-    const giver = rich.at(-1) as number
-    other[taker] = giver
-    keep[giver] = (keep[giver] as number) - (1 - (keep[taker] as number))
-    if ((keep[giver] as number) < 1) poor.push(rich.pop() as number)
+  while (underfull.length > 0 && overfull.length > 0) {
+    const small = underfull.pop() as number
+    const large = overfull.at(-1) as number
+    other[small] = large
+    keep[large] = (keep[large] as number) - (1 - (keep[small] as number))
+    if ((keep[large] as number) < 1) underfull.push(overfull.pop() as number)
   }
   // The remaining entries have a share of 1, apart from rounding errors.
-  for (const index of [...poor, ...rich]) keep[index] = 1
+  for (const index of [...underfull, ...overfull]) keep[index] = 1
   return { keep, other }
 }
 

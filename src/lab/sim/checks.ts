@@ -115,8 +115,8 @@ export class Checks {
     // other message.
     if (
       via === 0 &&
-      request.answeredAt !== undefined &&
-      request.answeredAt > request.deadline + responseMarginMs
+      request.respondedAt !== undefined &&
+      request.respondedAt > request.deadline + responseMarginMs
     ) {
       this.fail('a request was answered late or never', `${request.message.type} #${request.id}`)
     }
@@ -170,7 +170,7 @@ export class Checks {
       )
     for (const other of writes) {
       if (other === write || !other.isFirst || other.fate !== 'ok') continue
-      if (isOver(other, write.answeredAt) || isOver(write, other.answeredAt)) continue
+      if (isOver(other, write.respondedAt) || isOver(write, other.respondedAt)) continue
       this.fail('two have won', `${write.key}: ${other.id} and ${write.id}`)
     }
   }

@@ -22,7 +22,7 @@ export interface SimRequest {
   /** The thread of the gateway that handles the request. */
   readonly via: NodeId
   response: ClientMessage | undefined
-  answeredAt: Millis | undefined
+  respondedAt: Millis | undefined
   readonly deadline: Millis
   /** Set when the client died with its process, so no response will arrive. */
   forgotten: boolean
@@ -72,7 +72,7 @@ export class SimClient {
   private wake: () => void = () => {}
   private readonly gateways = new GatewayRotation()
   /** Called with messages from nodes that are not responses to a request. */
-  told: ((envelope: Envelope) => void) | undefined
+  onNotice: ((envelope: Envelope) => void) | undefined
 
   constructor(
     private readonly ring: Ring,
@@ -153,7 +153,7 @@ export class SimClient {
   }
 
   /** Counts the live keys that have a bucket's prefix, using the nodes' key statistics. */
-  tally(prefix: string, r: number): SimRequest {
+  countKeys(prefix: string, r: number): SimRequest {
     const { partitions: count, copies: n } = this.ring
     const partitions = Array.from({ length: count }, (_, partition) => partition)
     return this.send({ type: 'tally', prefix, partitions, n, r })
@@ -176,7 +176,7 @@ export class SimClient {
       message,
       via,
       response: undefined,
-      answeredAt: undefined,
+      respondedAt: undefined,
       deadline,
       forgotten: false,
       onResponse: undefined,
@@ -210,14 +210,14 @@ export class SimClient {
   }
 
   respond(envelope: Envelope): void {
-    if (envelope.request === 0) return this.told?.(envelope)
+    if (envelope.request === 0) return this.onNotice?.(envelope)
     const request = this.open.get(envelope.request)
     if (request === undefined) return
     this.open.delete(envelope.request)
     const message = envelope.message as ClientMessage
     this.ended(request, !('code' in message && message.code === 'deadline'))
     request.response = message
-    request.answeredAt = this.now()
+    request.respondedAt = this.now()
     request.onResponse?.(request.response)
   }
 

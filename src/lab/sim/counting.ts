@@ -115,7 +115,7 @@ export class Counting {
     request.onResponse = (response) => {
       sessions.open.delete(request)
       checks.checkResponse(request, response, via)
-      written.answeredAt = world.now()
+      written.respondedAt = world.now()
       written.fate = fateOf(response)
       sessions.outcomes[written.fate === 'open' ? 'unknown' : written.fate]++
       if (written.fate === 'ok') {
@@ -187,7 +187,7 @@ const unwritten: SimWritten = {
   isStrict: false,
   expires: 0,
   at: 0,
-  answeredAt: 0,
+  respondedAt: 0,
   fate: 'open',
 }
 

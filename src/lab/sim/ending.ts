@@ -90,7 +90,7 @@ export class Ending {
     const isExpiring = () =>
       this.countLive(prefix, [], -countLagMs) !== this.countLive(prefix, [], countLagMs)
     while (isExpiring()) world.pass(countLagMs)
-    const request = world.client.tally(prefix, Math.min(2, world.copies))
+    const request = world.client.countKeys(prefix, Math.min(2, world.copies))
     world.runUntil(() => request.response !== undefined, 10_000)
     const { response } = request
     if (response?.type !== 'tally-answered')

@@ -103,13 +103,13 @@ export function isLinearizable(requests: readonly ExactRequest[]): boolean {
   const all = requests.filter(
     ({ result, isRead }) => result !== 'undone' && !(isRead && result === 'unknown'),
   )
-  let answered = 0
+  let completed = 0
   all.forEach(({ result }, at) => {
-    if (result !== 'unknown') answered |= 1 << at
+    if (result !== 'unknown') completed |= 1 << at
   })
   const tried = new Set<string>()
   const canEnd = (done: number, stored: string): boolean => {
-    if ((done & answered) === answered) return true
+    if ((done & completed) === completed) return true
     const name = `${done} ${stored}`
     if (tried.has(name)) return false
     tried.add(name)

@@ -31,7 +31,7 @@ export class Judge {
     if (earlier === later) return false
     if (later.history.has(earlier.id)) return true
     // Compare by the shared wall clock, unless a fault has moved it.
-    return this.isClockTrue() && earlier.fate === 'ok' && earlier.answeredAt + 1 < later.at
+    return this.isClockTrue() && earlier.fate === 'ok' && earlier.respondedAt + 1 < later.at
   }
 
   /** Checks that each value was written to this key, was not refused, is unique, and replaces no sibling. */

@@ -58,7 +58,7 @@ export class SimMembership {
       }
     }
     const gossip = { ...gossipDefaults, everyMs, history, seeds: [], fanout: 0 }
-    return { gossip, membershipReceived: (heard) => this.heard(heard) }
+    return { gossip, membershipReceived: (history) => this.received(history) }
   }
 
   /** Writes ring.json. */
@@ -71,7 +71,7 @@ export class SimMembership {
     return ringFromJson(JSON.parse(this.ringFile))
   }
 
-  private heard(history: History): void {
+  private received(history: History): void {
     this.history = mergeHistories(this.history, history)
     this.world.schedule(0, () => this.act())
   }

@@ -98,7 +98,7 @@ export interface SimNodeWorld {
   readonly warms: boolean
   readonly members: Pick<SimMembership, 'gossip'>
   readonly gossipEveryMs: Millis
-  readonly replicasWanted: ReplicaCountsChanged | undefined
+  readonly replicaCounts: ReplicaCountsChanged | undefined
   /** The pause between two comparisons of replicas, or 0 to disable them. */
   readonly antiEntropyEveryMs: Millis
   readonly reapAfterMs: Millis
@@ -307,13 +307,13 @@ export class SimNode {
     const self = singleAddress('host', this.node)
     const message = { type: 'ring-changed', ring: world.ring } as const
     this.dispatcher.receive({ to: self, from: self, request: 0, deadline: 0, message })
-    this.wantReplicas()
+    this.sendReplicaCounts()
     world.wake(this)
   }
 
   /** Sends the current n of all buckets to the anti-entropy actor. */
-  wantReplicas(): void {
-    const message = this.world.replicasWanted
+  sendReplicaCounts(): void {
+    const message = this.world.replicaCounts
     const to = singleAddress('anti-entropy', this.node)
     if (message === undefined) return
     this.dispatcher?.receive({ to, from: to, request: 0, deadline: 0, message })

@@ -26,7 +26,7 @@ export interface SimWritten {
   readonly isStrict: boolean
   readonly expires: Millis
   readonly at: Millis
-  answeredAt: Millis
+  respondedAt: Millis
   fate: Fate
 }
 

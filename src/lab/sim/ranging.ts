@@ -48,7 +48,7 @@ export class Ranging {
       if (key.startsWith(name) && !oracle.isCleared(key)) due.set(key, checks.mustSee(operation, key))
     const fields = random() < 0.3 ? [] : [placeField]
     const isReverse = random() < 0.5
-    const question: Range = {
+    const message: Range = {
       type: 'range',
       prefix: internalKey(present).slice(0, internalKey(present).indexOf('\0') + 1),
       fields,
@@ -60,14 +60,14 @@ export class Ranging {
       n: world.copies,
       r: operation.r,
     }
-    this.page(operation, question, { due, begunAt: world.now(), proposed: new Map(), pages: 1 })
+    this.page(operation, message, { due, begunAt: world.now(), proposed: new Map(), pages: 1 })
   }
 
-  private page(operation: SimOperation, question: Range, query: RangeQuery): void {
+  private page(operation: SimOperation, message: Range, query: RangeQuery): void {
     const { sessions, checks } = this
     const { world } = sessions
     const { timeoutMs, via } = operation
-    const request = world.client.send(question, timeoutMs, via)
+    const request = world.client.send(message, timeoutMs, via)
     sessions.open.set(request, operation)
     request.onResponse = (response) => {
       sessions.open.delete(request)
@@ -77,18 +77,18 @@ export class Ranging {
         return
       }
       sessions.outcomes.reads++
-      const { fields, isReverse } = question
+      const { fields, isReverse } = message
       const entries = textsIn(response.entries)
-      this.checkOrder(question, entries)
+      this.checkOrder(message, entries)
       for (const entry of entries) {
-        const key = keyOf((question.prefix + entry.slice(keyAt(entry, fields.length))) as Key)
+        const key = keyOf((message.prefix + entry.slice(keyAt(entry, fields.length))) as Key)
         query.proposed.set(key, [...(query.proposed.get(key) ?? []), entry])
       }
       const last = entries.at(-1)
       if (response.isCut && last !== undefined) {
         const bounds = isReverse ? { to: last } : { from: `${last}\0` }
-        this.page(operation, { ...question, ...bounds }, { ...query, pages: query.pages + 1 })
-      } else this.compare(question, query)
+        this.page(operation, { ...message, ...bounds }, { ...query, pages: query.pages + 1 })
+      } else this.compare(message, query)
     }
   }
 

@@ -126,7 +126,7 @@ export class Sessions {
       isStrict,
       expires,
       at: world.now(),
-      answeredAt: 0,
+      respondedAt: 0,
       fate: 'open',
     }
     oracle.begin(write)
@@ -173,7 +173,7 @@ export class Sessions {
 
   private noteOutcome(request: SimRequest, write: SimWritten, response: ClientMessage, via: NodeId): void {
     this.open.delete(request)
-    write.answeredAt = this.world.now()
+    write.respondedAt = this.world.now()
     if (response.type === 'put-answered') write.fate = 'ok'
     else if (response.type === 'put-failed')
       write.fate = errorTable[response.code]?.outcome === 'refused' ? 'refused' : 'unknown'

@@ -90,7 +90,7 @@ export class World implements SimNodeWorld {
   /** Called with the node and ring updates that the client's thread receives. */
   news: DispatcherPorts['news'] | undefined
   /** The n of all buckets, for anti-entropy. It is undefined if n has never changed. */
-  replicasWanted: ReplicaCountsChanged | undefined
+  replicaCounts: ReplicaCountsChanged | undefined
   readonly threads: Threads
   private readonly timeline: Timeline
   /** The nodes whose mailboxes are full, with the time until which they stay full. */
@@ -477,9 +477,9 @@ export class World implements SimNodeWorld {
   }
 
   /** Changes the n of the test bucket. */
-  wantReplicas(n: number): void {
-    this.replicasWanted = { type: 'copies-changed', defaultN: this.copies, nByBucket: [['test', n]] }
-    for (const node of this.nodes.values()) node.wantReplicas()
+  setReplicaCount(n: number): void {
+    this.replicaCounts = { type: 'copies-changed', defaultN: this.copies, nByBucket: [['test', n]] }
+    for (const node of this.nodes.values()) node.sendReplicaCounts()
   }
 
   // -- membership ---------------------------------------------------------------------------------------

@@ -104,13 +104,13 @@ const nearEnough = 1.25
 
 /** Returns how far a setting is from a target, in the target's unit. 0 means that the target is met. */
 function distanceFrom(
-  wish: TargetName,
+  target: TargetName,
   row: MatrixRow,
   targets: Targets,
   staleAfterMs: readonly Millis[],
 ): number {
-  if (wish === 'p999Ms') return Math.max(0, slowest(row) - (targets.p999Ms ?? Number.POSITIVE_INFINITY))
-  if (wish === 'survive') return Math.max(0, targets.survive - survivedNodes(row))
+  if (target === 'p999Ms') return Math.max(0, slowest(row) - (targets.p999Ms ?? Number.POSITIVE_INFINITY))
+  if (target === 'survive') return Math.max(0, targets.survive - survivedNodes(row))
   const { stale } = targets
   if (stale === undefined) return 0
   return Math.max(0, (row.stale[staleAfterMs.indexOf(stale.afterMs)] as number) - stale.share)
@@ -128,29 +128,29 @@ export function survivedNodes({ survived }: MatrixRow): number {
 /** The matrix's `staleAfterMs` must include the time of the staleness target. */
 export function choose({ rows, staleAfterMs }: QuorumMatrix, targets: Targets): Choice {
   const given: readonly TargetName[] = (['p999Ms', 'stale', 'survive'] as const).filter(
-    (wish) => targets[wish] !== undefined,
+    (target) => targets[target] !== undefined,
   )
   const meets = (row: MatrixRow, some: readonly TargetName[]) =>
-    some.every((wish) => distanceFrom(wish, row, targets, staleAfterMs) === 0)
+    some.every((target) => distanceFrom(target, row, targets, staleAfterMs) === 0)
   const ranked = [...rows].sort(byPreference)
   const row = ranked.find((each) => meets(each, given))
   if (row !== undefined) return { row, nearest: [], keepsOthers: true }
-  const nearestTo = (wish: TargetName, some: readonly MatrixRow[]): readonly Nearest[] => {
-    const distances = some.map((each) => distanceFrom(wish, each, targets, staleAfterMs))
+  const nearestTo = (target: TargetName, some: readonly MatrixRow[]): readonly Nearest[] => {
+    const distances = some.map((each) => distanceFrom(target, each, targets, staleAfterMs))
     const enough = nearEnough * Math.min(...distances)
     const found = some.find((_, index) => (distances[index] as number) <= enough)
-    return found === undefined ? [] : [{ wish, row: found }]
+    return found === undefined ? [] : [{ wish: target, row: found }]
   }
-  const withOthers = given.flatMap((wish) => {
-    const others = given.filter((other) => other !== wish)
+  const withOthers = given.flatMap((target) => {
+    const others = given.filter((other) => other !== target)
     return nearestTo(
-      wish,
+      target,
       ranked.filter((each) => meets(each, others)),
     )
   })
   return withOthers.length > 0
     ? { row: undefined, nearest: withOthers, keepsOthers: true }
-    : { row: undefined, nearest: given.flatMap((wish) => nearestTo(wish, ranked)), keepsOthers: false }
+    : { row: undefined, nearest: given.flatMap((target) => nearestTo(target, ranked)), keepsOthers: false }
 }
 
 /**

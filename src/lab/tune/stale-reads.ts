@@ -104,12 +104,12 @@ class StaleReader {
     const found = bucket.getSync(key, options)
     if (found !== undefined) return note(found.value)
     // A failed read does not count as stale.
-    const answered = bucket.get(key, options).then(
+    const completed = bucket.get(key, options).then(
       ({ value }) => note(value),
       () => {},
     )
-    open.add(answered)
-    void answered.then(() => open.delete(answered))
+    open.add(completed)
+    void completed.then(() => open.delete(completed))
   }
 
   async settled(): Promise<void> {

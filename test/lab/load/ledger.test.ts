@@ -8,7 +8,7 @@ import { Client } from '../../../dist/lab/load/client.js'
 import { combineFindings } from '../../../dist/lab/load/ledger/check-all.js'
 import { matchEvictions } from '../../../dist/lab/load/ledger/evictions.js'
 import { createLedgerMemory, KeyTable } from '../../../dist/lab/load/ledger/key-table.js'
-import { Ledger, Tally, Ticket } from '../../../dist/lab/load/ledger/ledger.js'
+import { Ledger, LedgerCounts, Ticket } from '../../../dist/lab/load/ledger/ledger.js'
 import { Marker } from '../../../dist/lab/load/ledger/marks.js'
 import { checkLoadOptions } from '../../../dist/lab/load/options.js'
 import { seeds } from '../../support/runs.js'
@@ -159,7 +159,7 @@ function checkHistory(seed, most, isFaulty) {
     if (seed % 2 === 0 && random() < 0.1) steps.push([began, () => evict(began)])
   }
   for (const [, step] of steps.sort(([a], [b]) => a - b)) step()
-  assert(ledgers.reduce((sum, { tally }) => sum + tally.disappearances, 0) <= evictions, `seed ${seed}`)
+  assert(ledgers.reduce((sum, { counts }) => sum + counts.disappearances, 0) <= evictions, `seed ${seed}`)
   assert.equal(lostIn(ledgers, { evictions: periods }), 0, `seed ${seed}`)
 }
 
@@ -270,7 +270,7 @@ it.each([
   ['missing', 'seen', { evicts: false }, { evictions: 2 }, 2],
 ])('of two keys that are %s (%s) on %j with %j, %i count as lost', (kind, when, promises, events, lost) => {
   const findings = {
-    tally: new Tally(),
+    counts: new LedgerCounts(),
     seen: [],
     persistent: [],
     [when]: ['a', 'b'].map((key) => ({ key, kind })),

@@ -117,7 +117,7 @@ export class Replay implements SimNodeWorld {
   readonly gossipEveryMs: number
   readonly rarely = undefined
   /** The load never changes the n of a bucket. */
-  readonly replicasWanted = undefined
+  readonly replicaCounts = undefined
   readonly repairs = new SimRepairs(this)
   readonly draws: NodeDraws
   readonly members: SimNodeWorld['members']

@@ -62,7 +62,7 @@ it.each(seeds(11, 20))('a version is not read before it is on disk (%i)', (seed)
   world.pass(20)
   const reading = world.client.get('k', read)
   answerOf(world, reading)
-  expect(writing.answeredAt).toBeLessThanOrEqual(reading.answeredAt as number)
+  expect(writing.respondedAt).toBeLessThanOrEqual(reading.respondedAt as number)
 })
 
 it.each(seeds(31, 35))('siblings from before the bucket was exact become one value (%i)', (seed) => {

@@ -30,7 +30,7 @@ function expectRight(world: World): void {
 }
 
 function count(world: World): { readonly keys: number; readonly unknown: readonly number[] } {
-  const answer = answerOf(world, world.client.tally(internalKey(''), 2))
+  const answer = answerOf(world, world.client.countKeys(internalKey(''), 2))
   if (answer.type !== 'tally-answered') throw new Error(answer.type)
   return answer
 }

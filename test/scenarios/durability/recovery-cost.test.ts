@@ -42,7 +42,7 @@ function expectEverywhere(world: World, keys: readonly string[], value: string):
 }
 
 function count(world: World) {
-  return answerOf(world, world.client.tally(internalKey(''), 2))
+  return answerOf(world, world.client.countKeys(internalKey(''), 2))
 }
 
 const lastKeys = ['old-7', 'old-2000', 'new-1', 'new-2']

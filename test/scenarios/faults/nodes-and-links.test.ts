@@ -29,7 +29,7 @@ const marginMs = 150
 function waited(world: World, request: SimRequest): number {
   const begun = world.now()
   answerOf(world, request)
-  return (request.answeredAt ?? Number.POSITIVE_INFINITY) - begun
+  return (request.respondedAt ?? Number.POSITIVE_INFINITY) - begun
 }
 
 describe('when the coordinator dies', () => {
@@ -204,7 +204,7 @@ describe('deadlines', () => {
       world.pass(1_000)
       for (const { request, begun, timeoutMs } of requests) {
         expect(request.response, `seed ${seed}: request ${request.id}`).toBeDefined()
-        expect((request.answeredAt ?? 0) - begun).toBeLessThan(timeoutMs + marginMs)
+        expect((request.respondedAt ?? 0) - begun).toBeLessThan(timeoutMs + marginMs)
       }
       expect(world.client.unanswered).toBe(0)
     }

@@ -123,7 +123,7 @@ describe('a refused put', () => {
     const begun = world.now()
     world.runUntil(() => request.response !== undefined)
     expect(request.response).toMatchObject({ code: 'unavailable' })
-    expect((request.answeredAt ?? 0) - begun).toBeLessThan(5)
+    expect((request.respondedAt ?? 0) - begun).toBeLessThan(5)
   })
 
   it('is avoided with w = 1, and a read with r = 1 succeeds, while any one replica is up', () => {

@@ -57,7 +57,7 @@ describe('values of a bucket whose n is raised', () => {
   ] as const)('survive the loss of the nodes that first held them (%s, %s)', (conflicts, level) => {
     const world = startWorld({ seed: 3, nodes: 4, n: 1, antiEntropyEveryMs: 20 })
     for (const key of keys) mustPut(world, key, `value of ${key}`, { ...one, conflicts, level })
-    world.wantReplicas(3)
+    world.setReplicaCount(3)
     expectRaised(world, 3)
     expectTrueTrees(world)
     takeDown(world, [2])
@@ -70,7 +70,7 @@ describe('values of a bucket whose n is raised', () => {
     const world = filled(4)
     const before = mustPut(world, 'k1', 'another', one)
     const { context } = before
-    world.wantReplicas(3)
+    world.setReplicaCount(3)
     expectRaised(world, 3)
     expect(values(world, 'k1', { n: 3, r: 3 })).toEqual(['another', 'value of k1'])
     mustPut(world, 'k1', 'the last', { n: 3, w: 3, context })
@@ -82,7 +82,7 @@ describe('values of a bucket whose n is raised', () => {
     const world = filled(5)
     untilFlushed(world)
     sendAway(world, [4])
-    world.wantReplicas(2)
+    world.setReplicaCount(2)
     world.pass(60)
     world.crashAndRestart('power', 0)
     settle(world)
@@ -91,7 +91,7 @@ describe('values of a bucket whose n is raised', () => {
 
   it('reach their new replicas even if they are written late with the old n, to a node that has just restarted', () => {
     const world = startWorld({ seed: 7, nodes: 4, n: 1, antiEntropyEveryMs: 20 })
-    world.wantReplicas(3)
+    world.setReplicaCount(3)
     world.kill(preference(world, 'late')[0] as number)
     world.pass(3_000)
     mustPut(world, 'late', 'value', one)
@@ -101,7 +101,7 @@ describe('values of a bucket whose n is raised', () => {
 
   it('stay on their new replicas, and the background work then stops', () => {
     const world = filled(6)
-    world.wantReplicas(2)
+    world.setReplicaCount(2)
     expectRaised(world, 2)
     // By this time, surplus replicas would have been dropped.
     world.pass(200_000)
@@ -128,7 +128,7 @@ describe('values of a bucket whose n is raised', () => {
     }
     for (let i = 0; i < 200; i++) write(1)
     for (const n of [2, 3]) {
-      world.wantReplicas(n)
+      world.setReplicaCount(n)
       for (let i = 0; i < 100; i++) {
         // Some threads of the application do not have the new n yet.
         write(random() < 0.1 ? 1 : n)

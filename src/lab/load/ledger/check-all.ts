@@ -7,7 +7,7 @@ import type { Check } from '../report.js'
 import type { Guarantees, Observations } from '../targets/connection.js'
 import type { Fault, Findings } from './check.js'
 import { matchEvictions } from './evictions.js'
-import { describeAnomaly, type Tally } from './ledger.js'
+import { describeAnomaly, type LedgerCounts } from './ledger.js'
 
 interface Circumstances extends Observations {
   /** How far the wall clock was adjusted during the run. */
@@ -22,7 +22,7 @@ export function combineFindings(
   { consistency, keepsSiblings, clockToleranceMs, evicts }: Guarantees,
   { evictions, wasDegraded, wallShiftMs, records }: Circumstances,
 ): Check {
-  const sum = (name: keyof Tally) => findings.reduce((total, { tally }) => total + tally[name], 0)
+  const sum = (name: keyof LedgerCounts) => findings.reduce((total, { counts }) => total + counts[name], 0)
   const allowsStaleReads = consistency === 'eventual' || (consistency === 'quorum' && wasDegraded)
   const faults = findings.flatMap(({ seen, persistent }) => [
     ...persistent,

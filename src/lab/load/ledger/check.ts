@@ -9,7 +9,7 @@ import { now, threadClock } from '../../../runtime/threads/clock.js'
 import type { Connection, Found } from '../targets/connection.js'
 import type { Operation, Workload } from '../workload.js'
 import type { Disappearance } from './evictions.js'
-import { type Anomaly, type Ledger, type Tally, Ticket } from './ledger.js'
+import { type Anomaly, type Ledger, type LedgerCounts, Ticket } from './ledger.js'
 import type { SampledWrite } from './write-sample.js'
 
 /**
@@ -22,7 +22,7 @@ export type Fault =
 
 /** The result of one client's verification. It can be sent between threads. */
 export interface Findings {
-  readonly tally: Tally
+  readonly counts: LedgerCounts
   /** The number of keys that were read back. */
   readonly keys: number
   readonly crowded: number
@@ -63,7 +63,7 @@ export async function readBack(parts: ReadBack): Promise<Findings> {
   const unreadable = faults.filter(({ kind }) => kind === 'unreadable').length
   const persistent = [...faults, ...(await findUncontained(parts))]
   return {
-    tally: ledger.tally,
+    counts: ledger.counts,
     keys: keys.length - unreadable,
     crowded,
     seen,

@@ -75,7 +75,7 @@ export class Ticket {
 }
 
 /** The counts of one client thread. */
-export class Tally {
+export class LedgerCounts {
   /** Acknowledged writes. */
   writes = 0
   /** Reads that were compared with the writes. */
@@ -94,7 +94,7 @@ export class Tally {
 }
 
 export class Ledger {
-  readonly tally = new Tally()
+  readonly counts = new LedgerCounts()
   readonly disappearances = new Disappearances()
   /** The first corrupt key that was untracked or in a listing. The records remember all others. */
   corruptKey: string | undefined
@@ -136,7 +136,7 @@ export class Ledger {
   }
 
   endWrite({ record, write, began }: Ticket, outcome: Outcome | 'acknowledged', time: Millis): void {
-    if (outcome === 'acknowledged') this.tally.writes++
+    if (outcome === 'acknowledged') this.counts.writes++
     if (write === none) return
     const { times } = this
     const ended = outcome === 'acknowledged' ? time : outcome === 'refused' ? -never : never
@@ -179,14 +179,14 @@ export class Ledger {
     const { record } = ticket
     let anomaly: Anomaly | undefined = this.areIntact(ticket.keyHash, values) ? undefined : 'corrupt'
     if (record === none) {
-      this.tally.untracked++
+      this.counts.untracked++
       if (anomaly !== undefined) this.corruptKey ??= key
       return anomaly
     }
     this.table.lock(record)
-    if ((this.flagsOf(record) & flag.crowded) !== 0) this.tally.untracked++
+    if ((this.flagsOf(record) & flag.crowded) !== 0) this.counts.untracked++
     else {
-      this.tally.reads++
+      this.counts.reads++
       anomaly ??=
         values.length === 0 ? this.checkMiss(ticket, key, time) : this.checkValues(ticket, values, time)
     }
@@ -237,7 +237,7 @@ export class Ledger {
       const fingerprint = this.marker.fingerprintOf(keyHash, value)
       this.fingerprints[at] = fingerprint
       if (!this.marker.isCorrupt(value, fingerprint)) continue
-      this.tally.corrupt++
+      this.counts.corrupt++
       return false
     }
     return true
@@ -250,7 +250,7 @@ export class Ledger {
     const from = consistency === 'linearizable' && missBegan > floor ? missBegan : floor
     for (let at = 0; at < values.length; at++) {
       if (!this.hasPut(record, this.fingerprints[at] as number, from)) continue
-      this.tally.confirmed++
+      this.counts.confirmed++
       this.raise(record + keyTime.hitBegan, ticket.began)
       return undefined
     }
@@ -263,7 +263,7 @@ export class Ledger {
     }
     // The latest sibling may have expired or been deleted, while an older one remains.
     if (keepsSiblings && this.goneFrom(ticket) <= time + expiryToleranceMs) return undefined
-    this.tally.stale++
+    this.counts.stale++
     if (this.hasPut(record, this.fingerprints[0] as number, floor)) return 'reappeared'
     return this.marker.hasMark(values[0] as Uint8Array) ? 'older' : 'unexpected'
   }
@@ -272,15 +272,15 @@ export class Ledger {
     const { record, floor, began } = ticket
     if (floor === 0) return undefined
     const goneFrom = this.goneFrom(ticket)
-    if (goneFrom === deleted) this.tally.confirmed++
+    if (goneFrom === deleted) this.counts.confirmed++
     if (goneFrom <= time + expiryToleranceMs) return undefined
     // The expiry of an inherited value is unknown.
     if (floor === beforeRun) return 'absent'
-    this.tally.misses++
+    this.counts.misses++
     this.raise(record + keyTime.missBegan, began)
     // One eviction explains all misses until the key has certainly been written again.
     if (floor > (this.times[record + keyTime.missEnded] as Millis)) {
-      this.tally.disappearances++
+      this.counts.disappearances++
       const from = Math.max(floor, ticket.hitBegan)
       this.disappearances.add({ key, from, until: time, hasExpiry: goneFrom !== never })
       this.times[record + keyTime.missEnded] = time

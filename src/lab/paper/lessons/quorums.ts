@@ -20,7 +20,7 @@ export const quorums: Lesson = {
   seconds: { quick: 12, whole: 70 },
   run: async (laboratory) => {
     const { isQuick, seed, signal } = laboratory
-    const answered = await availabilities({ seed, nodes, n, keys: isQuick ? 20 : 100, signal })
+    const available = await availabilities({ seed, nodes, n, keys: isQuick ? 20 : 100, signal })
     const durationMs = isQuick ? 8_000 : 60_000
     const { rows, cores, puts, gets, failures } = await quorumMatrix({
       dir: laboratory.directory(),
@@ -31,7 +31,7 @@ export const quorums: Lesson = {
     // Only dw = 0 is used, because the disk would take longer than the other replicas and hide the
     // differences between settings.
     const usual = rows.filter((row) => row.n === n && row.dw === 0)
-    const finding = findingOf(usual, answered, cores)
+    const finding = findingOf(usual, available, cores)
     const requests = { operations: puts + gets + failures, failed: failures, unsent: 0, check: undefined }
     return { ...finding, verdict: `${finding.verdict}${troubleIn([requests]).text}` }
   },
@@ -39,7 +39,7 @@ export const quorums: Lesson = {
 
 const isStrict = ({ r, w }: MatrixRow) => r + w > n
 
-function findingOf(rows: readonly MatrixRow[], answered: readonly Availability[], cores: number): Finding {
+function findingOf(rows: readonly MatrixRow[], available: readonly Availability[], cores: number): Finding {
   const rowOf = (r: number, w: number) => rows.find((row) => row.r === r && row.w === w) as MatrixRow
   const missed = ({ stale }: MatrixRow) => 100 * (stale[0] ?? 0)
   const missedByStrict = Math.max(...rows.filter(isStrict).map(missed))
@@ -48,7 +48,7 @@ function findingOf(rows: readonly MatrixRow[], answered: readonly Availability[]
   const worstName = `(${n}, ${worst.r}, ${worst.w})`
   const tolerated = (kind: 'reads' | 'writes', { r, w }: MatrixRow) =>
     Math.max(
-      ...answered.filter((one) => one.r === r && one.w === w && one[kind] === 1).map(({ down }) => down),
+      ...available.filter((one) => one.r === r && one.w === w && one[kind] === 1).map(({ down }) => down),
     )
   const names = Array.from({ length: n }, (_, index) => String(index + 1))
   return {

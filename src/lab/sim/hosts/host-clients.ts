@@ -90,7 +90,7 @@ export class HostClients {
       isStrict: false,
       expires,
     }
-    const write: SimWritten = { ...about, at: world.now(), answeredAt: 0, fate: 'open' }
+    const write: SimWritten = { ...about, at: world.now(), respondedAt: 0, fate: 'open' }
     oracle.begin(write)
     open.set(write, host)
     this.judge.writtenOn(write, host)
@@ -102,7 +102,7 @@ export class HostClients {
     })
     request.onResponse = (response) => {
       open.delete(write)
-      write.answeredAt = world.now()
+      write.respondedAt = world.now()
       if (response.type === 'put-answered') {
         write.fate = 'ok'
         this.memories.set(`${client} ${key}`, { context: response.context, history, covered })

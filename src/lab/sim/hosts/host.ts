@@ -256,7 +256,7 @@ function clusterOf(world: World, incarnation: HostIncarnation, timing: Timing): 
     rOf: () => properties.r,
     timing,
   })
-  world.client.told = (envelope) => incarnation.wake(() => events.receive(envelope))
+  world.client.onNotice = (envelope) => incarnation.wake(() => events.receive(envelope))
   world.news = (message) => {
     if (message.type === 'nodes-changed') incarnation.wake(() => events.nodesChanged(message))
   }

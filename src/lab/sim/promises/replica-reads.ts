@@ -112,7 +112,7 @@ export class ReplicaReadChecker implements Observer {
   private omits(found: Versions, { write, versions, holders }: Acknowledged): boolean {
     const { ringIsFixed, counts, damages } = this.nemesis
     if (!ringIsFixed || counts.has('rot')) return false
-    const losses = damages.filter(({ at }) => at >= write.answeredAt)
+    const losses = damages.filter(({ at }) => at >= write.respondedAt)
     if (losses.length >= holders || losses.some(({ kind }) => kind !== 'wipe')) return false
     return this.inspector.missingFrom(found, versions).length > 0
   }

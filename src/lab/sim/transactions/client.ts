@@ -51,7 +51,7 @@ export interface ClientFaults {
 }
 
 /** What all clients of a run share. */
-export interface Surroundings {
+export interface ClientEnvironment {
   readonly world: World
   readonly timeline: WaitingTimeline
   readonly quorums: Quorums
@@ -83,13 +83,13 @@ export class TransactionClient implements TransactionPorts {
   private readonly held: (() => void)[] = []
   private readonly deathListeners = new Set<() => void>()
 
-  constructor(private readonly around: Surroundings) {
-    this.pid = ++around.ids
+  constructor(private readonly environment: ClientEnvironment) {
+    this.pid = ++environment.ids
     this.attach()
   }
 
   private attach(): void {
-    const attachment = this.around.holder.attach(this.pid)
+    const attachment = this.environment.holder.attach(this.pid)
     this.attachment = attachment
     void this.activity.use(attachment.tables).resume(async (request) => {
       await this.transactions.keys.sleep(this.stallMs())
@@ -101,7 +101,7 @@ export class TransactionClient implements TransactionPorts {
 
   /** Ends the attachment, unless a change of holder has done so, and attaches again after a delay. */
   reconnect(): void {
-    const { random } = this.around
+    const { random } = this.environment
     this.attachment.detach(true)
     const absentMs = random() < 0.05 ? 1.5 * stallMsMax * random() : 2_000 * random() ** 3
     this.after(absentMs, () => this.attachment.isAttached() || this.attach())
@@ -117,8 +117,8 @@ export class TransactionClient implements TransactionPorts {
     if (this.isDead) return
     this.isDead = true
     this.attachment.detach(false)
-    this.around.events.deaths++
-    this.around.timeline.wakes()
+    this.environment.events.deaths++
+    this.environment.timeline.wakes()
     for (const listener of this.deathListeners) listener()
   }
 
@@ -133,19 +133,19 @@ export class TransactionClient implements TransactionPorts {
   }
 
   now(): Millis {
-    return this.around.world.now()
+    return this.environment.world.now()
   }
 
   wall(): Millis {
-    return this.around.world.wall()
+    return this.environment.world.wall()
   }
 
   after(ms: Millis, run: () => void): () => void {
-    return this.around.timeline.after(Math.max(0, ms), () => this.isDead || run()).cancel
+    return this.environment.timeline.after(Math.max(0, ms), () => this.isDead || run()).cancel
   }
 
   newId(): string {
-    return String(++this.around.ids).padStart(transactionIdBytes, '0')
+    return String(++this.environment.ids).padStart(transactionIdBytes, '0')
   }
 
   get(message: Get, deadline: Millis): Promise<GetResponse> {
@@ -153,7 +153,7 @@ export class TransactionClient implements TransactionPorts {
   }
 
   put(message: Put, deadline: Millis): Promise<PutResponse | PutFailed> {
-    if (message.encoding === lockCodec) this.around.lockedKeys.add(message.key)
+    if (message.encoding === lockCodec) this.environment.lockedKeys.add(message.key)
     return this.send(message, deadline) as Promise<PutResponse | PutFailed>
   }
 
@@ -166,14 +166,14 @@ export class TransactionClient implements TransactionPorts {
   }
 
   async usedPartitions(prefix: string): Promise<Partition[]> {
-    const keys = [...this.around.lockedKeys].filter((key) => key.startsWith(prefix))
+    const keys = [...this.environment.lockedKeys].filter((key) => key.startsWith(prefix))
     return [...new Set(keys.map((key) => this.partitionOf(key)))]
   }
 
   checkOpen(): void {}
 
   send(message: GatewayMessage, deadline: Millis): Promise<ClientMessage> {
-    const { random, faults } = this.around
+    const { random, faults } = this.environment
     return new Promise((resolve, reject) => {
       if (faults !== undefined && random() < faults.death) this.die()
       const isLost = faults !== undefined && message.type === 'put' && random() < faults.lostResponse
@@ -191,7 +191,7 @@ export class TransactionClient implements TransactionPorts {
   }
 
   private stallMs(): Millis {
-    const { random, faults } = this.around
+    const { random, faults } = this.environment
     return faults !== undefined && random() < faults.stall ? stallMsMax * random() ** 4 : 0
   }
 
@@ -200,8 +200,8 @@ export class TransactionClient implements TransactionPorts {
     deadline: Millis,
     done: (response?: ClientMessage) => void,
   ): void {
-    const { world, random, faults } = this.around
-    if (message.type === 'put' && this.now() < this.around.fullUntil)
+    const { world, random, faults } = this.environment
+    if (message.type === 'put' && this.now() < this.environment.fullUntil)
       return done({ type: 'put-failed', code: 'unavailable', details: {} })
     const { nodes } = world.ring
     const isServed = faults !== undefined && random() < servedShare
@@ -218,7 +218,7 @@ export class TransactionClient implements TransactionPorts {
   }
 
   peek(key: Key): { readonly object: StoredObject | undefined } | undefined {
-    const { world, quorums, readsMemory } = this.around
+    const { world, quorums, readsMemory } = this.environment
     if (!readsMemory || !this.attachment.isAttached()) return undefined
     const end = key.indexOf('\0') + 1
     const words = new KeyWords(key.slice(0, end))
@@ -228,15 +228,15 @@ export class TransactionClient implements TransactionPorts {
   }
 
   hash(key: Key): number {
-    return hashOf(this.around.world.ring, key)
+    return hashOf(this.environment.world.ring, key)
   }
 
   partitionOf(key: Key): Partition {
-    return partitionOf(this.around.world.ring, this.hash(key))
+    return partitionOf(this.environment.world.ring, this.hash(key))
   }
 
   quorumsOf(): Quorums {
-    return this.around.quorums
+    return this.environment.quorums
   }
 
   prefixOf(bucket: string): string {
@@ -257,7 +257,7 @@ export class TransactionClient implements TransactionPorts {
   }
 
   count(event: TransactionEvent): void {
-    this.around.events[event]++
+    this.environment.events[event]++
   }
 }
 

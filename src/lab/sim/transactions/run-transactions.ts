@@ -19,7 +19,7 @@ import type { FaultKind } from '../faults.js'
 import { WaitingTimeline } from '../hosts/waiting-timeline.js'
 import { type ExactPlan, type PlanOptions, planOf, type SimPlan } from '../plan.js'
 import { worldWithFaults } from '../run.js'
-import { bankBucket, type ClientFaults, type Surroundings, steps, TransactionClient } from './client.js'
+import { bankBucket, type ClientEnvironment, type ClientFaults, steps, TransactionClient } from './client.js'
 import { checkHistory } from './history.js'
 import { SimulatedHolder } from './holder.js'
 import { accounts, lists, type TransactionCheck, TransactionWorkload } from './workload.js'
@@ -35,7 +35,7 @@ export interface TransactionsOutcome {
   readonly virtualMs: Millis
   readonly events: number
   readonly faults: ReadonlyMap<FaultKind, number>
-  readonly outcomes: TransactionWorkload['outcomes'] & Surroundings['events']
+  readonly outcomes: TransactionWorkload['outcomes'] & ClientEnvironment['events']
   /** The transcript, if `trace` was set. */
   readonly lines: readonly string[]
 }
@@ -69,13 +69,13 @@ export async function runTransactions(
   // A clear would erase the lists that the checker needs, and too many faults would let nothing commit.
   const faults = drawn.faults.filter(({ kind, index }) => kind !== 'clear' && index <= 2 + (seed % 11))
   const plan = { ...drawn, faults }
-  const run = new Run(plan, options)
+  const run = new TransactionsRun(plan, options)
   await run.toEnd(options.endsEarly === true).catch((error: unknown) => run.broken(error))
   return run.outcome()
 }
 
-class Run {
-  private readonly around: Surroundings
+class TransactionsRun {
+  private readonly environment: ClientEnvironment
   private readonly nemesis: ReturnType<typeof worldWithFaults>['nemesis']
   private readonly workload: TransactionWorkload
   private readonly violations: TransactionsOutcome['violations'][number][] = []
@@ -92,7 +92,7 @@ class Run {
     const random = seededRandom(plan.seed, 11)
     const sometimes = (most: number) => (random() < 0.25 ? 0 : most * random() ** 2)
     this.nemesis = nemesis
-    this.around = {
+    this.environment = {
       ...{ world, timeline, random, readsMemory, ids: 0, lockedKeys: new Set(), fullUntil: 0 },
       holder: this.nextHolder(undefined),
       quorums: { n: plan.copies, r: plan.copies - w + 1, w, durability: level },
@@ -114,34 +114,35 @@ class Run {
     )
     nemesis.processDied = () => {
       for (const client of this.clients) client?.die()
-      this.around.holder = this.nextHolder(this.around.holder)
+      this.environment.holder = this.nextHolder(this.environment.holder)
     }
   }
 
   private nextHolder(previous: SimulatedHolder | undefined): SimulatedHolder {
     const ports = {
-      now: () => this.around.world.now(),
-      newId: () => String(++this.around.ids).padStart(transactionIdBytes, 'h'),
+      now: () => this.environment.world.now(),
+      newId: () => String(++this.environment.ids).padStart(transactionIdBytes, 'h'),
       isRunning: (pid: number) => this.clients.some((client) => client.pid === pid && !client.isDead),
     }
     return new SimulatedHolder(buckets, ports, previous)
   }
 
   private changeHolder(): void {
-    const { around, clients } = this
-    if (around.random() < 0.25) return this.client(randomBelow(around.random, clientCount)).reconnect()
-    around.holder = this.nextHolder(around.holder)
+    const { environment, clients } = this
+    if (environment.random() < 0.25)
+      return this.client(randomBelow(environment.random, clientCount)).reconnect()
+    environment.holder = this.nextHolder(environment.holder)
     // The sweeper belongs to the holder.
     clients[clientCount]?.die()
     for (const client of clients) client?.reconnect()
   }
 
   private scheduleClientFaults({ holderChanges, fullDisks }: ClientFaults): void {
-    const { around } = this
-    const { timeline, random } = around
+    const { environment } = this
+    const { timeline, random } = environment
     const sometime = (run: () => void) => timeline.after(this.plan.seconds * 1_000 * random(), run)
     const fillDisk = () => {
-      around.fullUntil = timeline.now + 5_000 * random()
+      environment.fullUntil = timeline.now + 5_000 * random()
     }
     for (let left = holderChanges; left > 0; left--) sometime(() => this.changeHolder())
     for (let left = fullDisks; left > 0; left--) sometime(fillDisk)
@@ -151,12 +152,12 @@ class Run {
   private client(place: number): TransactionClient {
     const known = this.clients[place]
     if (known?.isDead === false) return known
-    this.clients[place] = new TransactionClient(this.around)
+    this.clients[place] = new TransactionClient(this.environment)
     return this.clients[place]
   }
 
   private fail(check: TransactionCheck, text: string): void {
-    this.violations.push({ check, at: this.around.world.now(), text })
+    this.violations.push({ check, at: this.environment.world.now(), text })
   }
 
   broken(error: unknown): void {
@@ -168,7 +169,7 @@ class Run {
 
   private start(work: () => Promise<unknown>): void {
     this.open++
-    this.around.timeline.after(0, () => {
+    this.environment.timeline.after(0, () => {
       void work()
         .catch((error: unknown) => this.broken(error))
         .then(() => this.open--)
@@ -176,20 +177,20 @@ class Run {
   }
 
   async toEnd(endsEarly: boolean): Promise<void> {
-    const { plan, around } = this
-    const { world, timeline } = around
+    const { plan, environment } = this
+    const { world, timeline } = environment
     world.start()
     for (const { at, seed, timeoutMs } of plan.operations) {
       const random = seededRandom(plan.seed, 70_000 + seed)
       const timeout = random() < 0.3 ? 30_000 : timeoutMs
       world.schedule(at, () => this.start(() => this.workload.perform(random, timeout)))
     }
-    const everyMs = 500 + 4_500 * around.random() ** 2
+    const everyMs = 500 + 4_500 * environment.random() ** 2
     this.sweepForever(everyMs, ({ transactions }) => new Sweeper(transactions))
-    this.sweepForever(everyMs, ({ transactions }) => new LockSearch(transactions, around.holder.locks))
-    this.scheduleClientFaults(around.faults as ClientFaults)
+    this.sweepForever(everyMs, ({ transactions }) => new LockSearch(transactions, environment.holder.locks))
+    this.scheduleClientFaults(environment.faults as ClientFaults)
     await timeline.pass(plan.seconds * 1_000)
-    around.faults = undefined
+    environment.faults = undefined
     this.nemesis.heal()
     await this.untilIdle('an operation has not ended')
     this.start(() => this.checkEnd(endsEarly))
@@ -197,7 +198,7 @@ class Run {
   }
 
   private async untilIdle(problem: string): Promise<void> {
-    const { timeline } = this.around
+    const { timeline } = this.environment
     const until = timeline.now + settleMsMax
     while (this.open > 0 && timeline.now < until) await timeline.pass(1_000)
     if (this.open > 0) this.fail('transactions leave something behind', problem)
@@ -209,10 +210,10 @@ class Run {
     create: (client: TransactionClient) => Sweeper | LockSearch,
     last?: { client: TransactionClient; sweeper: Sweeper | LockSearch },
   ): void {
-    this.around.timeline.after(everyMs, () => {
+    this.environment.timeline.after(everyMs, () => {
       const client = this.client(clientCount)
       const sweeper = last?.client === client ? last.sweeper : create(client)
-      this.around.holder.keeper.expire()
+      this.environment.holder.keeper.expire()
       const next = () => this.sweepForever(everyMs, create, { client, sweeper })
       client.unlessDead(sweeper.sweep()).then(next, next)
     })
@@ -248,7 +249,7 @@ class Run {
   }
 
   outcome(): TransactionsOutcome {
-    const { world, events } = this.around
+    const { world, events } = this.environment
     return {
       seed: this.plan.seed,
       violations: this.violations,

@@ -66,11 +66,11 @@ export class ServerHistory {
     private readonly promotedAfter: Millis | undefined,
   ) {}
 
-  add(text: string, askedAt: Millis, answeredAt: Millis): void {
+  add(text: string, askedAt: Millis, respondedAt: Millis): void {
     const info = parseInfo(text)
-    if (this.last !== undefined) this.compare(this.last, info, { from: this.askedAt, until: answeredAt })
+    if (this.last !== undefined) this.compare(this.last, info, { from: this.askedAt, until: respondedAt })
     else if (this.promotedAfter !== undefined) {
-      const period = { from: this.promotedAfter, until: answeredAt }
+      const period = { from: this.promotedAfter, until: respondedAt }
       this.incidents.push(this.incident('became a primary', period, info.evicted !== 0 && mayEvict(info)))
     }
     this.first ??= info
