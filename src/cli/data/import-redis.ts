@@ -34,7 +34,7 @@ const commands = {
 } as const
 
 /** A key whose value may fit into the bucket. */
-interface Measured {
+interface SizedKey {
   readonly key: Buffer
   readonly type: keyof typeof commands
   readonly expiresAt: string | undefined
@@ -152,12 +152,12 @@ export class RedisSource implements ImportSource {
   }
 
   /** Resolves with undefined for a key that no longer exists, or whose type is not supported. */
-  private async measure(pipe: Pipe, key: Buffer, rules: BucketRules): Promise<Measured | Fault | undefined> {
+  private async measure(pipe: Pipe, key: Buffer, rules: BucketRules): Promise<SizedKey | Fault | undefined> {
     const replies = await Promise.all([pipe.send(['TYPE', key]), pipe.send(['PTTL', key])])
     const [name, ttl] = replies as [string, number]
     if (name === 'none' || ttl === -2) return undefined
     if (!Object.hasOwn(commands, name)) return this.leaveOut(name, key)
-    const type = name as Measured['type']
+    const type = name as SizedKey['type']
     const expires = ttl < 0 ? undefined : Date.now() + ttl
     if (expires !== undefined && expires > expiresMax)
       return { place: placeOf(key), fault: 'the key expires after the year 9999' }
@@ -179,7 +179,7 @@ export class RedisSource implements ImportSource {
 
   private async fetch(
     pipe: Pipe,
-    { key, type, expiresAt }: Measured,
+    { key, type, expiresAt }: SizedKey,
     rules: BucketRules,
   ): Promise<SourceLine | undefined> {
     const reply = (await pipe.send([commands[type].fetch, key])) as Buffer | Buffer[] | null
@@ -237,8 +237,8 @@ async function orFault<T>(key: Buffer, reading: Promise<T>): Promise<T | Fault> 
   }
 }
 
-function* groupsOf(keys: readonly Measured[]): Generator<Measured[]> {
-  const group: Measured[] = []
+function* groupsOf(keys: readonly SizedKey[]): Generator<SizedKey[]> {
+  const group: SizedKey[] = []
   let bytes = 0
   for (const key of keys) {
     group.push(key)
@@ -250,7 +250,7 @@ function* groupsOf(keys: readonly Measured[]): Generator<Measured[]> {
   yield group
 }
 
-function jsonOf(type: Measured['type'], parts: readonly Buffer[]): Json {
+function jsonOf(type: SizedKey['type'], parts: readonly Buffer[]): Json {
   const texts = parts.map(textJson)
   if (type !== 'hash') return type === 'set' ? texts : (texts[0] as Json)
   const pairAt = (_: unknown, at: number) => texts.slice(2 * at, 2 * at + 2) as [Json, Json]

@@ -47,12 +47,12 @@ run. Exit code 0 when all guarantees held, 1 when one was broken.
 Options:
 ${optionLines(options)}`
 
-interface Range {
+interface SeedRange {
   readonly from: number
   readonly to: number
 }
 
-function rangeOf(given: Arguments): Range {
+function rangeOf(given: Arguments): SeedRange {
   const text = String(given['seeds'] ?? '1..100')
   const match = /^(\d{1,9})(?:\.\.(\d{1,9}))?$/.exec(text)
   const from = Number(match?.[1])

@@ -110,9 +110,9 @@ function noSetting({ nearest, keepsOthers }: Choice, targets: Targets, matrix: Q
   ]
 }
 
-function targetText(wish: Nearest['wish'], { p999Ms = 0, stale, survive }: Targets): string {
-  if (wish === 'p999Ms') return `--p99.9 ${time(p999Ms, '')}`
-  if (wish === 'survive') return `--survive ${survive}`
+function targetText(target: Nearest['wish'], { p999Ms = 0, stale, survive }: Targets): string {
+  if (target === 'p999Ms') return `--p99.9 ${time(p999Ms, '')}`
+  if (target === 'survive') return `--survive ${survive}`
   return `--stale ${percent(stale?.share ?? 0, '')}@${time(stale?.afterMs ?? 0, '')}`
 }
 

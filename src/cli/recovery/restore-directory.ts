@@ -18,7 +18,7 @@ const lostAndFound = 'lost+found'
 /** The identity file and its second copy. Either one is enough to open the directory. */
 const isIdentity = (name: string): boolean => name.startsWith('ringspun.json')
 
-export interface Stage {
+export interface StagingDirectory {
   readonly path: string
   publish(): void
   discard(): void
@@ -51,7 +51,7 @@ export function checkDestination(dir: string, ownEntry?: string): void {
 }
 
 /** `dir` is an absolute path. Creating the stage is atomic, so it excludes a concurrent restore. */
-export function createStage(dir: string): Stage {
+export function createStagingDirectory(dir: string): StagingDirectory {
   const isInside = existsSync(dir)
   const path = isInside ? join(dir, stageName) : `${dir}.part`
   withTypedError(dir, () => {

@@ -26,7 +26,7 @@ import {
   refusePipe,
   unpacked,
 } from './backup-file.js'
-import { checkDestination, createStage } from './restore-directory.js'
+import { checkDestination, createStagingDirectory } from './restore-directory.js'
 
 const options: readonly Option[] = [
   { name: 'dir', value: 'DIR', help: 'the data directory to create; it must be missing or empty' },
@@ -79,7 +79,7 @@ export async function restoreTo(dir: string, file: string, given: RestoreOptions
   refusePipe(file)
   checkDestination(dir)
   const checked = await checkBackup(file)
-  const stage = createStage(dir)
+  const stage = createStagingDirectory(dir)
   let restore: Restore | undefined
   try {
     restore = await beginRestore(stage.path, checked.head, [...checked.byName.values()], given)

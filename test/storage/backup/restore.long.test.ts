@@ -6,7 +6,7 @@ import { deflateSync } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { checkBackup } from '../../../dist/cli/recovery/backup-file.js'
 import { restoreTo } from '../../../dist/cli/recovery/restore.js'
-import { createStage } from '../../../dist/cli/recovery/restore-directory.js'
+import { createStagingDirectory } from '../../../dist/cli/recovery/restore-directory.js'
 import { backupOf } from '../../../dist/client/operator/backup.js'
 import { writeAtomically } from '../../../dist/storage/atomic-file.js'
 import { FrameWriter } from '../../../dist/storage/backup/frames.js'
@@ -44,8 +44,8 @@ test('a restore fills an empty volume in place, and reports what does not fit', 
 
 test('an unfinished restore excludes a second restore, and cannot be opened as a cluster', async () => {
   const dir = temporary()
-  createStage(dir)
-  expect(() => createStage(dir)).toThrow('another restore is running')
+  createStagingDirectory(dir)
+  expect(() => createStagingDirectory(dir)).toThrow('another restore is running')
   expect(await refusalOf({ dir })).toMatchObject({ code: 'data-dir-invalid' })
   // Simulate a process that died while it was moving the staged files into place.
   mkdirSync(join(dir, 'node-1'))
