@@ -113,7 +113,7 @@ export function rowsRead(state: AntiEntropyState, envelope: Envelope, message: R
   if (message.failed) raising.repeatUntil = turn.now + oldPutMsMax
   for (const { key, object } of message.rows) {
     const copies = replicaCountOf(raising, key)
-    if (modeOf(object).copies >= copies || turn.isCleared(key)) continue
+    if (modeOf(object).replicaCount >= copies || turn.isCleared(key)) continue
     const hash = hashOf(ring, key)
     // Anti-entropy replaces a corrupt copy with a good one, whose n is then raised if necessary.
     if (!hasValidChecksum(object, hash)) continue

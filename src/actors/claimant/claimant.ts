@@ -237,7 +237,7 @@ function endChange(state: ClaimantState, copies: number, turn: Turn): void {
   if (state.transfers.size > 0)
     turn.note(`the ring has changed: ${state.transfers.size} partition replicas have moved`)
   for (const { transfer, giverStartCount: startCount } of state.transfers.values()) {
-    const { giver: node, partition } = transfer
+    const { source: node, partition } = transfer
     state.drops.push({ node, partition, copies, startCount, due: turn.now + oldRingMsMax })
   }
   state.transfers.clear()
@@ -270,11 +270,11 @@ function recheckTransfers(state: ClaimantState, turn: Turn): void {
  * acknowledges.
  */
 function recheckDone(state: ClaimantState, each: TransferState): void {
-  const { giver, receiver, partition } = each.transfer
+  const { source, receiver, partition } = each.transfer
   const ring = state.persisting ?? state.ring
   if (ring?.change === undefined || ring.change.moved[partition] === 1) return
   const isSameIncarnation = (node: NodeId, startCount: number) => state.nodes[node]?.generation === startCount
-  const isGiverSame = isLost(state, giver) || isSameIncarnation(giver, each.giverStartCount)
+  const isGiverSame = isLost(state, source) || isSameIncarnation(source, each.giverStartCount)
   if (isGiverSame && isSameIncarnation(receiver, each.receiverStartCount)) return
   each.stage = 'waiting'
   state.arrived = state.arrived.filter((arrived) => arrived !== partition)
@@ -283,7 +283,7 @@ function recheckDone(state: ClaimantState, each: TransferState): void {
 function startTransfers(state: ClaimantState, turn: Turn): void {
   const running = new Map<NodeId, number>()
   const count = ({ transfer }: TransferState) => {
-    for (const node of [transfer.receiver, transfer.giver]) running.set(node, (running.get(node) ?? 0) + 1)
+    for (const node of [transfer.receiver, transfer.source]) running.set(node, (running.get(node) ?? 0) + 1)
   }
   for (const each of state.transfers.values()) if (each.stage === 'running') count(each)
   for (const each of state.transfers.values()) {
@@ -301,19 +301,19 @@ function reasonToWait(
   each: TransferState,
   running: ReadonlyMap<NodeId, number>,
 ): string {
-  const { partition, place, receiver, giver } = each.transfer
+  const { partition, place, receiver, source } = each.transfer
   for (let earlier = 0; earlier < place; earlier++) {
     const other = state.transfers.get(transferKey(partition, earlier))
     if (other?.transfer.receiver === receiver && other.stage !== 'done')
       return `node ${receiver} must first receive position ${earlier} of the partition`
   }
   if (state.nodes[receiver]?.state !== 'up') return `node ${receiver}, the receiver, is not up`
-  if (!isLost(state, giver) && state.nodes[giver]?.state !== 'up')
-    return `node ${giver}, the source, is not up`
+  if (!isLost(state, source) && state.nodes[source]?.state !== 'up')
+    return `node ${source}, the source, is not up`
   // A former source still relays requests to its own receiver, which may be the source of this transfer.
   const isFormerGiver = state.drops.some((drop) => drop.node === receiver && drop.partition === partition)
   if (isFormerGiver) return `node ${receiver} has not dropped its former copy of the partition yet`
-  for (const node of [receiver, giver]) {
+  for (const node of [receiver, source]) {
     if ((running.get(node) ?? 0) >= transfersPerNodeMax)
       return `node ${node} is busy with ${transfersPerNodeMax} other transfers`
   }
@@ -327,16 +327,16 @@ function isLost(state: ClaimantState, node: NodeId): boolean {
 }
 
 function startTransfer(state: ClaimantState, each: TransferState, turn: Turn): void {
-  const { partition, place, giver, receiver } = each.transfer
+  const { partition, place, source, receiver } = each.transfer
   each.stage = 'running'
   each.receiverStartCount = startCountOf(state, receiver)
-  each.giverStartCount = startCountOf(state, giver)
+  each.giverStartCount = startCountOf(state, source)
   each.begunAt = turn.now
   each.progressAt = turn.now
   each.tries++
   each.objects = 0
   each.bytes = 0
-  const message = { type: 'start-transfer', place, giver: isLost(state, giver) ? 0 : giver } as const
+  const message = { type: 'start-transfer', place, giver: isLost(state, source) ? 0 : source } as const
   turn.send(vnodeAddress(receiver, partition), message)
 }
 

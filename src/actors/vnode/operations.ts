@@ -50,7 +50,7 @@ export function operatedVersion(
     expires,
     conflicts,
     isVolatile: level === 'memory',
-    copies: n,
+    replicaCount: n,
     isExact: message.exact,
     clockEntriesMax,
     random: () => turn.random(),

@@ -149,7 +149,7 @@ export function storePage(
   for (const { key, object } of message.rows) {
     // A peer earlier in the preference list also holds objects with fewer replicas, which do not belong on
     // this node.
-    if (modeOf(object).copies <= walk.place) continue
+    if (modeOf(object).replicaCount <= walk.place) continue
     walk.outstanding++
     walk.objects++
     walk.bytes += object.length

@@ -98,11 +98,12 @@ export class LocalAdmin implements Admin {
       bytes,
       bytesPerSecond: spentMs > 0 ? Math.round((bytes * 1000) / spentMs) : 0,
       etaMs: done > 0 ? Math.round((spentMs * left) / done) : undefined,
-      transfers: all.map(({ transfer, stage, objects, bytes: size, tries, reason }) => ({
+      transfers: all.map(({ transfer: { source, ...transfer }, stage, objects, bytes, tries, reason }) => ({
         ...transfer,
+        giver: source,
         stage,
         objects,
-        bytes: size,
+        bytes,
         tries,
         reason: stage === 'waiting' ? reason : '',
       })),

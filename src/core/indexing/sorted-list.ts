@@ -45,7 +45,7 @@ export interface Piece {
   /** No entry of the piece expires later than this. */
   lastEnd: Millis
   /** The counts of the piece's entries. Undefined until a count needs them. */
-  tally: EntryCounts | undefined
+  counts: EntryCounts | undefined
   /** The last read that needed the entries of this piece. */
   usedBy: number
 }
@@ -83,13 +83,13 @@ export class SortedList {
   add(entry: string, ends: Millis): void {
     const at = this.pieceOf(entry)
     const piece = this.pieces[at] as Piece
-    const { entries, tally } = piece
+    const { entries, counts } = piece
     const place = lowerBound(entries, entry)
     if (entries[place] === entry) return
     entries.splice(place, 0, entry)
     piece.ends.splice(place, 0, ends)
     if (ends > piece.lastEnd) piece.lastEnd = ends
-    if (tally !== undefined) countEntry(tally, this.slots as Slots, entry, ends, 1)
+    if (counts !== undefined) countEntry(counts, this.slots as Slots, entry, ends, 1)
     this.count++
     this.length += entry.length
     // Entries that arrive in order leave full pieces behind.
@@ -102,8 +102,8 @@ export class SortedList {
     const { pieces } = this
     const at = this.pieceOf(entry)
     const piece = pieces[at] as Piece
-    const { entries, tally } = piece
-    if (tally !== undefined) countEntry(tally, this.slots as Slots, entry, ends, -1)
+    const { entries, counts } = piece
+    if (counts !== undefined) countEntry(counts, this.slots as Slots, entry, ends, -1)
     const place = lowerBound(entries, entry)
     if (entries[place] !== entry) return
     entries.splice(place, 1)
@@ -145,7 +145,7 @@ export class SortedList {
     const place = lowerBound(entries, from)
     const upper = newPiece(from, entries.splice(place), ends.splice(place), isLoaded, lastEnd)
     upper.usedBy = usedBy
-    piece.tally = undefined
+    piece.counts = undefined
     this.pieces.splice(at + 1, 0, upper)
     return at + 1
   }
@@ -192,9 +192,9 @@ export class SortedList {
    * Counts the entries within the bounds. Returns undefined after computing the counts of `piecesMax` pieces,
    * and the next call continues from there.
    */
-  tally({ from, to }: Bounds, slots: Slots, piecesMax: number): EntryCounts | Gap | undefined {
+  countWithin({ from, to }: Bounds, slots: Slots, piecesMax: number): EntryCounts | Gap | undefined {
     const { pieces } = this
-    if (this.slots?.name !== slots.name) for (const piece of pieces) piece.tally = undefined
+    if (this.slots?.name !== slots.name) for (const piece of pieces) piece.counts = undefined
     this.slots = slots
     this.reads++
     const sum = emptyCounts(slots)
@@ -203,11 +203,11 @@ export class SortedList {
       const piece = pieces[at] as Piece
       if (piece.from >= to) break
       const isWithin = piece.from >= from && this.endOf(at) <= to
-      if (!piece.isLoaded && !(isWithin && piece.tally !== undefined)) return this.gapIn(at, from, end)
+      if (!piece.isLoaded && !(isWithin && piece.counts !== undefined)) return this.gapIn(at, from, end)
       if (isWithin) {
-        if (piece.tally === undefined && computed++ === piecesMax) return undefined
-        piece.tally ??= countsOf(piece, slots)
-        addCounts(sum, piece.tally)
+        if (piece.counts === undefined && computed++ === piecesMax) return undefined
+        piece.counts ??= countsOf(piece, slots)
+        addCounts(sum, piece.counts)
       } else {
         piece.usedBy = this.reads
         addCounts(sum, countsOf(piece, slots, lowerBound(piece.entries, from), lowerBound(piece.entries, to)))
@@ -276,7 +276,7 @@ export class SortedList {
     if (pinned.length > 0 && !pinned.includes(false)) return
     if (piece.isLoaded) {
       piece.lastEnd = Math.max(...piece.ends)
-      if (this.slots !== undefined) piece.tally ??= countsOf(piece, this.slots)
+      if (this.slots !== undefined) piece.counts ??= countsOf(piece, this.slots)
       piece.isLoaded = false
     }
     for (const [place, entry] of piece.entries.entries()) {
@@ -296,7 +296,7 @@ function newPiece(
   isLoaded: boolean,
   lastEnd: Millis,
 ): Piece {
-  return { from, entries, ends, isLoaded, lastEnd, tally: undefined, usedBy: 0 }
+  return { from, entries, ends, isLoaded, lastEnd, counts: undefined, usedBy: 0 }
 }
 
 function countsOf({ entries, ends }: Piece, slots: Slots, first = 0, last = entries.length): EntryCounts {
@@ -311,14 +311,14 @@ function merge(lower: Piece, upper: Piece, { isForced, wall }: UnloadOptions): b
   const lastEnd = Math.max(lower.lastEnd, upper.lastEnd)
   const isSameEnd = lastEnd <= wall || lower.lastEnd === upper.lastEnd
   const canMergeCounts =
-    lower.tally === undefined || upper.tally === undefined
-      ? lower.tally === upper.tally
-      : isForced || totalOf(lower.tally) + totalOf(upper.tally) <= pieceMax
+    lower.counts === undefined || upper.counts === undefined
+      ? lower.counts === upper.counts
+      : isForced || totalOf(lower.counts) + totalOf(upper.counts) <= pieceMax
   if (!canMergeCounts || !(isSameEnd || isForced)) return false
   lower.entries.push(...upper.entries)
   lower.ends.push(...upper.ends)
   lower.lastEnd = lastEnd
-  if (lower.tally !== undefined) addCounts(lower.tally, upper.tally as EntryCounts)
+  if (lower.counts !== undefined) addCounts(lower.counts, upper.counts as EntryCounts)
   return true
 }
 

@@ -15,7 +15,7 @@ export interface Signature {
 
 /** A signature together with the object's replica count. */
 export interface RowSignature extends Signature {
-  copies: number
+  replicaCount: number
 }
 
 const fewestBytes = 16

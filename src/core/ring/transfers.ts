@@ -5,14 +5,14 @@ import type { NodeId, Partition } from '../../base/units.js'
 import { preferenceAfter, preferenceList } from './preference.js'
 import type { Ring } from './ring.js'
 
-/** The transfer of one position in a preference list from a source node (`giver`) to a receiver. */
+/** The transfer of one position in a preference list from a source node to a receiver. */
 export interface Transfer {
   readonly partition: Partition
   /** The index in the preference list. Objects with a greater replica count need this position. */
   readonly place: number
   /** Objects with `place < copies <= until` move from the source to this receiver. */
   readonly until: number
-  readonly giver: NodeId
+  readonly source: NodeId
   readonly receiver: NodeId
 }
 
@@ -35,19 +35,19 @@ export function transfersOf(ring: Ring, partition: Partition): Transfer[] {
     const oldReplicas = before.slice(0, place + 1)
     const newReplicas = after.slice(0, place + 1)
     const gone = oldReplicas.filter((node) => !newReplicas.includes(node))
-    for (const giver of pairs.keys()) if (!gone.includes(giver)) pairs.delete(giver)
-    for (const [giver, { receiver }] of pairs) {
-      if (oldReplicas.includes(receiver) || !newReplicas.includes(receiver)) pairs.delete(giver)
+    for (const source of pairs.keys()) if (!gone.includes(source)) pairs.delete(source)
+    for (const [source, { receiver }] of pairs) {
+      if (oldReplicas.includes(receiver) || !newReplicas.includes(receiver)) pairs.delete(source)
     }
     const free = newReplicas.filter(
       (node) => !oldReplicas.includes(node) && ![...pairs.values()].some(({ receiver }) => receiver === node),
     )
     // Raising the replica count by one adds at most one departing and one entering node.
-    const giver = gone.find((node) => !pairs.has(node))
+    const source = gone.find((node) => !pairs.has(node))
     const receiver = free[0]
-    if (giver !== undefined && receiver !== undefined) {
-      const transfer = { partition, place, until: place + 1, giver, receiver }
-      pairs.set(giver, transfer)
+    if (source !== undefined && receiver !== undefined) {
+      const transfer = { partition, place, until: place + 1, source, receiver }
+      pairs.set(source, transfer)
       transfers.push(transfer)
     }
     for (const transfer of pairs.values()) (transfer as { until: number }).until = place + 1

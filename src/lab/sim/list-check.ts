@@ -60,12 +60,14 @@ function wrongInMemory(list: List, disk: MemoryStore, ring: Ring, held: Objects)
   return undefined
 }
 
-function wrongSummary({ sorted: { slots } }: List, { tally, lastEnd }: Piece, own: readonly IndexEntry[]) {
+function wrongSummary({ sorted: { slots } }: List, { counts, lastEnd }: Piece, own: readonly IndexEntry[]) {
   if (own.some(({ ends }) => ends > lastEnd)) return 'an entry outlives its piece'
-  if (tally === undefined || slots === undefined) return undefined
+  if (counts === undefined || slots === undefined) return undefined
   const counted = emptyCounts(slots)
   for (const { entry, ends } of own) countEntry(counted, slots, entry, ends, 1)
-  return counted.join() === tally.join() ? undefined : `the counts are ${tally.join()}, not ${counted.join()}`
+  return counted.join() === counts.join()
+    ? undefined
+    : `the counts are ${counts.join()}, not ${counted.join()}`
 }
 
 /** Returns undefined if an object of the bucket is corrupt, so that its entry is unknown. */

@@ -113,7 +113,7 @@ export class ListReader {
     const slotOf = (entry: string) => this.slotAt(ring, partitionOf(ring, hashOf(ring, list.keyOf(entry))), n)
     const slots: Slots =
       ring.nodes.length <= n ? { name, slots: 1, slotOf: () => 0 } : { name, slots: n, slotOf }
-    const sum = list.sorted.tally(wanted, slots, slots.slots === 1 ? piecesMax : piecesMaxHashed)
+    const sum = list.sorted.countWithin(wanted, slots, slots.slots === 1 ? piecesMax : piecesMaxHashed)
     if (sum === undefined || 'gap' in sum) return sum
     // The counts include expired entries, so the client has to count for itself if any entry can expire.
     return sum.at(-1) === 0 ? { ...nothing, tally: [...sum.subarray(0, -1)] } : nothing

@@ -71,8 +71,8 @@ export class RowCopy {
     if (!hasValidChecksum(value, hash)) return undefined
     if (!isInGap(gaps, row) || !mayDiscard(this.coverage, key, hash, value))
       return { row, value, hash, key: isObjectRow(row) ? key : hintKeyOfRow(row) }
-    const { copies } = modeOf(value)
-    this.discardedCopies = Math.min(copies, this.discardedCopies || copies)
+    const { replicaCount } = modeOf(value)
+    this.discardedCopies = Math.min(replicaCount, this.discardedCopies || replicaCount)
     return undefined
   }
 }

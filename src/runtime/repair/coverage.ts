@@ -22,16 +22,20 @@ export interface Coverage {
 
 type Replicas = Pick<Coverage, 'ring' | 'repairs'>
 
-function gapsOfReplicas({ ring, repairs }: Replicas, partition: Partition, copies: number): RowRanges[] {
+function gapsOfReplicas(
+  { ring, repairs }: Replicas,
+  partition: Partition,
+  replicaCount: number,
+): RowRanges[] {
   const gapsOf = (node: NodeId) => repairs.find((repair) => repair.node === node)?.gaps ?? []
-  return preferenceList(ring, partition).slice(0, copies).map(gapsOf)
+  return preferenceList(ring, partition).slice(0, replicaCount).map(gapsOf)
 }
 
-/** Returns the object rows for which none of the first `copies` replicas can vouch. */
-export function uncoveredRows(replicas: Replicas, copies: number): RowRanges {
+/** Returns the object rows for which none of the first `replicaCount` replicas can vouch. */
+export function uncoveredRows(replicas: Replicas, replicaCount: number): RowRanges {
   const perPartition = Array.from({ length: replicas.ring.partitions }, (_, partition) => {
     const { after: from, before: to } = partitionBounds(partition)
-    return gapsOfReplicas(replicas, partition, copies).reduce(intersectionOf, [{ from, to }])
+    return gapsOfReplicas(replicas, partition, replicaCount).reduce(intersectionOf, [{ from, to }])
   })
   return unionOf(perPartition.flat())
 }
@@ -44,5 +48,5 @@ export function mayDiscard(coverage: Coverage, key: Key, hash: number, object: U
   if (latestTimestamp(object) > coverage.purgedUntil) return false
   const partition = partitionOf(coverage.ring, hash)
   const row = objectRow(partition, key)
-  return gapsOfReplicas(coverage, partition, modeOf(object).copies).some((gaps) => !isInGap(gaps, row))
+  return gapsOfReplicas(coverage, partition, modeOf(object).replicaCount).some((gaps) => !isInGap(gaps, row))
 }

@@ -53,8 +53,8 @@ export class Surveyor {
       this.latestStamp = Math.max(this.latestStamp, latestTimestamp(value))
       if (!isObjectRow(row) || isInGap(this.gaps, row)) continue
       const prefix = key.slice(0, key.indexOf('\0') + 1)
-      const { copies } = modeOf(value)
-      this.fewestCopies.set(prefix, Math.min(copies, this.fewestCopies.get(prefix) ?? copies))
+      const { replicaCount } = modeOf(value)
+      this.fewestCopies.set(prefix, Math.min(replicaCount, this.fewestCopies.get(prefix) ?? replicaCount))
     }
   }
 

@@ -43,7 +43,7 @@ import { UnflushedEntries, writeStaleRow } from './unflushed-entries.js'
  */
 export type ObjectState = 'flushed' | 'unflushed' | 'volatile'
 
-const noRow: RowSignature = { high: 0, low: 0, copies: 1 }
+const noRow: RowSignature = { high: 0, low: 0, replicaCount: 1 }
 
 /** For keys shorter than this, a loop is faster than a native call. */
 const shortKey = 12

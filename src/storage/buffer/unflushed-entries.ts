@@ -59,11 +59,11 @@ export function writeStaleRow(
   }
   words[at + entryWord.storedHigh] = stored.high
   words[at + entryWord.storedLow] = stored.low
-  return (stored.copies - 1) << replicasShift
+  return (stored.replicaCount - 1) << replicasShift
 }
 
 export class UnflushedEntries extends LiveEntries {
-  private readonly staleSignature: RowSignature = { high: 0, low: 0, copies: 1 }
+  private readonly staleSignature: RowSignature = { high: 0, low: 0, replicaCount: 1 }
   private readonly nextHashes = new Uint32Array(prefetchedAtOnce)
   /** The slots of the entries to be handed out next. */
   private readonly due: number[] = []
@@ -84,7 +84,7 @@ export class UnflushedEntries extends LiveEntries {
     const { words } = this
     staleSignature.high = (words[unit * 2 + entryWord.storedHigh] as number) >>> 0
     staleSignature.low = (words[unit * 2 + entryWord.storedLow] as number) >>> 0
-    staleSignature.copies =
+    staleSignature.replicaCount =
       (((words[unit * 2 + entryWord.state] as number) & replicasMask) >>> replicasShift) + 1
     return staleSignature
   }

@@ -40,7 +40,7 @@ export class Replicas {
       expires,
       conflicts: this.conflicts,
       isVolatile: false,
-      copies: 3,
+      replicaCount: 3,
       isExact: false,
       clockEntriesMax: 10,
       random,

@@ -21,7 +21,7 @@ const options: OperateOptions = {
   expires: 0,
   conflicts: 'last-write-wins',
   isVolatile: false,
-  copies: 3,
+  replicaCount: 3,
   isExact: false,
   clockEntriesMax: 10,
   random: () => 0,

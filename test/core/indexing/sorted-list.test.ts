@@ -51,9 +51,9 @@ describe('a sorted list', () => {
           entries: (wanted.isReverse ? live.toReversed() : live).slice(0, wanted.limit),
           isCut: live.length > wanted.limit,
         })
-        const tally = emptyCounts(slots)
-        for (const entry of within(from, to)) countEntry(tally, slots, entry, model.get(entry) as number, 1)
-        if (random() < 0.5) expect(loading(() => list.tally(wanted, slots, 2))).toEqual(tally)
+        const counts = emptyCounts(slots)
+        for (const entry of within(from, to)) countEntry(counts, slots, entry, model.get(entry) as number, 1)
+        if (random() < 0.5) expect(loading(() => list.countWithin(wanted, slots, 2))).toEqual(counts)
         expect(list.count).toBe(list.pieces.flatMap(({ entries }) => entries).length)
       }
     },

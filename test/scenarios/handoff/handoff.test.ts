@@ -174,8 +174,8 @@ describe('when a node joins', () => {
     world.add(5)
     begin(world, stolenBy(world, 5))
     world.runUntil(() => world.transfers.some(({ stage }) => stage === 'running'), 60_000)
-    const giver = world.transfers.find(({ stage }) => stage === 'running')?.transfer.giver as NodeId
-    world.kill(giver)
+    const source = world.transfers.find(({ stage }) => stage === 'running')?.transfer.source as NodeId
+    world.kill(source)
     // Until all nodes know of the death, the dead node may be chosen as coordinator.
     world.pass(2)
     for (const key of keys) mustPut(world, key, `again ${key}`, { w: 2, conflicts: 'last-write-wins' })
@@ -235,17 +235,17 @@ describe('an unreachable node', () => {
 
 describe('in the middle of a transfer', () => {
   /** Runs until the first transfer is complete, but not yet recorded in the ring. */
-  function untilTaken(world: World): { key: string; giver: NodeId; receiver: NodeId } {
+  function untilTaken(world: World): { key: string; source: NodeId; receiver: NodeId } {
     const taken = () =>
       world.transfers.find(
         ({ stage, transfer }) =>
           stage === 'done' && transfer.place === 0 && world.ring.change?.moved[transfer.partition] === 0,
       )
     expect(world.runUntil(() => taken() !== undefined, 60_000)).toBe(true)
-    const { partition, giver, receiver } = (taken() as NonNullable<ReturnType<typeof taken>>).transfer
+    const { partition, source, receiver } = (taken() as NonNullable<ReturnType<typeof taken>>).transfer
     let number = 0
     while (partitionOfKey(world, `taken ${number}`) !== partition) number++
-    return { key: `taken ${number}`, giver, receiver }
+    return { key: `taken ${number}`, source, receiver }
   }
 
   it.each(seeds(31, 33))(
@@ -277,10 +277,10 @@ describe('in the middle of a transfer', () => {
       const world = filled(seed, 4)
       world.add(5)
       begin(world, stolenBy(world, 5))
-      const { key, giver } = untilTaken(world)
-      world.kill(giver)
-      world.runUntil(() => nodeOf(world, giver).dispatcher !== undefined)
-      mustPut(world, key, 'acknowledged', { w: 1, conflicts: 'last-write-wins', coordinator: giver })
+      const { key, source } = untilTaken(world)
+      world.kill(source)
+      world.runUntil(() => nodeOf(world, source).dispatcher !== undefined)
+      mustPut(world, key, 'acknowledged', { w: 1, conflicts: 'last-write-wins', coordinator: source })
       untilMoved(world)
       settle(world, 90_000)
       expect(values(world, key, { r: 3, conflicts: 'last-write-wins' })).toEqual(['acknowledged'])

@@ -26,7 +26,7 @@ interface Known {
 
 /** Returns a unique signature that stands for a version in the store. */
 function signatureOf(version: number): RowSignature {
-  return { high: Math.imul(version, 0x9e3779b1) >>> 0, low: version, copies: (version % 16) + 1 }
+  return { high: Math.imul(version, 0x9e3779b1) >>> 0, low: version, replicaCount: (version % 16) + 1 }
 }
 
 class Model {

@@ -189,7 +189,7 @@ test('the eviction of volatile objects leaves memory complete', () => {
 
 test('evicting a volatile object that has a stale row reports the row', () => {
   const buffer = fresh(64 * KiB)
-  const row = { high: 1, low: 2, copies: 3 }
+  const row = { high: 1, low: 2, replicaCount: 3 }
   buffer.put(keyOf(1), hashOf(1), makeValue(1, 1, 200), 'flushed')
   buffer.put(keyOf(1), hashOf(1), makeValue(1, 2, 200), 'volatile', row)
   expect(buffer.staleRow(keyOf(1), hashOf(1))).toEqual(row)

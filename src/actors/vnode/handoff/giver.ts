@@ -40,7 +40,7 @@ export function forwardWrites(
   // one that does not know of this transfer would keep serving after it.
   if (!state.complete || !acceptsWrites(state, node) || state.ring === undefined) return
   const planned = transfersOf(state.ring, state.self.partition).find(({ place }) => place === message.place)
-  if (planned?.giver !== state.self.node || planned.receiver !== node) return
+  if (planned?.source !== state.self.node || planned.receiver !== node) return
   state.isUnsure = false
   const known = state.transfers.findIndex(({ receiver }) => receiver === node)
   if (!isForwarding(state, state.transfers[known], planned.place)) {
@@ -75,7 +75,7 @@ export function forwardToReceivers(
   turn: Turn,
 ): void {
   for (const transfer of state.transfers) {
-    if (transfer.stage !== 'forwarding' || !isFor(transfer, modeOf(object).copies)) continue
+    if (transfer.stage !== 'forwarding' || !isFor(transfer, modeOf(object).replicaCount)) continue
     if (transfer.outstanding === 0) transfer.oldest = turn.now
     transfer.outstanding++
     const request = addPending(state, { type: 'forwarded-write', transfer })

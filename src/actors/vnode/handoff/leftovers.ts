@@ -53,7 +53,7 @@ export function returnPage(state: VnodeState, run: LeftoverRun, message: RowsRea
   }
   for (const { key, object } of message.rows) {
     // This node is still a replica of objects with this replica count.
-    if (place >= 0 && place < modeOf(object).copies) continue
+    if (place >= 0 && place < modeOf(object).replicaCount) continue
     const hash = hashOf(ring as NonNullable<typeof ring>, key)
     const signature: Signature = { high: 0, low: 0 }
     sign(object, hash, signature)
