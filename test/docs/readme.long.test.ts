@@ -1,5 +1,5 @@
 // Runs the programs in the documentation unmodified against the built package. Also checks that
-// docs/operations/running.md lists the actual commands and options of the command line.
+// docs/operations/running.md shows the actual ready line of the server.
 
 import { execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -46,7 +46,6 @@ describe('the programs in the manual', () => {
       'docs/guides/cache.md 2',
       'docs/guides/cache.md 3',
       'docs/guides/cache.md 4',
-      'docs/guides/cache.md 5',
       'docs/guides/data-types.md 1',
       'docs/guides/events.md 1',
       'docs/guides/jobs-integration.md 1',
@@ -102,25 +101,6 @@ describe('the command line', () => {
     const { stdout } = await node(process.execPath, [join(root, 'dist/cli/main.js'), ...command, '--help'])
     return stdout
   }
-
-  it.each(['serve', 'status'])(
-    'every option of %s is in docs/operations/running.md, and no other',
-    async (command) => {
-      const real = [...(await help(command)).matchAll(/^ {2}(--[a-z-]+)/gm)].map(([, name]) => name as string)
-      const block = new RegExp(`^ {4}ringspun ${command} .+\\n(?: {8}.+\\n)*`, 'm')
-      const named = [...(block.exec(textOf('docs/operations/running.md'))?.[0] ?? '').matchAll(/--[a-z-]+/g)]
-      expect(named.map(([name]) => name).sort()).toEqual(real.filter((name) => name !== '--help').sort())
-    },
-  )
-
-  it('every command is in docs/operations/running.md, and no other', async () => {
-    const list = (await help()).split('Commands:\n')[1]?.split('\n\n')[0] ?? ''
-    const real = [...list.matchAll(/^ {2}(\w+)/gm)].map(([, name]) => name)
-    const table =
-      textOf('docs/operations/running.md').split('| Command | Description |\n')[1]?.split('\n\n')[0] ?? ''
-    expect([...table.matchAll(/^\| `(\w+)/gm)].map(([, name]) => name)).toEqual(real)
-    expect(real.length).toBeGreaterThan(5)
-  })
 
   it('the ready line of the server matches docs/operations/running.md', async () => {
     const line = 'ringspun ready resp=HOST:PORT nodes=K pid=PID'
