@@ -1,4 +1,5 @@
-// Renders the API reference as Markdown, from the declarations and doc comments of the build.
+// Renders the API reference and the lists of the options page as Markdown, from the declarations and doc
+// comments of the build. Each description appears on only one of the two pages.
 
 import { type Node, nameOf } from '../tidy/sources.js'
 import { bare, childOf, childrenOf, type Declaration, entryPoints } from './declarations.js'
@@ -29,11 +30,16 @@ const fenced = (code: string) => `\`\`\`typescript\n${code}\n\`\`\``
 const blocksOf = ({ paragraphs, examples }: Doc) => [...paragraphs, ...examples.map(fenced)]
 const plain = (code: string) => code.replace(/^(?:export )?(?:declare )?/, '').replace(/;$/, '')
 
-function renderMember(text: string, member: Node): string {
+/** Renders a member. If the options page describes it, only its type, default and examples remain. */
+function renderMember(text: string, member: Node, isOption: boolean): string {
   const code = text.slice(member.start, member.end).replaceAll(/\/\*[\s\S]*?\*\//g, '')
   const signature = plain(oneLine(code.replaceAll(/\breadonly (?=\w+\??:)/g, '')))
-  const [first, ...rest] = blocksOf(docBefore(text, member.start))
-  const item = [`- \`${signature}\`${first === undefined ? '' : `  \n${first}`}`, ...rest].join('\n\n')
+  const doc = docBefore(text, member.start)
+  const [first, ...rest] = doc.paragraphs
+  const paragraphs = isOption
+    ? [`- \`${signature}\`${/ Default: .+/.exec(doc.paragraphs.join(' '))?.[0] ?? ''}`]
+    : [`- \`${signature}\`${first === undefined ? '' : `  \n${first}`}`, ...rest]
+  const item = blocksOf({ ...doc, paragraphs }).join('\n\n')
   return item.replaceAll(/\n(?=.)/g, '\n  ').replace('`  \n  ', '`<br>')
 }
 
@@ -45,13 +51,15 @@ function bodyOf(statement: Node): Node | undefined {
   return type?.type === 'TSTypeLiteral' ? type : childOf(declaration, 'body')
 }
 
-function renderStatement(text: string, statement: Node): string[] {
+function renderStatement(text: string, statement: Node, options: ReadonlySet<Node>): string[] {
   const doc = blocksOf(docBefore(text, statement.start))
   const body = bodyOf(statement)
   if (body === undefined) return [fenced(plain(text.slice(statement.start, statement.end))), ...doc]
   const members = [...childrenOf(body, 'body'), ...childrenOf(body, 'members')]
     .filter((member) => member['computed'] !== true)
-    .map((member) => renderMember(text, member))
+    .map((member) => renderMember(text, member, options.has(member)))
+  if (childrenOf(body, 'body').some((member) => options.has(member)))
+    doc.push('See [Options](options.md) for the descriptions.')
   const header = plain(text.slice(statement.start, body.start).trim()).replace(/:$/, '')
   return [fenced(header), ...doc, ...(members.length === 0 ? [] : [members.join('\n')])]
 }
@@ -60,41 +68,76 @@ function renderStatement(text: string, statement: Node): string[] {
 const leading = ['Cluster', 'Bucket', 'Cache']
 const rankOf = (name: string) => (leading.includes(name) ? leading.indexOf(name) : leading.length)
 
-function renderEntry(specifier: string, declarations: readonly Declaration[]): string[] {
+function renderEntry(
+  specifier: string,
+  declarations: readonly Declaration[],
+  rendered: Set<string>,
+): string[] {
   const names = [...new Set(declarations.map(({ name }) => name))].sort(
     (a, b) => rankOf(a) - rankOf(b) || a.localeCompare(b, 'en'),
+  )
+  const options = new Set(
+    (specifier === 'ringspun' ? Object.keys(optionLists) : [])
+      .flatMap((list) => optionsOf(list, declarations))
+      .map(({ member }) => member),
   )
   const sections = names.flatMap((name) => {
     const namesakes = declarations.filter((it) => it.name === name)
     const isShown = (it: Node) => namesakes.length === 1 || bare(it).type !== 'TSTypeAliasDeclaration'
-    return [
-      `### ${name}`,
-      ...namesakes.flatMap(({ text, statements }) =>
-        statements.filter(isShown).flatMap((statement) => renderStatement(text, statement)),
-      ),
-    ]
+    const body = namesakes
+      .flatMap(({ text, statements }) =>
+        statements.filter(isShown).flatMap((statement) => renderStatement(text, statement, options)),
+      )
+      .join('\n\n')
+    // Several entry points may export the same declaration.
+    const isRepeated = rendered.has(body)
+    rendered.add(body)
+    return [`### ${name}`, isRepeated ? `See [above](#${name.toLowerCase()}).` : body]
   })
   return [`## ${specifier}`, ...sections]
 }
 
 export function apiReference(): string {
-  return [...entryPoints()].flatMap(([specifier, found]) => renderEntry(specifier, found)).join('\n\n')
+  const rendered = new Set<string>()
+  return [...entryPoints()]
+    .flatMap(([specifier, found]) => renderEntry(specifier, found, rendered))
+    .join('\n\n')
 }
 
 const advancedOptions = ['partitions', 'hash', 'gossipEveryMs', 'routing', 'clockEntries']
 
-/** Renders the common or the advanced options that these interfaces declare, without their types. */
-export function optionsList(interfaces: readonly string[], isAdvanced: boolean): string {
-  const declarations = entryPoints().get('ringspun') ?? []
-  const items = new Map<string | undefined, string>()
-  for (const name of interfaces) {
+/** The lists of the options page, each with the interfaces that declare its options. */
+export const optionLists: Readonly<Record<string, readonly string[]>> = {
+  cluster: ['ClusterOptions', 'SharedClusterOptions'],
+  bucket: ['BucketProperties', 'BucketOptions'],
+  request: ['RequestOptions'],
+  read: ['ReadOptions'],
+  write: ['WriteOptions'],
+  put: ['PutOptions'],
+  update: ['UpdateOptions'],
+  advanced: ['ClusterOptions', 'BucketProperties'],
+  delete: ['DeleteOptions'],
+  listing: ['PrefixOptions', 'ScanOptions', 'PageOptions'],
+}
+
+function optionsOf(list: string, declarations: readonly Declaration[]) {
+  const found: { option: string; member: Node; doc: Doc }[] = []
+  for (const name of optionLists[list] ?? []) {
     const { text, statements } = declarations.find((it) => it.name === name) as Declaration
     for (const member of childrenOf(bodyOf(statements[0] as Node), 'body')) {
-      const option = nameOf(member['key'])
-      if (advancedOptions.includes(option as string) !== isAdvanced) continue
+      const option = nameOf(member['key']) as string
+      if (advancedOptions.includes(option) !== (list === 'advanced')) continue
       // A later interface may narrow the type of an option that is already listed.
-      if (!items.has(option)) items.set(option, docBefore(text, member.start).paragraphs.join(' '))
+      if (found.some((it) => it.option === option)) continue
+      found.push({ option, member, doc: docBefore(text, member.start) })
     }
   }
-  return [...items].map(([option, description]) => `- **\`${option}\`**: ${description}`).join('\n')
+  return found
+}
+
+/** Renders one list of the options page, without the types. */
+export function optionsList(list: string): string {
+  return optionsOf(list, entryPoints().get('ringspun') ?? [])
+    .map(({ option, doc }) => `- **\`${option}\`**: ${doc.paragraphs.join(' ')}`)
+    .join('\n')
 }

@@ -5,7 +5,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { layers } from '../tidy/rules.js'
-import { apiReference, optionsList } from './api-page.js'
+import { apiReference, optionLists, optionsList } from './api-page.js'
 import { unexportedTypes } from './declarations.js'
 import { pages, root, textOf } from './pages.js'
 import { commandReference, errorsTable, limitsTable, metricsTable } from './tables.js'
@@ -45,21 +45,10 @@ describe('the tables', () => {
     { page: 'docs/reference/metrics.md', name: 'metrics', table: metricsTable },
     { page: 'docs/reference/cli.md', name: 'commands', table: commandReference },
     { page: 'docs/reference/api.md', name: 'api', table: apiReference },
-    ...Object.entries({
-      cluster: ['ClusterOptions', 'SharedClusterOptions'],
-      bucket: ['BucketProperties', 'BucketOptions'],
-      request: ['RequestOptions'],
-      read: ['ReadOptions'],
-      write: ['WriteOptions'],
-      put: ['PutOptions'],
-      update: ['UpdateOptions'],
-      advanced: ['ClusterOptions', 'BucketProperties'],
-      delete: ['DeleteOptions'],
-      listing: ['PrefixOptions', 'ScanOptions', 'PageOptions'],
-    }).map(([name, interfaces]) => ({
+    ...Object.keys(optionLists).map((name) => ({
       page: 'docs/reference/options.md',
       name,
-      table: () => optionsList(interfaces, name === 'advanced'),
+      table: () => optionsList(name),
     })),
   ]
 
