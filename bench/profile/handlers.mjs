@@ -9,8 +9,12 @@ import { seededRandom } from '../../dist/base/random.js'
 import { singleAddress } from '../../dist/core/protocol/address.js'
 import { decodeEnvelope, encodeEnvelope } from '../../dist/core/protocol/codec.js'
 import { createRing, hashOf } from '../../dist/core/ring/ring.js'
+import { ShadowedValues } from '../../dist/runtime/accounts/shadowed-values.js'
+import { ClientDispatcher } from '../../dist/runtime/client-dispatcher.js'
 import { Trees } from '../../dist/runtime/commit/trees.js'
-import { Dispatcher } from '../../dist/runtime/dispatcher.js'
+import { DerivedRows } from '../../dist/runtime/derived/derived-rows.js'
+import { NodeDispatcher } from '../../dist/runtime/node-dispatcher.js'
+import { createGenerations, Generations } from '../../dist/runtime/shared/generations.js'
 import { createMailbox } from '../../dist/runtime/shared/mailbox.js'
 import { MailboxReader } from '../../dist/runtime/shared/mailbox-reader.js'
 import { MailboxWriter } from '../../dist/runtime/shared/mailbox-writer.js'
@@ -134,11 +138,14 @@ function makeHost(thread, serving, post, outside) {
     transitMsMax: 60_000,
     reapAfterMs: 0,
     incarnationInfo: { incarnation: thread + 10, stampFloor: 0, catchUp: undefined, volatile: [] },
+    news: () => {},
+    keepers: serving,
+    generations: new Generations(createGenerations()),
     peers: () => [],
     serving: isNode ? new ServingEntries(serving, thread, 1) : undefined,
     storage: isNode ? makeStorage() : undefined,
   }
-  return new Dispatcher(ports, { supervisor: !isNode })
+  return isNode ? new NodeDispatcher(ports) : new ClientDispatcher(ports, { supervisor: true })
 }
 
 function makeStorage() {
@@ -156,7 +163,15 @@ function makeStorage() {
     deleteRange: (_from, _to, done) => setImmediate(done, undefined),
     close: (done) => setImmediate(done, undefined),
   }
-  return { memory, store, highWater: { note() {} }, trees: new Trees(partitions), sequence: 0 }
+  return {
+    memory,
+    store,
+    highWater: { note() {} },
+    trees: new Trees(partitions),
+    derived: new DerivedRows(memory, partitions),
+    shadowed: new ShadowedValues(),
+    sequence: 0,
+  }
 }
 
 function tell(host, thread, ring) {

@@ -46,7 +46,7 @@ const at = (stage, file, of, when, passes = 200) => ({ stage, file, of, when, pa
 
 const loop = 'runtime/threads/loop.js'
 const transport = 'runtime/threads/transport.js'
-const host = 'runtime/dispatcher.js'
+const router = 'runtime/router.js'
 const journal = 'runtime/commit/journal.js'
 const mailboxReader = 'runtime/shared/mailbox-reader.js'
 const mailboxWriter = 'runtime/shared/mailbox-writer.js'
@@ -60,14 +60,14 @@ const nodeStore = 'runtime/threads/open-store.js'
 export const stages = [
   at('messages are taken from the mailbox, none is decoded', mailboxReader, 'MailboxReader.release', done),
   at('gathered', transport, 'Transport.gather', done),
-  at('before a message is handled', host, 'Dispatcher.decide', next),
+  at('before a message is handled', 'runtime/node-dispatcher.js', 'NodeDispatcher.deliver', next),
   at('after a message is handled', 'runtime/shared/serving-table.js', 'ServingEntries.serve', next),
   at('an object is half written to memory', buffer, 'ObjectBuffer.writeKeyAndValue', next),
   at('an object is in memory, not yet acknowledged', buffer, 'ObjectBuffer.writeKeyAndValue', done),
   at('a run is stored, not yet acknowledged', 'runtime/runs/run-store.js', 'RunStore.acknowledge', next),
-  at('all messages are handled, none is sent', host, 'Dispatcher.releaseAll', next),
-  at('some messages are sent', host, 'Dispatcher.release', next),
-  at('all messages are sent, none is visible', host, 'Dispatcher.releaseAll', done),
+  at('all messages are handled, none is sent', router, 'Router.releaseAll', next),
+  at('some messages are sent', router, 'Router.release', next),
+  at('all messages are sent, none is visible', router, 'Router.releaseAll', done),
   at('a frame is half written to the mailbox', mailboxWriter, 'MailboxWriter.copyIn', next),
   at('a batch is gathered', 'runtime/commit/record-encoder.js', 'RecordEncoder.take', next, 20),
   at('before a batch goes to the store', store, 'LoggedStore.commit', next, 20),

@@ -8,7 +8,8 @@
 
 import type { Millis, RequestId } from '../base/units.js'
 import type { RowsRead } from '../core/protocol/pages.js'
-import type { RowsRequest, Turn } from './actor.js'
+import type { StorageTurn } from './actor.js'
+import type { RowsRequest } from './storage.js'
 
 export interface PageWalk {
   readonly of: 'objects' | 'hints'
@@ -35,7 +36,7 @@ export function requestPage(
   walk: PageWalk,
   asker: RowsRequest['asker'],
   request: RequestId,
-  turn: Turn,
+  turn: Pick<StorageTurn, 'now' | 'partitions'>,
   limit: number,
   priority: RowsRequest['priority'] = 'background',
 ): void {
@@ -44,7 +45,18 @@ export function requestPage(
   const { of, parts, after, begunAt = turn.now } = walk
   const part = parts[0] as number
   const [partition, owner] = of === 'objects' ? [part, 0] : [0, part]
-  turn.walk({ asker, partition, owner, request, prefix: '', after, limit, begunAt, since: 0, priority })
+  turn.partitions.walk({
+    asker,
+    partition,
+    owner,
+    request,
+    prefix: '',
+    after,
+    limit,
+    begunAt,
+    since: 0,
+    priority,
+  })
 }
 
 export function awaitsPage(walk: PageWalk, request: RequestId): boolean {

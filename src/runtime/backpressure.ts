@@ -11,7 +11,8 @@ import type { Millis } from '../base/units.js'
 import type { Envelope } from '../core/protocol/envelope.js'
 import type { Journal } from './commit/journal.js'
 import { Inbox } from './inbox.js'
-import type { DispatcherTurn } from './turn.js'
+import type { NodeObjects } from './node-objects.js'
+import type { TurnClock } from './router.js'
 
 /** A disk hangs if one batch takes this long. A put with the default timeout is still refused in time. */
 const commitMsMax: Millis = 3_000
@@ -25,7 +26,8 @@ export class Backpressure {
   private released: Envelope | undefined
 
   constructor(
-    private readonly turn: DispatcherTurn,
+    private readonly clock: TurnClock,
+    private readonly objects: Pick<NodeObjects, 'isFlushBehind' | 'unflushedBytesLeft'>,
     private readonly journal: Journal,
   ) {}
 
@@ -47,7 +49,7 @@ export class Backpressure {
   /** Ends a reservation. The write waits again only if its space was taken, for example by a repair. */
   holdsAfterRead(envelope: Envelope): boolean {
     this.reservedBytes -= bytesOf(envelope) ?? 0
-    return this.turn.isFlushBehind && this.mustWait && this.hold(envelope)
+    return this.objects.isFlushBehind && this.mustWait && this.hold(envelope)
   }
 
   private hold(envelope: Envelope): boolean {
@@ -59,12 +61,12 @@ export class Backpressure {
   }
 
   private get mustWait(): boolean {
-    const { turn, journal } = this
-    return this.reservedBytes > turn.unflushedBytesLeft && !journal.isEnding && turn.now < this.givesUpAt
+    const { clock, objects, journal } = this
+    return this.reservedBytes > objects.unflushedBytesLeft && !journal.isEnding && clock.now < this.givesUpAt
   }
 
   private get givesUpAt(): Millis {
-    return (this.journal.busySince ?? this.turn.now) + commitMsMax
+    return (this.journal.busySince ?? this.clock.now) + commitMsMax
   }
 
   nextDue(): Millis | undefined {

@@ -6,7 +6,7 @@
 
 import { limits } from '../base/limits.js'
 import type { Envelope } from '../core/protocol/envelope.js'
-import type { DispatcherStorage } from './ports.js'
+import type { NodeStorage } from './ports.js'
 
 /** The most lookups that are prefetched together. More would evict the first from the CPU cache. */
 export const prefetchMax = limits.turnMessagesMax
@@ -14,7 +14,7 @@ export const prefetchMax = limits.turnMessagesMax
 export class TurnPrefetch {
   private readonly hashes = new Uint32Array(prefetchMax)
 
-  constructor(private readonly storage: DispatcherStorage) {}
+  constructor(private readonly storage: NodeStorage) {}
 
   /** Prefetches for all messages of a turn. */
   load(gathered: readonly Envelope[]): void {

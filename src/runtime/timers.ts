@@ -31,3 +31,8 @@ export class Timers {
     return this.heap.peek()?.due
   }
 }
+
+/** Returns the earlier of two due times. Undefined means never, as does an infinite `other`. */
+export function earlier(due: Millis | undefined, other: Millis | undefined): Millis | undefined {
+  return other !== undefined && other < (due ?? Number.POSITIVE_INFINITY) ? other : due
+}

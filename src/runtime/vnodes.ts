@@ -8,9 +8,10 @@ import type { Partition } from '../base/units.js'
 import { vnodeAddress } from '../core/protocol/address.js'
 import type { Broadcast, Envelope, VnodeMessage } from '../core/protocol/envelope.js'
 import type { Loss } from '../storage/damage-record.js'
-import type { DispatcherPorts } from './ports.js'
+import type { ClusterView } from './cluster-view.js'
+import type { NodePorts } from './ports.js'
 import { LostKeys } from './repair/lost-keys.js'
-import type { DispatcherTurn } from './turn.js'
+import type { NodeTurn } from './turn.js'
 
 export class Vnodes {
   private readonly states: (VnodeState | undefined)[] = []
@@ -18,9 +19,9 @@ export class Vnodes {
   private readonly unsettled = new Set<VnodeState>()
 
   constructor(
-    private readonly ports: DispatcherPorts,
-    private readonly turn: DispatcherTurn,
-    private readonly latestNews: () => readonly (Broadcast | undefined)[],
+    private readonly ports: NodePorts,
+    private readonly turn: NodeTurn,
+    private readonly cluster: ClusterView,
   ) {}
 
   receive(partition: Partition, envelope: Envelope<VnodeMessage>): void {
@@ -33,12 +34,12 @@ export class Vnodes {
 
   /** A reader of shared memory would take a lost key to be absent. */
   private publish(partition: Partition, isServed: boolean): void {
-    this.ports.serving?.serve(partition, isServed && this.turn.lost?.partitions.has(partition) !== true)
+    this.ports.serving.serve(partition, isServed && this.turn.lost?.partitions.has(partition) !== true)
   }
 
   /** Replaces the ranges in which keys may be lost. */
   setLosses(losses: readonly Loss[]): void {
-    const partitions = this.ports.storage?.trees.partitions ?? 0
+    const { partitions } = this.ports.storage.trees
     if (losses.length === 0 && this.turn.lost === undefined) return
     this.turn.lost = losses.length === 0 ? undefined : new LostKeys(losses, partitions)
     for (let partition = 0; partition < partitions; partition++)
@@ -53,7 +54,8 @@ export class Vnodes {
     this.turn.self = self
     const state = vnodeActor.start(self, this.turn)
     this.states[partition] = state
-    for (const message of this.latestNews()) {
+    const { seen, ring } = this.cluster
+    for (const message of [seen, ring && ({ type: 'ring-changed', ring } as const)]) {
       if (message === undefined) continue
       vnodeActor.receive(state, { to: self, from: self, request: 0, deadline: 0, message }, this.turn)
     }
@@ -92,7 +94,7 @@ export class Vnodes {
       this.publish(state.self.partition, isServing(state))
     }
     const { message } = news
-    if (message.type !== 'ring-changed' || ports.storage === undefined) return
+    if (message.type !== 'ring-changed') return
     // All vnodes must exist in order to catch up, or to determine whether a transfer in this ring has reached
     // this node.
     const needsAll = ports.incarnationInfo.catchUp !== undefined || message.ring.epoch === turn.bornInChange

@@ -2,8 +2,9 @@
 // cover slow pages, unreadable pages, and hints that are stored while others are being dropped.
 
 import { describe, expect, it } from 'vitest'
-import type { RowsRequest, Turn } from '../../dist/actors/actor.js'
+import type { StorageTurn } from '../../dist/actors/actor.js'
 import { hintedHandoffActor } from '../../dist/actors/hinted-handoff/hinted-handoff.js'
+import type { RowsRequest } from '../../dist/actors/storage.js'
 import type { Key, NodeId } from '../../dist/base/units.js'
 import { type Address, singleAddress, vnodeAddress } from '../../dist/core/protocol/address.js'
 import type { Envelope, HintedHandoffMessage, Message } from '../../dist/core/protocol/envelope.js'
@@ -46,24 +47,26 @@ function start() {
     },
     incarnation: 1,
     transitMsMax: 60_000,
-    objectBytesMax: 1e6,
-    mergedBytesMax: 1e6,
-    overloaded: false,
     after: () => {},
     rarely: () => false,
-    isCleared: () => false,
     count: () => {},
     note: () => {},
-    walk: (wanted: RowsRequest) => void pages.push(wanted),
-    getEncoded: (key: string) => hints.get(key),
-    get: () => undefined,
-    put: (_partition: number, key: string, hash: number) => void hints.set(key, encodedOf(hash)),
-    replaceLatest: () => false,
-    delete: (_partition: number, key: string) => void hints.delete(key),
+    partitions: { walk: (wanted: RowsRequest) => void pages.push(wanted) },
+    objects: {
+      objectBytesMax: 1e6,
+      mergedBytesMax: 1e6,
+      overloaded: false,
+      isCleared: () => false,
+      getEncoded: (key: string) => hints.get(key),
+      get: () => undefined,
+      put: (_partition: number, key: string, hash: number) => void hints.set(key, encodedOf(hash)),
+      replaceLatest: () => false,
+      delete: (_partition: number, key: string) => void hints.delete(key),
+    },
     send: (to: Address, message: Message, request = 0) => void sent.push({ to, message, request }),
     sendDurable: (_level: string, to: Address, message: Message, _failed: Message, request: number) =>
       void sent.push({ to, message, request }),
-  } as unknown as Turn
+  } as unknown as StorageTurn
   const state = hintedHandoffActor.start(self, turn)
   const receive = (message: HintedHandoffMessage, request = 0, from: Address = self) =>
     hintedHandoffActor.receive(

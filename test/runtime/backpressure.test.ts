@@ -13,7 +13,7 @@ function behind() {
       return this.unflushedBytesLeft < 0
     },
   }
-  const backpressure = new Backpressure(turn, { isEnding: false, busySince: 0 })
+  const backpressure = new Backpressure(turn, turn, { isEnding: false, busySince: 0 })
   const release = () => {
     const keys = []
     backpressure.release((envelope) => backpressure.holds(envelope) || keys.push(envelope.message.key))

@@ -6,8 +6,8 @@ import { limits } from '../../dist/base/limits.js'
 import { type Address, singleAddress, vnodeAddress } from '../../dist/core/protocol/address.js'
 import type { Envelope, Message } from '../../dist/core/protocol/envelope.js'
 import { createRing, hashOf } from '../../dist/core/ring/ring.js'
-import { Dispatcher } from '../../dist/runtime/dispatcher.js'
-import type { DispatcherPorts, Posted } from '../../dist/runtime/ports.js'
+import { NodeDispatcher } from '../../dist/runtime/node-dispatcher.js'
+import type { NodePorts, Posted } from '../../dist/runtime/ports.js'
 import { handDriven, key } from './hand-driven.js'
 
 const ring = createRing({ epoch: 1, partitions: 4, copies: 2, nodes: [1, 2], hash: 'halfsip', seed: [1, 2] })
@@ -18,7 +18,7 @@ const get = { type: 'get', key: key('k'), hash, conflicts: 'siblings', n: 2, r: 
 const fetchMessage = { type: 'fetch', key: key('k'), hash } as const
 
 interface Bench {
-  readonly host: Dispatcher
+  readonly host: NodeDispatcher
   readonly outside: Envelope[]
   readonly posted: Envelope[]
   readonly clock: { now: number }
@@ -28,14 +28,14 @@ interface Bench {
 
 function bench(post: (envelope: Envelope) => Posted = () => 'sent'): Bench {
   const driven = handDriven()
-  const ports: DispatcherPorts = {
+  const ports: NodePorts = {
     ...driven.ports,
     post: (envelope) => {
       driven.posted.push(envelope)
       return post(envelope)
     },
   }
-  const host = new Dispatcher(ports, { supervisor: false })
+  const host = new NodeDispatcher(ports)
   let request = 0
   const say: Bench['say'] = (to, from, message, deadline = 0) =>
     host.receive({ to, from, request: ++request, deadline, message })

@@ -4,14 +4,14 @@
 import { seededRandom } from '../../dist/base/random.js'
 import type { Key, Millis } from '../../dist/base/units.js'
 import type { Envelope } from '../../dist/core/protocol/envelope.js'
+import { ShadowedValues } from '../../dist/runtime/accounts/shadowed-values.js'
+import type { JournalHooks } from '../../dist/runtime/commit/journal.js'
 import { Trees } from '../../dist/runtime/commit/trees.js'
-import type {
-  DispatcherPorts,
-  DispatcherStorage,
-  HighWater,
-  IncarnationInfo,
-} from '../../dist/runtime/ports.js'
+import { DerivedRows } from '../../dist/runtime/derived/derived-rows.js'
+import type { HighWater, IncarnationInfo, NodePorts, NodeStorage } from '../../dist/runtime/ports.js'
 import { createDeciderTable, DeciderTable } from '../../dist/runtime/shared/decider-table.js'
+import { createGenerations, Generations } from '../../dist/runtime/shared/generations.js'
+import { createServingTable, ServingEntries, ServingTable } from '../../dist/runtime/shared/serving-table.js'
 import { createObjectBuffer } from '../../dist/storage/buffer/layout.js'
 import type { Lifetimes } from '../../dist/storage/buffer/live-entries.js'
 import { ObjectBuffer } from '../../dist/storage/buffer/object-buffer.js'
@@ -113,9 +113,27 @@ export class HandDrivenStore implements Store {
   }
 }
 
+/** Keeps derived rows out of the batches, because some tests store bytes that are not encoded objects. */
+class UnwrittenDerivedRows extends DerivedRows {
+  override get hasWrites(): boolean {
+    return false
+  }
+
+  override write(): void {}
+}
+
+/** The hooks of a journal that runs without the rest of a node. */
+export const journalHooks: JournalHooks = {
+  release: () => {},
+  partitionOf: () => 0,
+  lacksSince: () => undefined,
+  followers: () => [],
+  lastRows: () => [],
+}
+
 export interface HandDriven {
-  readonly ports: DispatcherPorts
-  readonly storage: DispatcherStorage
+  readonly ports: NodePorts
+  readonly storage: NodeStorage
   readonly store: HandDrivenStore
   readonly memory: ObjectBuffer
   readonly clock: { now: Millis; wall: Millis }
@@ -145,15 +163,17 @@ export function handDriven(
   const fatal: Error[] = []
   const marks: number[] = []
   const highWater: HighWater = { note: (_incarnation, sequence) => void marks.push(sequence) }
-  const storage: DispatcherStorage = {
+  const storage: NodeStorage = {
     memory,
     store,
     highWater,
     trees: new Trees(16),
+    derived: new UnwrittenDerivedRows(memory, 16),
+    shadowed: new ShadowedValues(),
     sequence: 10,
     logged: true,
   }
-  const ports: DispatcherPorts = {
+  const ports: NodePorts = {
     thread: 1,
     now: () => clock.now,
     wall: () => clock.wall,
@@ -169,6 +189,11 @@ export function handDriven(
     fatal: (error) => void fatal.push(error),
     incarnationInfo: { incarnation: 77, stampFloor: 0, catchUp: undefined, ...options.life },
     storage,
+    corruptionFound: () => {},
+    generations: new Generations(createGenerations()),
+    homes: { keeps: () => false },
+    keepers: { hasHintsBeside: () => false },
+    serving: new ServingEntries(new ServingTable(createServingTable(16), 16), 1, 1),
     viewReceived: () => {},
     deciders: new DeciderTable(createDeciderTable(16)),
     antiEntropyEveryMs: 0,

@@ -7,7 +7,7 @@ import { gossipDefaults } from '../../dist/actors/gossip/gossip.js'
 import { appendChange, membersOf } from '../../dist/core/membership/history.js'
 import { type Address, singleAddress } from '../../dist/core/protocol/address.js'
 import type { Message } from '../../dist/core/protocol/envelope.js'
-import { Dispatcher } from '../../dist/runtime/dispatcher.js'
+import { NodeDispatcher } from '../../dist/runtime/node-dispatcher.js'
 import { founded, joining } from '../core/membership/histories.js'
 import { handDriven } from './hand-driven.js'
 
@@ -16,9 +16,7 @@ const options: GossipOptions = { ...gossipDefaults, history: begun, seeds: [2], 
 
 function bench(gossip?: GossipOptions) {
   const driven = handDriven()
-  const host = new Dispatcher(gossip === undefined ? driven.ports : { ...driven.ports, gossip }, {
-    supervisor: false,
-  })
+  const host = new NodeDispatcher(gossip === undefined ? driven.ports : { ...driven.ports, gossip })
   const say = (message: Message, from: Address = singleAddress('client', 1)) => {
     host.receive({ to: singleAddress('gossip', 1), from, request: 5, deadline: 0, message })
     do {
@@ -33,10 +31,10 @@ function bench(gossip?: GossipOptions) {
 describe('a dispatcher with gossip', () => {
   it('applies a change, acknowledges it, and sends it to the other node', () => {
     const { host, say, answers, posted } = bench(options)
-    expect(host.history).toBe(begun)
+    expect(host.actors.gossip?.history).toBe(begun)
     say({ type: 'change-membership', changes: [joining(3)] })
     expect(answers()).toEqual([{ request: 5, type: 'membership-changed', epoch: 3 }])
-    expect(membersOf(host.history as typeof begun).map(({ node }) => node)).toEqual([1, 2, 3])
+    expect(membersOf(host.actors.gossip?.history as typeof begun).map(({ node }) => node)).toEqual([1, 2, 3])
     expect(posted.map(({ to, message }) => `${to.kind} ${message.type}`)).toEqual(['gossip gossip-history'])
   })
 
@@ -44,7 +42,7 @@ describe('a dispatcher with gossip', () => {
     const { host, say } = bench(options)
     const longer = appendChange(begun, 2, 9_000, [joining(4)])
     say({ type: 'gossip-history', history: longer }, singleAddress('gossip', 2))
-    expect(host.history).toEqual(longer)
+    expect(host.actors.gossip?.history).toEqual(longer)
   })
 
   it('starts rounds by itself, and skips nodes that are down', () => {
@@ -67,7 +65,7 @@ describe('a dispatcher with gossip', () => {
 
 it('a dispatcher without gossip refuses a membership change, and has no timers', () => {
   const { host, say, answers } = bench()
-  expect(host.history).toBeUndefined()
+  expect(host.actors.gossip?.history).toBeUndefined()
   say({ type: 'change-membership', changes: [joining(3)] })
   expect(answers()).toEqual([{ request: 5, type: 'membership-refused', code: 'unavailable', details: {} }])
   expect(host.nextDue()).toBeUndefined()

@@ -11,7 +11,7 @@ import { createRing, hashOf, partitionOf } from '../../dist/core/ring/ring.js'
 import { withMode } from '../../dist/core/versions/mode.js'
 import type { StoredObject } from '../../dist/core/versions/object.js'
 import { decodeObject, encodeObject } from '../../dist/core/versions/object-codec.js'
-import { Dispatcher } from '../../dist/runtime/dispatcher.js'
+import { NodeDispatcher } from '../../dist/runtime/node-dispatcher.js'
 import { metaRow } from '../../dist/storage/meta.js'
 import { objectRow } from '../../dist/storage/row-keys.js'
 import { seeds } from '../support/runs.js'
@@ -21,7 +21,7 @@ const ring = createRing({ epoch: 1, partitions: 4, copies: 1, nodes: [1], hash: 
 const gateway = singleAddress('gateway', 9)
 
 interface Bench extends HandDriven {
-  readonly host: Dispatcher
+  readonly host: NodeDispatcher
   /** Sends a message to the vnode of a key. */
   readonly say: (name: string, message: Message) => number
   readonly fetch: (name: string) => number
@@ -57,7 +57,7 @@ function objectOf(value: string): StoredObject {
 
 function bench(): Bench {
   const driven = handDriven({ complete: false })
-  const host = new Dispatcher(driven.ports, { supervisor: false })
+  const host = new NodeDispatcher(driven.ports)
   const self = singleAddress('host', 1)
   const tell = (message: Message) => host.receive({ to: self, from: self, request: 0, deadline: 0, message })
   tell({ type: 'ring-changed', ring })

@@ -8,7 +8,7 @@ import { createRing, hashOf, partitionOf } from '../../dist/core/ring/ring.js'
 import { withMode } from '../../dist/core/versions/mode.js'
 import { encodeObject } from '../../dist/core/versions/object-codec.js'
 import { Trees } from '../../dist/runtime/commit/trees.js'
-import { Dispatcher } from '../../dist/runtime/dispatcher.js'
+import { NodeDispatcher } from '../../dist/runtime/node-dispatcher.js'
 import { createObjectBuffer } from '../../dist/storage/buffer/layout.js'
 import { ObjectBuffer } from '../../dist/storage/buffer/object-buffer.js'
 import { handDriven, key } from './hand-driven.js'
@@ -40,7 +40,7 @@ test('a prefetch leaves memory and the hash trees unchanged', () => {
 
 test('a burst of a thousand replications and fetches is handled completely and in order', () => {
   const driven = handDriven({ complete: true })
-  const host = new Dispatcher(driven.ports, { supervisor: false })
+  const host = new NodeDispatcher(driven.ports)
   const self = singleAddress('host', 1)
   const ring = createRing({ epoch: 1, partitions: 4, copies: 1, nodes: [1], hash: 'halfsip', seed: [1, 2] })
   host.receive({ to: self, from: self, request: 0, deadline: 0, message: { type: 'ring-changed', ring } })

@@ -13,7 +13,7 @@ import type { AntiEntropyMessage, Envelope } from '../../core/protocol/envelope.
 import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
 import { addReports, emptyReport, type Synced, type WritesMissed } from '../../core/protocol/sync.js'
 import { preferenceList } from '../../core/ring/preference.js'
-import { type Actor, firstRequest, nextRequest, type Turn } from '../actor.js'
+import { type Actor, type AntiEntropyTurn, firstRequest, nextRequest } from '../actor.js'
 import { copiesChanged, newRaiseScan, raiseCopiesDue, restartRaiseScan, rowsRead } from './raise-copies.js'
 import type { AntiEntropyState, Pair } from './state.js'
 
@@ -32,8 +32,8 @@ const idlePauseMs: Millis = 20_000
 /** The pause before an urgent sync while the node is overloaded, for example because its disk is full. */
 const overloadedPauseMs: Millis = 1_000
 
-export const antiEntropyActor: Actor<AntiEntropyState, AntiEntropyMessage> = {
-  start(self: Address, turn: Turn): AntiEntropyState {
+export const antiEntropyActor: Actor<AntiEntropyState, AntiEntropyMessage, AntiEntropyTurn> = {
+  start(self: Address, turn: AntiEntropyTurn): AntiEntropyState {
     return {
       self: self as Address<'anti-entropy'>,
       ring: undefined,
@@ -52,7 +52,7 @@ export const antiEntropyActor: Actor<AntiEntropyState, AntiEntropyMessage> = {
     }
   },
 
-  receive(state: AntiEntropyState, envelope: Envelope<AntiEntropyMessage>, turn: Turn): void {
+  receive(state: AntiEntropyState, envelope: Envelope<AntiEntropyMessage>, turn: AntiEntropyTurn): void {
     const message = envelope.message
     switch (message.type) {
       case 'anti-entropy-due':
@@ -76,12 +76,12 @@ export const antiEntropyActor: Actor<AntiEntropyState, AntiEntropyMessage> = {
   },
 }
 
-function writesMissed(state: AntiEntropyState, message: WritesMissed, turn: Turn): void {
+function writesMissed(state: AntiEntropyState, message: WritesMissed, turn: AntiEntropyTurn): void {
   state.lacking.add(message.owner)
   syncLaggingNodes(state, turn)
 }
 
-function nodesChanged(state: AntiEntropyState, message: NodesChanged, turn: Turn): void {
+function nodesChanged(state: AntiEntropyState, message: NodesChanged, turn: AntiEntropyTurn): void {
   const nodes = []
   for (const view of message.nodes) nodes[view.node] = view
   state.nodes = nodes
@@ -89,7 +89,7 @@ function nodesChanged(state: AntiEntropyState, message: NodesChanged, turn: Turn
   syncLaggingNodes(state, turn)
 }
 
-function ringChanged(state: AntiEntropyState, message: RingChanged, turn: Turn): void {
+function ringChanged(state: AntiEntropyState, message: RingChanged, turn: AntiEntropyTurn): void {
   state.ring = message.ring
   state.pairs = []
   state.equalRounds = -1
@@ -100,7 +100,7 @@ function ringChanged(state: AntiEntropyState, message: RingChanged, turn: Turn):
 }
 
 /** Sets the timer for the next sync, unless it is already set or a sync is in progress. */
-function arm(state: AntiEntropyState, turn: Turn): void {
+function arm(state: AntiEntropyState, turn: AntiEntropyTurn): void {
   const isDisabled = turn.antiEntropyEveryMs === 0 && state.urgent.length === 0
   if (state.isArmed || state.syncRequest !== 0 || isDisabled) return
   state.isArmed = true
@@ -108,12 +108,12 @@ function arm(state: AntiEntropyState, turn: Turn): void {
   const idlePause = turn.isIdle && state.equalRounds > 0 ? idlePauseMs : 0
   const mean = Math.max(turn.antiEntropyEveryMs, equalPause, idlePause)
   // Jitter keeps nodes that started together from running in lockstep.
-  const urgentPause = turn.overloaded ? overloadedPauseMs : 0
+  const urgentPause = turn.objects.overloaded ? overloadedPauseMs : 0
   const pause = state.urgent.length > 0 ? urgentPause : mean * (0.5 + turn.random())
   turn.after(pause, state.self, { type: 'anti-entropy-due' })
 }
 
-function antiEntropyDue(state: AntiEntropyState, turn: Turn): void {
+function antiEntropyDue(state: AntiEntropyState, turn: AntiEntropyTurn): void {
   state.isArmed = false
   if (turn.now >= state.leftoversDue) returnLeftovers(state, turn)
   const pair = nextPair(state, turn)
@@ -125,8 +125,8 @@ function antiEntropyDue(state: AntiEntropyState, turn: Turn): void {
 }
 
 /** Returns the next pair whose peer is up, or undefined if the round is over or the node is overloaded. */
-function nextPair(state: AntiEntropyState, turn: Turn): Pair | undefined {
-  if (turn.overloaded) return undefined
+function nextPair(state: AntiEntropyState, turn: AntiEntropyTurn): Pair | undefined {
+  if (turn.objects.overloaded) return undefined
   for (const list of [state.urgent, state.pairs]) {
     for (let pair = list.shift(); pair !== undefined; pair = list.shift()) {
       if (state.nodes[pair.peer]?.state === 'up') return pair
@@ -142,7 +142,7 @@ function nextPair(state: AntiEntropyState, turn: Turn): Pair | undefined {
  * returns all partitions shared with that peer instead. Positions beyond `ring.copies` count only if this
  * node holds objects with that many copies.
  */
-function pairsOf(state: AntiEntropyState, turn: Turn, peer: NodeId = 0): Pair[] {
+function pairsOf(state: AntiEntropyState, turn: AntiEntropyTurn, peer: NodeId = 0): Pair[] {
   const { ring, self } = state
   const pairs: Pair[] = []
   if (ring === undefined) return pairs
@@ -152,7 +152,7 @@ function pairsOf(state: AntiEntropyState, turn: Turn, peer: NodeId = 0): Pair[] 
     for (let place = 0; place < replicas.length; place++) {
       const node = replicas[place] as NodeId
       if (node === self.node) continue
-      if (place >= ring.copies && !turn.holds(partition, place + 1, limits.replicasMax)) break
+      if (place >= ring.copies && !turn.partitions.holds(partition, place + 1, limits.replicasMax)) break
       if (peer === 0 ? isFirst : node === peer && replicas.includes(self.node))
         pairs.push({ partition, peer: node })
     }
@@ -161,7 +161,7 @@ function pairsOf(state: AntiEntropyState, turn: Turn, peer: NodeId = 0): Pair[] 
 }
 
 /** Asks the vnodes to hand back the objects of partitions that this node no longer replicates. */
-function returnLeftovers(state: AntiEntropyState, turn: Turn): void {
+function returnLeftovers(state: AntiEntropyState, turn: AntiEntropyTurn): void {
   const { ring, self } = state
   state.leftoversDue = turn.now + leftoversEveryMs
   if (ring === undefined || ring.change !== undefined) return
@@ -169,13 +169,13 @@ function returnLeftovers(state: AntiEntropyState, turn: Turn): void {
     const place = preferenceList(ring, partition).indexOf(self.node)
     const replicasMax = place < 0 ? limits.replicasMax : place
     if (place >= 0 && place < ring.copies) continue
-    if (turn.holds(partition, 1, replicasMax))
+    if (turn.partitions.holds(partition, 1, replicasMax))
       turn.send(vnodeAddress(self.node, partition), { type: 'return-leftovers' })
   }
 }
 
 /** Schedules syncs with nodes that missed writes as soon as they are up, ahead of all other pairs. */
-function syncLaggingNodes(state: AntiEntropyState, turn: Turn): void {
+function syncLaggingNodes(state: AntiEntropyState, turn: AntiEntropyTurn): void {
   for (const node of state.lacking) {
     if (state.nodes[node]?.state !== 'up') continue
     state.lacking.delete(node)
@@ -185,7 +185,7 @@ function syncLaggingNodes(state: AntiEntropyState, turn: Turn): void {
   if (state.urgent.length > 0) arm(state, turn)
 }
 
-function synced(state: AntiEntropyState, envelope: Envelope, message: Synced, turn: Turn): void {
+function synced(state: AntiEntropyState, envelope: Envelope, message: Synced, turn: AntiEntropyTurn): void {
   if (envelope.request !== state.syncRequest) return
   state.syncRequest = 0
   state.compared++

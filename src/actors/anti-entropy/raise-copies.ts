@@ -15,7 +15,7 @@ import type { ReplicaCountsChanged } from '../../core/protocol/replica-count.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import { modeOf } from '../../core/versions/encoded-object.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
-import { nextRequest, type Turn } from '../actor.js'
+import { type AntiEntropyTurn, nextRequest } from '../actor.js'
 import { awaitsPage, isWalkDone, newWalk, requestPage, takePage } from '../page-walk.js'
 import type { AntiEntropyState, RaiseScan } from './state.js'
 
@@ -40,7 +40,7 @@ export function newRaiseScan(): RaiseScan {
 export function copiesChanged(
   state: AntiEntropyState,
   { defaultN, nByBucket }: ReplicaCountsChanged,
-  turn: Turn,
+  turn: AntiEntropyTurn,
 ): void {
   const { raising } = state
   // This also applies to an incarnation's first message, because n may have changed just before the previous
@@ -52,7 +52,7 @@ export function copiesChanged(
 }
 
 /** Restarts the scan at the first partition. */
-export function restartRaiseScan(state: AntiEntropyState, turn: Turn): void {
+export function restartRaiseScan(state: AntiEntropyState, turn: AntiEntropyTurn): void {
   const { raising } = state
   raising.walk = newWalk('objects')
   raising.roundDue = turn.now
@@ -60,14 +60,14 @@ export function restartRaiseScan(state: AntiEntropyState, turn: Turn): void {
 }
 
 /** Sets the `raise-copies-due` timer, unless it is already set to fire earlier. */
-function armRaiseScan({ raising, self }: AntiEntropyState, pause: Millis, turn: Turn): void {
+function armRaiseScan({ raising, self }: AntiEntropyState, pause: Millis, turn: AntiEntropyTurn): void {
   const at = turn.now + pause
   if (raising.defaultN === undefined || (raising.timerAt ?? Number.POSITIVE_INFINITY) <= at) return
   raising.timerAt = at
   turn.after(pause, self, { type: 'raise-copies-due' })
 }
 
-export function raiseCopiesDue(state: AntiEntropyState, turn: Turn): void {
+export function raiseCopiesDue(state: AntiEntropyState, turn: AntiEntropyTurn): void {
   const { ring, raising } = state
   const { roundDue, timerAt } = raising
   // Ignore a timer that was superseded by an earlier one.
@@ -78,7 +78,7 @@ export function raiseCopiesDue(state: AntiEntropyState, turn: Turn): void {
   if (raising.walk.request !== 0) return
   // `ring-changed` restarts the scan when the ring change is over.
   if (ring === undefined || ring.change !== undefined) return
-  if (turn.overloaded) return armRaiseScan(state, roundEveryMs, turn)
+  if (turn.objects.overloaded) return armRaiseScan(state, roundEveryMs, turn)
   if (isWalkDone(raising.walk)) {
     if (turn.now < roundDue) return armRaiseScan(state, roundDue - turn.now, turn)
     if (!startRound(raising, ring, turn)) return endRound(state, turn)
@@ -87,17 +87,17 @@ export function raiseCopiesDue(state: AntiEntropyState, turn: Turn): void {
 }
 
 /** Starts a round. Returns false if no partition can hold an object whose n is too small. */
-function startRound(raising: RaiseScan, ring: Ring, turn: Turn): boolean {
+function startRound(raising: RaiseScan, ring: Ring, turn: AntiEntropyTurn): boolean {
   raising.hasFound = false
   let nMax = raising.defaultN ?? 1
   for (const n of raising.nByBucket.values()) nMax = Math.max(nMax, n)
   for (let partition = 0; partition < ring.partitions; partition++) {
-    if (nMax > 1 && turn.holds(partition, 1, nMax - 1)) raising.walk.parts.push(partition)
+    if (nMax > 1 && turn.partitions.holds(partition, 1, nMax - 1)) raising.walk.parts.push(partition)
   }
   return !isWalkDone(raising.walk)
 }
 
-function endRound(state: AntiEntropyState, turn: Turn): void {
+function endRound(state: AntiEntropyState, turn: AntiEntropyTurn): void {
   const { raising } = state
   const mustRepeat = raising.roundDue < raising.repeatUntil
   if (!raising.hasFound && !mustRepeat) return
@@ -105,7 +105,12 @@ function endRound(state: AntiEntropyState, turn: Turn): void {
   armRaiseScan(state, raising.roundDue - turn.now, turn)
 }
 
-export function rowsRead(state: AntiEntropyState, envelope: Envelope, message: RowsRead, turn: Turn): void {
+export function rowsRead(
+  state: AntiEntropyState,
+  envelope: Envelope,
+  message: RowsRead,
+  turn: AntiEntropyTurn,
+): void {
   const { raising, ring, self } = state
   if (!awaitsPage(raising.walk, envelope.request) || ring === undefined) return
   const partition = takePage(raising.walk, message)
@@ -113,7 +118,7 @@ export function rowsRead(state: AntiEntropyState, envelope: Envelope, message: R
   if (message.failed) raising.repeatUntil = turn.now + oldPutMsMax
   for (const { key, object } of message.rows) {
     const copies = replicaCountOf(raising, key)
-    if (modeOf(object).replicaCount >= copies || turn.isCleared(key)) continue
+    if (modeOf(object).replicaCount >= copies || turn.objects.isCleared(key)) continue
     const hash = hashOf(ring, key)
     // Anti-entropy replaces a corrupt copy with a good one, whose n is then raised if necessary.
     if (!hasValidChecksum(object, hash)) continue

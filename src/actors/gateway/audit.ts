@@ -7,11 +7,11 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import { type Audit, addReports, emptyReport, type Synced } from '../../core/protocol/sync.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { acceptsWrites, hasDiedOrRestarted } from '../active-preference.js'
-import { nextRequest, startCountOf, type Turn } from '../actor.js'
+import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
 import { addPending, fail, type RequestKind } from './pending-requests.js'
 import type { GatewayState, PendingAudit } from './state.js'
 
-export function audit(state: GatewayState, envelope: Envelope<Audit>, turn: Turn): void {
+export function audit(state: GatewayState, envelope: Envelope<Audit>, turn: GatewayTurn): void {
   const { ring } = state
   const { partition, n } = envelope.message
   if (ring === undefined || partition >= ring.partitions) {
@@ -32,7 +32,7 @@ export function audit(state: GatewayState, envelope: Envelope<Audit>, turn: Turn
   askNext(state, pending, turn)
 }
 
-function askNext(state: GatewayState, pending: PendingAudit, turn: Turn): void {
+function askNext(state: GatewayState, pending: PendingAudit, turn: GatewayTurn): void {
   const { partition, repairs, deep } = pending.envelope.message
   const [leader] = pending.replicas
   const [peer] = pending.peers
@@ -46,7 +46,7 @@ function askNext(state: GatewayState, pending: PendingAudit, turn: Turn): void {
   )
 }
 
-export function synced(state: GatewayState, envelope: Envelope, message: Synced, turn: Turn): void {
+export function synced(state: GatewayState, envelope: Envelope, message: Synced, turn: GatewayTurn): void {
   const pending = state.pending.get(envelope.request)
   if (pending?.type !== 'audit') return
   state.pending.delete(envelope.request)
@@ -56,7 +56,7 @@ export function synced(state: GatewayState, envelope: Envelope, message: Synced,
   askNext(state, pending, turn)
 }
 
-function respond(pending: PendingAudit, turn: Turn): void {
+function respond(pending: PendingAudit, turn: GatewayTurn): void {
   const { envelope, report, missing } = pending
   turn.send(envelope.from as Address<'client'>, { type: 'audit-answered', report, missing }, envelope.request)
 }

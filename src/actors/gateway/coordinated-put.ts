@@ -30,7 +30,7 @@ import type { Context, Timestamp } from '../../core/versions/object.js'
 import { join } from '../../core/versions/vector.js'
 import { nextWriteTimestamp } from '../../core/versions/write.js'
 import { coordinatorOf, hasDiedOrRestarted, isHealthy } from '../active-preference.js'
-import { fullAmong, nextRequest, startCountOf, type Turn } from '../actor.js'
+import { fullAmong, type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
 import { addPending, fail, isPastDeadline, type RequestKind } from './pending-requests.js'
 import type { CoordinatedPut, GatewayState, Pending, PendingAttempt } from './state.js'
 
@@ -55,7 +55,7 @@ interface PriorWork {
 export function putByCoordinator(
   state: GatewayState,
   envelope: Envelope<Put>,
-  turn: Turn,
+  turn: GatewayTurn,
   earlier: PriorWork = {},
 ): void {
   const put: CoordinatedPut = {
@@ -73,7 +73,7 @@ export function putByCoordinator(
 }
 
 /** Sends the put to the next coordinator, or refuses it when there is none. */
-function tryNext(state: GatewayState, put: CoordinatedPut, turn: Turn): void {
+function tryNext(state: GatewayState, put: CoordinatedPut, turn: GatewayTurn): void {
   const coordinator = nextCoordinator(state, put)
   if (coordinator === undefined) refuseUnavailable(state, put, turn)
   else attempt(state, put, coordinator, turn)
@@ -83,7 +83,7 @@ function tryNext(state: GatewayState, put: CoordinatedPut, turn: Turn): void {
  * Returns a timestamp that orders this gateway's last-write-wins puts, even within one millisecond or when
  * the clock moves backwards.
  */
-function nextPutTimestamp(state: GatewayState, { conflicts, context }: Put, turn: Turn): Timestamp {
+function nextPutTimestamp(state: GatewayState, { conflicts, context }: Put, turn: GatewayTurn): Timestamp {
   if (conflicts === 'siblings') return 0
   state.lastStamp = nextWriteTimestamp(undefined, context, state.lastStamp, turn.wall)
   return state.lastStamp
@@ -98,7 +98,7 @@ function nextCoordinator(state: GatewayState, put: CoordinatedPut): NodeId | und
   return coordinatorOf(state, list, message.n, message.coordinator, put.tried)
 }
 
-function refuseUnavailable(state: GatewayState, put: CoordinatedPut, turn: Turn): void {
+function refuseUnavailable(state: GatewayState, put: CoordinatedPut, turn: GatewayTurn): void {
   const { n, w, hash } = put.envelope.message
   const { ring } = state
   if (ring === undefined) return refuse(put, 'unavailable', {}, turn)
@@ -107,7 +107,7 @@ function refuseUnavailable(state: GatewayState, put: CoordinatedPut, turn: Turn)
 }
 
 /** Sends the put to a coordinator. */
-function attempt(state: GatewayState, put: CoordinatedPut, coordinator: NodeId, turn: Turn): void {
+function attempt(state: GatewayState, put: CoordinatedPut, coordinator: NodeId, turn: GatewayTurn): void {
   const { envelope, requests, read } = put
   const { message } = envelope
   const ring = state.ring as Ring
@@ -159,7 +159,7 @@ function mayTryAgain(put: CoordinatedPut): boolean {
 export function askSecondCoordinators(
   state: GatewayState,
   all: readonly (readonly [RequestId, Pending])[],
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   let hedged = 0
   let limit: number | undefined
@@ -171,7 +171,7 @@ export function askSecondCoordinators(
   }
 }
 
-function isSilent(pending: Pending, { now }: Turn): pending is PendingAttempt {
+function isSilent(pending: Pending, { now }: GatewayTurn): pending is PendingAttempt {
   return pending.type === 'attempt' && now >= pending.silentAt
 }
 
@@ -182,7 +182,7 @@ function isSilent(pending: Pending, { now }: Turn): pending is PendingAttempt {
 function areHealthyLate(
   state: GatewayState,
   all: readonly (readonly [RequestId, Pending])[],
-  turn: Turn,
+  turn: GatewayTurn,
 ): boolean {
   let healthy = 0
   let silent = 0
@@ -198,7 +198,7 @@ function areHealthyLate(
  * Handles an unresponsive coordinator. If it is unhealthy or may have forwarded the put, the next coordinator
  * gets the put too. Either of them may still respond.
  */
-function coordinatorSilent(state: GatewayState, pending: PendingAttempt, turn: Turn): void {
+function coordinatorSilent(state: GatewayState, pending: PendingAttempt, turn: GatewayTurn): void {
   const { put, coordinator } = pending
   if (pending.hasSecondCoordinator || !mayTryAgain(put)) return
   if (isHealthy(state, coordinator) && !mayHaveForwarded(state, pending)) return
@@ -258,7 +258,12 @@ function closeAttempts(state: GatewayState, { requests }: CoordinatedPut): void 
   requests.length = 0
 }
 
-export function putAnswered(state: GatewayState, envelope: Envelope, message: PutResponse, turn: Turn): void {
+export function putAnswered(
+  state: GatewayState,
+  envelope: Envelope,
+  message: PutResponse,
+  turn: GatewayTurn,
+): void {
   const pending = state.pending.get(envelope.request)
   if (pending?.type !== 'attempt') return
   const { put } = pending
@@ -282,7 +287,11 @@ export function putAnswered(state: GatewayState, envelope: Envelope, message: Pu
  * Extends the context so that the writer's next put also supersedes the versions that other attempts of this
  * put have created or will create.
  */
-function withAttempts(context: Context, { attempt: last, envelope }: CoordinatedPut, turn: Turn): Context {
+function withAttempts(
+  context: Context,
+  { attempt: last, envelope }: CoordinatedPut,
+  turn: GatewayTurn,
+): Context {
   if (isFirstAttempt(last) || envelope.message.conflicts === 'last-write-wins') return context
   const own = attemptsBefore(last + 1, Math.floor(turn.wall / 1000))
   return { clock: join(context.clock, own), stamp: context.stamp }
@@ -293,14 +302,19 @@ export function noteUnseen(
   { ring, unseenWrites }: GatewayState,
   put: Put,
   coordinator: NodeId,
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   if (ring === undefined || !mayReadStale(put)) return
   const [first] = preferenceList(ring, partitionOf(ring, put.hash))
   if (first !== coordinator) unseenWrites.note(put.hash, 0, turn.now)
 }
 
-export function putFailed(state: GatewayState, envelope: Envelope, message: PutFailed, turn: Turn): void {
+export function putFailed(
+  state: GatewayState,
+  envelope: Envelope,
+  message: PutFailed,
+  turn: GatewayTurn,
+): void {
   const pending = state.pending.get(envelope.request)
   if (pending?.type !== 'attempt') return
   const { put, coordinator } = pending
@@ -321,7 +335,7 @@ function isLocalFailure({ code, isUnseen }: PutFailed): boolean {
   return isUnseen || code === 'unreadable' || code === 'overloaded'
 }
 
-function refuse(put: CoordinatedPut, code: ErrorCode, details: ErrorDetails, turn: Turn): void {
+function refuse(put: CoordinatedPut, code: ErrorCode, details: ErrorDetails, turn: GatewayTurn): void {
   const isWrong = put.mayBeStored && errorTable[code].outcome === 'refused'
   fail(put, isWrong ? 'quorum-lost' : code, details, turn)
 }

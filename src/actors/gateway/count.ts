@@ -19,7 +19,7 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { isReadable } from '../active-preference.js'
-import { nextRequest, startCountOf, type Turn } from '../actor.js'
+import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
 import { addPending, fail, type RequestKind } from './pending-requests.js'
 import type { GatewayState, NodeAccounts, PendingTally } from './state.js'
 
@@ -28,7 +28,7 @@ const comparedNumbers = [1, 4, 5] as const
 /** The offset of the empty account in `NodeAccounts`, which stands for any partition without keys. */
 const noAccount = 0
 
-export function tally(state: GatewayState, envelope: Envelope<CountRequest>, turn: Turn): void {
+export function tally(state: GatewayState, envelope: Envelope<CountRequest>, turn: GatewayTurn): void {
   const { ring } = state
   const { prefix, partitions, conflicts, n } = envelope.message
   if (ring === undefined || (partitions.at(-1) ?? 0) >= ring.partitions)
@@ -68,7 +68,7 @@ const noHints: PendingTally['hinted'] = new Map()
 export function hintedReplicas(
   ring: Ring,
   { partitions, n }: Pick<CountRequest, 'partitions' | 'n'>,
-  turn: Turn,
+  turn: GatewayTurn,
 ): PendingTally['hinted'] {
   if (!ring.nodes.some((node) => turn.hasHintsBeside(node, []))) return noHints
   const hinted = new Map<Partition, readonly NodeId[]>()
@@ -84,7 +84,7 @@ export function accountsFetched(
   state: GatewayState,
   envelope: Envelope,
   { accounts }: KeyStatsFetched,
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   const numbers = new Float64Array(keyStatsFields + accounts.length / Float64Array.BYTES_PER_ELEMENT + 1)
   new Uint8Array(numbers.buffer).set(accounts, keyStatsFields * Float64Array.BYTES_PER_ELEMENT)
@@ -92,7 +92,7 @@ export function accountsFetched(
   noteResponse(state, envelope, { numbers, next: keyStatsFields, at: noAccount }, turn)
 }
 
-export function accountsFailed(state: GatewayState, envelope: Envelope, turn: Turn): void {
+export function accountsFailed(state: GatewayState, envelope: Envelope, turn: GatewayTurn): void {
   noteResponse(state, envelope, undefined, turn)
 }
 
@@ -100,7 +100,7 @@ function noteResponse(
   state: GatewayState,
   { request, from }: Envelope,
   response: NodeAccounts | undefined,
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   const pending = state.pending.get(request)
   if (pending?.type !== 'tally' || !pending.waiting.delete(from.node)) return
@@ -118,7 +118,12 @@ export const tallyKind: RequestKind<PendingTally> = {
 }
 
 /** Responds to the client once all nodes have reported their accounts. */
-function settleTally(state: GatewayState, request: RequestId, pending: PendingTally, turn: Turn): void {
+function settleTally(
+  state: GatewayState,
+  request: RequestId,
+  pending: PendingTally,
+  turn: GatewayTurn,
+): void {
   const { ring, envelope, waiting } = pending
   if (waiting.size > 0) return
   const { partitions, r } = envelope.message

@@ -6,7 +6,7 @@
 import type { NodeId, RequestId } from '../../base/units.js'
 import { singleAddress } from '../../core/protocol/address.js'
 import { acceptsWrites, nextFallback } from '../active-preference.js'
-import { nextRequest, startCountOf, type Turn } from '../actor.js'
+import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
 import { addPending, type RequestKind } from './pending-requests.js'
 import type { GatewayState, PendingDirectPut, PendingHint } from './state.js'
 
@@ -14,7 +14,7 @@ export function sendHint(
   state: GatewayState,
   pending: PendingDirectPut,
   slot: number,
-  turn: Turn,
+  turn: GatewayTurn,
   tried: readonly NodeId[] = [],
 ): void {
   const { list, tally, object, travelEnd, envelope } = pending
@@ -57,14 +57,19 @@ function requestSync(
   state: GatewayState,
   { list, tally }: PendingDirectPut,
   owner: NodeId,
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   const node = list.find((each, at) => ((tally.stored >>> at) & 1) === 1 && acceptsWrites(state, each))
   if (node !== undefined) turn.send(singleAddress('anti-entropy', node), { type: 'writes-missed', owner })
 }
 
 /** Tries the next node after one has failed to store the hint. */
-export function hintFailed(state: GatewayState, request: RequestId, hint: PendingHint, turn: Turn): void {
+export function hintFailed(
+  state: GatewayState,
+  request: RequestId,
+  hint: PendingHint,
+  turn: GatewayTurn,
+): void {
   state.pending.delete(request)
   sendHint(state, hint.put, hint.slot, turn, [...hint.tried, hint.keeper])
 }

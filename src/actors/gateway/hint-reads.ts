@@ -15,7 +15,7 @@ import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import { merge } from '../../core/versions/merge.js'
 import { decodeObject } from '../../core/versions/object-codec.js'
 import { readableFallbacks } from '../active-preference.js'
-import type { Turn } from '../actor.js'
+import type { GatewayTurn } from '../actor.js'
 import { settleRead } from './read-verdict.js'
 import type { GatewayState, HintRead, PendingRead } from './state.js'
 
@@ -28,7 +28,7 @@ const fallbacksMax = 8
  */
 export function slotsWithHints(
   replicas: readonly NodeId[],
-  turn: Turn,
+  turn: GatewayTurn,
   passedOver: readonly NodeId[] = replicas,
 ): number {
   let slots = 0
@@ -47,7 +47,7 @@ export function readHints(
   request: RequestId,
   pending: PendingRead,
   slot: number,
-  turn: Turn,
+  turn: GatewayTurn,
 ): boolean {
   // A read never starts without a ring.
   const ring = state.ring as Ring
@@ -66,7 +66,12 @@ export function readHints(
   return fallbacks.length > 0
 }
 
-export function hintFetched(state: GatewayState, envelope: Envelope, message: HintFetched, turn: Turn): void {
+export function hintFetched(
+  state: GatewayState,
+  envelope: Envelope,
+  message: HintFetched,
+  turn: GatewayTurn,
+): void {
   const pending = state.pending.get(envelope.request)
   if (pending?.type !== 'read') return
   const slot = pending.replicas.indexOf(message.owner)

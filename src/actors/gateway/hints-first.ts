@@ -10,7 +10,7 @@ import { singleAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { isAlive, isReadable } from '../active-preference.js'
-import { nextRequest, startCountOf, type Turn } from '../actor.js'
+import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
 import { addPending, isPastDeadline, type RequestKind } from './pending-requests.js'
 import type { GatewayState, HintQuery, HintResponse, HintSource, PendingHints } from './state.js'
 
@@ -20,7 +20,7 @@ export function hintSources(
   ring: Ring,
   replicas: readonly NodeId[],
   r: number,
-  turn: Turn,
+  turn: GatewayTurn,
 ): HintSource[] {
   const owners = replicas.filter((node) => turn.hasHintsBeside(node, replicas))
   if (!owners.some((node) => isAlive(state, node))) return []
@@ -35,7 +35,7 @@ export function sourcesAmong(
   ring: Ring,
   keepers: readonly NodeId[],
   owners: readonly NodeId[],
-  turn: Turn,
+  turn: GatewayTurn,
 ): HintSource[] {
   return keepers.flatMap((keeper) => {
     const others = ring.nodes.filter((node) => node !== keeper)
@@ -54,12 +54,12 @@ export function collectHints(
   envelope: PendingHints['envelope'],
   sources: readonly HintSource[],
   query: HintQuery,
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   askNext(state, { type: 'hints', envelope, sources, query, responses: [], startCount: 0 }, turn)
 }
 
-function askNext(state: GatewayState, pending: PendingHints, turn: Turn): void {
+function askNext(state: GatewayState, pending: PendingHints, turn: GatewayTurn): void {
   const { envelope, sources, query, responses } = pending
   for (const { keeper, owner } of sources.slice(responses.length)) {
     if (!isReadable(state, keeper)) {
@@ -76,7 +76,11 @@ function askNext(state: GatewayState, pending: PendingHints, turn: Turn): void {
 }
 
 /** Returns false if the response belongs to another kind of request. */
-export function hintsReceived(state: GatewayState, { request, message }: Envelope, turn: Turn): boolean {
+export function hintsReceived(
+  state: GatewayState,
+  { request, message }: Envelope,
+  turn: GatewayTurn,
+): boolean {
   const pending = state.pending.get(request)
   if (pending?.type !== 'hints') return false
   noteResponse(state, request, pending, 'code' in message ? undefined : (message as HintResponse), turn)
@@ -88,7 +92,7 @@ function noteResponse(
   request: RequestId,
   pending: PendingHints,
   response: HintResponse | undefined,
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   // The sweep reports the timeout.
   if (isPastDeadline(pending, turn)) return

@@ -9,7 +9,7 @@ import type { Range } from '../../core/protocol/range.js'
 import type { Get } from '../../core/protocol/read.js'
 import type { Put } from '../../core/protocol/write.js'
 import type { ExactQuorums } from '../../core/quorum/transition.js'
-import type { Turn } from '../actor.js'
+import type { GatewayTurn } from '../actor.js'
 
 export function withQuorums(envelope: Envelope<Get | Put>, { n, r, w }: ExactQuorums): Envelope<Get | Put> {
   const { message } = envelope
@@ -21,7 +21,7 @@ export function withQuorums(envelope: Envelope<Get | Put>, { n, r, w }: ExactQuo
 /** A listing keeps an r that is greater than the bucket's. */
 export function currentListing<M extends Scan | CountRequest | Range>(
   envelope: Envelope<M>,
-  turn: Turn,
+  turn: GatewayTurn,
 ): Envelope<M> {
   const { message } = envelope
   const quorums = turn.deciders.quorumsOf(message.prefix as Key)

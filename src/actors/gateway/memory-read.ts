@@ -13,13 +13,13 @@ import { latestTimestamp } from '../../core/versions/encoded-object.js'
 import { merge } from '../../core/versions/merge.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
-import type { Turn } from '../actor.js'
+import type { GatewayTurn } from '../actor.js'
 import type { SettledTerm } from '../deciders.js'
 
 export type ReplicaRead = Omit<PriorRead, 'term'>
 
 /** Returns what messaging all primaries could find right now, or undefined if the read must use messages. */
-export function readMemory(message: Get | Put, turn: Turn): ReplicaRead | undefined {
+export function readMemory(message: Get | Put, turn: GatewayTurn): ReplicaRead | undefined {
   const { key, hash, conflicts, n, w = n } = message
   const copies = turn.rarely('read-by-messages') ? undefined : turn.primaryCopies(key, hash, n)
   if (copies === undefined) return undefined
@@ -47,7 +47,7 @@ export function readMemory(message: Get | Put, turn: Turn): ReplicaRead | undefi
  * Returns true if the decider would answer a get with this read, and would write nothing first. `term` must
  * have been loaded before the replicas were read.
  */
-export function isFinal({ object, isAgreed }: ReplicaRead, term: SettledTerm, turn: Turn): boolean {
+export function isFinal({ object, isAgreed }: ReplicaRead, term: SettledTerm, turn: GatewayTurn): boolean {
   if (!isAgreed) return false
   if (object === undefined) return turn.now >= term.strayUntil
   const stamp = latestTimestamp(object)

@@ -20,7 +20,7 @@ import type { StoredObject } from '../../core/versions/object.js'
 import { decodeObject } from '../../core/versions/object-codec.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { hasDiedOrRestarted, isAlive } from '../active-preference.js'
-import { nextRequest, startCountOf, type Turn } from '../actor.js'
+import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
 import { slotsWithHints } from './hint-reads.js'
 import { collectHints, hasFullDisk, hintSources } from './hints-first.js'
 import { addPending, awaitCatchUp, fail, type RequestKind } from './pending-requests.js'
@@ -29,7 +29,12 @@ import type { GatewayState, HintQuery, PendingScan, ReadPage, ReadRow } from './
 /** How long to wait for other replicas if one that responded may be missing writes still stored as hints. */
 const hintedWaitMs: Millis = 250
 
-export function readAllReplicas(state: GatewayState, ring: Ring, envelope: Envelope<Scan>, turn: Turn): void {
+export function readAllReplicas(
+  state: GatewayState,
+  ring: Ring,
+  envelope: Envelope<Scan>,
+  turn: GatewayTurn,
+): void {
   const { partition, prefix, after, begunAt, n, r, since } = envelope.message
   const replicas = preferenceList(ring, partition).slice(0, n)
   const sources = since === undefined ? hintSources(state, ring, replicas, r, turn) : []
@@ -54,7 +59,7 @@ function readPages(
   ring: Ring,
   envelope: Envelope<Scan>,
   { pages, hasAllHints }: { readonly pages: ReadPage[]; readonly hasAllHints: boolean },
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   const { message } = envelope
   const replicas = preferenceList(ring, message.partition).slice(0, message.n)
@@ -97,7 +102,7 @@ export function mergedPageFetched(
   state: GatewayState,
   envelope: Envelope,
   message: PageFetched,
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   const pending = state.pending.get(envelope.request)
   if (pending?.type !== 'scan') return
@@ -113,7 +118,7 @@ export function mergedPageFetched(
   settleScan(state, envelope.request, pending, turn)
 }
 
-export function mergedPageFailed(state: GatewayState, envelope: Envelope, turn: Turn): void {
+export function mergedPageFailed(state: GatewayState, envelope: Envelope, turn: GatewayTurn): void {
   const pending = state.pending.get(envelope.request)
   if (pending?.type !== 'scan') return
   const index = pending.replicas.indexOf(envelope.from.node)
@@ -122,7 +127,7 @@ export function mergedPageFailed(state: GatewayState, envelope: Envelope, turn: 
   settleScan(state, envelope.request, pending, turn)
 }
 
-function settleScan(state: GatewayState, request: RequestId, pending: PendingScan, turn: Turn): void {
+function settleScan(state: GatewayState, request: RequestId, pending: PendingScan, turn: GatewayTurn): void {
   const verdict = readVerdict(pending.tally)
   if (verdict === 'waiting' || state.ring === undefined) return
   state.pending.delete(request)
@@ -174,7 +179,7 @@ export const scanKind: RequestKind<PendingScan> = {
 }
 
 /** Sends the client a page of objects in the form that it requested. */
-export function respondWithPage(envelope: Envelope<Scan>, { rows, next }: ReadPage, turn: Turn): void {
+export function respondWithPage(envelope: Envelope<Scan>, { rows, next }: ReadPage, turn: GatewayTurn): void {
   const client = envelope.from as Address<'client'>
   const { form, since } = envelope.message
   if (form === 'objects') {

@@ -5,7 +5,7 @@ import { unreachable } from '../../base/assert.js'
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { RequestId } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
-import { nextRequest, type Turn } from '../actor.js'
+import { type GatewayTurn, nextRequest } from '../actor.js'
 import type { GatewayState, Pending, PendingCatchUp } from './state.js'
 
 /** The sweep interval, and thus the precision of deadlines. A lower value means more frequent table scans. */
@@ -14,14 +14,14 @@ export const sweepMs = 25
 /** The timeout and failure handlers for one kind of pending request. */
 export interface RequestKind<P extends Pending> {
   /** Called when node states change. A node that has died or restarted has lost the requests sent to it. */
-  nodesChanged(state: GatewayState, request: RequestId, pending: P, turn: Turn): void
+  nodesChanged(state: GatewayState, request: RequestId, pending: P, turn: GatewayTurn): void
   /** Called on each sweep (every 25 ms). Returning true waives the request's deadline for this sweep. */
-  due?(state: GatewayState, request: RequestId, pending: P, turn: Turn): boolean
+  due?(state: GatewayState, request: RequestId, pending: P, turn: GatewayTurn): boolean
   /**
    * Called after the deadline has passed and the request has been removed. Returns true if the client already
    * has its response.
    */
-  expired?(state: GatewayState, pending: P, turn: Turn): boolean
+  expired?(state: GatewayState, pending: P, turn: GatewayTurn): boolean
   /** The error code for a timeout, if it is not 'deadline', and the error's details. */
   code?(pending: P): ErrorCode
   details?(pending: P): ErrorDetails
@@ -29,12 +29,17 @@ export interface RequestKind<P extends Pending> {
 
 export function isPastDeadline(
   { envelope: { deadline } }: Pick<Pending, 'envelope'>,
-  { now }: Turn,
+  { now }: GatewayTurn,
 ): boolean {
   return deadline !== 0 && now >= deadline
 }
 
-export function addPending(state: GatewayState, request: RequestId, pending: Pending, turn: Turn): void {
+export function addPending(
+  state: GatewayState,
+  request: RequestId,
+  pending: Pending,
+  turn: GatewayTurn,
+): void {
   state.pending.set(request, pending)
   if (state.sweeping) return
   state.sweeping = true
@@ -51,7 +56,7 @@ const catchUpPauseMs = 50
 export function awaitCatchUp(
   state: GatewayState,
   waiting: Pick<PendingCatchUp, 'envelope' | 'tries' | 'details'>,
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   const { deadline } = waiting.envelope
   const resumesAt = turn.now + catchUpPauseMs
@@ -65,7 +70,7 @@ export function fail(
   pending: Pick<Pending, 'envelope'>,
   code: ErrorCode,
   details: ErrorDetails,
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   const client = pending.envelope.from as Address<'client'>
   const { request, message } = pending.envelope

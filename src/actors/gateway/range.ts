@@ -19,7 +19,7 @@ import type { EntriesFailed, EntriesFetched, Range } from '../../core/protocol/r
 import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { isAlive, isReadable } from '../active-preference.js'
-import { nextRequest, startCountOf, type Turn } from '../actor.js'
+import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
 import { hintedReplicas } from './count.js'
 import { collectHints, hasFullDisk, sourcesAmong } from './hints-first.js'
 import { addPending, fail, isPastDeadline, type RequestKind } from './pending-requests.js'
@@ -31,7 +31,7 @@ const pauseMs: Millis = 50
 export function range(
   state: GatewayState,
   envelope: Envelope<Range>,
-  turn: Turn,
+  turn: GatewayTurn,
   building = new Map<NodeId, number>(),
 ): void {
   const { ring } = state
@@ -72,7 +72,7 @@ function undeliverableHints(
   ring: Ring,
   { n, r }: Range,
   hinted: PendingRange['hinted'],
-  turn: Turn,
+  turn: GatewayTurn,
 ): HintSource[] {
   const isBlocked = [...hinted.values()].some((owners) => n - owners.length < r && hasFullDisk(state, owners))
   return isBlocked ? sourcesAmong(ring, ring.nodes, ring.nodes, turn) : []
@@ -86,7 +86,7 @@ export function entriesFetched(
   state: GatewayState,
   envelope: Envelope,
   message: EntriesFetched,
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   noteResponse(state, envelope, message, turn)
 }
@@ -95,7 +95,7 @@ export function entriesFailed(
   state: GatewayState,
   envelope: Envelope,
   { code, percent }: EntriesFailed,
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   noteResponse(state, envelope, code, turn, percent)
 }
@@ -104,7 +104,7 @@ function noteResponse(
   state: GatewayState,
   { request, from }: Envelope,
   response: EntriesFetched | ErrorCode,
-  turn: Turn,
+  turn: GatewayTurn,
   percent?: number,
 ): void {
   const pending = state.pending.get(request)
@@ -146,7 +146,12 @@ export const rangeKind: RequestKind<PendingRange> = {
 }
 
 /** Responds to the client if enough nodes have responded, and otherwise queries more nodes. */
-function settleRange(state: GatewayState, request: RequestId, pending: PendingRange, turn: Turn): void {
+function settleRange(
+  state: GatewayState,
+  request: RequestId,
+  pending: PendingRange,
+  turn: GatewayTurn,
+): void {
   if (pending.waiting.size > 0) return
   const { envelope, responses } = pending
   const next = nodesToAsk(state, pending, request)
@@ -231,7 +236,7 @@ function isComplete(response: EntriesFetched | ErrorCode, ring: Ring, partition:
   )
 }
 
-function respondWithRange(pending: PendingRange, turn: Turn): void {
+function respondWithRange(pending: PendingRange, turn: GatewayTurn): void {
   const { envelope, responses, hintPages } = pending
   const fetched = [...responses.values()].filter((response) => typeof response !== 'string')
   const [first, ...others] = fetched as [EntriesFetched, ...EntriesFetched[]]
@@ -283,7 +288,7 @@ function areVouchedFor(
  * Responds with the number of keys. For each slot, the nodes together hold every key exactly once. If r slots
  * agree on a sum and no other slot has more keys, that sum is the count, as in count.ts.
  */
-function sumCounts({ envelope, ring, hinted, responses }: PendingRange, turn: Turn): void {
+function sumCounts({ envelope, ring, hinted, responses }: PendingRange, turn: GatewayTurn): void {
   const { n, r } = envelope.message
   // If every node holds all keys, each node takes the place of a slot.
   const eachHasAllKeys = ring.nodes.length <= n
@@ -319,7 +324,7 @@ function sumCounts({ envelope, ring, hinted, responses }: PendingRange, turn: Tu
   respondWithCount(envelope, isMaximum ? count : -1, turn)
 }
 
-function respondWithCount({ from, request }: Envelope<Range>, count: number, turn: Turn): void {
+function respondWithCount({ from, request }: Envelope<Range>, count: number, turn: GatewayTurn): void {
   const response = { type: 'range-answered', entries: Buffer.alloc(0), isCut: false, count } as const
   turn.send(from as Address<'client'>, response, request)
 }

@@ -9,7 +9,7 @@ import { vnodeAddress } from '../../core/protocol/address.js'
 import { partitionOf } from '../../core/ring/ring.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
 import { acceptsWrites } from '../active-preference.js'
-import type { Turn } from '../actor.js'
+import type { GatewayTurn } from '../actor.js'
 import type { GatewayState, PendingRead } from './state.js'
 
 /** How long a read waits for the replicas that were not needed for its quorum. */
@@ -21,7 +21,7 @@ export function settleRepair(
   state: GatewayState,
   request: RequestId,
   pending: PendingRead,
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   const { n, complete, incomplete, failed } = pending.tally
   const all = (1 << n) - 1
@@ -30,7 +30,12 @@ export function settleRepair(
 }
 
 /** Closes the read, and repairs the replicas that it found stale. */
-export function endRead(state: GatewayState, request: RequestId, pending: PendingRead, turn: Turn): void {
+export function endRead(
+  state: GatewayState,
+  request: RequestId,
+  pending: PendingRead,
+  turn: GatewayTurn,
+): void {
   state.pending.delete(request)
   const { object, replicas, responses, tally, envelope, differ, corruptSlots } = pending
   const { ring } = state

@@ -12,7 +12,7 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import type { PageFetched, Scan } from '../../core/protocol/pages.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { hasDiedOrRestarted, isReadable } from '../active-preference.js'
-import { nextRequest, startCountOf, type Turn } from '../actor.js'
+import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
 import {
   mergedPageFailed,
   mergedPageFetched,
@@ -30,7 +30,7 @@ const attemptsMax = 2
  */
 const silentMs: Millis = 2_000
 
-export function scan(state: GatewayState, envelope: Envelope<Scan>, turn: Turn): void {
+export function scan(state: GatewayState, envelope: Envelope<Scan>, turn: GatewayTurn): void {
   const { ring } = state
   if (ring === undefined) {
     const client = envelope.from as Address<'client'>
@@ -40,7 +40,7 @@ export function scan(state: GatewayState, envelope: Envelope<Scan>, turn: Turn):
   else readAllReplicas(state, ring, envelope, turn)
 }
 
-function readPage(state: GatewayState, envelope: Envelope<Scan>, attempt: number, turn: Turn): void {
+function readPage(state: GatewayState, envelope: Envelope<Scan>, attempt: number, turn: GatewayTurn): void {
   const { ring } = state
   if (ring === undefined) return
   const { partition, prefix, after, limit, form, conflicts, n, r } = envelope.message
@@ -82,7 +82,12 @@ function readPage(state: GatewayState, envelope: Envelope<Scan>, attempt: number
   addPending(state, request, pending, turn)
 }
 
-export function pageFetched(state: GatewayState, envelope: Envelope, message: PageFetched, turn: Turn): void {
+export function pageFetched(
+  state: GatewayState,
+  envelope: Envelope,
+  message: PageFetched,
+  turn: GatewayTurn,
+): void {
   const { from, request } = envelope
   const pending = state.pending.get(request)
   if (pending?.type !== 'vouched-scan') return mergedPageFetched(state, envelope, message, turn)
@@ -98,7 +103,7 @@ export function pageFetched(state: GatewayState, envelope: Envelope, message: Pa
   if (sums.every((sum) => sum !== undefined)) readAgain(state, request, pending, turn)
 }
 
-export function pageFailed(state: GatewayState, envelope: Envelope, turn: Turn): void {
+export function pageFailed(state: GatewayState, envelope: Envelope, turn: GatewayTurn): void {
   const pending = state.pending.get(envelope.request)
   if (pending?.type === 'vouched-scan') readAgain(state, envelope.request, pending, turn)
   else mergedPageFailed(state, envelope, turn)
@@ -120,7 +125,7 @@ function acceptPage(
   request: RequestId,
   pending: PendingVouchedScan,
   page: PageFetched,
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   const { envelope } = pending
   if (envelope.message.form === 'objects') {
@@ -141,7 +146,7 @@ function readAgain(
   state: GatewayState,
   request: RequestId,
   { envelope, attempt }: PendingVouchedScan,
-  turn: Turn,
+  turn: GatewayTurn,
 ): void {
   state.pending.delete(request)
   readPage(state, envelope, attempt + 1, turn)

@@ -16,7 +16,7 @@ import type { RowsRead, WalkedRow } from '../../core/protocol/pages.js'
 import type { ReplicateFailed } from '../../core/protocol/write.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
-import { nextRequest, startCountOf, type Turn } from '../actor.js'
+import { nextRequest, type StorageTurn, startCountOf } from '../actor.js'
 import type { PageWalk } from '../page-walk.js'
 import { awaitsPage, isWalkDone, newWalk, requestPage, takePage } from '../page-walk.js'
 import {
@@ -36,7 +36,11 @@ const checkEveryMs: Millis = 200
 const deliveryMsMax: Millis = 10_000
 
 /** Sets the `hints-due` timer if there is an owner to deliver to, unless it is set to fire earlier. */
-export function armDelivery(state: HintedHandoffState, turn: Turn, delay: Millis = checkEveryMs): void {
+export function armDelivery(
+  state: HintedHandoffState,
+  turn: StorageTurn,
+  delay: Millis = checkEveryMs,
+): void {
   if (state.deliveryDue !== 0 && state.deliveryDue <= turn.now + delay) return
   for (const owner of state.owners.keys()) {
     if (!isDeliverable(state, owner)) continue
@@ -46,7 +50,7 @@ export function armDelivery(state: HintedHandoffState, turn: Turn, delay: Millis
   }
 }
 
-export function hintsDue(state: HintedHandoffState, turn: Turn): void {
+export function hintsDue(state: HintedHandoffState, turn: StorageTurn): void {
   // Ignore a timer that was superseded by an earlier one.
   if (turn.now < state.deliveryDue || state.deliveryDue === 0) return
   state.deliveryDue = 0
@@ -61,7 +65,7 @@ export function hintsDue(state: HintedHandoffState, turn: Turn): void {
   armDelivery(state, turn)
 }
 
-function startRound(state: HintedHandoffState, owner: NodeId, hints: OwnerHints, turn: Turn): void {
+function startRound(state: HintedHandoffState, owner: NodeId, hints: OwnerHints, turn: StorageTurn): void {
   hints.storedInRound = 0
   hints.round = {
     startCount: startCountOf(state, owner),
@@ -85,7 +89,7 @@ export function endRound(state: HintedHandoffState, owner: NodeId, hints: OwnerH
   }
 }
 
-function readPage(state: HintedHandoffState, { walk, rewritten }: DeliveryRound, turn: Turn): void {
+function readPage(state: HintedHandoffState, { walk, rewritten }: DeliveryRound, turn: StorageTurn): void {
   rewritten.clear()
   const limit = turn.rarely('hint-alone') ? 1 : limits.hintsInFlightMax
   // The first page shows whether there are any hints, and shared-memory reads are waiting to know that.
@@ -99,7 +103,12 @@ function readPage(state: HintedHandoffState, { walk, rewritten }: DeliveryRound,
   )
 }
 
-export function rowsRead(state: HintedHandoffState, envelope: Envelope, message: RowsRead, turn: Turn): void {
+export function rowsRead(
+  state: HintedHandoffState,
+  envelope: Envelope,
+  message: RowsRead,
+  turn: StorageTurn,
+): void {
   const { ring } = state
   for (const [owner, hints] of state.owners) {
     const { round } = hints
@@ -110,7 +119,7 @@ export function rowsRead(state: HintedHandoffState, envelope: Envelope, message:
     round.found += message.rows.length
     for (const row of message.rows) {
       // No request will read a cleared key again.
-      if (turn.isCleared(keyOfHint(row.key))) deleteHint(hints, ring, row, turn)
+      if (turn.objects.isCleared(keyOfHint(row.key))) deleteHint(hints, ring, row, turn)
       else deliver(state, ring, owner, round, row, turn)
     }
     if (round.outstanding === 0) pageDelivered(state, owner, hints, round, turn)
@@ -124,7 +133,7 @@ function deliver(
   owner: NodeId,
   round: DeliveryRound,
   { key: hint, object }: WalkedRow,
-  turn: Turn,
+  turn: StorageTurn,
 ): void {
   const key = keyOfHint(hint)
   const hash = hashOf(ring, key)
@@ -160,7 +169,7 @@ function pageDelivered(
   owner: NodeId,
   hints: OwnerHints,
   round: DeliveryRound,
-  turn: Turn,
+  turn: StorageTurn,
 ): void {
   if (!isWalkDone(round.walk)) return readPage(state, round, turn)
   hints.round = undefined
@@ -169,7 +178,7 @@ function pageDelivered(
   else if (round.failed === 0) startRound(state, owner, hints, turn)
 }
 
-export function replicated(state: HintedHandoffState, envelope: Envelope, turn: Turn): void {
+export function replicated(state: HintedHandoffState, envelope: Envelope, turn: StorageTurn): void {
   if (state.deliveries.has(envelope.request)) turn.count('hintsDelivered')
   closeDelivery(state, envelope.request, true, turn)
 }
@@ -182,7 +191,7 @@ export function replicateFailed(
   state: HintedHandoffState,
   envelope: Envelope,
   message: ReplicateFailed,
-  turn: Turn,
+  turn: StorageTurn,
 ): void {
   const isCorrupt = message.code === 'unreadable' || message.code === 'value-too-large'
   if (isCorrupt) {
@@ -194,14 +203,19 @@ export function replicateFailed(
 }
 
 /** Finishes a delivery. If `isDone`, deletes the obsolete hint, unless it has changed since it was sent. */
-function closeDelivery(state: HintedHandoffState, request: RequestId, isDone: boolean, turn: Turn): void {
+function closeDelivery(
+  state: HintedHandoffState,
+  request: RequestId,
+  isDone: boolean,
+  turn: StorageTurn,
+): void {
   const delivery = state.deliveries.get(request)
   if (delivery === undefined) return
   state.deliveries.delete(request)
   state.deliveriesByHint.delete(delivery.hint)
   const hints = state.owners.get(delivery.owner)
   if (isDone && !delivery.isStale) {
-    turn.delete(delivery.partition, delivery.hint, delivery.hash)
+    turn.objects.delete(delivery.partition, delivery.hint, delivery.hash)
     if (hints !== undefined) {
       hints.count = Math.max(0, hints.count - 1)
       hints.bytes = Math.max(0, hints.bytes - delivery.bytes)
@@ -219,8 +233,8 @@ function closeDelivery(state: HintedHandoffState, request: RequestId, isDone: bo
 // Ring and node changes, which trigger delivery to owners that are healthy again. A new incarnation does not
 // know for which owners its predecessors stored hints, so it checks every possible node once.
 
-export function ringChanged(state: HintedHandoffState, message: RingChanged, turn: Turn): void {
-  if (state.ring === undefined && !turn.isEmpty) {
+export function ringChanged(state: HintedHandoffState, message: RingChanged, turn: StorageTurn): void {
+  if (state.ring === undefined && !turn.objects.isEmpty) {
     // This includes nodes that have left the cluster, whose keys have moved to other nodes.
     for (let node = 1; node <= limits.nodesMax; node++) {
       if (node !== state.self.node) hintsOf(state, node, turn.now)
@@ -234,7 +248,7 @@ export function ringChanged(state: HintedHandoffState, message: RingChanged, tur
   armDelivery(state, turn)
 }
 
-export function nodesChanged(state: HintedHandoffState, message: NodesChanged, turn: Turn): void {
+export function nodesChanged(state: HintedHandoffState, message: NodesChanged, turn: StorageTurn): void {
   const nodes = []
   for (const view of message.nodes) nodes[view.node] = view
   state.nodes = nodes
@@ -247,12 +261,17 @@ export function nodesChanged(state: HintedHandoffState, message: NodesChanged, t
 // Hints stored or delivered during the count make it slightly inaccurate, until a delivery round finds no
 // hints and resets it.
 
-function countNext(state: HintedHandoffState, walk: PageWalk, turn: Turn): void {
+function countNext(state: HintedHandoffState, walk: PageWalk, turn: StorageTurn): void {
   if (isWalkDone(walk)) state.counting = undefined
   else requestPage(walk, state.self, nextRequest(state), turn, limits.hintsInFlightMax, 'shared-reads')
 }
 
-export function countPage(state: HintedHandoffState, walk: PageWalk, message: RowsRead, turn: Turn): void {
+export function countPage(
+  state: HintedHandoffState,
+  walk: PageWalk,
+  message: RowsRead,
+  turn: StorageTurn,
+): void {
   const hints = state.owners.get(takePage(walk, message))
   if (hints !== undefined) {
     hints.count += message.rows.length

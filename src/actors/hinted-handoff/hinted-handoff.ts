@@ -16,8 +16,9 @@ import {
 } from '../../core/protocol/hint.js'
 import type { RowsRead } from '../../core/protocol/pages.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
-import { firstRequest, nextRequest, type ObjectActor, readsNothing, type Turn, unreadable } from '../actor.js'
+import { firstRequest, nextRequest, type ObjectActor, readsNothing, type StorageTurn } from '../actor.js'
 import { awaitsPage, isWalkDone, newWalk, type PageWalk, requestPage, takePage } from '../page-walk.js'
+import { unreadable } from '../storage.js'
 import { storeCopy } from '../vnode/replicate.js'
 import {
   armDelivery,
@@ -39,8 +40,8 @@ import {
   reportMissedWrites,
 } from './state.js'
 
-export const hintedHandoffActor: ObjectActor<HintedHandoffState, HintedHandoffMessage> = {
-  start(self: Address, turn: Turn): HintedHandoffState {
+export const hintedHandoffActor: ObjectActor<HintedHandoffState, HintedHandoffMessage, StorageTurn> = {
+  start(self: Address, turn: StorageTurn): HintedHandoffState {
     return {
       self: self as Address<'hinted-handoff'>,
       ring: undefined,
@@ -66,7 +67,7 @@ export const hintedHandoffActor: ObjectActor<HintedHandoffState, HintedHandoffMe
     return readsNothing(message)
   },
 
-  receive(state: HintedHandoffState, envelope: Envelope<HintedHandoffMessage>, turn: Turn): void {
+  receive(state: HintedHandoffState, envelope: Envelope<HintedHandoffMessage>, turn: StorageTurn): void {
     const message = envelope.message
     switch (message.type) {
       case 'store-hint':
@@ -107,7 +108,7 @@ export function storeHint(
   state: HintedHandoffState,
   envelope: Envelope,
   message: StoreHint,
-  turn: Turn,
+  turn: StorageTurn,
 ): void {
   const { ring } = state
   const { owner, key, hash, object } = message
@@ -124,7 +125,7 @@ export function storeHint(
     return turn.send(envelope.from as Address<'vnode'>, failed, envelope.request)
   }
   const hint = hintKey(owner, key)
-  const earlier = turn.getEncoded(hint, hash)
+  const earlier = turn.objects.getEncoded(hint, hash)
   if (earlier === unreadable) {
     // Keep the earlier hint: it may be the only copy of a write, and may be readable next time. In contrast,
     // a replica's corrupt copy is replaced (vnode/replicate.ts), because other replicas have its contents.
@@ -155,10 +156,10 @@ export function fetchHint(
   _state: HintedHandoffState,
   envelope: Envelope,
   message: FetchHint,
-  turn: Turn,
+  turn: StorageTurn,
 ): void {
   const gateway = envelope.from as Address<'gateway'>
-  const found = turn.getEncoded(hintKey(message.owner, message.key), message.hash)
+  const found = turn.objects.getEncoded(hintKey(message.owner, message.key), message.hash)
   if (found === unreadable) {
     turn.send(gateway, { type: 'fetch-failed', code: 'unreadable' }, envelope.request)
     return
@@ -171,7 +172,7 @@ export function fetchHint(
  * Reports `noHints` only once the deletion of all earlier hints is fsynced, because a power failure would
  * otherwise bring them back.
  */
-function checkHints(state: HintedHandoffState, envelope: Envelope, turn: Turn): void {
+function checkHints(state: HintedHandoffState, envelope: Envelope, turn: StorageTurn): void {
   const reaper = envelope.from as Address<'reaper'>
   const hasNone = state.ring !== undefined && state.owners.size === 0 && state.drops.size === 0
   const hintsLeft = { type: 'hints-checked', noHints: false } as const
@@ -182,7 +183,7 @@ function checkHints(state: HintedHandoffState, envelope: Envelope, turn: Turn): 
 // Operator commands: pause or resume delivery to an owner, or drop its hints. The owner is missing the
 // dropped writes until anti-entropy repairs it.
 
-function pauseHints(state: HintedHandoffState, message: PauseHints, turn: Turn): void {
+function pauseHints(state: HintedHandoffState, message: PauseHints, turn: StorageTurn): void {
   const { owner, paused } = message
   if (!paused) {
     state.paused.delete(owner)
@@ -193,7 +194,7 @@ function pauseHints(state: HintedHandoffState, message: PauseHints, turn: Turn):
   if (hints?.round !== undefined) endRound(state, owner, hints)
 }
 
-function dropHints(state: HintedHandoffState, message: DropHints, turn: Turn): void {
+function dropHints(state: HintedHandoffState, message: DropHints, turn: StorageTurn): void {
   const { owner } = message
   if (state.ring === undefined) return
   const hints = hintsOf(state, owner, turn.now)
@@ -206,7 +207,7 @@ function startDropPass(
   owner: NodeId,
   hints: OwnerHints,
   left: number,
-  turn: Turn,
+  turn: StorageTurn,
 ): void {
   hints.storedInRound = 0
   const walk = newWalk('hints', [owner], turn.now)
@@ -214,7 +215,7 @@ function startDropPass(
   readPageToDrop(state, walk, turn)
 }
 
-function readPageToDrop(state: HintedHandoffState, walk: PageWalk, turn: Turn): void {
+function readPageToDrop(state: HintedHandoffState, walk: PageWalk, turn: StorageTurn): void {
   requestPage(walk, state.self, nextRequest(state), turn, limits.hintsInFlightMax, 'client')
 }
 
@@ -224,7 +225,7 @@ function dropPage(
   ring: Ring,
   request: number,
   message: RowsRead,
-  turn: Turn,
+  turn: StorageTurn,
 ): boolean {
   for (const [owner, drop] of state.drops) {
     if (!awaitsPage(drop.walk, request)) continue
@@ -252,7 +253,7 @@ function finishDropPass(
   hints: OwnerHints,
   drop: Drop,
   hasFailed: boolean,
-  turn: Turn,
+  turn: StorageTurn,
 ): void {
   const hasNew = hints.storedInRound > 0
   if (!hasFailed && drop.found > 0 && (drop.left > 0 || !hasNew)) {

@@ -8,7 +8,7 @@ import type { NodeView } from '../../core/protocol/nodes.js'
 import type { WalkedRow } from '../../core/protocol/pages.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { isHealthy } from '../active-preference.js'
-import type { Turn } from '../actor.js'
+import type { StorageTurn } from '../actor.js'
 import type { PageWalk } from '../page-walk.js'
 
 /**
@@ -109,7 +109,7 @@ export function isDeliverable(state: HintedHandoffState, owner: NodeId): boolean
 const reportEveryMs: Millis = 10_000
 
 /** Notifies anti-entropy on every node that `owner` is missing writes that no hint will deliver. */
-export function reportMissedWrites(state: HintedHandoffState, owner: NodeId, turn: Turn): void {
+export function reportMissedWrites(state: HintedHandoffState, owner: NodeId, turn: StorageTurn): void {
   const reportedAt = state.reportedAt.get(owner) ?? -reportEveryMs
   if (state.ring === undefined || turn.now < reportedAt + reportEveryMs) return
   state.reportedAt.set(owner, turn.now)
@@ -123,11 +123,11 @@ export function deleteHint(
   hints: OwnerHints,
   ring: Ring,
   { key: hint, object }: WalkedRow,
-  turn: Turn,
+  turn: StorageTurn,
 ): void {
   const key = keyOfHint(hint)
   const hash = hashOf(ring, key)
-  turn.delete(partitionOf(ring, hash), hint, hash)
+  turn.objects.delete(partitionOf(ring, hash), hint, hash)
   hints.count = Math.max(0, hints.count - 1)
   hints.bytes = Math.max(0, hints.bytes - key.length - object.length)
 }

@@ -6,14 +6,14 @@
 // replica's responses do not count toward r.
 
 import { preferenceAfter } from '../../core/ring/preference.js'
-import type { Turn } from '../actor.js'
+import type { VnodeTurn } from '../actor.js'
 import { allCopied } from './handoff/receiver.js'
 import { continueWalk, startWalk } from './peer-walk.js'
 import type { PeerWalk } from './peer-walk-state.js'
 import { noteComplete, type VnodeState, walkOf } from './state.js'
 
 /** Called with each new ring. It does nothing if the vnode is complete or is not a replica. */
-export function startCatchUp(state: VnodeState, turn: Turn): void {
+export function startCatchUp(state: VnodeState, turn: VnodeTurn): void {
   if (state.complete || state.catchingUp !== undefined || state.receiving !== undefined) return
   const { ring, self, preference } = state
   const copies = turn.catchUp?.copies ?? ring?.change?.copies ?? ring?.copies ?? 0
@@ -45,7 +45,7 @@ export function startCatchUp(state: VnodeState, turn: Turn): void {
     `, partition ${self.partition} from nodes ${peers.map(({ node }) => node).join(' ')}`,
   )
   // On a full disk, the node cannot store the missing writes, so it must not give up on any peer either.
-  const waitsForFailed = hasLostAll || turn.log === 'failed'
+  const waitsForFailed = hasLostAll || turn.objects.log === 'failed'
   state.catchingUp = startWalk(state, { copiesPages: hasLostAll, place, peers, waitsForFailed }, turn)
 }
 
@@ -54,14 +54,14 @@ export function startCatchUp(state: VnodeState, turn: Turn): void {
  * it or another node is in charge of the partition, because it restarted during the change, or because the
  * node that took over from it has died. Either node may be missing acknowledged writes.
  */
-export function catchUpDuringChange(state: VnodeState, turn: Turn): void {
+export function catchUpDuringChange(state: VnodeState, turn: VnodeTurn): void {
   const { ring, self, preference } = state
   if (ring?.change === undefined || ring.change.moved[self.partition] === 1) return
   if (state.receiving !== undefined || state.catchingUp !== undefined) return
   if (!preference.slice(0, ring.change.copies).includes(self.node)) return
   state.complete = false
   state.lacksLogged = true
-  turn.markIncomplete()
+  turn.objects.markIncomplete()
   startCatchUp(state, turn)
 }
 
@@ -70,11 +70,11 @@ export function catchUpDuringChange(state: VnodeState, turn: Turn): void {
  * the other replicas still have. All peers are optional, so that one bad row cannot make the partition
  * unreadable.
  */
-export function catchUpAfterCorruption(state: VnodeState, turn: Turn): void {
+export function catchUpAfterCorruption(state: VnodeState, turn: VnodeTurn): void {
   const { self, preference, receiving, ring } = state
   state.complete = false
   state.lacksLogged = true
-  turn.markIncomplete()
+  turn.objects.markIncomplete()
   const walk = walkOf(state)
   if (walk === undefined) {
     startCatchUp(state, turn)
@@ -93,7 +93,7 @@ export function catchUpAfterCorruption(state: VnodeState, turn: Turn): void {
   }
 }
 
-export function catchUpDue(state: VnodeState, turn: Turn): void {
+export function catchUpDue(state: VnodeState, turn: VnodeTurn): void {
   const walk = walkOf(state)
   if (walk === undefined) return
   continueWalk(state, walk, turn)
@@ -104,7 +104,7 @@ export function catchUpDue(state: VnodeState, turn: Turn): void {
  * Called after each step of a walk. Once the last peer is done, the vnode has caught up, or can take over
  * from the transfer's source.
  */
-export function endWalk(state: VnodeState, walk: PeerWalk, turn: Turn): void {
+export function endWalk(state: VnodeState, walk: PeerWalk, turn: VnodeTurn): void {
   if (walk.peers.length > 0) return
   const { receiving } = state
   if (receiving?.walk === walk) return allCopied(state, receiving, turn)

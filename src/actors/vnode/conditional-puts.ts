@@ -21,7 +21,8 @@ import { contextOf, liveSiblings } from '../../core/versions/read.js'
 import { timestampSeconds } from '../../core/versions/timestamp.js'
 import { seen } from '../../core/versions/vector.js'
 import { nextWriteTimestamp } from '../../core/versions/write.js'
-import { type Turn, unreadable } from '../actor.js'
+import type { VnodeTurn } from '../actor.js'
+import { unreadable } from '../storage.js'
 import { coordinate } from './coordinate.js'
 import { forwardToReceivers } from './handoff/giver.js'
 import type { VnodeState } from './state.js'
@@ -35,7 +36,7 @@ export function responseWithoutWrite(
   state: VnodeState,
   message: Put,
   local: StoredObject | undefined,
-  turn: Turn,
+  turn: VnodeTurn,
 ): PutResponse | PutFailed | undefined {
   const failure = conditionFailure(state, message, local, turn)
   if (failure !== undefined || !isRead(message)) return failure
@@ -43,7 +44,7 @@ export function responseWithoutWrite(
 }
 
 /** Builds the response to a get, which carries the object. */
-export function getResponse(message: Put, local: StoredObject | undefined, turn: Turn): PutResponse {
+export function getResponse(message: Put, local: StoredObject | undefined, turn: VnodeTurn): PutResponse {
   return {
     ...readResponse(message, local, turn),
     result: local && copyBytes(encodeObject(local, message.hash)),
@@ -51,7 +52,7 @@ export function getResponse(message: Put, local: StoredObject | undefined, turn:
 }
 
 /** Builds the response to a request that leaves the stored version unchanged. */
-export function readResponse(message: Put, local: StoredObject | undefined, turn: Turn): PutResponse {
+export function readResponse(message: Put, local: StoredObject | undefined, turn: VnodeTurn): PutResponse {
   return {
     type: 'put-answered',
     context: local === undefined ? { clock: [], stamp: 0 } : contextOf(local),
@@ -75,7 +76,7 @@ function conditionFailure(
   state: VnodeState,
   message: Put,
   local: StoredObject | undefined,
-  turn: Turn,
+  turn: VnodeTurn,
 ): PutFailed | undefined {
   const { condition, change, exact } = message
   // The condition concerns the stored value, which this replica may be missing. For an exact bucket, the
@@ -98,8 +99,8 @@ function conditionFailure(
  * Whether a transaction has locked the key. Only a put that names the lock version may replace it. The
  * client sends any other put again once the key is unlocked (client/transactions/locked-keys.ts).
  */
-function isLockedOut(message: Put, local: StoredObject | undefined, turn: Turn): boolean {
-  if (!isLocked(local) || isRead(message) || turn.isCleared(message.key)) return false
+function isLockedOut(message: Put, local: StoredObject | undefined, turn: VnodeTurn): boolean {
+  if (!isLocked(local) || isRead(message) || turn.objects.isCleared(message.key)) return false
   return message.condition !== 'unchanged' || !isUnchanged(message, local)
 }
 
@@ -107,10 +108,10 @@ function isLockedOut(message: Put, local: StoredObject | undefined, turn: Turn):
  * Whether the put must fail because its bucket was cleared after the client issued it. Nodes no longer store
  * the key, so every such put would find it absent, and several could succeed.
  */
-function isVoid(message: Put, turn: Turn): boolean {
+function isVoid(message: Put, turn: VnodeTurn): boolean {
   const { key, condition, change, exact } = message
   const isConcerned = condition === 'unchanged' || (exact && (condition !== 'none' || change === 'operation'))
-  return isConcerned && !isRead(message) && turn.isCleared(key)
+  return isConcerned && !isRead(message) && turn.objects.isCleared(key)
 }
 
 /**
@@ -138,7 +139,7 @@ export function respondFromStored(
   message: Put,
   { local, list }: { readonly local: StoredObject | undefined; readonly list: readonly NodeId[] },
   response: PutResponse | PutFailed,
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   if (needsNoWrite(state, message, local, turn)) {
     if (message.exact && local !== undefined) keepCopy(state, message, local, turn)
@@ -165,7 +166,7 @@ export function needsNoWrite(
   state: VnodeState,
   message: Put,
   local: StoredObject | undefined,
-  turn: Turn,
+  turn: VnodeTurn,
 ): boolean {
   if (!message.exact) return true
   if (local === undefined) return staysAbsent(state, message, turn)
@@ -178,8 +179,8 @@ export function needsNoWrite(
  * Whether no version from an earlier term can still appear: all n primaries were empty after the last stray
  * copy could have arrived. A cleared key is never stored.
  */
-export function staysAbsent({ term }: VnodeState, { key, priorRead }: Put, turn: Turn): boolean {
-  if (turn.isCleared(key)) return true
+export function staysAbsent({ term }: VnodeState, { key, priorRead }: Put, turn: VnodeTurn): boolean {
+  if (turn.objects.isCleared(key)) return true
   return priorRead?.isAgreed === true && priorRead.travelEnd - turn.transitMsMax >= term.strayUntil
 }
 
@@ -193,7 +194,7 @@ function respondAbsent(
   message: Put,
   list: readonly NodeId[],
   response: PutResponse | PutFailed,
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   const object = renewed(state, message, newTombstone(state), turn)
   if (!raiseWord(state, envelope, turn)) return refuseAsNonDecider(envelope, turn)
@@ -226,11 +227,11 @@ function isAgreed({ priorRead }: Put, local: StoredObject): boolean {
 }
 
 /** Stores the version locally, because the decider must not forget what it has reported. */
-function keepCopy(state: VnodeState, { key, hash }: Put, local: StoredObject, turn: Turn): void {
-  const own = turn.get(key, hash)
+function keepCopy(state: VnodeState, { key, hash }: Put, local: StoredObject, turn: VnodeTurn): void {
+  const own = turn.objects.get(key, hash)
   const hasIt = own !== undefined && own !== unreadable && latestOf(own).stamp === latestOf(local).stamp
   if (hasIt) return
-  turn.put(state.self.partition, key, hash, local, 'memory')
+  turn.objects.put(state.self.partition, key, hash, local, 'memory')
   forwardToReceivers(state, { key, hash, object: encodeObject(local, hash), level: 'memory' }, turn)
 }
 
@@ -244,7 +245,7 @@ export function renewed(
   state: VnodeState,
   { conflicts, n, level }: Put,
   local: StoredObject,
-  turn: Turn,
+  turn: VnodeTurn,
 ): StoredObject {
   const latest = latestOf(local)
   const encoding = withMode(codecOf(latest.encoding), conflicts, level === 'memory', n)

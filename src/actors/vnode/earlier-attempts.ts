@@ -11,7 +11,7 @@ import { contextOf } from '../../core/versions/read.js'
 import { timestampMillis } from '../../core/versions/timestamp.js'
 import { join } from '../../core/versions/vector.js'
 import { contextAfter } from '../../core/versions/write.js'
-import type { Turn } from '../actor.js'
+import type { VnodeTurn } from '../actor.js'
 
 /**
  * Returns the client's context after the put if an earlier attempt has already applied it here, or undefined
@@ -20,7 +20,7 @@ import type { Turn } from '../actor.js'
 export function contextOfEarlier(
   message: Put,
   local: StoredObject | undefined,
-  turn: Turn,
+  turn: VnodeTurn,
 ): Context | undefined {
   const { attempt, conflicts, clockEntriesMax } = message
   if (attempt === undefined || local === undefined) return undefined
@@ -48,14 +48,14 @@ export function withEarlier({ context, attempt }: Put, time: number): Context | 
  * Without this replica's knowledge, another coordinator may have stored the put and a later put may have
  * replaced it, so a fresh timestamp would resurrect it. Returns undefined for any other put.
  */
-export function originalTimestamp({ attempt, conflicts }: Put, turn: Turn): Timestamp | undefined {
+export function originalTimestamp({ attempt, conflicts }: Put, turn: VnodeTurn): Timestamp | undefined {
   if (attempt === undefined || conflicts === 'siblings') return undefined
   const { begunAt, number, stamp } = attempt
   return isFirstAttempt(number) && turn.now < begunAt + coordinatorSilentMs ? undefined : stamp
 }
 
 /** Whether the stored value was written after this put started. The later of these concurrent writes wins. */
-function isOvertaken(message: Put, latest: Sibling, turn: Turn): boolean {
+function isOvertaken(message: Put, latest: Sibling, turn: VnodeTurn): boolean {
   const stamp = originalTimestamp(message, turn)
   // A timestamp in the future means that the clock moved backwards, not that the write is later.
   return stamp !== undefined && latest.stamp > stamp && timestampMillis(latest.stamp) <= turn.wall

@@ -5,12 +5,12 @@ import { limits } from '../../base/limits.js'
 import type { Address } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import { type FetchPage, type RowsRead, unknownSum } from '../../core/protocol/pages.js'
-import type { Turn } from '../actor.js'
+import type { VnodeTurn } from '../actor.js'
 import { isFromSuccessor, relay, successorFor } from './handoff/giver.js'
 import { addPending } from './pending.js'
 import type { VnodeState } from './state.js'
 
-export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchPage, turn: Turn): void {
+export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchPage, turn: VnodeTurn): void {
   const mustBeWhole = envelope.from.kind === 'gateway' && !message.skipsLost
   if (mustBeWhole && turn.lost?.hasPrefix(state.self.partition, message.prefix)) {
     const refusal = { type: 'page-failed', code: 'data-lost' } as const
@@ -22,7 +22,7 @@ export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchP
   if (successor !== undefined && !isFromSuccessor(successor, envelope))
     return relay(state, envelope, successor, turn)
   if (message.form === 'sum') {
-    const sum = turn.sum(state.self.partition, message.prefix, message.n, message.asOf)
+    const sum = turn.partitions.sum(state.self.partition, message.prefix, message.n, message.asOf)
     const { complete } = state
     const response = { type: 'page-fetched', ...noPage, sum, complete } as const
     return turn.send(envelope.from as Address<'gateway'>, response, envelope.request)
@@ -31,7 +31,7 @@ export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchP
   const hasKeysAlone = message.form === 'keys' || message.form === 'count'
   const most = hasKeysAlone ? limits.listedKeysMax : limits.walkRowsMax
   const request = addPending(state, { type: 'page', envelope: envelope as Envelope<FetchPage> })
-  turn.walk({
+  turn.partitions.walk({
     asker: state.self,
     partition: state.self.partition,
     owner: 0,
@@ -56,7 +56,7 @@ export function respondWithPage(
   state: VnodeState,
   asked: Envelope<FetchPage>,
   message: RowsRead,
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   const requester = asked.from as Address<'gateway'> | Address<'vnode'>
   if (message.failed) {

@@ -11,7 +11,7 @@ import { conflictsOf } from '../../core/versions/mode.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
 import { contextOf } from '../../core/versions/read.js'
-import type { Turn } from '../actor.js'
+import type { VnodeTurn } from '../actor.js'
 import type { NewVersion } from './coordinate.js'
 import type { Refusal } from './operations.js'
 import type { VnodeState } from './state.js'
@@ -21,7 +21,7 @@ export function mergedVersion(
   state: VnodeState,
   { value, hash }: Put,
   local: StoredObject | undefined,
-  turn: Turn,
+  turn: VnodeTurn,
 ): Pick<NewVersion, 'object' | 'context'> | Refusal {
   let incoming: StoredObject
   try {
@@ -33,7 +33,7 @@ export function mergedVersion(
   const object = mergeWith(state, local, incoming)
   const bytes = encodeObject(object, hash).length
   // This is the size that replicas accept (replicate.ts).
-  const limit = Math.max(turn.objectBytesMax, turn.mergedBytesMax)
+  const limit = Math.max(turn.objects.objectBytesMax, turn.objects.mergedBytesMax)
   if (bytes > limit) return { code: 'value-too-large', details: { bytes, limit } }
   return { object, context: contextOf(incoming) }
 }

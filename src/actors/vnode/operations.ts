@@ -15,7 +15,7 @@ import type { Dot, StoredObject } from '../../core/versions/object.js'
 import { operate } from '../../core/versions/operate.js'
 import { contextOf, liveSiblings } from '../../core/versions/read.js'
 import { nextWriteTimestamp } from '../../core/versions/write.js'
-import type { Turn } from '../actor.js'
+import type { VnodeTurn } from '../actor.js'
 import type { NewVersion } from './coordinate.js'
 import type { VnodeState } from './state.js'
 
@@ -34,7 +34,7 @@ export function operatedVersion(
   message: Put,
   local: StoredObject | undefined,
   dot: Dot,
-  turn: Turn,
+  turn: VnodeTurn,
 ): Pick<NewVersion, 'object' | 'context' | 'result'> | Refusal {
   const siblings = local === undefined ? 0 : liveSiblings(local, turn.wall).length
   const { change, value, expires, conflicts, level, n, clockEntriesMax } = message

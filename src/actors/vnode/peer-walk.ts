@@ -15,7 +15,7 @@ import type { Synced } from '../../core/protocol/sync.js'
 import { hashOf } from '../../core/ring/ring.js'
 import { modeOf } from '../../core/versions/encoded-object.js'
 import { acceptsWrites } from '../active-preference.js'
-import { startCountOf, type Turn } from '../actor.js'
+import { startCountOf, type VnodeTurn } from '../actor.js'
 import { noteLatency, noteTimeout } from './adaptive-timeout.js'
 import type { PeerWalk, WalkedPeer } from './peer-walk-state.js'
 import { addPending } from './pending.js'
@@ -33,7 +33,7 @@ const optionalMs: Millis = 10_000
 export function startWalk(
   state: VnodeState,
   plan: Pick<PeerWalk, 'copiesPages' | 'place' | 'peers' | 'waitsForFailed'>,
-  turn: Turn,
+  turn: VnodeTurn,
 ): PeerWalk {
   turn.after(0, state.self, { type: 'catch-up-due' })
   return {
@@ -63,7 +63,7 @@ export function closeRequest(state: VnodeState, walk: PeerWalk): void {
 }
 
 /** Sends the next request, unless one is pending or the retry delay has not elapsed. */
-export function continueWalk(state: VnodeState, walk: PeerWalk, turn: Turn): void {
+export function continueWalk(state: VnodeState, walk: PeerWalk, turn: VnodeTurn): void {
   if (walk.request !== 0) {
     // A sync always ends with `synced`, and each row being stored gets a response. Only a page can be lost.
     const isLost = walk.copiesPages && walk.outstanding === 0 && turn.now >= walk.pageDeadline
@@ -79,7 +79,7 @@ export function continueWalk(state: VnodeState, walk: PeerWalk, turn: Turn): voi
 }
 
 /** Moves the first live peer to the front and returns it. Removes peers that the walk no longer waits for. */
-function nextPeer(state: VnodeState, walk: PeerWalk, turn: Turn): WalkedPeer | undefined {
+function nextPeer(state: VnodeState, walk: PeerWalk, turn: VnodeTurn): WalkedPeer | undefined {
   const { peers } = walk
   const [current] = peers
   const isLate = turn.now > walk.begunAt + optionalMs
@@ -100,7 +100,12 @@ function nextPeer(state: VnodeState, walk: PeerWalk, turn: Turn): WalkedPeer | u
   return peer
 }
 
-function askPeer(state: VnodeState, walk: PeerWalk, { node, replicasMin }: WalkedPeer, turn: Turn): void {
+function askPeer(
+  state: VnodeState,
+  walk: PeerWalk,
+  { node, replicasMin }: WalkedPeer,
+  turn: VnodeTurn,
+): void {
   walk.request = addPending(state, { type: 'peer-walk', walk })
   walk.askedAt = turn.now
   walk.startCount = startCountOf(state, node)
@@ -140,7 +145,7 @@ export function storePage(
   envelope: Envelope,
   walk: PeerWalk,
   message: PageFetched,
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   // The same page may arrive twice.
   if (state.ring === undefined || walk.outstanding > 0) return
@@ -161,11 +166,12 @@ export function storePage(
 }
 
 /** Call this for each object that the walk receives from its peer. */
-export function noteSize(walk: PeerWalk, object: Uint8Array, turn: Turn): void {
-  if (object.length > Math.max(turn.objectBytesMax, turn.mergedBytesMax)) walk.hasOversized = true
+export function noteSize(walk: PeerWalk, object: Uint8Array, turn: VnodeTurn): void {
+  if (object.length > Math.max(turn.objects.objectBytesMax, turn.objects.mergedBytesMax))
+    walk.hasOversized = true
 }
 
-export function rowStored(state: VnodeState, walk: PeerWalk, turn: Turn): void {
+export function rowStored(state: VnodeState, walk: PeerWalk, turn: VnodeTurn): void {
   walk.outstanding--
   if (walk.outstanding === 0) endPage(state, walk, turn)
 }
@@ -174,7 +180,7 @@ export function rowStored(state: VnodeState, walk: PeerWalk, turn: Turn): void {
  * Requests the page again, unless the row would fail every time. In that case the row is skipped, since other
  * peers may have a good copy.
  */
-export function rowRefused(state: VnodeState, walk: PeerWalk, code: ErrorCode, turn: Turn): void {
+export function rowRefused(state: VnodeState, walk: PeerWalk, code: ErrorCode, turn: VnodeTurn): void {
   const isCorrupt = code === 'unreadable'
   const isHopeless = code === 'value-too-large' || (isCorrupt && walk.corruptTries >= corruptTriesMax)
   if (isHopeless) return rowStored(state, walk, turn)
@@ -182,7 +188,7 @@ export function rowRefused(state: VnodeState, walk: PeerWalk, code: ErrorCode, t
   retryPeer(state, walk, turn)
 }
 
-function endPage(state: VnodeState, walk: PeerWalk, turn: Turn): void {
+function endPage(state: VnodeState, walk: PeerWalk, turn: VnodeTurn): void {
   walk.corruptTries = 0
   if (walk.next === undefined) {
     walk.copiesPages = false
@@ -193,7 +199,7 @@ function endPage(state: VnodeState, walk: PeerWalk, turn: Turn): void {
   continueWalk(state, walk, turn)
 }
 
-function endPeer(state: VnodeState, walk: PeerWalk, turn: Turn): void {
+function endPeer(state: VnodeState, walk: PeerWalk, turn: VnodeTurn): void {
   const isUnfinished = walk.hasOversized && walk.waitsForFailed
   walk.hasOversized = false
   if (isUnfinished) {
@@ -210,7 +216,12 @@ function endPeer(state: VnodeState, walk: PeerWalk, turn: Turn): void {
 }
 
 /** Handles the end of the sync with the current peer. */
-export function peerSynced(state: VnodeState, walk: PeerWalk, { report, failure }: Synced, turn: Turn): void {
+export function peerSynced(
+  state: VnodeState,
+  walk: PeerWalk,
+  { report, failure }: Synced,
+  turn: VnodeTurn,
+): void {
   // A node that needs the whole partition waits until a corrupt peer has been repaired.
   const isPeerCorrupt = failure === 'unreadable' && !walk.waitsForFailed
   if (failure !== undefined && !isPeerCorrupt) return retryPeer(state, walk, turn)
@@ -226,7 +237,7 @@ export function peerSynced(state: VnodeState, walk: PeerWalk, { report, failure 
   endPeer(state, walk, turn)
 }
 
-export function retryPeer(state: VnodeState, walk: PeerWalk, turn: Turn, delay = retryMs): void {
+export function retryPeer(state: VnodeState, walk: PeerWalk, turn: VnodeTurn, delay = retryMs): void {
   closeRequest(state, walk)
   walk.retryAt = turn.now + delay
   turn.after(delay, state.self, { type: 'catch-up-due' })
@@ -236,7 +247,7 @@ export function retryPeer(state: VnodeState, walk: PeerWalk, turn: Turn, delay =
  * Retries the request if the peer has died or restarted, and so has lost it. A slow peer still has the
  * request, and resending it on every state change would slow the peer further.
  */
-export function walkPeersChanged(state: VnodeState, walk: PeerWalk, turn: Turn): void {
+export function walkPeersChanged(state: VnodeState, walk: PeerWalk, turn: VnodeTurn): void {
   const [peer] = walk.peers
   if (peer === undefined || walk.request === 0 || walk.outstanding > 0 || !walk.copiesPages) return
   const isSameIncarnation = startCountOf(state, peer.node) === walk.startCount

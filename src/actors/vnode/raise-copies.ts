@@ -4,18 +4,23 @@
 
 import type { RaiseReplicaCount } from '../../core/protocol/replica-count.js'
 import { withReplicas } from '../../core/versions/mode.js'
-import { type Turn, unreadable } from '../actor.js'
+import type { VnodeTurn } from '../actor.js'
+import { unreadable } from '../storage.js'
 import type { VnodeState } from './state.js'
 
 /**
  * Updates one object's replica count. Skipping an object is safe, because anti-entropy sends `raise-copies`
  * until none is left.
  */
-export function raiseCopies(state: VnodeState, { key, hash, copies }: RaiseReplicaCount, turn: Turn): void {
+export function raiseCopies(
+  state: VnodeState,
+  { key, hash, copies }: RaiseReplicaCount,
+  turn: VnodeTurn,
+): void {
   // A transfer's receiver would miss the change, because only writes are forwarded.
-  if (turn.overloaded || state.transfers.length > 0) return
-  const found = turn.get(key, hash)
+  if (turn.objects.overloaded || state.transfers.length > 0) return
+  const found = turn.objects.get(key, hash)
   if (found === undefined || found === unreadable) return
   const raised = withReplicas(found, copies)
-  if (raised !== found) turn.put(state.self.partition, key, hash, raised, 'memory')
+  if (raised !== found) turn.objects.put(state.self.partition, key, hash, raised, 'memory')
 }

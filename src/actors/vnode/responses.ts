@@ -6,7 +6,7 @@ import type { PageFailed, PageFetched, RowsRead } from '../../core/protocol/page
 import type { Fetched, FetchFailed, LoggedFetched } from '../../core/protocol/read.js'
 import type { ListingRead, Synced } from '../../core/protocol/sync.js'
 import type { Replicated, ReplicateFailed } from '../../core/protocol/write.js'
-import type { Turn } from '../actor.js'
+import type { VnodeTurn } from '../actor.js'
 import { noteLateResponse } from './adaptive-timeout.js'
 import { endWalk } from './catch-up.js'
 import { versionRefused, versionStored } from './coordinate.js'
@@ -39,7 +39,7 @@ type VnodeResponse =
   | RowsRead
   | ListingRead
 
-type Handler<P, A> = (state: VnodeState, envelope: Envelope, pending: P, response: A, turn: Turn) => void
+type Handler<P, A> = (state: VnodeState, envelope: Envelope, pending: P, response: A, turn: VnodeTurn) => void
 
 /** The handlers for the responses that one kind of request accepts. */
 type Kind<P> = { readonly [A in VnodeResponse as A['type']]?: Handler<P, A> }
@@ -115,7 +115,7 @@ export function dispatchResponse(
   state: VnodeState,
   envelope: Envelope,
   response: VnodeResponse,
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   const pending = state.pending.get(envelope.request)
   if (pending === undefined) return noteLateResponse(state.readTimeout, envelope.request, turn.now)

@@ -13,7 +13,7 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Put } from '../../core/protocol/write.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import { nextTimestamp } from '../../core/versions/timestamp.js'
-import type { Turn } from '../actor.js'
+import type { VnodeTurn } from '../actor.js'
 import { type DeciderWord, deciderWord, nodeIn, noneYet, timestampIn } from '../deciders.js'
 import type { PendingPut } from './pending.js'
 import type { Term, VnodeState } from './state.js'
@@ -29,7 +29,7 @@ export function decides(
   envelope: Envelope,
   message: Put,
   isPrimary: boolean,
-  turn: Turn,
+  turn: VnodeTurn,
 ): boolean {
   const word = turn.deciders.read(state.self.partition)
   if (!isPrimary) leaveWhenIdle(state, turn)
@@ -39,7 +39,7 @@ export function decides(
   return false
 }
 
-export function refuseAsNonDecider(envelope: Envelope, turn: Turn): void {
+export function refuseAsNonDecider(envelope: Envelope, turn: VnodeTurn): void {
   const refusal = { type: 'put-failed', code: 'decider-changed', details: {} } as const
   turn.send(envelope.from as Address<'gateway'>, refusal, envelope.request)
 }
@@ -49,7 +49,7 @@ function isOwnWord({ term }: VnodeState, word: DeciderWord): boolean {
 }
 
 /** The quorums of a managed bucket may have changed since the gateway read the replicas. */
-function hasCurrentQuorums({ key, exact, n, w }: Put, turn: Turn): boolean {
+function hasCurrentQuorums({ key, exact, n, w }: Put, turn: VnodeTurn): boolean {
   const current = exact ? turn.deciders.quorumsOf(key) : undefined
   return current === undefined || (current.n === n && current.w === w)
 }
@@ -64,7 +64,7 @@ function isReadInTerm({ term }: VnodeState, { priorRead }: Put): boolean {
  * since then, it keeps the word. A wrong takeover costs only time: the other node's pending puts fail with
  * `coordinator-lost`.
  */
-function takeWord(state: VnodeState, { priorRead }: Put, word: DeciderWord, turn: Turn): void {
+function takeWord(state: VnodeState, { priorRead }: Put, word: DeciderWord, turn: VnodeTurn): void {
   const { self, term } = state
   const holder = nodeIn(word)
   const isFree = holder === 0 || holder === noneYet
@@ -95,7 +95,7 @@ function takeWord(state: VnodeState, { priorRead }: Put, word: DeciderWord, turn
 export function raiseWord(
   { self, term, lastStamp }: VnodeState,
   { deadline }: Envelope,
-  turn: Turn,
+  turn: VnodeTurn,
 ): boolean {
   if (term.word === undefined) return false
   const raised = deciderWord(lastStamp, self.node)
@@ -110,7 +110,7 @@ export function raiseWord(
  * Lets gateways answer gets of exact buckets from shared memory, unless a write of this term to such a bucket
  * is pending or may be on too few disks ("in doubt").
  */
-export function publishIfSettled({ self, term }: VnodeState, turn: Turn): void {
+export function publishIfSettled({ self, term }: VnodeState, turn: VnodeTurn): void {
   if (term.word !== undefined && isSettled(term)) turn.deciders.publishSettled(self.partition, term.word)
 }
 
@@ -122,7 +122,7 @@ function isSettled({ open, doubted }: Term): boolean {
  * Whether the term that started at `since` is still current. A response is valid only in that case. A `since`
  * of 0 means that the put needed no decider.
  */
-export function isInTerm({ self, term }: VnodeState, since: Timestamp, turn: Turn): boolean {
+export function isInTerm({ self, term }: VnodeState, since: Timestamp, turn: VnodeTurn): boolean {
   return since === 0 || (term.since === since && turn.deciders.read(self.partition) === term.word)
 }
 
@@ -136,7 +136,7 @@ export function notePutStarted({ term }: VnodeState, put: PendingPut): void {
 }
 
 /** Records the outcome of a put. `isKept` means that w replicas have the version on disk. */
-export function notePutEnded(state: VnodeState, put: PendingPut, isKept: boolean, turn: Turn): void {
+export function notePutEnded(state: VnodeState, put: PendingPut, isKept: boolean, turn: VnodeTurn): void {
   const { key } = put.envelope.message as Put
   const { term } = state
   if (term.open.get(key) !== put) return
@@ -152,7 +152,7 @@ export function notePutEnded(state: VnodeState, put: PendingPut, isKept: boolean
  * Ends the term of a node that is no longer a primary, once none of its decided puts is pending or a short
  * grace period has passed.
  */
-function leaveWhenIdle(state: VnodeState, turn: Turn): void {
+function leaveWhenIdle(state: VnodeState, turn: VnodeTurn): void {
   if (mayLeave(state, turn)) releaseWord(state, turn)
 }
 
@@ -160,7 +160,7 @@ function leaveWhenIdle(state: VnodeState, turn: Turn): void {
  * Whether the node may release the word. It waits briefly for its pending decided puts, which would otherwise
  * fail with `coordinator-lost`.
  */
-export function mayLeave(state: VnodeState, turn: Turn): boolean {
+export function mayLeave(state: VnodeState, turn: VnodeTurn): boolean {
   const { term } = state
   if (term.leavesSince === 0) term.leavesSince = turn.now
   return !hasOpenDecisions(state) || turn.now >= term.leavesSince + leaveMs
@@ -173,7 +173,7 @@ function hasOpenDecisions({ pending }: VnodeState): boolean {
 }
 
 /** Releases the ownership word. Call it before deleting the node's copies, which the node needs to decide. */
-export function releaseWord({ self, term }: VnodeState, turn: Turn): void {
+export function releaseWord({ self, term }: VnodeState, turn: VnodeTurn): void {
   const word = turn.deciders.read(self.partition)
   if (nodeIn(word) === self.node)
     turn.deciders.replace(self.partition, word, deciderWord(timestampIn(word), 0))

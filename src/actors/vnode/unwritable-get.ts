@@ -21,7 +21,8 @@ import { latestOf, merge } from '../../core/versions/merge.js'
 import type { StoredObject, Timestamp } from '../../core/versions/object.js'
 import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
 import { acceptsWrites, isAlive } from '../active-preference.js'
-import { type Turn, unreadable } from '../actor.js'
+import type { VnodeTurn } from '../actor.js'
+import { unreadable } from '../storage.js'
 import { getResponse, newTombstone, renewed } from './conditional-puts.js'
 import { successorFor } from './handoff/giver.js'
 import { addPending, type UnwritableGet } from './pending.js'
@@ -44,7 +45,7 @@ export function awaitsRestart(state: VnodeState, primaries: readonly NodeId[], w
 }
 
 /** Makes the gateway retry after a pause. */
-export function refuseForNow({ self }: VnodeState, { from, request }: Envelope, turn: Turn): void {
+export function refuseForNow({ self }: VnodeState, { from, request }: Envelope, turn: VnodeTurn): void {
   const refusal = { type: 'put-failed', code: 'recovering', details: { node: self.node } } as const
   turn.send(from as Address<'gateway'>, refusal, request)
 }
@@ -54,7 +55,7 @@ export function startUnwritableGet(
   envelope: Envelope,
   message: Put,
   primaries: readonly NodeId[],
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   const { key, hash, n } = message
   const { term, ring, self } = state
@@ -82,14 +83,14 @@ export function abandonUnwritableGet(
   state: VnodeState,
   request: RequestId,
   { waiting }: UnwritableGet,
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   state.pending.delete(request)
   for (const envelope of waiting) refuseForNow(state, envelope, turn)
 }
 
 /** Called when a node or the ring changes. Writes may be possible again, and would outdate the responses. */
-export function abandonUnwritableGets(state: VnodeState, turn: Turn): void {
+export function abandonUnwritableGets(state: VnodeState, turn: VnodeTurn): void {
   for (const [request, pending] of state.pending)
     if (pending.type === 'unwritable-get') abandonUnwritableGet(state, request, pending, turn)
 }
@@ -99,7 +100,7 @@ export function loggedFetched(
   { request, from }: Envelope,
   pending: UnwritableGet,
   { logged, latest, intact }: LoggedFetched,
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   const { message, responses, primaries, waiting } = pending
   const copy = logged && decoded(copyBytes(logged), message.hash)
@@ -141,7 +142,7 @@ function pinVersion(
   state: VnodeState,
   { message, responses, waiting, askedAt }: UnwritableGet,
   logged: StoredObject | undefined,
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   const { key, hash } = message
   for (const { latest } of responses.values()) state.lastStamp = Math.max(state.lastStamp, latest)
@@ -156,12 +157,17 @@ function pinVersion(
 
 // The primaries' side of the conversation.
 
-export function fetchLogged(state: VnodeState, envelope: Envelope, message: FetchLogged, turn: Turn): void {
+export function fetchLogged(
+  state: VnodeState,
+  envelope: Envelope,
+  message: FetchLogged,
+  turn: VnodeTurn,
+): void {
   const { key, hash, n, epoch } = message
   const decider = envelope.from as Address<'vnode'>
   const failed = { type: 'fetch-failed', code: 'recovering' } as const
-  const current = turn.get(key, hash)
-  const logged = turn.getLogged(key, hash)
+  const current = turn.objects.get(key, hash)
+  const logged = turn.objects.getLogged(key, hash)
   const hasMoved = state.ring?.epoch !== epoch || state.isUnsure || successorFor(state, n) !== undefined
   if (hasMoved || current === unreadable || logged === unreadable)
     return turn.send(decider, failed, envelope.request)
@@ -171,14 +177,25 @@ export function fetchLogged(state: VnodeState, envelope: Envelope, message: Fetc
     latest: stampOf(current),
     intact: !state.lacksLogged,
   } as const
-  turn.sendDurable(turn.log === 'unsynced' ? 'disk' : 'memory', decider, response, failed, envelope.request)
+  turn.sendDurable(
+    turn.objects.log === 'unsynced' ? 'disk' : 'memory',
+    decider,
+    response,
+    failed,
+    envelope.request,
+  )
 }
 
-export function pin(state: VnodeState, { deadline }: Envelope, { key, hash, object }: Pin, turn: Turn): void {
-  const local = turn.get(key, hash)
+export function pin(
+  state: VnodeState,
+  { deadline }: Envelope,
+  { key, hash, object }: Pin,
+  turn: VnodeTurn,
+): void {
+  const local = turn.objects.get(key, hash)
   const pinned = decoded(object, hash)
   if (turn.now > deadline || local === unreadable || pinned === unreadable) return
-  if (stampOf(pinned) > stampOf(local)) turn.pin(state.self.partition, key, hash, pinned)
+  if (stampOf(pinned) > stampOf(local)) turn.objects.pin(state.self.partition, key, hash, pinned)
 }
 
 function stampOf(object: StoredObject | undefined): Timestamp {

@@ -13,8 +13,8 @@ import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
 import { transitMsOf } from '../../core/protocol/reap.js'
 import { hashOf, packAndHash, type Ring } from '../../core/ring/ring.js'
 import type { Timestamp } from '../../core/versions/object.js'
-import { Dispatcher } from '../../runtime/dispatcher.js'
-import type { DispatcherPorts, IncarnationInfo } from '../../runtime/ports.js'
+import { ClientDispatcher } from '../../runtime/client-dispatcher.js'
+import type { ClientPorts, IncarnationInfo } from '../../runtime/ports.js'
 import type { ClientRelay } from '../../runtime/relay/client-relay.js'
 import { DeciderTable } from '../../runtime/shared/decider-table.js'
 import { Decisions, withDecisions } from '../../runtime/shared/decisions.js'
@@ -73,7 +73,7 @@ interface ClientThreadOptions {
   readonly outside?: (envelope: Envelope) => void
   /** Sees every request before it is sent. If it returns true, it has taken the request over. */
   readonly intercept?: (envelope: Envelope) => boolean
-  readonly more?: Partial<DispatcherPorts>
+  readonly more?: Partial<ClientPorts>
   /** The heartbeat timer with which the owning thread monitors the nodes. */
   readonly pulse?: HeartbeatTimer
   /** Set if a process cannot map cluster memory. `shared` is then a local copy and `routing` is 'server'. */
@@ -81,7 +81,7 @@ interface ClientThreadOptions {
 }
 
 export class ClientThread {
-  readonly dispatcher: Dispatcher
+  readonly dispatcher: ClientDispatcher
   readonly transport: Transport
   readonly core: ClusterCore
   readonly status: StatusTable
@@ -111,7 +111,7 @@ export class ClientThread {
       rOf: (bucket) => options.propertiesOf(bucket).r,
       aliveNodes: () => this.status.runningNodes().map(({ node }) => node),
     })
-    this.dispatcher = new Dispatcher(this.ports(requests), { supervisor: options.isSupervisor })
+    this.dispatcher = new ClientDispatcher(this.ports(requests), { supervisor: options.isSupervisor })
     const reads = settings.routing === 'client' ? this.sharedReads() : undefined
     const pace = new Pace()
     const caches = new CacheTables(shared, this.status, thread, generation, relay)
@@ -194,7 +194,7 @@ export class ClientThread {
     return { record, decisions: this.decisions, gateway: () => this.dispatcher.gateway }
   }
 
-  private ports(requests: Requests): DispatcherPorts {
+  private ports(requests: Requests): ClientPorts {
     const { shared, thread, settings, outside, more } = this.options
     return {
       thread,
@@ -207,17 +207,10 @@ export class ClientThread {
         else if (envelope.request === 0) this.events.receive(envelope)
         else requests.receive(envelope)
       },
-      wake: () => this.loop.wake(),
-      fatal: () => {},
-      viewReceived: () => {},
       count: (what, by) => this.status.counters.add(thread, what, by),
       note: (text, detail) => this.decisions.note(thread, wall(), text, detail),
-      antiEntropyEveryMs: 0,
       transitMsMax: transitMsOf(settings.reapAfterMs),
-      reapAfterMs: 0,
       incarnationInfo: new ClientIncarnation(this.status),
-      storage: undefined,
-      peers: () => [],
       keepers: new ServingTable(shared.serving, shared.partitions),
       deciders: new DeciderTable(shared.deciders),
       primaryCopies: (key, hash, n) => this.core.shared?.primaryCopies(key, hash, n),

@@ -15,7 +15,7 @@ import type { ClaimantMessage, Envelope, SupervisorMessage } from '../../core/pr
 import { transitMsOf } from '../../core/protocol/reap.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { type BucketMode, latestModes } from '../../runtime/background/bucket-modes.js'
-import type { Dispatcher } from '../../runtime/dispatcher.js'
+import type { ClientDispatcher } from '../../runtime/client-dispatcher.js'
 import { Generations } from '../../runtime/shared/generations.js'
 import { ServingTable } from '../../runtime/shared/serving-table.js'
 import { now, setImmediate } from '../../runtime/threads/clock.js'
@@ -253,7 +253,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.hasTypes = true
   }
 
-  get dispatcher(): Dispatcher {
+  get dispatcher(): ClientDispatcher {
     return this.client.dispatcher
   }
 

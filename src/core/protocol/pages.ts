@@ -129,7 +129,10 @@ export interface PageFailed {
   readonly code: ErrorCode
 }
 
-/** Dispatcher to the actor that requested rows with `turn.walk`. The envelope's `from` is that same actor. */
+/**
+ * Dispatcher to the actor that requested rows with `turn.partitions.walk`. The envelope's `from` is that same
+ * actor.
+ */
 export interface RowsRead {
   readonly type: 'rows-read'
   readonly rows: readonly WalkedRow[]

@@ -117,7 +117,10 @@ export interface ListingFetched extends Listing {
   readonly type: 'listing-fetched'
 }
 
-/** Dispatcher to the vnode that requested a listing with `turn.list`. The envelope's `from` is that vnode. */
+/**
+ * Dispatcher to the vnode that requested a listing with `turn.partitions.list`. The envelope's `from` is that
+ * vnode.
+ */
 export interface ListingRead extends Listing {
   readonly type: 'listing-read'
   readonly failed: boolean

@@ -219,7 +219,7 @@ export class Checks {
   }
 
   private checkFlushed(node: SimNode): void {
-    this.flushed.set(node.node, node.dispatcher?.journal?.counters.flushed ?? 0)
+    this.flushed.set(node.node, node.dispatcher?.engine.journal.counters.flushed ?? 0)
     const wrong = wrongFlushedObject(node, this.world.ring)
     if (wrong !== undefined) this.fail('a flushed object differs from its row', wrong)
   }
@@ -240,13 +240,13 @@ export class Checks {
       this.downSeconds.set(node, seconds)
       if (seconds >= downSecondsMax && this.nemesis.counts.has('rot')) this.hadDoubleFault = true
       if (dispatcher === undefined || storage === undefined) continue
-      if (dispatcher.journal?.counters.flushed !== this.flushed.get(node)) this.checkFlushed(simNode)
+      if (dispatcher.engine.journal.counters.flushed !== this.flushed.get(node)) this.checkFlushed(simNode)
       if (dispatcher.queued > queuedMax)
         this.fail('a limit is passed', `node ${node}: ${dispatcher.queued} messages are queued`)
       const { unflushedBytes, capacityBytes } = storage.memory
       if (unflushedBytes > capacityBytes)
         this.fail('a limit is passed', `node ${node}: ${unflushedBytes} unflushed bytes`)
-      for (const { owner, bytes } of dispatcher.hints) {
+      for (const { owner, bytes } of dispatcher.actors.hints) {
         if (bytes > limits.hintBytesMax) this.fail('a limit is passed', `node ${node}: hints for ${owner}`)
       }
     }

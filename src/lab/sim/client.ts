@@ -14,7 +14,7 @@ import type { Scan } from '../../core/protocol/pages.js'
 import type { Put } from '../../core/protocol/write.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import type { Conflicts, Context, StoredObject } from '../../core/versions/object.js'
-import type { Dispatcher } from '../../runtime/dispatcher.js'
+import type { ClientDispatcher } from '../../runtime/client-dispatcher.js'
 
 export interface SimRequest {
   readonly id: RequestId
@@ -68,7 +68,7 @@ export class SimClient {
   private readonly open = new Map<RequestId, SimRequest>()
   private last: RequestId = 0
   /** The dispatcher of the client's thread. It tracks which nodes have yet to respond. */
-  private dispatcher: Dispatcher | undefined
+  private dispatcher: ClientDispatcher | undefined
   private wake: () => void = () => {}
   private readonly gateways = new GatewayRotation()
   /** Called with messages from nodes that are not responses to a request. */
@@ -80,7 +80,7 @@ export class SimClient {
     private readonly now: () => Millis,
   ) {}
 
-  join(dispatcher: Dispatcher, wake: () => void): void {
+  join(dispatcher: ClientDispatcher, wake: () => void): void {
     this.dispatcher = dispatcher
     this.wake = wake
   }

@@ -125,7 +125,7 @@ export class Ending {
     const wrong = this.ringProblem()
     if (wrong !== undefined) return wrong
     for (const { node, dispatcher } of world.nodes.values()) {
-      const kept = dispatcher?.hints.filter(({ count }) => count > 0) ?? []
+      const kept = dispatcher?.actors.hints.filter(({ count }) => count > 0) ?? []
       if (kept.length > 0)
         return `hints are left|node ${node} for ${kept.map(({ owner }) => owner).join(' ')}`
     }
@@ -167,8 +167,12 @@ export class Ending {
       }
     }
     for (const { node, dispatcher } of world.nodes.values()) {
-      if (dispatcher !== undefined && dispatcher.ringEpoch !== ring.epoch && ring.nodes.includes(node)) {
-        return `the ring is wrong|node ${node} knows epoch ${dispatcher.ringEpoch}, not ${ring.epoch}`
+      if (
+        dispatcher !== undefined &&
+        dispatcher.cluster.ringEpoch !== ring.epoch &&
+        ring.nodes.includes(node)
+      ) {
+        return `the ring is wrong|node ${node} knows epoch ${dispatcher.cluster.ringEpoch}, not ${ring.epoch}`
       }
     }
     return undefined

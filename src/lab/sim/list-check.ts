@@ -20,9 +20,10 @@ type Objects = readonly Pick<Held, 'key' | 'object'>[]
 /** Describes the first list of a running node that does not match its objects. */
 export function wrongList(node: SimNode, ring: Ring, held = heldBy(node, ring)): string | undefined {
   const { dispatcher, disk } = node
-  if (dispatcher?.lists === undefined) return undefined
+  if (dispatcher === undefined) return undefined
   let wrong = wrongOnDisk(disk, ring)
-  for (const list of dispatcher.lists.all) if (list.isReady) wrong ??= wrongInMemory(list, disk, ring, held)
+  for (const list of dispatcher.engine.lists.all)
+    if (list.isReady) wrong ??= wrongInMemory(list, disk, ring, held)
   return wrong && `node ${node.node}, ${wrong}`
 }
 

@@ -9,7 +9,7 @@ import { appendChange, emptyHistory, type History, mergeHistories } from '../../
 import { supervisorThread } from '../../core/protocol/address.js'
 import { rebalance } from '../../core/ring/planning/rebalance.js'
 import { type Ring, ringFromJson, ringToJson } from '../../core/ring/ring.js'
-import type { DispatcherPorts } from '../../runtime/ports.js'
+import type { ClientPorts } from '../../runtime/ports.js'
 
 interface MembersWorld {
   readonly ring: Ring
@@ -46,10 +46,7 @@ export class SimMembership {
   }
 
   /** Returns the options for a thread's gossip actor. */
-  gossip(
-    thread: NodeId,
-    kept: History = emptyHistory,
-  ): Pick<DispatcherPorts, 'gossip' | 'membershipReceived'> {
+  gossip(thread: NodeId, kept: History = emptyHistory): Pick<ClientPorts, 'gossip' | 'membershipReceived'> {
     const everyMs = this.world.gossipEveryMs
     const history = mergeHistories(this.founding, kept)
     if (thread !== supervisorThread) {

@@ -15,8 +15,8 @@ import type { ReplicaCountsChanged } from '../../core/protocol/replica-count.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import type { Timestamp } from '../../core/versions/object.js'
-import { Dispatcher } from '../../runtime/dispatcher.js'
-import type { DispatcherPorts, DispatcherStorage, IncarnationInfo, Posted } from '../../runtime/ports.js'
+import { NodeDispatcher } from '../../runtime/node-dispatcher.js'
+import type { IncarnationInfo, NodePorts, NodeStorage, Posted } from '../../runtime/ports.js'
 import type { RowCopy } from '../../runtime/repair/copy-rows.js'
 import type { RepairLedger } from '../../runtime/repair/ledger.js'
 import { adoptMemory, type Recovered, recover } from '../../runtime/restart/recover.js'
@@ -134,14 +134,14 @@ const noStoreDamage = (): StoreDamage => ({ badRows: [], isKnown: false, isOutda
 
 export class SimNode {
   /** The dispatcher of the node's thread. Undefined until the node has recovered, and while it is down. */
-  dispatcher: Dispatcher | undefined
+  dispatcher: NodeDispatcher | undefined
   /** The node's start count. */
   generation = 0
   disk: MemoryStore
   damage = noStoreDamage()
   verdict: Verdict | undefined
   /** The storage of the current incarnation. */
-  storage: DispatcherStorage | undefined
+  storage: NodeStorage | undefined
   meta: Meta | undefined
   /** While this is set, a full node does not restart, and a new process opens the store read-only. */
   staysFull = false
@@ -170,13 +170,13 @@ export class SimNode {
 
   /** The sequence number of the last synced batch. */
   get sequence(): number {
-    return this.dispatcher?.journal?.syncedSequence ?? this.meta?.sequence ?? 0
+    return this.dispatcher?.engine.journal.syncedSequence ?? this.meta?.sequence ?? 0
   }
 
   /** The greatest timestamp of an object whose reaping this node knows of. */
   get purgedUntil(): Timestamp {
     const row = this.disk.peek(metaRow)
-    return this.dispatcher?.journal?.purgedUntil ?? purgedUntilOf(row && decodeMeta(row))
+    return this.dispatcher?.engine.journal.purgedUntil ?? purgedUntilOf(row && decodeMeta(row))
   }
 
   private get store(): Store {
@@ -186,7 +186,7 @@ export class SimNode {
   /** The greatest timestamp that this node has written. */
   get stamped(): Timestamp {
     const row = this.disk.peek(metaRow)
-    return this.dispatcher?.journal?.stampFloor ?? (row === undefined ? 0 : decodeMeta(row).stampFloor)
+    return this.dispatcher?.engine.journal.stampFloor ?? (row === undefined ? 0 : decodeMeta(row).stampFloor)
   }
 
   /** Starts a new incarnation: reads the store, recovers, and starts the dispatcher. */
@@ -249,13 +249,13 @@ export class SimNode {
   private run(
     { verdict, incarnationInfo: begun, ...found }: Recovered,
     memory: ObjectBuffer,
-    disk: Pick<DispatcherStorage, 'logged' | 'full'>,
+    disk: Pick<NodeStorage, 'logged' | 'full'>,
   ): void {
     this.verdict = verdict
     const { world } = this
     const start = this.starts
     const current = () => !this.closed && start === this.starts
-    const ports: DispatcherPorts = {
+    const ports: NodePorts = {
       thread: this.node,
       now: () => world.now(),
       wall: () => world.wall(),
@@ -302,7 +302,7 @@ export class SimNode {
       peers: () => world.sequences(),
     }
     this.storage = ports.storage
-    this.dispatcher = new Dispatcher(ports, { supervisor: false })
+    this.dispatcher = new NodeDispatcher(ports)
     this.dispatcher.vnodes.setLosses(world.repairs.ledger.record.losses)
     const self = singleAddress('host', this.node)
     const message = { type: 'ring-changed', ring: world.ring } as const

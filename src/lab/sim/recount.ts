@@ -23,7 +23,7 @@ export function objectsOf({ disk, dispatcher, storage }: SimNode): ReadonlyMap<K
   for (const { row, value } of disk.rowsWithin(after, partitionBounds(0xffff).before)) {
     const key = keyOfRow(row)
     // A deleted row stays on disk until the next batch.
-    if (dispatcher?.journal?.isDeleted(key) !== true) objects.set(key, value)
+    if (dispatcher?.engine.journal.isDeleted(key) !== true) objects.set(key, value)
   }
   const visit = (key: Key, _hash: number, value: Uint8Array) => {
     if (!isHintKey(key)) objects.set(key, value)
@@ -54,7 +54,7 @@ export function heldBy(node: SimNode, ring: Ring): readonly Held[] {
 
 /** Describes the node's first incorrect key statistics, in memory or on disk. */
 export function wrongAccount(node: SimNode, ring: Ring, held = heldBy(node, ring)): string | undefined {
-  const accounts = node.dispatcher?.accounts
+  const accounts = node.dispatcher?.engine.accounts
   if (accounts === undefined) return undefined
   accounts.advance(accounts.asOf)
   const counted = new Map<string, BucketAccounts>()

@@ -55,7 +55,7 @@ export function storedAt(
   const row = objectRow(partitionOf(world.ring, hash), key)
   if (level === 'memory') {
     // The row of a purged key stays on disk until the next batch.
-    const isDeleted = node.dispatcher?.journal?.isDeleted(key)
+    const isDeleted = node.dispatcher?.engine.journal.isDeleted(key)
     return node.storage?.memory.peek(key, hash) ?? (isDeleted ? undefined : node.disk.peek(row))
   }
   const rows = level === 'disk' ? node.disk.synced : node.disk

@@ -13,8 +13,9 @@ import { transitMsOf } from '../../core/protocol/reap.js'
 import type { ReplicaCountsChanged } from '../../core/protocol/replica-count.js'
 import { refusalOf } from '../../core/protocol/roles.js'
 import { createRing, type Ring } from '../../core/ring/ring.js'
-import { Dispatcher } from '../../runtime/dispatcher.js'
-import type { DispatcherPorts, Posted } from '../../runtime/ports.js'
+import { ClientDispatcher } from '../../runtime/client-dispatcher.js'
+import type { Dispatcher } from '../../runtime/dispatcher.js'
+import type { ClientPorts, Posted } from '../../runtime/ports.js'
 import { splitRun } from '../../runtime/runs/split-run.js'
 import { createDeciderTable, DeciderTable } from '../../runtime/shared/decider-table.js'
 import { createGenerations, Generations } from '../../runtime/shared/generations.js'
@@ -88,7 +89,7 @@ export class World implements SimNodeWorld {
   /** A test's callback for every envelope that arrives from another thread. */
   watch: ((envelope: Envelope) => void) | undefined
   /** Called with the node and ring updates that the client's thread receives. */
-  news: DispatcherPorts['news'] | undefined
+  news: ClientPorts['news'] | undefined
   /** The n of all buckets, for anti-entropy. It is undefined if n has never changed. */
   replicaCounts: ReplicaCountsChanged | undefined
   readonly threads: Threads
@@ -99,7 +100,7 @@ export class World implements SimNodeWorld {
   private processRestarts = 0
   private readonly wrap: (node: NodeId, store: Store) => Store
   /** The dispatcher of the clients' thread. */
-  dispatcher: Dispatcher
+  dispatcher: ClientDispatcher
 
   constructor(options: WorldOptions) {
     this.seed = options.seed
@@ -147,7 +148,7 @@ export class World implements SimNodeWorld {
       () => this.timeline.now,
     )
     this.members = new SimMembership(this, nodes)
-    this.dispatcher = new Dispatcher(this.ports(), { supervisor: true })
+    this.dispatcher = new ClientDispatcher(this.ports(), { supervisor: true })
     this.client.join(this.dispatcher, () => this.threads.wake(supervisorThread))
     this.shared = this.sharedReads()
     if (options.knowsRing ?? true) this.announceRing()
@@ -172,7 +173,7 @@ export class World implements SimNodeWorld {
     this.dispatcher.receive({ to: self, from: self, request: 0, deadline: 0, message })
   }
 
-  private ports(): DispatcherPorts {
+  private ports(): ClientPorts {
     return {
       thread: supervisorThread,
       now: () => this.timeline.now,
@@ -180,18 +181,11 @@ export class World implements SimNodeWorld {
       random: seededRandom(this.seed, 499),
       post: (envelope) => this.postFrom(supervisorThread, 1, envelope),
       outside: (envelope) => this.outside(envelope),
-      wake: () => this.threads.wake(supervisorThread),
-      fatal: () => {},
       note: (text, detail = '') => this.note(`the opener: ${text}${detail}`),
-      antiEntropyEveryMs: 0,
       transitMsMax: transitMsOf(this.reapAfterMs),
-      reapAfterMs: 0,
       ...(this.gossipEveryMs > 0 && this.members.gossip(supervisorThread)),
       ...(this.rarely && { rarely: this.rarely }),
       incarnationInfo: clientIncarnation(this.draws, this.processRestarts + 1, this.nodes),
-      storage: undefined,
-      viewReceived: () => {},
-      peers: () => [],
       keepers: this.serving,
       deciders: this.decidersOf(undefined),
       primaryCopies: (key, hash, n) => {
@@ -337,7 +331,7 @@ export class World implements SimNodeWorld {
     this.jammed.clear()
     this.client.forget()
     this.ring = this.members.readRing()
-    this.dispatcher = new Dispatcher(this.ports(), { supervisor: true })
+    this.dispatcher = new ClientDispatcher(this.ports(), { supervisor: true })
     this.client.join(this.dispatcher, () => this.threads.wake(supervisorThread))
     this.shared = this.sharedReads()
     this.announceRing()

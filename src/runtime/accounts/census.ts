@@ -11,7 +11,7 @@ import { vnodeAddress } from '../../core/protocol/address.js'
 import type { RowsRead } from '../../core/protocol/pages.js'
 import type { Walks } from '../background/walks.js'
 import type { Warming } from '../background/warming.js'
-import type { DispatcherPorts } from '../ports.js'
+import type { StoragePorts } from '../ports.js'
 import type { Accounts } from './accounts.js'
 
 /** The delay after a page could not be read. */
@@ -22,7 +22,7 @@ export class Census {
   private due: Millis = 0
 
   constructor(
-    private readonly ports: DispatcherPorts,
+    private readonly ports: StoragePorts,
     private readonly accounts: Accounts,
     private readonly walks: Walks,
     private readonly hashOf: (key: Key) => number,

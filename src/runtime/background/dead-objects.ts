@@ -5,7 +5,7 @@
 // Invariant: a search leaves the partition's earliest time of death no later than that of any stored object.
 // So an object that the reaper could not remove is found again by the next search.
 
-import type { DeadRowsRequest } from '../../actors/actor.js'
+import type { DeadRowsRequest } from '../../actors/storage.js'
 import { copyBytes, isBytes } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
 import type { Key } from '../../base/units.js'
@@ -15,7 +15,7 @@ import { decodeSize, expiryBounds, keyOfExpiryRow, timeOfExpiryRow } from '../..
 import { objectRow } from '../../storage/row-keys.js'
 import { isCorruption, type Row } from '../../storage/store.js'
 import { type DerivedRows, timeOfDeath } from '../derived/derived-rows.js'
-import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
+import type { NodeStorage, StoragePorts } from '../ports.js'
 import type { Admission } from './admission.js'
 import type { Walks } from './walks.js'
 
@@ -29,8 +29,8 @@ export interface DeadObjectsParts {
 
 export class DeadObjects {
   constructor(
-    private readonly ports: DispatcherPorts,
-    private readonly storage: DispatcherStorage,
+    private readonly ports: StoragePorts,
+    private readonly storage: NodeStorage,
     private readonly parts: DeadObjectsParts,
   ) {}
 
@@ -91,7 +91,7 @@ export class DeadObjects {
   }
 
   private fail(wanted: DeadRowsRequest, error: Error): void {
-    if (isCorruption(error)) this.ports.corruptionFound?.(error)
+    if (isCorruption(error)) this.ports.corruptionFound(error)
     this.respond(wanted, { type: 'rows-read', rows: [], next: undefined, failed: true })
   }
 

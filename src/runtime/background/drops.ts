@@ -4,17 +4,17 @@
 // there are requests.
 //
 // Invariant: when a sweep finishes, this node holds no key that was cleared before the sweep started. No such
-// key can arrive later, because the turn does not store cleared keys.
+// key can arrive later, because the node does not store cleared keys.
 
+import type { Objects } from '../../actors/storage.js'
 import { bucketPrefix } from '../../base/internal-key.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import { keyOfRow, objectRow } from '../../storage/row-keys.js'
 import type { Row } from '../../storage/store.js'
 import type { Accounts } from '../accounts/accounts.js'
 import type { Journal } from '../commit/journal.js'
-import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
+import type { NodeStorage, StoragePorts } from '../ports.js'
 import { ClearedKeys, type Generations } from '../shared/generations.js'
-import type { DispatcherTurn } from '../turn.js'
 import type { Admission } from './admission.js'
 import { RowScan } from './row-scan.js'
 
@@ -46,10 +46,10 @@ interface Cleared {
   readonly generation: number
 }
 
-/** The dispatcher's components that `Drops` uses. */
+/** The storage engine's parts that `Drops` uses. */
 export interface DropsParts {
   readonly journal: Journal
-  readonly turn: DispatcherTurn
+  readonly objects: Pick<Objects, 'delete'>
   readonly admission: Admission
   readonly accounts: Accounts
   readonly hashOf: (key: Key) => number
@@ -80,12 +80,6 @@ interface Sweep {
 }
 
 export class Drops {
-  private readonly journal: Journal
-  private readonly turn: DispatcherTurn
-  private readonly admission: Admission
-  private readonly accounts: Accounts
-  private readonly hashOf: (key: Key) => number
-  private readonly generations: Generations
   private readonly cleared: ClearedKeys
   private sweep: Sweep | undefined
   /** The number of clears that earlier sweeps have covered, and the generation last swept for each bucket. */
@@ -97,26 +91,24 @@ export class Drops {
   private lastKey: Key | undefined
 
   constructor(
-    private readonly ports: DispatcherPorts,
-    private readonly storage: DispatcherStorage,
-    { journal, turn, admission, accounts, hashOf, generations }: DropsParts,
+    private readonly ports: StoragePorts,
+    private readonly storage: NodeStorage,
+    private readonly parts: DropsParts,
   ) {
-    this.journal = journal
-    this.turn = turn
-    this.admission = admission
-    this.accounts = accounts
-    this.hashOf = hashOf
-    this.generations = generations
-    this.cleared = new ClearedKeys(generations)
+    this.cleared = new ClearedKeys(parts.generations)
   }
 
   nextDue(): Millis | undefined {
-    const hasWork = this.sweep !== undefined || this.generations.changes !== this.changes
+    const hasWork = this.sweep !== undefined || this.parts.generations.changes !== this.changes
     return hasWork && this.mayStep ? this.due : undefined
   }
 
   private get mayStep(): boolean {
-    return !this.isWaiting && !this.journal.isEnding && this.journal.deletionsQueued < deletionsQueuedMax
+    return (
+      !this.isWaiting &&
+      !this.parts.journal.isEnding &&
+      this.parts.journal.deletionsQueued < deletionsQueuedMax
+    )
   }
 
   /** Deletes the next keys, if there are any and requests leave time. */
@@ -126,7 +118,7 @@ export class Drops {
     const { sweep } = this
     if (sweep === undefined) return
     this.isWaiting = true
-    this.admission.schedule(() => {
+    this.parts.admission.schedule(() => {
       this.isWaiting = false
       if (this.holdsNone()) this.endSweep(sweep)
       else if (sweep.cursor !== undefined) this.sweepMemory(sweep, sweep.cursor)
@@ -142,23 +134,23 @@ export class Drops {
    */
   private yieldsToRequests(): boolean {
     const { freeBytes, capacityBytes } = this.storage.memory
-    return this.admission.reason !== 'no-requests' && freeBytes > capacityBytes / 2
+    return this.parts.admission.reason !== 'no-requests' && freeBytes > capacityBytes / 2
   }
 
   /** True if the node definitely holds no cleared key. False is inconclusive. */
   private holdsNone(): boolean {
-    const prefixes = this.accounts.prefixes()
+    const prefixes = this.parts.accounts.prefixes()
     if (prefixes === undefined) return false
     for (const prefix of prefixes) if (this.cleared.has(prefix as Key)) return false
     return true
   }
 
   private beginSweep(): Sweep | undefined {
-    const { changes } = this.generations
+    const { changes } = this.parts.generations
     if (changes === this.changes) return undefined
     const buckets: Cleared[] = []
-    for (const bucket of this.generations.names()) {
-      const generation = this.generations.of(bucket)
+    for (const bucket of this.parts.generations.names()) {
+      const generation = this.parts.generations.of(bucket)
       if (generation !== this.swept.get(bucket)) buckets.push({ bucket, generation })
     }
     const isInMemory = this.storage.memory.hasAllRows
@@ -212,7 +204,7 @@ export class Drops {
   }
 
   private drop(key: Key, hash: number, known?: Uint8Array): void {
-    this.turn.delete(this.storage.trees.partitionOf(hash), key, hash, known)
+    this.parts.objects.delete(this.storage.trees.partitionOf(hash), key, hash, known)
     this.lastKey = key
   }
 
@@ -221,7 +213,7 @@ export class Drops {
     const { trees } = this.storage
     const [first] = sweep.buckets
     if (first === undefined) return this.endSweep(sweep)
-    if (this.lastKey !== undefined && this.journal.isDeleted(this.lastKey)) {
+    if (this.lastKey !== undefined && this.parts.journal.isDeleted(this.lastKey)) {
       this.due = this.ports.now() + pauseMs
       return
     }
@@ -252,7 +244,7 @@ export class Drops {
   private dropPage(sweep: Sweep): void {
     for (const { row, value } of sweep.page) {
       const key = keyOfRow(row)
-      if (!this.journal.isDeleted(key)) this.drop(key, this.hashOf(key), value)
+      if (!this.parts.journal.isDeleted(key)) this.drop(key, this.parts.hashOf(key), value)
     }
     sweep.page = []
   }

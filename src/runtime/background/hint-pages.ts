@@ -23,7 +23,7 @@ import { type Bounds, hintBounds, hintKeyOfRow, objectRow } from '../../storage/
 import type { RowKey } from '../../storage/store.js'
 import type { Journal } from '../commit/journal.js'
 import { List, locate } from '../lists/list.js'
-import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
+import type { NodeStorage, StoragePorts } from '../ports.js'
 import type { VolatileKeys } from './volatile-keys.js'
 
 export interface HintPagesParts {
@@ -51,8 +51,8 @@ export class HintPages {
   private readonly unflushed = new Map<NodeId, Unflushed>()
 
   constructor(
-    private readonly ports: DispatcherPorts,
-    private readonly storage: DispatcherStorage,
+    private readonly ports: StoragePorts,
+    private readonly storage: NodeStorage,
     private readonly parts: HintPagesParts,
   ) {}
 

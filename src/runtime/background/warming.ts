@@ -16,7 +16,7 @@ import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import { type Bounds, hintKeyOfRow, isObjectRow, keyOfRow } from '../../storage/row-keys.js'
 import type { Row, RowKey } from '../../storage/store.js'
 import type { Journal } from '../commit/journal.js'
-import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
+import type { NodeStorage, StoragePorts } from '../ports.js'
 import type { Admission } from './admission.js'
 import { RowScan } from './row-scan.js'
 
@@ -51,8 +51,8 @@ export class Warming {
   isOver = false
 
   constructor(
-    private readonly ports: DispatcherPorts,
-    private readonly storage: DispatcherStorage,
+    private readonly ports: StoragePorts,
+    private readonly storage: NodeStorage,
     private readonly journal: Journal,
     private readonly hashOf: (key: Key) => number,
     private readonly admission: Admission,
@@ -135,7 +135,7 @@ export class Warming {
     const key = isObject ? keyOfRow(row) : hintKeyOfRow(row)
     const hash = this.hashOf(isObject ? key : keyOfHint(key))
     if (memory.has(key, hash)) return
-    this.storage.shadowed?.note(key, value)
+    this.storage.shadowed.note(key, value)
     const isLimited = memory.limits.isLimited(key)
     const mayBeOld = isLimited && memory.limits.rowDrops !== limitedDrops
     const isTaken =

@@ -8,13 +8,13 @@ import type { RowSignature } from '../../core/merkle/signature.js'
 import type { Located } from '../../core/versions/encoded-object.js'
 import type { Accounts } from '../accounts/accounts.js'
 import type { Lists } from '../lists/lists.js'
-import type { DispatcherStorage } from '../ports.js'
+import type { NodeStorage } from '../ports.js'
 
 export class DerivedData {
   constructor(
-    private readonly storage: DispatcherStorage,
-    private readonly accounts: Accounts | undefined,
-    private readonly lists: Lists | undefined,
+    private readonly storage: NodeStorage,
+    private readonly accounts: Accounts,
+    private readonly lists: Lists,
   ) {}
 
   /** Undefined means that there is no object. Returns the signature of `before`, until the next call. */
@@ -28,28 +28,28 @@ export class DerivedData {
   ): RowSignature {
     const { trees, derived, shadowed } = this.storage
     const stored = trees.update(hash, before, after, now)
-    this.accounts?.update(partition, key, hash, before, after, stored, trees.signatureAfter)
-    this.lists?.update(key, hash, before, after)
-    if (before !== undefined) derived?.replacing(key, hash, before)
+    this.accounts.update(partition, key, hash, before, after, stored, trees.signatureAfter)
+    this.lists.update(key, hash, before, after)
+    if (before !== undefined) derived.replacing(key, hash, before)
     if (after === undefined) return stored
-    shadowed?.note(key, after)
-    derived?.written(partition, after)
+    shadowed.note(key, after)
+    derived.written(partition, after)
     return stored
   }
 
   rowDeleted(key: Key, hash: number, row: RowSignature): void {
     this.storage.trees.deleteStored(hash, row)
-    this.storage.derived?.deleting(key, hash, row)
+    this.storage.derived.deleting(key, hash, row)
   }
 
   /** A corrupt row does not reveal how it was counted. If it is unreadable, its version is unknown too. */
   corruptRowReplaced(key: Key, hash: number, isUnreadable: boolean): void {
     const { trees, derived } = this.storage
     const partition = trees.partitionOf(hash)
-    derived?.markUnknown(partition)
+    derived.markUnknown(partition)
     if (!isUnreadable) return
     trees.markUnsound(partition)
-    this.accounts?.markUnknown(partition)
-    this.lists?.replacesCorrupt(key)
+    this.accounts.markUnknown(partition)
+    this.lists.replacesCorrupt(key)
   }
 }

@@ -13,7 +13,7 @@ import { keyOfRow, partitionBounds } from '../../storage/row-keys.js'
 import type { Row, Store } from '../../storage/store.js'
 import type { Admission } from '../background/admission.js'
 import { RowScan } from '../background/row-scan.js'
-import type { DispatcherPorts } from '../ports.js'
+import type { StoragePorts } from '../ports.js'
 import type { DerivedRows } from './derived-rows.js'
 
 /** The pause after a partition could not be read. */
@@ -34,7 +34,7 @@ export class RowCensus {
   private readonly scan: RowScan
 
   constructor(
-    private readonly ports: DispatcherPorts,
+    private readonly ports: StoragePorts,
     private readonly parts: RowCensusParts,
   ) {
     this.scan = new RowScan(parts.store)

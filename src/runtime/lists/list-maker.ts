@@ -15,7 +15,7 @@ import { isCorruption, type Row, type RowKey, type Write } from '../../storage/s
 import type { Admission } from '../background/admission.js'
 import { RowScan } from '../background/row-scan.js'
 import type { Journal, JournalFollower } from '../commit/journal.js'
-import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
+import type { NodeStorage, StoragePorts } from '../ports.js'
 import { type List, locate } from './list.js'
 import type { Lists } from './lists.js'
 
@@ -56,8 +56,8 @@ export class ListMaker implements JournalFollower {
   private due: Millis = 0
 
   constructor(
-    private readonly ports: DispatcherPorts,
-    private readonly storage: DispatcherStorage,
+    private readonly ports: StoragePorts,
+    private readonly storage: NodeStorage,
     private readonly parts: ListMakerParts,
   ) {}
 
@@ -210,7 +210,7 @@ export class ListMaker implements JournalFollower {
     pass.rewritten = new Set()
     pass.scan.read(bucketBounds(pass.partition, pass.prefix), rowsMax, (error, rows) => {
       if (this.pass !== pass) return
-      if (error !== undefined && isCorruption(error)) this.ports.corruptionFound?.(error)
+      if (error !== undefined && isCorruption(error)) this.ports.corruptionFound(error)
       const isIntact = ({ row, value }: Row) => hasValidChecksum(value, this.parts.hashOf(keyOfRow(row)))
       if (error !== undefined || !rows.every(isIntact)) this.postpone(pass)
       else if (pass.isStored && rows.length > 0) pass.page = rows

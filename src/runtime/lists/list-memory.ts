@@ -6,7 +6,7 @@
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import type { Journal } from '../commit/journal.js'
-import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
+import type { NodeStorage, StoragePorts } from '../ports.js'
 import type { List } from './list.js'
 import type { ListReader } from './list-reader.js'
 import type { Lists } from './lists.js'
@@ -49,8 +49,8 @@ export class ListMemory {
   private due: Millis | undefined
 
   constructor(
-    private readonly ports: DispatcherPorts,
-    { memory }: DispatcherStorage,
+    private readonly ports: StoragePorts,
+    { memory }: NodeStorage,
     { lists, reader, journal }: ListMemoryParts,
   ) {
     this.lists = lists

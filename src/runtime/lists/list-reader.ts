@@ -14,7 +14,7 @@ import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { entryBounds, entryOfRow } from '../../storage/list-rows.js'
 import { isCorruption, type Row } from '../../storage/store.js'
-import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
+import type { NodeStorage, StoragePorts } from '../ports.js'
 import type { List } from './list.js'
 import { type Lists, percentBuilt } from './lists.js'
 
@@ -60,8 +60,8 @@ export class ListReader {
   private readonly rowBytes = new WeakMap<List, number>()
 
   constructor(
-    private readonly ports: DispatcherPorts,
-    private readonly storage: DispatcherStorage,
+    private readonly ports: StoragePorts,
+    private readonly storage: NodeStorage,
     private readonly lists: Lists,
     private readonly replica: () => Replica,
   ) {}
@@ -92,7 +92,7 @@ export class ListReader {
   private respond({ wanted, respond }: EntriesRequest, found: Found): void {
     const { ring, lacking: all } = this.replica()
     const lacking = all.filter((partition) => this.slotAt(ring, partition, wanted.n) >= 0)
-    const doubts = this.storage.shadowed?.affects(wanted) ? ({ tally: [], hasShadowed: true } as const) : {}
+    const doubts = this.storage.shadowed.affects(wanted) ? ({ tally: [], hasShadowed: true } as const) : {}
     respond({ type: 'entries-fetched', ...found, ...doubts, epoch: ring.epoch, lacking })
   }
 
@@ -151,7 +151,7 @@ export class ListReader {
     list.endLoad(undefined, [])
     for (const { request } of waiting) request.respond({ type: 'entries-failed', code: 'storage-failed' })
     if (!isCorruption(error) || !this.lists.has(list)) return
-    this.ports.corruptionFound?.(error)
+    this.ports.corruptionFound(error)
     this.lists.rebuild(list, 'its rows are corrupt')
   }
 }

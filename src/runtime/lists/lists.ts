@@ -17,7 +17,7 @@ import { headerWrite, listRow, ownerWrite } from '../../storage/list-rows.js'
 import type { Write } from '../../storage/store.js'
 import type { Accounts } from '../accounts/accounts.js'
 import type { Journal } from '../commit/journal.js'
-import type { DispatcherPorts, DispatcherStorage } from '../ports.js'
+import type { NodeStorage, StoragePorts } from '../ports.js'
 import { ClearedKeys } from '../shared/generations.js'
 import { List, locate, nameOf } from './list.js'
 
@@ -42,7 +42,7 @@ export class Lists {
   changes = 0
   /** The lists that are not ready. */
   readonly building = new Set<List>()
-  private readonly cleared: ClearedKeys | undefined
+  private readonly cleared: ClearedKeys
   private readonly byPrefix = new Map<string, readonly List[]>()
   /** The last lookup by key. Consecutive keys usually belong to the same bucket. */
   private lastPrefix = '\0'
@@ -62,12 +62,12 @@ export class Lists {
   private readonly settling = new Set<List>()
 
   constructor(
-    private readonly ports: DispatcherPorts,
-    private readonly storage: DispatcherStorage,
+    private readonly ports: StoragePorts,
+    private readonly storage: NodeStorage,
     private readonly journal: Journal,
     private readonly accounts: Accounts,
   ) {
-    this.cleared = ports.generations && new ClearedKeys(ports.generations)
+    this.cleared = new ClearedKeys(ports.generations)
     for (const list of storage.lists ?? none) this.add(list)
   }
 
@@ -102,7 +102,7 @@ export class Lists {
   }
 
   isCleared(prefix: string): boolean {
-    return this.cleared?.has(prefix as Key) === true
+    return this.cleared.has(prefix as Key)
   }
 
   /** Returns the list, and creates it if necessary. Returns undefined if it does not fit into memory. */
@@ -173,12 +173,12 @@ export class Lists {
   }
 
   pump(now: Millis): void {
-    const clears = this.ports.generations?.changes ?? 0
+    const clears = this.ports.generations.changes
     if ((now < this.reviewAt && clears === this.clears) || this.journal.isEnding) return
     this.clears = clears
     const declared = new Set<List | undefined>()
     for (const [bucket, fields] of this.declared ?? [])
-      declared.add(this.open(bucketPrefix(bucket, this.ports.generations?.of(bucket)), fields))
+      declared.add(this.open(bucketPrefix(bucket, this.ports.generations.of(bucket)), fields))
     this.reviewAt = never
     for (const list of this.all) {
       const dropAt = this.dropTime(list, declared.has(list), now)

@@ -22,7 +22,7 @@ import { accountsRow, decodeAccounts, type StoredAccounts } from '../accounts/ac
 import { ShadowedValues } from '../accounts/shadowed-values.js'
 import { Trees } from '../commit/trees.js'
 import { DerivedRows } from '../derived/derived-rows.js'
-import type { DispatcherStorage, IncarnationInfo } from '../ports.js'
+import type { IncarnationInfo, NodeStorage } from '../ports.js'
 import type { RowCopy } from '../repair/copy-rows.js'
 import { batchRows, restoreRedo } from './replay-log.js'
 import { DerivedRestore } from './restore-derived.js'
@@ -79,7 +79,7 @@ export interface Recovered extends Summaries {
   readonly sequence: number
   readonly purgedUntil: Timestamp
   readonly accounts: StoredAccounts | undefined
-  readonly lists?: DispatcherStorage['lists']
+  readonly lists?: NodeStorage['lists']
 }
 
 /** The store could not be read or written. `corruption` describes the data loss found so far. */

@@ -18,14 +18,14 @@ import {
 import type { Copy, Level } from '../../core/protocol/write.js'
 import type { Backpressure } from '../backpressure.js'
 import type { PendingReads } from '../pending-reads.js'
-import type { DispatcherCounters, DispatcherStorage } from '../ports.js'
-import type { DispatcherTurn } from '../turn.js'
+import type { DispatcherCounters, NodeStorage } from '../ports.js'
+import type { NodeTurn } from '../turn.js'
 import type { Vnodes } from '../vnodes.js'
 import { runCopiesMax } from './run-sender.js'
 import { partOfRun } from './split-run.js'
 
 export interface RunStoreParts {
-  readonly turn: DispatcherTurn
+  readonly turn: NodeTurn
   readonly vnodes: Vnodes
   readonly reads: PendingReads
   readonly backpressure: Backpressure
@@ -39,7 +39,7 @@ export class RunStore {
   private readonly acknowledgements = levels.map(() => new Writer())
 
   constructor(
-    private readonly storage: DispatcherStorage,
+    private readonly storage: NodeStorage,
     private readonly parts: RunStoreParts,
   ) {}
 
@@ -64,7 +64,7 @@ export class RunStore {
 
   private mayStore(partition: Partition, copy: Copy): boolean {
     const { turn, vnodes, reads, backpressure } = this.parts
-    if (backpressure.messages > 0 || turn.overloaded || turn.rarely('run-split')) return false
+    if (backpressure.messages > 0 || turn.objects.overloaded || turn.rarely('run-split')) return false
     const vnode = vnodes.get(partition)
     return !vnode.isUnsure && isSettled(vnode, copy) && !reads.mustWait(copy.key, copy.hash, partition)
   }

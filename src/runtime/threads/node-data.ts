@@ -28,7 +28,7 @@ import type { Adopted, Verdict } from '../../storage/recovery.js'
 import { includesAll } from '../../storage/row-ranges.js'
 import { isCorruption, isDiskFull, type Store, StoreCorruption } from '../../storage/store.js'
 import type { BucketMode } from '../background/bucket-modes.js'
-import type { DispatcherStorage, IncarnationInfo } from '../ports.js'
+import type { IncarnationInfo, NodeStorage } from '../ports.js'
 import { RowCopy, type RowSource } from '../repair/copy-rows.js'
 import { pendingRepairOf } from '../repair/ledger.js'
 import { asOutdated, type Survey } from '../repair/survey.js'
@@ -66,7 +66,7 @@ const noHighWater: HighWater = {
 export interface RecoveredNode {
   readonly verdict: Verdict
   readonly incarnationInfo: IncarnationInfo
-  readonly storage: DispatcherStorage
+  readonly storage: NodeStorage
   /** The modes of all buckets in which the node has objects, if the task asked for them. */
   readonly modes: readonly BucketMode[]
   /** The smallest replica count of the objects that a repair left behind, or 0 if there are none. */

@@ -5,7 +5,7 @@ import { getHeapStatistics } from 'node:v8'
 import type { NodeId } from '../../base/units.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { type Lateness, sliceReasons } from '../background/admission.js'
-import type { Dispatcher } from '../dispatcher.js'
+import type { NodeDispatcher } from '../node-dispatcher.js'
 import type { CounterName } from '../shared/counters.js'
 import type { StatusTable } from '../shared/status-table.js'
 import { now } from './clock.js'
@@ -26,19 +26,18 @@ export function latenessOf(status: StatusTable, node: NodeId): Lateness {
   }
 }
 
-function reportHints(status: StatusTable, node: NodeId, dispatcher: Dispatcher): void {
+function reportHints(status: StatusTable, node: NodeId, { actors }: NodeDispatcher): void {
   let count = 0
   let bytes = 0
-  for (const kept of dispatcher.hints) {
+  for (const kept of actors.hints) {
     count += kept.count
     bytes += kept.bytes
   }
   status.setCounter(node, 'hints', count)
   status.setCounter(node, 'hintBytes', bytes)
-  status.setCounter(node, 'hintsLost', dispatcher.hintsLost)
-  status.setCounter(node, 'reaped', dispatcher.reaped)
-  const { antiEntropy } = dispatcher
-  if (antiEntropy === undefined) return
+  status.setCounter(node, 'hintsLost', actors.hintsLost)
+  status.setCounter(node, 'reaped', actors.reaper.reaped)
+  const { antiEntropy } = actors
   status.setCounter(node, 'compared', antiEntropy.compared)
   status.setCounter(node, 'mended', antiEntropy.total.pulled + antiEntropy.total.pushed)
 }
@@ -47,7 +46,7 @@ function reportHints(status: StatusTable, node: NodeId, dispatcher: Dispatcher):
 export function startReporting(
   status: StatusTable,
   node: NodeId,
-  dispatcher: Dispatcher,
+  dispatcher: NodeDispatcher,
   memory: ObjectBuffer,
   eachSecond: (heapBytes: number) => void,
 ): HeartbeatTimer {
@@ -67,29 +66,30 @@ export function startReporting(
     status.beat(node, at)
     memory.isNodeComplete = !dispatcher.catchingUp
     status.setComplete(node, memory.isNodeComplete)
-    const { counters, journal } = dispatcher
+    const { counters } = dispatcher
+    const { journal, admission, lists } = dispatcher.engine
     status.setCounter(node, 'loopDelayMs', Math.round(delayMax))
-    status.setCounter(node, 'ringEpoch', dispatcher.ringEpoch)
-    status.setCounter(node, 'stampFloor', journal?.stampFloor ?? 0)
-    status.setCounter(node, 'purgedUntil', journal?.purgedUntil ?? 0)
-    status.setCounter(node, 'slices', Math.round(dispatcher.admission.slices))
-    status.setCounter(node, 'slicesTaken', dispatcher.admission.taken)
-    status.setCounter(node, 'slicesWaiting', dispatcher.admission.tasksWaiting)
-    status.setCounter(node, 'slicesReason', sliceReasons.indexOf(dispatcher.admission.reason))
+    status.setCounter(node, 'ringEpoch', dispatcher.cluster.ringEpoch)
+    status.setCounter(node, 'stampFloor', journal.stampFloor)
+    status.setCounter(node, 'purgedUntil', journal.purgedUntil)
+    status.setCounter(node, 'slices', Math.round(admission.slices))
+    status.setCounter(node, 'slicesTaken', admission.taken)
+    status.setCounter(node, 'slicesWaiting', admission.tasksWaiting)
+    status.setCounter(node, 'slicesReason', sliceReasons.indexOf(admission.reason))
     status.setCounter(node, 'queued', dispatcher.queued)
     status.setCounter(node, 'turns', counters.turns)
     status.setCounter(node, 'puts', counters.puts)
     status.setCounter(node, 'gets', counters.gets)
     status.setCounter(node, 'replications', counters.replications)
     status.setCounter(node, 'runCopies', counters.runCopies)
-    status.setCounter(node, 'commits', journal?.counters.commits ?? 0)
-    status.setCounter(node, 'fsyncs', journal?.counters.syncs ?? 0)
-    status.setCounter(node, 'sequence', journal?.syncedSequence ?? 0)
+    status.setCounter(node, 'commits', journal.counters.commits)
+    status.setCounter(node, 'fsyncs', journal.counters.syncs)
+    status.setCounter(node, 'sequence', journal.syncedSequence)
     status.setCounter(node, 'objects', memory.objects)
     status.setCounter(node, 'bufferBytes', memory.liveBytes)
     status.setCounter(node, 'dirtyBytes', memory.unflushedBytes)
     status.setCounter(node, 'evictions', memory.evictions)
-    for (const [name, value] of Object.entries(dispatcher.lists?.report() ?? {}))
+    for (const [name, value] of Object.entries(lists.report()))
       status.setCounter(node, name as CounterName, value)
     reportHints(status, node, dispatcher)
     if (at > syncDue) {

@@ -1,6 +1,7 @@
 // The part of a node's dispatcher that notifies clients of what they follow: changes to buckets, and messages
 // on channels (core/protocol/watch.ts). Without such clients, it costs each turn a single field check.
 
+import type { Turn } from '../../actors/actor.js'
 import { globMatches } from '../../base/glob.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { type Address, singleAddress } from '../../core/protocol/address.js'
@@ -11,33 +12,26 @@ import {
   type WatchMessage,
 } from '../../core/protocol/envelope.js'
 import type { CountSubscribers, Follow, Publish, SubscribersCounted } from '../../core/protocol/watch.js'
-import type { DispatcherTurn } from '../turn.js'
-import { ChangeLog } from './change-log.js'
+import type { ChangeLog } from './change-log.js'
 
 /** The delay before a client with a full mailbox is notified that it has lost changes. */
 const reportLossesAfterMs: Millis = 50
 
 export class WatchService {
   private readonly self: Address<'host'>
-  private readonly log: ChangeLog
   private readonly subscribers = new SubscriberTable()
   /** The sequence number of each client's last `follow` message. */
   private readonly numbers = new Map<NodeId, number>()
   /** True if a timer for another turn is pending. */
   private isDue = false
 
-  /**
-   * `oldAfterMs` is passed to `ChangeLog`. `noteChanges` passes the log to the components that store objects
-   * and detect their expiry, or passes undefined if no client is watching.
-   */
   constructor(
     node: NodeId,
-    oldAfterMs: Millis,
-    private readonly turn: Pick<DispatcherTurn, 'now' | 'outbox' | 'after'>,
-    private readonly noteChanges: (log: ChangeLog | undefined) => void,
+    private readonly turn: Pick<Turn, 'now' | 'after'>,
+    private readonly outbox: Envelope[],
+    private readonly log: ChangeLog,
   ) {
     this.self = singleAddress('host', node)
-    this.log = new ChangeLog(node, oldAfterMs)
   }
 
   receive(envelope: Envelope<WatchMessage>): void {
@@ -74,7 +68,7 @@ export class WatchService {
   }
 
   private send(client: NodeId, message: Message, request = 0): void {
-    this.turn.outbox.push(new PlainEnvelope(singleAddress('client', client), this.self, request, 0, message))
+    this.outbox.push(new PlainEnvelope(singleAddress('client', client), this.self, request, 0, message))
   }
 
   private follow({ from }: Envelope, message: Follow): void {
@@ -84,7 +78,6 @@ export class WatchService {
     this.numbers.set(from.node, number)
     this.log.follow(from.node, message.watched)
     this.subscribers.follow(from.node, message)
-    this.noteChanges(this.log.isWatched ? this.log : undefined)
     this.send(from.node, { type: 'following', number })
   }
 
@@ -93,7 +86,6 @@ export class WatchService {
     this.numbers.delete(client)
     this.log.forget(client)
     this.subscribers.forget(client)
-    this.noteChanges(this.log.isWatched ? this.log : undefined)
   }
 
   /** Called when the client's mailbox is full. */

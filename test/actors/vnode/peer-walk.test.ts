@@ -51,6 +51,7 @@ function catchingUp(copiesPages: boolean) {
     },
     incarnation: 1,
     stampFloor: 0,
+    objects: { objectBytesMax: 1e6 },
     catchUp: { since: 0, copies: 3 },
     after: () => {},
     note: () => {},

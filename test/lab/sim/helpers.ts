@@ -231,7 +231,7 @@ export function sendAway(world: World, nodes: readonly NodeId[]): void {
 export function hintsOf(world: World): Record<string, number> {
   const kept: Record<string, number> = {}
   for (const { node, dispatcher: host } of world.nodes.values()) {
-    for (const { owner, count } of host?.hints ?? []) if (count > 0) kept[`${node}->${owner}`] = count
+    for (const { owner, count } of host?.actors.hints ?? []) if (count > 0) kept[`${node}->${owner}`] = count
   }
   return kept
 }
@@ -241,7 +241,7 @@ export function hintsOf(world: World): Record<string, number> {
  * Paused owners are always listed, even with no hints.
  */
 export function hasNoHints({ dispatcher: host }: SimNode): boolean {
-  return host?.hints.every(({ count, paused }) => count === 0 && paused) === true
+  return host?.actors.hints.every(({ count, paused }) => count === 0 && paused) === true
 }
 
 /** Waits until no node has hints. */

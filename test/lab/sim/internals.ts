@@ -9,12 +9,12 @@ import { hintKey } from '../../../dist/core/protocol/hint.js'
 import { hashOf, type Ring } from '../../../dist/core/ring/ring.js'
 import { internalKey } from '../../../dist/lab/sim/client.js'
 import type { World } from '../../../dist/lab/sim/world.js'
-import type { Dispatcher } from '../../../dist/runtime/dispatcher.js'
+import type { NodeDispatcher } from '../../../dist/runtime/node-dispatcher.js'
 import type { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
 import { nodeOf, partitionOfKey } from './helpers.js'
 
 /** Returns the dispatcher of a running node. */
-function hostOf(world: World, node: NodeId): Dispatcher {
+function hostOf(world: World, node: NodeId): NodeDispatcher {
   const { dispatcher: host } = nodeOf(world, node)
   if (host === undefined) throw new Error(`node ${node} is down`)
   return host
@@ -37,13 +37,13 @@ export function holdsHint(world: World, keeper: NodeId, owner: NodeId, key: stri
 
 /** Returns how many volatile keys a node tracks for its listings. */
 export function keysListedAt(world: World, node: NodeId): number {
-  const lists = hostOf(world, node)['walks']?.volatileKeys['partitions'].values() ?? []
+  const lists = hostOf(world, node).engine.walks.volatileKeys['partitions'].values()
   return [...lists].reduce((sum, { count }) => sum + count, 0)
 }
 
 /** Makes the node refuse further copies, as if half of its memory were unflushed. */
 export function refuseCopies(world: World, node: NodeId): void {
-  Object.defineProperty(hostOf(world, node)['turn'], 'overloaded', { get: () => true })
+  Object.defineProperty(hostOf(world, node).engine.objects, 'overloaded', { get: () => true })
 }
 
 // -- hints ------------------------------------------------------------------------------------------------
@@ -58,7 +58,7 @@ export function fillHintsFor(world: World, owner: NodeId): void {
 
 /** How many timers of this kind wait at a node. */
 export function timersOf(world: World, node: NodeId, type: Message['type']): number {
-  const { items } = hostOf(world, node)['timers']['heap'] as unknown as {
+  const { items } = hostOf(world, node)['router'].timers['heap'] as unknown as {
     readonly items: readonly { readonly envelope: { readonly message: Message } }[]
   }
   return items.filter(({ envelope }) => envelope.message.type === type).length
@@ -75,7 +75,7 @@ export function attemptsOf(
 
 /** The ring as a node knows it. */
 export function ringAt(world: World, node: NodeId): Ring | undefined {
-  return hostOf(world, node)['ring']?.ring
+  return hostOf(world, node).cluster.ring
 }
 
 /** Whether the new owner has taken over the partition of a key from this node. */
@@ -94,7 +94,7 @@ export function isForgetting(world: World): boolean {
 
 /** Replaces the membership history of a node, and returns the previous one. */
 export function replaceHistory(world: World, node: NodeId, change: (known: History) => History): History {
-  const state = hostOf(world, node)['actors'].membership?.['state'] as { history: History }
+  const state = hostOf(world, node).actors.gossip as { history: History }
   const { history } = state
   state.history = change(history)
   return history

@@ -29,7 +29,7 @@ export function audit(world: World, how: { readonly repairs: boolean; readonly d
 export function expectTrueTrees(world: World): void {
   // The trees include a batch in progress, which is not on disk yet.
   for (const node of world.nodes.values()) {
-    world.runUntil(() => node.dispatcher?.journal?.idle !== false, 1_000)
+    world.runUntil(() => node.dispatcher?.engine.journal.idle !== false, 1_000)
     expectTrueTreesOf(world, node)
   }
 }

@@ -11,8 +11,7 @@ import { withMode } from '../../../dist/core/versions/mode.js'
 import { encodeObject } from '../../../dist/core/versions/object-codec.js'
 import { decodeAccounts } from '../../../dist/runtime/accounts/account-codec.js'
 import { Accounts } from '../../../dist/runtime/accounts/accounts.js'
-import { Dispatcher } from '../../../dist/runtime/dispatcher.js'
-import type { DispatcherTurn } from '../../../dist/runtime/turn.js'
+import { NodeDispatcher } from '../../../dist/runtime/node-dispatcher.js'
 import { handDriven } from '../hand-driven.js'
 
 const partitions = 16
@@ -24,11 +23,12 @@ interface PutOptions {
   readonly volatile?: boolean
 }
 
+const ignored = { expired() {}, vanished() {} }
+
 function bench(memoryBytes?: number) {
   const driven = handDriven({ memoryBytes, lifetimes: { wall: () => driven.clock.wall, endOf } })
-  const host = new Dispatcher(driven.ports, { supervisor: false })
-  const accounts = host.accounts as Accounts
-  const turn = host['turn'] as DispatcherTurn
+  const host = new NodeDispatcher(driven.ports)
+  const { accounts, objects } = host.engine
   let counter = 0
   const put = (name: string, { deleted = false, expires = 0, volatile = false }: PutOptions = {}) => {
     const key = name as Key
@@ -38,7 +38,7 @@ function bench(memoryBytes?: number) {
     const value = Buffer.alloc(deleted ? 0 : 100)
     const siblings = [{ dot, stamp: counter, deleted, expires, encoding, value }]
     const object = encodeObject({ clock: [{ ...dot, time: 0 }], siblings } as never, hash)
-    turn.putEncoded(partitionOf(ring, hash), key, hash, object, 'memory', volatile)
+    objects.putEncoded(partitionOf(ring, hash), key, hash, object, 'memory', volatile)
   }
   return { ...driven, host, accounts, put }
 }
@@ -70,10 +70,10 @@ describe('accounts', () => {
 
   it('subtract an object once when the put that replaces it also evicts it', () => {
     const { put, accounts, memory, host } = bench(128 * 1024)
-    host['ring'] = { ring } as never
+    host.cluster.ring = ring
     const random = seededRandom(1)
     for (let i = 0; i < 60_000; i++) put(`cache\0${Math.floor(random() * 3_001)}`, { volatile: true })
-    const counted = new Accounts(memory, partitions, accounts.asOf)
+    const counted = new Accounts(memory, partitions, accounts.asOf, undefined, ignored)
     for (let partition = 0; partition < partitions; partition++)
       expect(accounts.of('cache\0', partition)).toEqual(counted.of('cache\0', partition))
   })
@@ -97,7 +97,7 @@ describe('accounts', () => {
     } while (accounts.asOf < expires)
     expect(turns).toBeGreaterThan(6)
     accounts.advance(clock.wall)
-    const counted = new Accounts(memory, partitions, clock.wall)
+    const counted = new Accounts(memory, partitions, clock.wall, undefined, ignored)
     counted.advance(clock.wall)
     for (let partition = 0; partition < partitions; partition++)
       expect(accounts.of('a\0', partition)).toEqual(counted.of('a\0', partition))
@@ -131,7 +131,7 @@ describe('accounts', () => {
     const value = row?.value as Uint8Array
     const stored = decodeAccounts(value, batch, partitions)
     memory.hasAllRows = false
-    const next = new Accounts(memory, partitions, clock.wall, stored)
+    const next = new Accounts(memory, partitions, clock.wall, stored, ignored)
     expect([count(next, 'a\0'), count(next, 'b\0')]).toEqual([30, 0])
     expect(decodeAccounts(value, { ...batch, sequence: 13 }, partitions)).toBeUndefined()
     expect(decodeAccounts(value, { ...batch, incarnation: 78 }, partitions)).toBeUndefined()

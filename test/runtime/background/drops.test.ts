@@ -10,7 +10,6 @@ import { Admission } from '../../../dist/runtime/background/admission.js'
 import { Drops } from '../../../dist/runtime/background/drops.js'
 import type { Journal } from '../../../dist/runtime/commit/journal.js'
 import { createGenerations, Generations } from '../../../dist/runtime/shared/generations.js'
-import type { DispatcherTurn } from '../../../dist/runtime/turn.js'
 import type { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
 import { handDriven } from '../hand-driven.js'
 
@@ -30,7 +29,7 @@ function begin(memoryBytes = 4 * 1024 * 1024, keys = 5_000) {
   const admission = new Admission(ports.now, lateness)
   const drops = new Drops(ports, storage, {
     journal: { isEnding: false, deletionsQueued: 0 } as Journal,
-    turn: { delete: (_partition, key, hash) => memory.remove(key, hash) } as DispatcherTurn,
+    objects: { delete: (_partition, key, hash) => memory.remove(key, hash) },
     admission,
     accounts: { prefixes: () => undefined } as unknown as Accounts,
     hashOf,

@@ -15,7 +15,7 @@ import { Walks } from '../../../dist/runtime/background/walks.js'
 import { Journal } from '../../../dist/runtime/commit/journal.js'
 import { objectRow } from '../../../dist/storage/row-keys.js'
 import { runs } from '../../support/runs.js'
-import { handDriven } from '../hand-driven.js'
+import { handDriven, journalHooks } from '../hand-driven.js'
 
 const partition = 3
 /** A hash that falls into `partition`, out of sixteen partitions. */
@@ -39,13 +39,7 @@ function withKnownObject() {
 function bench() {
   const driven = withKnownObject()
   const answers: RowsRead[] = []
-  const journal = new Journal(
-    driven.ports,
-    driven.storage,
-    () => {},
-    () => partition,
-    () => undefined,
-  )
+  const journal = new Journal(driven.ports, driven.storage, { ...journalHooks, partitionOf: () => partition })
   const walks = new Walks(
     driven.ports,
     driven.storage,
@@ -53,6 +47,7 @@ function bench() {
     () => hash,
     ({ message }) => void answers.push(message as RowsRead),
     new Admission(driven.ports.now, undefined),
+    { asOf: 0, advance: () => true, of: () => undefined },
   )
   const store = (key: string, bytes: Uint8Array, of = partition) =>
     driven.store.rows.set(objectRow(of, key as Key), bytes)

@@ -10,7 +10,7 @@ import { Warming } from '../../../dist/runtime/background/warming.js'
 import { Journal } from '../../../dist/runtime/commit/journal.js'
 import { objectRow } from '../../../dist/storage/row-keys.js'
 import type { Row, Store } from '../../../dist/storage/store.js'
-import { type HandDriven, handDriven } from '../hand-driven.js'
+import { type HandDriven, handDriven, journalHooks } from '../hand-driven.js'
 
 const hashOf = (key: Key) => (Number(key.slice(1)) * 2_654_435_761) >>> 0
 const nameOf = (index: number) => `k${String(index).padStart(5, '0')}` as Key
@@ -36,13 +36,7 @@ function begin(options: Parameters<typeof handDriven>[0] = {}): void {
     pages.push(() => done(undefined, found))
   }
   store.walk = walk
-  journal = new Journal(
-    ports,
-    storage,
-    () => {},
-    () => partition,
-    () => undefined,
-  )
+  journal = new Journal(ports, storage, { ...journalHooks, partitionOf: () => partition })
   warming = new Warming(ports, storage, journal, hashOf, new Admission(ports.now, undefined))
 }
 

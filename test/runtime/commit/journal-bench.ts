@@ -9,7 +9,7 @@ import { decodeMeta, type Meta, metaRow } from '../../../dist/storage/meta.js'
 import { readRedo, redoBounds } from '../../../dist/storage/redo-log/redo-record.js'
 import { objectRow } from '../../../dist/storage/row-keys.js'
 import type { CommitLevel } from '../../../dist/storage/store.js'
-import { type HandDriven, handDriven, key, type PendingCommit } from '../hand-driven.js'
+import { type HandDriven, handDriven, journalHooks, key, type PendingCommit } from '../hand-driven.js'
 
 const self = singleAddress('host', 1)
 
@@ -33,13 +33,11 @@ export function bench(): Bench {
   const { memory, store, clock } = driven
   const released: string[] = []
   const names = new Map<Envelope, string>()
-  const journal = new Journal(
-    driven.ports,
-    driven.storage,
-    (envelope) => void released.push(names.get(envelope) ?? '?'),
-    (hash) => hash % 16,
-    () => undefined,
-  )
+  const journal = new Journal(driven.ports, driven.storage, {
+    ...journalHooks,
+    release: (envelope) => void released.push(names.get(envelope) ?? '?'),
+    partitionOf: (hash) => hash % 16,
+  })
   const named = (name: string): Envelope => {
     const message = { type: 'catch-up-due' } as const
     const envelope: Envelope = { to: self, from: self, request: 0, deadline: 0, message }

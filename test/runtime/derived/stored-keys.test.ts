@@ -19,7 +19,12 @@ function costOf(stored: string[], missing: string[]) {
       page.map((row) => ({ row, value: new Uint8Array(1) })),
     )
   }
-  const filters = new StoredKeys({}, { store: { walk } }, { inFlight: [] }, crc32)
+  const filters = new StoredKeys(
+    {},
+    { store: { walk }, derived: { totals: { of: () => new Map() } } },
+    { inFlight: [] },
+    crc32,
+  )
   for (const key of missing) {
     if (filters.hasNoRow(0, key, crc32(key))) continue
     cost.reads++

@@ -9,7 +9,7 @@ import { isVolatile, withMode } from '../../../dist/core/versions/mode.js'
 import { decodeVerified, encodeObject } from '../../../dist/core/versions/object-codec.js'
 import { Journal } from '../../../dist/runtime/commit/journal.js'
 import { Trees } from '../../../dist/runtime/commit/trees.js'
-import type { DispatcherPorts } from '../../../dist/runtime/ports.js'
+import type { NodePorts } from '../../../dist/runtime/ports.js'
 import { restoreRedo } from '../../../dist/runtime/restart/replay-log.js'
 import { createObjectBuffer } from '../../../dist/storage/buffer/layout.js'
 import { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
@@ -18,7 +18,7 @@ import { decodeMeta, type Meta, metaRow } from '../../../dist/storage/meta.js'
 import { readRedo, redoBounds } from '../../../dist/storage/redo-log/redo-record.js'
 import { objectRow } from '../../../dist/storage/row-keys.js'
 import type { CommitLevel, Done, Row, Store } from '../../../dist/storage/store.js'
-import { handDriven, key } from '../hand-driven.js'
+import { handDriven, journalHooks, key } from '../hand-driven.js'
 
 /** `os` survives a process crash, and `disk` also survives a power failure. */
 type Kept = 'os' | 'disk'
@@ -93,7 +93,7 @@ export class RedoModel {
 
   private begin(logged: boolean): void {
     const { ports, storage, marks } = handDriven()
-    const own: DispatcherPorts = { ...ports, now: () => this.now, wall: () => this.now, fatal: () => {} }
+    const own: NodePorts = { ...ports, now: () => this.now, wall: () => this.now, fatal: () => {} }
     // The last batch may still have been in progress.
     this.sequence = Math.max(this.sequence, ...this.marks) + 2
     this.marks = marks
@@ -107,9 +107,7 @@ export class RedoModel {
         sequence: this.sequence,
         logged,
       },
-      (envelope) => this.waiting.get(envelope)?.(),
-      () => 0,
-      () => undefined,
+      { ...journalHooks, release: (envelope) => this.waiting.get(envelope)?.(), partitionOf: () => 0 },
     )
   }
 

@@ -4,15 +4,17 @@
 import { expect, test } from 'vitest'
 import { type Random, randomBelow, seededRandom } from '../../../dist/base/random.js'
 import type { Key } from '../../../dist/base/units.js'
+import { createRing } from '../../../dist/core/ring/ring.js'
 import { withMode } from '../../../dist/core/versions/mode.js'
 import { encodeObject } from '../../../dist/core/versions/object-codec.js'
-import { Journal } from '../../../dist/runtime/commit/journal.js'
+import type { Journal } from '../../../dist/runtime/commit/journal.js'
 import { Trees } from '../../../dist/runtime/commit/trees.js'
-import type { DispatcherPorts, DispatcherStorage } from '../../../dist/runtime/ports.js'
+import type { NodeObjects } from '../../../dist/runtime/node-objects.js'
+import type { NodePorts, NodeStorage } from '../../../dist/runtime/ports.js'
 import { restoreRedo } from '../../../dist/runtime/restart/replay-log.js'
 import { restoreTrees } from '../../../dist/runtime/restart/restore-trees.js'
-import { Timers } from '../../../dist/runtime/timers.js'
-import { DispatcherTurn } from '../../../dist/runtime/turn.js'
+import { Router } from '../../../dist/runtime/router.js'
+import { openStorageEngine } from '../../../dist/runtime/storage-engine.js'
 import { createObjectBuffer } from '../../../dist/storage/buffer/layout.js'
 import { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
 import { createMemoryStore, type MemoryStore } from '../../../dist/storage/memory-store.js'
@@ -23,6 +25,7 @@ import { runs, seeds } from '../../support/runs.js'
 import { handDriven, key } from '../hand-driven.js'
 
 const partitions = 4
+const ring = createRing({ epoch: 1, partitions, copies: 1, nodes: [1], hash: 'halfsip', seed: [1, 2] })
 const memoryBytes = 256 * 1024
 
 /** Every four keys share a hash. */
@@ -38,7 +41,8 @@ class Story {
   trees = new Trees(partitions)
   private bytes = createObjectBuffer(memoryBytes)
   private journal!: Journal
-  private turn!: DispatcherTurn
+  private objects!: NodeObjects
+  private router!: Router
   private now = 1_000
   private life = 0
   private sequence = 0
@@ -58,7 +62,7 @@ class Story {
     const { ports, storage } = handDriven()
     const { memory, trees } = this
     this.sequence += 100_000
-    const own: DispatcherStorage = {
+    const own: NodeStorage = {
       ...storage,
       memory,
       trees,
@@ -66,15 +70,12 @@ class Story {
       sequence: this.sequence,
       logged,
     }
-    const all: DispatcherPorts = { ...ports, now: () => this.now, wall: () => this.now, storage: own }
-    this.journal = new Journal(
-      all,
-      own,
-      () => {},
-      (hash) => trees.partitionOf(hash),
-      () => undefined,
-    )
-    this.turn = new DispatcherTurn(all, new Timers(), this.journal, undefined, undefined)
+    const all: NodePorts = { ...ports, now: () => this.now, wall: () => this.now, storage: own }
+    this.router = new Router(all)
+    const context = { router: this.router, cluster: { knownRing: ring }, isCatchingUp: () => false }
+    const engine = openStorageEngine(all, own, { ...context, lacking: () => [] })
+    this.journal = engine.journal
+    this.objects = engine.objects
   }
 
   /** Returns a store that queues the disk jobs of this incarnation. `run` executes them. */
@@ -112,12 +113,14 @@ class Story {
 
   /** Reads the row first, as the dispatcher does for a key that may not be in memory. */
   private fetch(name: string): void {
-    const { memory, turn } = this
+    const { memory, objects } = this
     const hash = hashOf(name)
-    turn.begin()
-    turn.fetched = undefined
+    this.router.gather()
+    objects.fetched = undefined
     if (memory.hasAllRows || memory.has(key(name), hash) || this.journal.isDeleted(key(name))) return
-    turn.fetched = new Map([[key(name), this.disk.peek(objectRow(this.trees.partitionOf(hash), key(name)))]])
+    objects.fetched = new Map([
+      [key(name), this.disk.peek(objectRow(this.trees.partitionOf(hash), key(name)))],
+    ])
   }
 
   put(name: string, size: number, volatile: boolean, copies: number): void {
@@ -129,14 +132,14 @@ class Story {
     const value = Buffer.alloc(size, this.stamp)
     const sibling = { dot, stamp: this.stamp, expires: 0, deleted: false, encoding, value }
     const object = encodeObject({ clock: [{ ...dot, time: 1 }], siblings: [sibling] }, hash)
-    this.turn.putEncoded(this.trees.partitionOf(hash), key(name), hash, object, 'os', volatile)
+    this.objects.putEncoded(this.trees.partitionOf(hash), key(name), hash, object, 'os', volatile)
   }
 
   remove(name: string): void {
     this.fetch(name)
     const hash = hashOf(name)
-    if (this.turn.locate(key(name), hash) === undefined) return
-    this.turn.delete(this.trees.partitionOf(hash), key(name), hash)
+    if (this.objects.locate(key(name), hash) === undefined) return
+    this.objects.delete(this.trees.partitionOf(hash), key(name), hash)
   }
 
   flush(): void {

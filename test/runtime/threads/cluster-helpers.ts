@@ -37,7 +37,7 @@ export async function openCluster(options: ClusterOptions = {}): Promise<LocalCl
  * Returns the node states as this thread sees them. The thread uses them to choose the nodes for a request.
  */
 export function statesSeen(cluster: LocalCluster): Readonly<Record<number, string>> {
-  return Object.fromEntries(cluster.dispatcher.nodesSeen().map(({ node, state }) => [node, state]))
+  return Object.fromEntries(cluster.dispatcher.cluster.seen?.nodes.map(({ node, state }) => [node, state]))
 }
 
 /** Returns the error with which opening a cluster fails. No cluster is left open either way. */

@@ -32,8 +32,9 @@ export function textOf(bytes) {
 }
 
 /** Returns one digest per component, so that a difference can be located. */
-export function digestOf({ host, memory, trees }) {
-  const parts = { objects: objectsOf(memory), trees: hashOf(trees), unflushed: memory.unflushedBytes }
+export function digestOf({ host: { engine, ...dispatcher }, memory, trees }) {
+  const host = { ...dispatcher, ...engine }
+  const parts = { buffer: objectsOf(memory), trees: hashOf(trees), unflushed: memory.unflushedBytes }
   const names = Object.keys(host)
     .sort()
     .filter((name) => !left.has(name) && typeof host[name] !== 'function' && host[name] !== undefined)
@@ -42,7 +43,8 @@ export function digestOf({ host, memory, trees }) {
   for (const name of names) {
     const value = host[name]
     if (name === 'actors')
-      for (const actor of Object.keys(value)) parts[`actors.${actor}`] = hashOf(value[actor], components)
+      for (const actor of Object.keys(value).filter((key) => !left.has(key)))
+        parts[`actors.${actor}`] = hashOf(value[actor], components)
     else parts[name] = hashOf(value, components)
   }
   return parts

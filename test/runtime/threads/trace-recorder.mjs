@@ -45,7 +45,7 @@ export function plants(dir) {
     })
   return {
     'runtime/threads/node-data.js': { 'NodeData.recover': recover },
-    'runtime/dispatcher.js': { Dispatcher: host },
+    'runtime/node-dispatcher.js': { NodeDispatcher: host },
     'storage/buffer/object-buffer.js': { ObjectBuffer: buffer },
   }
 }
@@ -86,7 +86,7 @@ function recorded(Host, ports, dir) {
     everyMs: gossip.everyMs,
     seeds: gossip.seeds,
   })
-  const host = trace.enter({ t: 'new' }, () => new Host(trace.portsOf(ports), { supervisor: false }))
+  const host = trace.enter({ t: 'new' }, () => new Host(trace.portsOf(ports)))
   trace.look = () => digestOf({ host, memory, trees: storage.trees })
   trace.arena = memory.arena
   trace.wrap(host)
@@ -229,7 +229,8 @@ class Trace {
   }
 
   wrap(host) {
-    const { receive, step, journal, lists } = host
+    const { receive, step } = host
+    const { journal, lists } = host.engine
     const { drain, flushAll } = journal
     const { declare } = lists
     lists.declare = (declared, wall) =>

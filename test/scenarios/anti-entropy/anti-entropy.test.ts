@@ -96,7 +96,7 @@ describe('nodes that find no difference', () => {
     const all = [1, 2, 3].map((node) => nodeOf(world, node))
     const comparisonsASecond = (seconds: number): number => {
       const compared = () =>
-        all.reduce((sum, { dispatcher: host }) => sum + (host?.antiEntropy?.compared ?? 0), 0)
+        all.reduce((sum, { dispatcher: host }) => sum + (host?.actors.antiEntropy.compared ?? 0), 0)
       const before = compared()
       world.runUntil(() => false, seconds * 1_000)
       return (compared() - before) / seconds

@@ -72,7 +72,8 @@ test('no node counts as slow at the moment when a request wakes an idle cluster'
 test('a node that hangs while the cluster is idle is detected, and a request wakes the cluster', async () => {
   const cluster = await openCluster()
   const { status } = cluster.machine
-  const seen = (node: number) => cluster.dispatcher.nodesSeen().find((view) => view.node === node)?.state
+  const seen = (node: number) =>
+    cluster.dispatcher.cluster.seen?.nodes.find((view) => view.node === node)?.state
   const beats = () => status.counter(1, 'beats')
   // Enter the idle state, as the cluster would after a minute without writes.
   status.isIdle = true

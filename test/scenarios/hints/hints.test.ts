@@ -117,9 +117,7 @@ describe('when two of the three primaries are down', () => {
     for (const node of [second, third]) world.notifySupervisor({ type: 'node-slow', node, silentMs: 500 })
     world.pass(5)
     expect(
-      nodeOf(world, first)
-        .dispatcher?.nodesSeen()
-        .filter(({ state }) => state === 'slow'),
+      nodeOf(world, first).dispatcher?.cluster.seen?.nodes.filter(({ state }) => state === 'slow'),
     ).toHaveLength(2)
     for (let i = 0; i < 5; i++) {
       expect(put(world, key, `v${i}`, { w: 3, pw: 3, conflicts: 'last-write-wins' })).toMatchObject({
@@ -230,7 +228,7 @@ describe('a hint', () => {
     mustPut(world, key, 'v', { w: 3, level: 'memory' })
     expect(hintsOf(world)).toEqual({ [`${keeper}->1`]: 1 })
     world.pass(5_000)
-    expect(nodeOf(world, keeper).dispatcher?.journal?.counters.flushed).toBe(0)
+    expect(nodeOf(world, keeper).dispatcher?.engine.journal.counters.flushed).toBe(0)
     world.start()
     drainHints(world)
     expect(valuesAtEach(world, key)).toEqual([['v'], ['v'], ['v']])

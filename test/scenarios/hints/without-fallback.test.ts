@@ -26,11 +26,7 @@ describe('a suspected primary without a fallback', () => {
     for (const via of [2, 3]) for (let i = 0; i < 20; i++) world.client.get(`x${i}`, { r: 3, via })
     world.pass(2_000)
     const seen = [2, 3].map(
-      (node) =>
-        world.nodes
-          .get(node)
-          ?.dispatcher?.nodesSeen()
-          .find((v) => v.node === 1)?.state,
+      (node) => world.nodes.get(node)?.dispatcher?.cluster.seen?.nodes.find((v) => v.node === 1)?.state,
     )
     expect(seen).toEqual(['suspected', 'suspected'])
     for (let i = 1; i <= 5; i++) mustPut(world, key, `v${i}`, { w: 2, dw: 1, conflicts: 'last-write-wins' })

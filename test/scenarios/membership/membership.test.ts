@@ -47,9 +47,11 @@ function join(node: NodeId): MemberChange {
 }
 
 function isSettled(world: World): boolean {
-  const epochs = new Set([...world.nodes.values()].map(({ dispatcher: host }) => host?.ringEpoch))
+  const epochs = new Set([...world.nodes.values()].map(({ dispatcher: host }) => host?.cluster.ringEpoch))
   const digests = new Set(
-    [...world.nodes.values()].map(({ dispatcher: host }) => host?.history && digestOf(host.history)),
+    [...world.nodes.values()].map(
+      ({ dispatcher: host }) => host?.actors.gossip?.history && digestOf(host.actors.gossip?.history),
+    ),
   )
   digests.add(digestOf(world.members.history))
   return world.ring.change === undefined && epochs.size === 1 && digests.size === 1
@@ -61,7 +63,7 @@ function expectSettled(world: World, members: readonly NodeId[]): void {
   )
   expect(world.ring.nodes).toEqual(members)
   for (const { node, dispatcher: host } of world.nodes.values()) {
-    const history = host?.history
+    const history = host?.actors.gossip?.history
     expect(history && membersOf(history).map((member) => member.node), `node ${node}`).toEqual(members)
   }
   settle(world, 15_000)
@@ -153,8 +155,8 @@ describe('the ring', () => {
     world.network.cutLink(supervisorThread, 2)
     wish(world, 3, join(5))
     world.runUntil(() => world.ring.nodes.length === 5 && world.ring.change === undefined, 120_000)
-    world.runUntil(() => nodeOf(world, 2).dispatcher?.ringEpoch === world.ring.epoch, 10_000)
-    expect(nodeOf(world, 2).dispatcher?.ringEpoch).toBe(world.ring.epoch)
+    world.runUntil(() => nodeOf(world, 2).dispatcher?.cluster.ringEpoch === world.ring.epoch, 10_000)
+    expect(nodeOf(world, 2).dispatcher?.cluster.ringEpoch).toBe(world.ring.epoch)
     world.network.healAll()
     expectSettled(world, [1, 2, 3, 4, 5])
   })

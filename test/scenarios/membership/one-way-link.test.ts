@@ -38,9 +38,7 @@ it.each([
     answerOf(world, request)
     if (world.now() - begun > 200) stalled++
     world.pass(100)
-    const seen = nodeOf(world, 1)
-      .dispatcher?.nodesSeen()
-      .find(({ node }) => node === 2)?.state
+    const seen = nodeOf(world, 1).dispatcher?.cluster.seen?.nodes.find(({ node }) => node === 2)?.state
     if (seen !== last) changes++
     last = seen
   }

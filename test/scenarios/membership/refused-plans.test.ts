@@ -113,7 +113,7 @@ describe('membership changes of every kind', () => {
       const [change] = plan
       const target = change?.node === 1 ? 2 : 1
       expect(ask(world, plan), JSON.stringify({ plan, target })).toMatchObject({ type: 'membership-changed' })
-      const { history } = nodeOf(world, 1).dispatcher ?? {}
+      const { history } = nodeOf(world, 1).dispatcher?.actors.gossip ?? {}
       world.runUntil(() => world.members.history.entries.length >= (history?.entries.length ?? 0), 60_000)
       world.pass(1_000)
       expect(world.runUntil(() => world.ring.change === undefined, 300_000)).toBe(true)

@@ -21,7 +21,7 @@ import {
 /** The state of `other` as `node` sees it (0: the client). It decides whether `node` uses a fallback. */
 function stateSeen(world: World, node: NodeId, other: NodeId): string | undefined {
   const host = node === 0 ? world.dispatcher : nodeOf(world, node).dispatcher
-  return host?.nodesSeen().find((view) => view.node === other)?.state
+  return host?.cluster.seen?.nodes.find((view) => view.node === other)?.state
 }
 
 describe('when a link between two nodes is cut', () => {

@@ -49,9 +49,9 @@ function outcomeOf(response: PutResponse | PutFailed): string {
 /** Fills the object buffers of these nodes with unflushed objects, until the returned function is called. */
 function refuseAt(world: World, nodes: readonly NodeId[]): () => void {
   const undo = nodes.map((node) => {
-    const { turn } = nodeOf(world, node).dispatcher
-    Object.defineProperty(turn, 'overloaded', { value: true, configurable: true })
-    return () => Reflect.deleteProperty(turn, 'overloaded')
+    const { objects } = nodeOf(world, node).dispatcher.engine
+    Object.defineProperty(objects, 'overloaded', { value: true, configurable: true })
+    return () => Reflect.deleteProperty(objects, 'overloaded')
   })
   return () => {
     for (const each of undo) each()

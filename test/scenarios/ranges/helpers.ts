@@ -45,5 +45,5 @@ export function expectRight(world: World): void {
 /** Overrides the memory limits of the lists on all running nodes. */
 export function limitLists(world: World, limits: { pinnedBytesMax?: number; changeBytesMax?: number }): void {
   for (const { dispatcher: host } of world.nodes.values())
-    Object.assign(host?.['tasks'].find((task) => task instanceof ListMemory) as object, limits)
+    Object.assign(host?.engine.tasks.find((task) => task instanceof ListMemory) as object, limits)
 }

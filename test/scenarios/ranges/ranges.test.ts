@@ -101,7 +101,7 @@ describe('a range', () => {
     expect(keys(world, byPlace)).toEqual(['key-7'])
     world.pass(1_000)
     for (const { dispatcher: host } of world.nodes.values())
-      expect(host?.lists?.all.length).toBeLessThanOrEqual(1)
+      expect(host?.engine.lists.all.length).toBeLessThanOrEqual(1)
   })
 })
 
@@ -138,7 +138,10 @@ describe('a list', () => {
     place(world, 'a', 1)
     expect(keys(world, byPlace)).toEqual(['a'])
     const lists = () =>
-      [...world.nodes.values()].reduce((sum, { dispatcher: host }) => sum + (host?.lists?.all.length ?? 0), 0)
+      [...world.nodes.values()].reduce(
+        (sum, { dispatcher: host }) => sum + (host?.engine.lists.all.length ?? 0),
+        0,
+      )
     world.pass(590_000)
     expect(lists()).toBeGreaterThan(1)
     world.pass(20_000)

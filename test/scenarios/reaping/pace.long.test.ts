@@ -16,7 +16,10 @@ it('the reaper keeps up with 5,000 expiries a second while new keys are written'
 }, () => {
   const world = startWorld({ seed: 1, nodes: 3, partitions: 64, reapAfterMs, memoryBytes: 4 * 1024 * 1024 })
   const reaped = () =>
-    [...world.nodes.values()].reduce((sum, { dispatcher }) => sum + (dispatcher?.reaped ?? 0), 0)
+    [...world.nodes.values()].reduce(
+      (sum, { dispatcher }) => sum + (dispatcher?.actors.reaper.reaped ?? 0),
+      0,
+    )
   const total = keysPerSecond * seconds
   for (let key = 1; key <= total; key++) {
     world.client.put(`session-${key}`, 'open', { conflicts: 'last-write-wins', expires: world.wall() + 1 })

@@ -45,7 +45,10 @@ function reapingWorld(seed: number, nodes = 5): World {
 }
 
 function reaped(world: World): number {
-  return [...world.nodes.values()].reduce((sum, { dispatcher: host }) => sum + (host?.reaped ?? 0), 0)
+  return [...world.nodes.values()].reduce(
+    (sum, { dispatcher: host }) => sum + (host?.actors.reaper.reaped ?? 0),
+    0,
+  )
 }
 
 /** Reads the key, and deletes the versions that it found. */

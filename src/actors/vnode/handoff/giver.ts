@@ -16,7 +16,7 @@ import type { Replicate, Replicated, ReplicateFailed } from '../../../core/proto
 import { transfersOf } from '../../../core/ring/transfers.js'
 import { modeOf } from '../../../core/versions/encoded-object.js'
 import { acceptsWrites } from '../../active-preference.js'
-import { startCountOf, type Turn } from '../../actor.js'
+import { startCountOf, type VnodeTurn } from '../../actor.js'
 import { addPending, type ForwardedWrite, type RelayedRequest } from '../pending.js'
 import type { VnodeState } from '../state.js'
 import { mayLeave, releaseWord } from '../term.js'
@@ -33,7 +33,7 @@ export function forwardWrites(
   state: VnodeState,
   envelope: Envelope,
   message: ForwardWrites,
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   const { node } = envelope.from
   // Not responding makes the receiver retry. A source that is catching up does not have all the data yet, and
@@ -72,7 +72,7 @@ function isForwarding(state: VnodeState, transfer: Transfer | undefined, place: 
 export function forwardToReceivers(
   state: VnodeState,
   { key, hash, object, level }: Omit<Replicate, 'type'>,
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   for (const transfer of state.transfers) {
     if (transfer.stage !== 'forwarding' || !isFor(transfer, modeOf(object).replicaCount)) continue
@@ -90,7 +90,7 @@ export function forwardEnded(
   { request }: Envelope,
   { transfer }: ForwardedWrite,
   response: Replicated | ReplicateFailed,
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   state.pending.delete(request)
   transfer.outstanding--
@@ -98,7 +98,7 @@ export function forwardEnded(
   respondToTakeOver(state, transfer, turn)
 }
 
-export function takeOver(state: VnodeState, envelope: Envelope, turn: Turn): void {
+export function takeOver(state: VnodeState, envelope: Envelope, turn: VnodeTurn): void {
   const transfer = state.transfers.find(({ receiver }) => receiver === envelope.from.node)
   // Either the transfer started in an earlier incarnation of this node, or this request was already refused
   // and the response was lost.
@@ -116,7 +116,7 @@ export function takeOver(state: VnodeState, envelope: Envelope, turn: Turn): voi
 }
 
 /** Responds to `take-over` as soon as no forwarded write is outstanding. */
-function respondToTakeOver({ lacksLogged }: VnodeState, transfer: Transfer, turn: Turn): void {
+function respondToTakeOver({ lacksLogged }: VnodeState, transfer: Transfer, turn: VnodeTurn): void {
   const { takeOver: asked } = transfer
   if (asked === undefined || transfer.outstanding > 0) return
   transfer.takeOver = undefined
@@ -149,7 +149,7 @@ export function isFromSuccessor(successor: NodeId, { from }: Envelope): boolean 
 }
 
 /** Relays the request to the successor. `relayResponse` passes the response back. */
-export function relay(state: VnodeState, envelope: Envelope, successor: NodeId, turn: Turn): void {
+export function relay(state: VnodeState, envelope: Envelope, successor: NodeId, turn: VnodeTurn): void {
   const until = envelope.deadline === 0 ? turn.now + confirmMs : envelope.deadline
   const request = addPending(state, { type: 'relayed', envelope, until })
   const message = envelope.message as VnodeMessage
@@ -163,14 +163,14 @@ export function relayResponse(
   state: VnodeState,
   { envelope: asked }: RelayedRequest,
   { message, deadline, request }: Envelope,
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   state.pending.delete(request)
   turn.send(asked.from as Address<'gateway'>, message as never as Message as never, asked.request, deadline)
 }
 
 /** Drops relayed requests to which the successor never responded. Their requesters have already given up. */
-export function relaySweepDue(state: VnodeState, turn: Turn): void {
+export function relaySweepDue(state: VnodeState, turn: VnodeTurn): void {
   state.sweepsRelayed = false
   for (const [request, pending] of state.pending) {
     if (pending.type !== 'relayed') continue
@@ -220,7 +220,7 @@ export function transfersMoved(state: VnodeState): void {
 }
 
 /** Deletes the partition if this node no longer replicates it. By now, all nodes know the new ring. */
-export function dropPartition(state: VnodeState, message: DropPartition, turn: Turn): void {
+export function dropPartition(state: VnodeState, message: DropPartition, turn: VnodeTurn): void {
   for (let at = state.transfers.length - 1; at >= 0; at--) {
     if (state.transfers[at]?.isOver) removeTransfer(state, at)
   }

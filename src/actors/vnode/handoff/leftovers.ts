@@ -12,7 +12,7 @@ import type { Replicated, ReplicateFailed } from '../../../core/protocol/write.j
 import { hashOf } from '../../../core/ring/ring.js'
 import { modeOf } from '../../../core/versions/encoded-object.js'
 import { isHealthy } from '../../active-preference.js'
-import type { Turn } from '../../actor.js'
+import type { VnodeTurn } from '../../actor.js'
 import { isWalkDone, newWalk, requestPage, takePage } from '../../page-walk.js'
 import { addPending, type PendingLeftover } from '../pending.js'
 import { isAmong, type VnodeState } from '../state.js'
@@ -22,7 +22,7 @@ import type { LeftoverRun } from './state.js'
 /** A run that has not finished within this time has lost a message, and the next run starts over. */
 const answerMs: Millis = 20_000
 
-export function returnLeftovers(state: VnodeState, turn: Turn): void {
+export function returnLeftovers(state: VnodeState, turn: VnodeTurn): void {
   const { ring, receiving, clearing, leftovers } = state
   if (ring === undefined || ring.change !== undefined || receiving !== undefined || clearing !== 0) return
   if (leftovers !== undefined) {
@@ -41,7 +41,7 @@ function dropRun(state: VnodeState, run: LeftoverRun): void {
   for (const [request, { type }] of state.pending) if (type === 'leftover') state.pending.delete(request)
 }
 
-export function returnPage(state: VnodeState, run: LeftoverRun, message: RowsRead, turn: Turn): void {
+export function returnPage(state: VnodeState, run: LeftoverRun, message: RowsRead, turn: VnodeTurn): void {
   const { ring, preference, self } = state
   takePage(run.walk, message)
   const place = preference.indexOf(self.node)
@@ -67,7 +67,7 @@ function sendLeftover(
   run: LeftoverRun,
   target: NodeId,
   row: { readonly key: Key; readonly hash: number; readonly object: Uint8Array } & Signature,
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   const { key, hash, object, high, low } = row
   const request = addPending(state, { type: 'leftover', run, key, hash, high, low })
@@ -76,7 +76,7 @@ function sendLeftover(
   turn.send(vnodeAddress(target, state.self.partition), copy, request, run.endsAt)
 }
 
-function continueRun(state: VnodeState, run: LeftoverRun, turn: Turn): void {
+function continueRun(state: VnodeState, run: LeftoverRun, turn: VnodeTurn): void {
   if (run.inFlight > 0) return
   if (isWalkDone(run.walk)) state.leftovers = undefined
   else
@@ -95,7 +95,7 @@ export function leftoverEnded(
   { request }: Envelope,
   { run, key, hash, high, low }: PendingLeftover,
   response: Replicated | ReplicateFailed,
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   state.pending.delete(request)
   run.inFlight--

@@ -19,7 +19,7 @@ import type { StartTransfer, TakenOver } from '../../../core/protocol/handoff.js
 import type { RowsRead } from '../../../core/protocol/pages.js'
 import { hashOf } from '../../../core/ring/ring.js'
 import { acceptsWrites } from '../../active-preference.js'
-import { nextRequest, startCountOf, type Turn } from '../../actor.js'
+import { nextRequest, startCountOf, type VnodeTurn } from '../../actor.js'
 import type { PageWalk } from '../../page-walk.js'
 import { isWalkDone, newWalk, requestPage, takePage } from '../../page-walk.js'
 import { closeRequest, startWalk } from '../peer-walk.js'
@@ -41,7 +41,7 @@ export function startTransfer(
   state: VnodeState,
   _envelope: Envelope,
   message: StartTransfer,
-  turn: Turn,
+  turn: VnodeTurn,
 ): void {
   const { ring } = state
   const { place, giver } = message
@@ -79,7 +79,7 @@ export function startTransfer(
  * Sends the request for the current stage. A retry reuses the request ID, because a late response to the
  * first request is just as good.
  */
-function askGiver(state: VnodeState, receiving: Receiving, turn: Turn): void {
+function askGiver(state: VnodeState, receiving: Receiving, turn: VnodeTurn): void {
   const { giver, place, stage, pause } = receiving
   if (receiving.request === 0) receiving.request = nextRequest(state)
   receiving.askedAt = turn.now
@@ -93,7 +93,7 @@ function askGiver(state: VnodeState, receiving: Receiving, turn: Turn): void {
  * Retries the request. Either a message was lost, or the source is not responding because it has yet to learn
  * of the ring change or of this node.
  */
-export function transferRetryDue(state: VnodeState, turn: Turn): void {
+export function transferRetryDue(state: VnodeState, turn: VnodeTurn): void {
   const { receiving } = state
   if (receiving === undefined || receiving.stage === 'copying') return
   if (turn.now < receiving.askedAt + receiving.pause) return
@@ -102,14 +102,14 @@ export function transferRetryDue(state: VnodeState, turn: Turn): void {
   askGiver(state, receiving, turn)
 }
 
-export function forwardingStarted(state: VnodeState, envelope: Envelope, turn: Turn): void {
+export function forwardingStarted(state: VnodeState, envelope: Envelope, turn: VnodeTurn): void {
   const { receiving } = state
   if (receiving?.stage !== 'starting' || receiving.request !== envelope.request) return
   copyObjects(state, receiving, !receiving.isHolder, turn)
 }
 
 /** Copies from the source, or from all other replicas if there is no source. */
-function copyObjects(state: VnodeState, receiving: Receiving, copiesPages: boolean, turn: Turn): void {
+function copyObjects(state: VnodeState, receiving: Receiving, copiesPages: boolean, turn: VnodeTurn): void {
   const { giver, place } = receiving
   const others = otherReplicas(state)
   const sources: NodeId[] = giver === 0 ? others.filter((node) => acceptsWrites(state, node)) : [giver]
@@ -132,7 +132,7 @@ function otherReplicas({ preference, ring, self }: VnodeState): NodeId[] {
 }
 
 /** Called when this node has everything that its peers had. It then asks the source to stop serving. */
-export function allCopied(state: VnodeState, receiving: Receiving, turn: Turn): void {
+export function allCopied(state: VnodeState, receiving: Receiving, turn: VnodeTurn): void {
   dropWalk(state, receiving)
   if (receiving.giver === 0) return finish(state, receiving, turn)
   receiving.stage = 'taking-over'
@@ -142,7 +142,12 @@ export function allCopied(state: VnodeState, receiving: Receiving, turn: Turn): 
   askGiver(state, receiving, turn)
 }
 
-export function takenOver(state: VnodeState, envelope: Envelope, { intact }: TakenOver, turn: Turn): void {
+export function takenOver(
+  state: VnodeState,
+  envelope: Envelope,
+  { intact }: TakenOver,
+  turn: VnodeTurn,
+): void {
   const { receiving } = state
   if (receiving?.stage !== 'taking-over' || receiving.request !== envelope.request) return
   // Whatever the source is missing, this node is missing too.
@@ -151,13 +156,13 @@ export function takenOver(state: VnodeState, envelope: Envelope, { intact }: Tak
 }
 
 /** Runs another sync, to find a forwarded write that did not arrive. */
-export function takeOverRefused(state: VnodeState, envelope: Envelope, turn: Turn): void {
+export function takeOverRefused(state: VnodeState, envelope: Envelope, turn: VnodeTurn): void {
   const { receiving } = state
   if (receiving?.stage !== 'taking-over' || receiving.request !== envelope.request) return
   copyObjects(state, receiving, false, turn)
 }
 
-function finish(state: VnodeState, receiving: Receiving, turn: Turn): void {
+function finish(state: VnodeState, receiving: Receiving, turn: VnodeTurn): void {
   if (turn.rarely('transfer-again')) return abandon(state, receiving, 'unavailable', turn)
   const { partition } = state.self
   const { place, objects, bytes } = receiving
@@ -170,7 +175,7 @@ function finish(state: VnodeState, receiving: Receiving, turn: Turn): void {
   turn.sendDurable('disk', singleAddress('claimant', supervisorThread), done, failed, 0)
 }
 
-export function abandon(state: VnodeState, receiving: Receiving, code: ErrorCode, turn: Turn): void {
+export function abandon(state: VnodeState, receiving: Receiving, code: ErrorCode, turn: VnodeTurn): void {
   dropWalk(state, receiving)
   state.receiving = undefined
   reportFailure(state, receiving.place, code, turn)
@@ -181,13 +186,13 @@ function dropWalk(state: VnodeState, receiving: Receiving): void {
   receiving.walk = undefined
 }
 
-function reportFailure(state: VnodeState, place: number, code: ErrorCode, turn: Turn): void {
+function reportFailure(state: VnodeState, place: number, code: ErrorCode, turn: VnodeTurn): void {
   const claimant = singleAddress('claimant', supervisorThread)
   turn.send(claimant, { type: 'transfer-failed', partition: state.self.partition, place, code })
 }
 
 /** Reports progress to the claimant after each copied page. */
-export function reportProgress(state: VnodeState, turn: Turn): void {
+export function reportProgress(state: VnodeState, turn: VnodeTurn): void {
   const { receiving, self } = state
   if (receiving?.walk === undefined) return
   const { place, walk } = receiving
@@ -204,7 +209,7 @@ export function reportProgress(state: VnodeState, turn: Turn): void {
 }
 
 /** Abandons the transfer if the source no longer accepts writes, or has restarted and so forgotten it. */
-export function giverChanged(state: VnodeState, turn: Turn): void {
+export function giverChanged(state: VnodeState, turn: VnodeTurn): void {
   const { receiving } = state
   if (receiving === undefined || receiving.giver === 0) return
   const { giver, startCount } = receiving
@@ -217,7 +222,7 @@ export function giverChanged(state: VnodeState, turn: Turn): void {
 
 export function clearPartition(
   state: VnodeState,
-  turn: Turn,
+  turn: VnodeTurn,
   walk = newWalk('objects', [state.self.partition]),
 ): void {
   state.pending.delete(state.clearing)
@@ -225,12 +230,12 @@ export function clearPartition(
   requestPage(walk, state.self, state.clearing, turn, limits.walkRowsMax)
 }
 
-export function clearPage(state: VnodeState, walk: PageWalk, message: RowsRead, turn: Turn): void {
+export function clearPage(state: VnodeState, walk: PageWalk, message: RowsRead, turn: VnodeTurn): void {
   if (state.ring === undefined) return
   for (const { key, object } of message.rows) {
     // The dispatcher deletes cleared keys itself, and the hash tree must be updated only once.
-    if (turn.isCleared(key)) continue
-    turn.delete(state.self.partition, key, hashOf(state.ring, key), object)
+    if (turn.objects.isCleared(key)) continue
+    turn.objects.delete(state.self.partition, key, hashOf(state.ring, key), object)
   }
   state.clearing = 0
   takePage(walk, message)

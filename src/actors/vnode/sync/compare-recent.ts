@@ -9,7 +9,7 @@ import type { Key } from '../../../base/units.js'
 import { leafOf, leavesOf } from '../../../core/merkle/tree.js'
 import type { Listing } from '../../../core/protocol/sync.js'
 import { hashOf, type Ring } from '../../../core/ring/ring.js'
-import type { Turn } from '../../actor.js'
+import type { VnodeTurn } from '../../actor.js'
 import type { VnodeState } from '../state.js'
 import { askSyncPeer, listOwn, pause } from './run.js'
 import type { SyncRun } from './state.js'
@@ -18,18 +18,18 @@ import type { SyncRun } from './state.js'
 const triesMax = 3
 
 /** Sends this replica's recent keys to the peer, which adds its own. */
-export function requestRecent(state: VnodeState, run: SyncRun, turn: Turn): void {
+export function requestRecent(state: VnodeState, run: SyncRun, turn: VnodeTurn): void {
   const { replicasMin, leaves } = run
   run.stage = 'listing'
   run.recentTries++
   run.own = undefined
   run.theirs = undefined
-  const keys = turn.recentKeys(state.self.partition, new Set(leaves))
+  const keys = turn.partitions.recentKeys(state.self.partition, new Set(leaves))
   askSyncPeer(state, run, { type: 'fetch-listing', replicasMin, leaves, after: '', deep: false, keys }, turn)
 }
 
 /** Lists the same keys locally, in the same order, once the peer has responded. */
-export function listSameKeys(state: VnodeState, run: SyncRun, theirs: Listing, turn: Turn): void {
+export function listSameKeys(state: VnodeState, run: SyncRun, theirs: Listing, turn: VnodeTurn): void {
   run.askedAt = turn.now
   listOwn(state, run, theirs.keys, turn)
 }
@@ -47,8 +47,8 @@ export function takeExplained(ring: Ring, run: SyncRun, own: Listing, theirs: Li
 }
 
 /** Schedules a retry if writes may have interfered. Returns false if the leaves must be listed in full. */
-export function retryRecent(state: VnodeState, run: SyncRun, turn: Turn): boolean {
-  const isWritten = turn.tree(state.self.partition, run.replicasMin).changedAt >= run.begunAt
+export function retryRecent(state: VnodeState, run: SyncRun, turn: VnodeTurn): boolean {
+  const isWritten = turn.partitions.tree(state.self.partition, run.replicasMin).changedAt >= run.begunAt
   if (!isWritten || run.recentTries >= triesMax) return false
   pause(state, run, turn)
   return true

@@ -126,6 +126,6 @@ export class SimRepairs {
 
   private hasCaughtUp({ dispatcher }: SimNode, repair: Repair): boolean {
     if (!this.ledger.mayFinish(repair) || this.hasKnownCorruption) return false
-    return dispatcher?.catchingUp === false && dispatcher.journal?.isSynced === true
+    return dispatcher?.catchingUp === false && dispatcher.engine.journal.isSynced
   }
 }

@@ -7,8 +7,8 @@ const focus = { kinds: ['clear', 'clear', 'kill', 'away', 'cut', 'process'] }
 export const clearBugs = [
   {
     name: 'nodes store copies of cleared keys that come late',
-    file: 'runtime/turn.js',
-    of: 'DispatcherTurn.isCleared',
+    file: 'runtime/node-objects.js',
+    of: 'NodeObjects.isCleared',
     plant: () => () => false,
     found: ['cleared keys are left'],
     focus,

@@ -15,7 +15,7 @@ export const placeBugs = [
     plant: (rowsRead) => (state, envelope, message, turn) => {
       const say = (send, to, said, request, ...rest) => {
         const { partition, hint, hash } = state.deliveries.get(request)
-        turn.delete(partition, hint, hash)
+        turn.objects.delete(partition, hint, hash)
         send(to, said, request, ...rest)
       }
       withInterceptedSend(turn, say, () => rowsRead(state, envelope, message, turn))

@@ -50,12 +50,12 @@ export const listBugs = [
   },
   {
     name: 'lists miss what comes by repair, handoff and hints',
-    file: 'runtime/turn.js',
-    of: 'DispatcherTurn.putEncoded',
+    file: 'runtime/node-objects.js',
+    of: 'NodeObjects.putEncoded',
     plant: (putEncoded) =>
       function (...args) {
         const { lists } = this.derivedData
-        this.derivedData.lists = undefined
+        this.derivedData.lists = { update() {}, replacesCorrupt() {} }
         putEncoded.apply(this, args)
         this.derivedData.lists = lists
       },

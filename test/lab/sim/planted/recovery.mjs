@@ -107,7 +107,7 @@ export const recoveryBugs = [
     plant: () =>
       function (level, envelope) {
         this.persist(level)
-        this.release(envelope)
+        this.hooks.release(envelope)
       },
     found: premature,
   },

@@ -8,7 +8,7 @@ export const writeBugs = [
     name: 'acknowledged before it is durable',
     breaks: 'durability',
     file: 'runtime/turn.js',
-    of: 'DispatcherTurn.sendDurable',
+    of: 'NodeTurn.sendDurable',
     plant: (sendDurable) =>
       function (_level, ...rest) {
         sendDurable.call(this, 'memory', ...rest)
@@ -85,11 +85,11 @@ export const writeBugs = [
     of: 'storeCopy',
     plant: (storeCopy) => (partition, key, envelope, copy, turn) => {
       // Pretend that the key is absent.
-      turn.get = () => undefined
-      turn.locate = () => undefined
+      turn.objects.get = () => undefined
+      turn.objects.locate = () => undefined
       const outcome = storeCopy(partition, key, envelope, copy, turn)
-      delete turn.get
-      delete turn.locate
+      delete turn.objects.get
+      delete turn.objects.locate
       return outcome
     },
     found: notKept,

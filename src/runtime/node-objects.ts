@@ -1,0 +1,283 @@
+// Reads and writes single objects for a node's actors. A read never waits: the object is in the object
+// buffer, or its row was fetched before the actor was called (pending-reads.ts).
+//
+// Invariant: a write reaches the derived data, the object buffer and the journal in the same call.
+
+import { type Objects, unreadable } from '../actors/storage.js'
+import { Malformed, viewOf } from '../base/bytes.js'
+import { limits } from '../base/limits.js'
+import type { Key, Partition } from '../base/units.js'
+import { isHintKey } from '../core/protocol/hint.js'
+import type { Level } from '../core/protocol/write.js'
+import { type Located, latestTimestamp, modeAt, modeOf } from '../core/versions/encoded-object.js'
+import { changesOnlyLock } from '../core/versions/lock-version.js'
+import { latestOf } from '../core/versions/merge.js'
+import { isVolatile } from '../core/versions/mode.js'
+import type { StoredObject, Timestamp } from '../core/versions/object.js'
+import { decodeObject, encodeObject, hasValidChecksum } from '../core/versions/object-codec.js'
+import { mergedMarginBytes } from '../storage/buffer/layout.js'
+import type { VolatileKeys } from './background/volatile-keys.js'
+import type { Journal } from './commit/journal.js'
+import type { LoggedCopies } from './commit/logged-copies.js'
+import type { DerivedData } from './derived/derived-data.js'
+import type { NodeStorage, StoragePorts } from './ports.js'
+import type { TurnClock } from './router.js'
+import { ClearedKeys } from './shared/generations.js'
+import type { ChangeLog } from './watch/change-log.js'
+
+/** Pins may fill this share of memory with unflushed objects. Other writes are refused at one half. */
+const pinnedShare = 5 / 8
+
+/** The rows that the store returned for keys that are not in memory. They are valid for one turn. */
+export type FetchedRows = Map<Key, Uint8Array | Error | undefined>
+
+/**
+ * Caches the result of the turn's last lookup. An actor reads a key before writing it, so the write does not
+ * need a second lookup.
+ */
+class LastRead implements Located {
+  /** Undefined after a write, which may move any object in memory. */
+  key: Key | undefined
+  found: 'in-memory' | 'fetched' | 'unreadable' | 'nothing' = 'nothing'
+  /** Where the object is, if it is in memory or fetched. */
+  bytes: Uint8Array = new Uint8Array(0)
+  start = 0
+  end = 0
+
+  get object(): Located | undefined {
+    return this.found === 'in-memory' || this.found === 'fetched' ? this : undefined
+  }
+}
+
+export class NodeObjects implements Objects {
+  fetched: FetchedRows | undefined
+  private readonly lastRead = new LastRead()
+  private readonly cleared: ClearedKeys
+
+  constructor(
+    private readonly ports: StoragePorts,
+    private readonly storage: NodeStorage,
+    private readonly clock: TurnClock,
+    private readonly journal: Journal,
+    private readonly derivedData: DerivedData,
+    private readonly volatileKeys: VolatileKeys,
+    private readonly loggedCopies: LoggedCopies,
+    private readonly changes: ChangeLog,
+  ) {
+    this.cleared = new ClearedKeys(ports.generations)
+  }
+
+  get isEmpty(): boolean {
+    const { memory } = this.storage
+    return memory.hasAllRows && memory.objects === 0
+  }
+
+  markIncomplete(): void {
+    this.storage.memory.isNodeComplete = false
+  }
+
+  get overloaded(): boolean {
+    // A journal has failed if the disk is full, or this incarnation is about to exit.
+    return this.journal.failed !== undefined || this.isFlushBehind
+  }
+
+  get isFlushBehind(): boolean {
+    return this.unflushedBytesLeft < 0
+  }
+
+  get unflushedBytesLeft(): number {
+    const { memory } = this.storage
+    return Math.min(limits.dirtyBytesMax, memory.capacityBytes / 2) - memory.unflushedBytes
+  }
+
+  get objectBytesMax(): number {
+    return this.storage.memory.objectBytesMax
+  }
+
+  get mergedBytesMax(): number {
+    return 2 * this.objectBytesMax - mergedMarginBytes
+  }
+
+  get(key: Key, hash: number): StoredObject | undefined | typeof unreadable {
+    const bytes = this.getEncoded(key, hash)
+    if (bytes === undefined || bytes === unreadable) return bytes
+    try {
+      return decodeObject(bytes, hash)
+    } catch (error) {
+      if (error instanceof Malformed) return unreadable
+      throw error
+    }
+  }
+
+  getEncoded(key: Key, hash: number): Uint8Array | undefined | typeof unreadable {
+    const found = this.locate(key, hash)
+    return found === undefined || found === unreadable ? found : viewOf(found.bytes, found.start, found.end)
+  }
+
+  locate(key: Key, hash: number): Located | undefined | typeof unreadable {
+    const read = this.read(key, hash, true)
+    return read.found === 'unreadable' ? unreadable : read.object
+  }
+
+  /** If `isUse` is true, the object buffer counts the read as a use of the object. */
+  private read(key: Key, hash: number, isUse: boolean): LastRead {
+    const read = this.lastRead
+    read.key = key
+    if (this.storage.memory.locate(key, hash, read, isUse)) {
+      read.found = 'in-memory'
+      return read
+    }
+    const row = this.fetched?.get(key)
+    if (row === undefined) read.found = 'nothing'
+    else if (row instanceof Error) read.found = 'unreadable'
+    else {
+      read.found = 'fetched'
+      read.bytes = row
+      read.start = 0
+      read.end = row.length
+    }
+    return read
+  }
+
+  put(partition: Partition, key: Key, hash: number, object: StoredObject, level: Level): void {
+    this.journal.noteStamp(latestOf(object).stamp)
+    this.store(partition, key, hash, encodeObject(object, hash), level, isVolatile(object))
+  }
+
+  get log(): Objects['log'] {
+    if (this.journal.failed !== undefined) return 'failed'
+    return this.journal.isSynced ? 'synced' : 'unsynced'
+  }
+
+  getLogged(key: Key, hash: number): Uint8Array | undefined | typeof unreadable {
+    if (this.log !== 'failed') return this.getEncoded(key, hash)
+    const copies = this.loggedCopies.load()
+    if (copies === undefined) return unreadable
+    const copy = copies.has(key) ? copies.get(key) : this.getEncoded(key, hash)
+    return copy instanceof Error ? unreadable : copy
+  }
+
+  pin(partition: Partition, key: Key, hash: number, object: StoredObject): void {
+    const { memory, full } = this.storage
+    // The memory of a read-only incarnation is discarded. The next one finds the value only by catching up.
+    if (full !== undefined && this.ports.incarnationInfo.catchUp === undefined) return
+    if (memory.unflushedBytes > memory.capacityBytes * pinnedShare) return
+    this.put(partition, key, hash, object, 'disk')
+    if (this.log === 'failed') this.loggedCopies.load()?.delete(key)
+  }
+
+  putEncoded(
+    partition: Partition,
+    key: Key,
+    hash: number,
+    encoded: Uint8Array,
+    level: Level,
+    volatile: boolean,
+  ): void {
+    this.journal.noteStamp(latestTimestamp(encoded))
+    this.store(partition, key, hash, encoded, level, volatile)
+  }
+
+  private store(
+    partition: Partition,
+    key: Key,
+    hash: number,
+    encoded: Uint8Array,
+    level: Level,
+    volatile: boolean,
+  ): void {
+    // This write was issued before the clear. It counts as stored, and no request will read it.
+    if (this.isCleared(key)) return
+    const { memory } = this.storage
+    const isHint = isHintKey(key)
+    const read = isHint && !volatile ? undefined : this.readBeforeWrite(key, hash)
+    const before = read?.object
+    const wasInMemory = read?.found === 'in-memory'
+    const wasDurable = volatile && read !== undefined && isDurable(read)
+    // `before` points into the buffer, which the write may change.
+    const isReported = this.changes.isWatched && !changesOnlyLock(before, encoded)
+    const stored = isHint
+      ? undefined
+      : this.derivedData.objectChanged(partition, key, hash, before, encoded, this.clock.now)
+    this.lastRead.key = undefined
+    if (!memory.put(key, hash, encoded, volatile ? 'volatile' : 'unflushed', stored)) {
+      throw new Error('invariant broken: the object buffer is full of unflushed objects')
+    }
+    if (isReported) this.changes.stored(key, hash, encoded, this.clock.wall)
+    this.fetched?.delete(key)
+    if (volatile) {
+      // A key that was in memory is listed already.
+      if (!wasInMemory) this.volatileKeys.add(partition, key, hash)
+      this.deleteStored(partition, key, hash, wasDurable)
+    } else this.journal.write(key, hash, encoded, level)
+  }
+
+  /**
+   * Called when a volatile (memory-only) object has replaced one that is in the store or its log. The old
+   * object must be deleted there, or it would reappear when memory is lost or the new object is evicted.
+   */
+  private deleteStored(partition: Partition, key: Key, hash: number, wasDurable: boolean): void {
+    const { memory } = this.storage
+    const held = memory.staleRow(key, hash)
+    const isHeld = held !== undefined && (held.high !== 0 || held.low !== 0)
+    if (!isHeld && !wasDurable) return
+    if (isHeld && !isHintKey(key)) this.derivedData.rowDeleted(key, hash, held)
+    // The key no longer has a row through which walks would find it.
+    this.volatileKeys.add(partition, key, hash)
+    this.journal.delete(partition, key)
+    memory.markVolatile(key, hash)
+  }
+
+  /** Reads the object that is about to be replaced. */
+  private readBeforeWrite(key: Key, hash: number): LastRead {
+    const read = this.lastRead.key === key ? this.lastRead : this.read(key, hash, false)
+    read.key = undefined
+    const isUnreadable = read.found === 'unreadable'
+    if (isUnreadable || (read.found === 'fetched' && !hasValidChecksum(read.bytes, hash)))
+      this.derivedData.corruptRowReplaced(key, hash, isUnreadable)
+    return read
+  }
+
+  delete(partition: Partition, key: Key, hash: number, known?: Uint8Array): void {
+    const { storage, derivedData } = this
+    if (!isHintKey(key)) {
+      const { memory, trees } = storage
+      // The object in memory may be newer than `known`.
+      const found = this.readBeforeWrite(key, hash).object
+      const was = found ?? (known && { bytes: known, start: 0, end: known.length })
+      const isListed = found === undefined && known !== undefined
+      // A volatile object that was evicted since it was listed remains only in its tree.
+      if (isListed && modeOf(known).volatile) trees.update(hash, was, undefined, this.clock.now)
+      else {
+        const stored = derivedData.objectChanged(partition, key, hash, was, undefined, this.clock.now)
+        if (isListed && !hasValidChecksum(known, hash)) derivedData.corruptRowReplaced(key, hash, false)
+        derivedData.rowDeleted(key, hash, memory.staleRow(key, hash) ?? stored)
+      }
+    }
+    // The order matters: an incarnation that crashes between these two steps has merely logged a deletion too
+    // early.
+    this.journal.delete(partition, key)
+    storage.memory.remove(key, hash)
+    this.fetched?.delete(key)
+  }
+
+  isCleared(key: Key): boolean {
+    return this.cleared.has(key)
+  }
+
+  notePurge(stamp: Timestamp): void {
+    const { journal } = this
+    if (stamp > journal.purgedUntil) journal.purgedUntil = stamp
+  }
+
+  persist(level: Level): void {
+    this.journal.persist(level)
+  }
+}
+
+/** True if the object is in the store or its log. An unreadable object is always a row. */
+function isDurable({ found, object }: LastRead): boolean {
+  return object === undefined
+    ? found === 'unreadable'
+    : !modeAt(object.bytes, object.start, object.end).volatile
+}

@@ -1,0 +1,156 @@
+// Builds a node's storage engine from its recovered storage. This is the only place where the parts are
+// connected. A part that must call a later one gets a function, which it does not call while it is
+// constructed.
+
+import { lostCopy } from '../actors/actor.js'
+import type { Partitions } from '../actors/storage.js'
+import type { Key, Millis, Partition } from '../base/units.js'
+import type { Envelope } from '../core/protocol/envelope.js'
+import { hashOf as hashInRing, partitionOf } from '../core/ring/ring.js'
+import { objectRow } from '../storage/row-keys.js'
+import { Accounts } from './accounts/accounts.js'
+import { Census } from './accounts/census.js'
+import { Admission } from './background/admission.js'
+import { DeadObjects } from './background/dead-objects.js'
+import { Drops } from './background/drops.js'
+import { HintPages } from './background/hint-pages.js'
+import { Listings } from './background/listings.js'
+import { replicaSum, Walks } from './background/walks.js'
+import { Warming } from './background/warming.js'
+import { Backpressure } from './backpressure.js'
+import type { ClusterView } from './cluster-view.js'
+import { Journal } from './commit/journal.js'
+import { LoggedCopies } from './commit/logged-copies.js'
+import { DerivedData } from './derived/derived-data.js'
+import { RowCensus } from './derived/row-census.js'
+import { StoredKeys } from './derived/stored-keys.js'
+import { ListMaker } from './lists/list-maker.js'
+import { ListMemory } from './lists/list-memory.js'
+import { ListReader } from './lists/list-reader.js'
+import { Lists } from './lists/lists.js'
+import { NodeObjects } from './node-objects.js'
+import { PendingReads } from './pending-reads.js'
+import type { NodeStorage, StoragePorts } from './ports.js'
+import { TurnPrefetch } from './prefetch.js'
+import type { Router } from './router.js'
+import { ChangeLog } from './watch/change-log.js'
+
+/** A node's background task, which does a little work after each turn. */
+export interface Task {
+  /** Returns when the task next needs a turn if no message arrives, or undefined if it never does. */
+  nextDue(): Millis | undefined
+  /** `queued` is the number of waiting messages. */
+  pump(now: Millis, queued: number): void
+}
+
+/** The engine's view of the node that it serves. */
+export interface EngineContext {
+  readonly router: Pick<Router, 'clock' | 'receive' | 'release'>
+  readonly cluster: Pick<ClusterView, 'knownRing'>
+  readonly isCatchingUp: () => boolean
+  /** Returns the partitions in which the node may be missing writes. */
+  readonly lacking: () => readonly Partition[]
+}
+
+export type StorageEngine = Readonly<ReturnType<typeof openStorageEngine>>
+
+export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, node: EngineContext) {
+  const { store, derived } = storage
+  const { router, cluster } = node
+  const parts = openWritePath(ports, storage, node)
+  const { journal, admission, accounts, walks, lists, objects, hashOf } = parts
+  const reader = new ListReader(ports, storage, lists, () => ({
+    ring: cluster.knownRing,
+    lacking: node.lacking(),
+  }))
+  const warming = new Warming(ports, storage, journal, hashOf, admission, () => walks.isListing)
+  const mayRun = () => warming.isOver && !journal.isEnding
+  // The tasks run in this order, and not until the ring is known.
+  const tasks: readonly Task[] = [
+    warming,
+    new Drops(ports, storage, { ...parts, generations: ports.generations }),
+    new Census(ports, accounts, walks, hashOf, warming),
+    new RowCensus(ports, { store, derived, admission, hashOf, mayRun }),
+    lists,
+    parts.listMaker,
+    new ListMemory(ports, storage, { lists, journal, reader }),
+  ]
+  return {
+    ...parts,
+    tasks,
+    listReader: reader,
+    partitions: openPartitions(ports, storage, parts),
+    hintPages: new HintPages(ports, storage, { ...parts, volatileKeys: walks.volatileKeys }),
+    prefetch: new TurnPrefetch(storage),
+    reads: new PendingReads(ports, storage, parts.isDeleted, parts.storedKeys),
+    backpressure: new Backpressure(router.clock, objects, journal),
+  }
+}
+
+/** Builds the journal and every part that a write updates. */
+function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineContext) {
+  const { memory, store, trees } = storage
+  const { router, cluster } = node
+  const { incarnation, catchUp } = ports.incarnationInfo
+  const hashOf = (key: Key) => hashInRing(cluster.knownRing, key)
+  const deliver = (envelope: Envelope) => router.receive(envelope)
+  const admission = new Admission(ports.now, ports.lateness)
+  const changes = new ChangeLog(ports.thread, ports.transitMsMax)
+  const journal: Journal = new Journal(ports, storage, {
+    release: (envelope) => router.release(envelope),
+    partitionOf: (hash) => partitionOf(cluster.knownRing, hash),
+    lacksSince: () => (node.isCatchingUp() ? (catchUp?.since ?? lostCopy) : undefined),
+    followers: () => followers,
+    lastRows: (sequence) => accounts.rowsAtEnd({ incarnation, sequence }, walks.volatileKeys),
+  })
+  const saved = storage.accounts ?? storage.rowAccounts
+  const accounts: Accounts = new Accounts(memory, trees.partitions, ports.wall(), saved, {
+    vanished: (entry) => lists.evicted(entry),
+    expired: (entry) => {
+      if (changes.isWatched) changes.expired(entry)
+    },
+  })
+  const walks = new Walks(ports, storage, journal, hashOf, deliver, admission, accounts)
+  const lists = new Lists(ports, storage, journal, accounts)
+  const storedKeys = new StoredKeys(ports, storage, journal, hashOf)
+  const listMaker = new ListMaker(ports, storage, { lists, journal, admission, hashOf })
+  const followers = [storedKeys, listMaker]
+  const derived = new DerivedData(storage, accounts, lists)
+  const logged = new LoggedCopies(store, journal, (key) => objectRow(trees.partitionOf(hashOf(key)), key))
+  const { volatileKeys } = walks
+  const objects = new NodeObjects(
+    ports,
+    storage,
+    router.clock,
+    journal,
+    derived,
+    volatileKeys,
+    logged,
+    changes,
+  )
+  const helpers = { hashOf, deliver, isDeleted: (key: Key) => journal.isDeleted(key) }
+  return { ...helpers, objects, journal, admission, changes, accounts, walks, lists, storedKeys, listMaker }
+}
+
+function openPartitions(
+  ports: StoragePorts,
+  storage: NodeStorage,
+  parts: ReturnType<typeof openWritePath>,
+): Partitions {
+  const { trees, derived } = storage
+  const listings = new Listings(ports, storage, parts)
+  const deadObjects = new DeadObjects(ports, storage, { ...parts, derived })
+  return {
+    walk: (wanted) => parts.walks.sendPage(wanted),
+    list: (wanted) => listings.sendListing(wanted),
+    walkDead: (wanted) => deadObjects.sendPage(wanted),
+    recentKeys: (partition, leaves) => listings.recentKeys(partition, leaves),
+    earliestDeath: (partition) =>
+      trees.isEmpty(partition) ? Number.POSITIVE_INFINITY : derived.expiries.earliest(partition),
+    tree: (partition, replicasMin) => trees.tree(partition, replicasMin),
+    holds: (partition, replicasMin, replicasMax) => trees.holds(partition, replicasMin, replicasMax),
+    sum: (partition, prefix, n, asOf) => replicaSum(storage, parts.accounts, partition, prefix, n, asOf),
+    correctLeaves: ({ partition, replicasMin, leaves, sums, since }) =>
+      trees.correct(partition, replicasMin, leaves, sums, since),
+  }
+}
