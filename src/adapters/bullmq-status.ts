@@ -29,7 +29,7 @@ export interface QueuesStatus {
   readonly incomplete?: string
 }
 
-const queuesMax = 100
+export const queuesMax = 100
 /** `status` is most needed when the cluster is unwell, so it does not wait long for the counts. */
 const patienceMs: Millis = 3_000
 

@@ -16,7 +16,7 @@ import { commandsOf, type RedisClient, type RedisCommands } from './redis-tier/c
 import { InvalidationLog } from './redis-tier/invalidation-log.js'
 import { decodeRecord, encodeRecord, versionBytes } from './redis-tier/record.js'
 import { Watcher } from './redis-tier/watcher.js'
-import { withTimeout } from './redis-tier/with-timeout.js'
+import { tierTimeoutMsDefault, withTimeout } from './redis-tier/with-timeout.js'
 
 export type { RedisClient }
 
@@ -41,7 +41,7 @@ export interface RedisTierOptions {
  * @example cluster.cache('users', { tier: redisTier(new Redis(url), { prefix: 'users:' }) })
  */
 export function redisTier<T>(client: RedisClient, options: RedisTierOptions): Tier<T> {
-  const { prefix, timeout = 1_000 } = options ?? {}
+  const { prefix, timeout = tierTimeoutMsDefault } = options ?? {}
   if (typeof prefix !== 'string' || prefix === '')
     throw invalidOption('prefix', 'the string that prefixes all Redis keys of this cache', prefix)
   checkInteger('timeout', timeout, 1, limits.timeoutMsMax)

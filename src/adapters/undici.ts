@@ -10,6 +10,7 @@
 import { createHash, randomUUID } from 'node:crypto'
 import { Writable } from 'node:stream'
 import type { RingspunError } from '../base/errors.js'
+import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
 import type { AdapterBucket } from './awaited-bucket.js'
 import { type BucketSource, boundedKey, checkedBucket, expiryAfter, warnOnce } from './checked-bucket.js'
@@ -92,7 +93,7 @@ export interface UndiciStoreOptions {
 export function undiciStore(of: BucketSource, options: UndiciStoreOptions = {}): UndiciStore {
   checkPeerVersion('undici')
   const responses = new Responses(of)
-  const bodyBytesMax = options?.bodyBytesMax ?? 1_000_000
+  const bodyBytesMax = options?.bodyBytesMax ?? limits.httpBodyBytesMaxDefault
   return {
     get: (request) => responses.find(request),
     createWriteStream(request, value) {

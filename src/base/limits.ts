@@ -141,6 +141,8 @@ export const limits = {
   decodedBytesCeiling: 4096 * MiB,
   /** Maximum number of tags on one cache entry. */
   tagsMax: 64,
+  /** Maximum size of a body that `undiciStore` caches, unless its `bodyBytesMax` option changes it. */
+  httpBodyBytesMaxDefault: 1_000_000,
   /** Maximum number of Redis commands between MULTI and EXEC. */
   transactionCommandsMax: 100_000,
   /** Maximum total size of the Redis commands between MULTI and EXEC. */

@@ -18,6 +18,8 @@ import { exposition, expositionType } from './exposition.js'
 import { isOwnHost, namedHost } from './host-check.js'
 import type { KeyBrowser, MonitorSource } from './source.js'
 
+export const monitorPortDefault = 9464
+
 export interface MonitorOptions {
   readonly source: MonitorSource
   readonly host: string

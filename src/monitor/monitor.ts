@@ -12,7 +12,7 @@ import { TlsIdentity } from '../server/tls-identity.js'
 import { familiesOf } from './cluster-metrics.js'
 import { ClusterSource } from './cluster-source.js'
 import { exposition } from './exposition.js'
-import { type Monitor, startMonitor } from './http-server.js'
+import { type Monitor, monitorPortDefault, startMonitor } from './http-server.js'
 import { ClusterReader } from './reading.js'
 
 export type { Monitor }
@@ -80,7 +80,7 @@ export async function monitorCluster(
   checkOptions(options, shape, 'monitorCluster')
   checkCluster(cluster)
   const {
-    port = 9464,
+    port = monitorPortDefault,
     host = '127.0.0.1',
     names = [],
     title = 'ringspun',

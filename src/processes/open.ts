@@ -117,7 +117,7 @@ async function openAfterIdleHolder(options?: ClusterOptions): Promise<LocalClust
 // the holder's options with the given ones.
 
 /** Longer than a deployment that stops all workers and then starts new ones. */
-const lingerMsDefault: Millis = 60_000
+export const lingerMsDefault: Millis = 60_000
 
 /** The cluster-wide options, for which the holder's values apply. The rest are fixed by the directory. */
 const commonNames = [

@@ -11,9 +11,9 @@ import type { Millis } from '../base/units.js'
 import { compareReleases, type Greeting, ownRelease } from './greeting.js'
 
 /** A rolling restart is taken to be over when no process has come or gone for this long. */
-const settledMs: Millis = 2_000
+export const settledMs: Millis = 2_000
 /** How long a newer process waits beside older ones. A script or a release that crashes is gone by then. */
-const provenMs: Millis = 10_000
+export const provenMs: Millis = 10_000
 /** How long an invited process has to act, before the next one is invited. */
 const invitedMs: Millis = 10_000
 /** How often a holder checks its files while only processes from other folders need it. */

@@ -1,11 +1,42 @@
 // Compares the limits and defaults that the manual states with the values in the code. The API reference is
 // generated, but the figures in its doc comments are typed by hand, so they are checked too.
 
-import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
+import { queuesMax } from '../../dist/adapters/bullmq-status.js'
+import { replicasDefault } from '../../dist/adapters/jetstream-home/stream.js'
+import { entriesMax } from '../../dist/adapters/redis-tier/invalidation-log.js'
+import { tierTimeoutMsDefault } from '../../dist/adapters/redis-tier/with-timeout.js'
+import { unusedMsMax } from '../../dist/base/installation/private-copy.js'
 import { limits } from '../../dist/base/limits.js'
-import { memoryDefault, nodesDefault } from '../../dist/client/arguments/default-sizes.js'
+import {
+  memoryDefault,
+  nodesDefault,
+  nodeOverheadBytes as overhead,
+} from '../../dist/client/arguments/default-sizes.js'
+import { timeoutMsDefault as timeout } from '../../dist/client/arguments/option-checks.js'
 import { checkClusterOptions } from '../../dist/client/arguments/options.js'
+import { limitDefault as rangeLimit } from '../../dist/client/bucket/range-query.js'
+import { limitDefault as scanLimit } from '../../dist/client/bucket/scan.js'
+import { storeWaitMsMax } from '../../dist/client/cache/key-load.js'
+import { CacheSettings } from '../../dist/client/cache/settings.js'
+import { partitionsDefault } from '../../dist/client/cluster/open-cluster.js'
+import { forgetAfterMsDefault, hostAwayMsDefault } from '../../dist/client/home/settings.js'
+import { ttlDefault as lockTtl } from '../../dist/client/lock/lease.js'
+import { comparisonMsDefault } from '../../dist/client/operator/compare.js'
+import { memberOf } from '../../dist/client/operator/membership.js'
+import { namesMax } from '../../dist/client/values/pack.js'
+import { monitorPortDefault } from '../../dist/monitor/http-server.js'
+import { lingerMsDefault as linger } from '../../dist/processes/open.js'
+import { provenMs, settledMs } from '../../dist/processes/succession.js'
+import { replyBytesMax } from '../../dist/server/commands/batch.js'
+import { connectionsDefault } from '../../dist/server/redis-server.js'
+import {
+  argumentsMaxDefault,
+  preAuthArgumentsMax,
+  preAuthBulkBytesMax,
+  requestBytesMaxDefault,
+} from '../../dist/server/resp/parser.js'
+import { entryUnitsMin } from '../../dist/storage/buffer/pools.js'
 import { textOf } from './pages.js'
 
 const sizes = { KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 }
@@ -17,23 +48,11 @@ function amountOf(text: string): number {
   return Number(digits.replaceAll(',', '')) * (units[unit] ?? 1)
 }
 
-/** Evaluates a private `const name = 5`, a default `name = 5` or a fallback `name ?? 5` in a source file. */
-function inSource(file: string, name: string): number {
-  const pattern = new RegExp(`\\b${name}(?:: \\w+|'\\))? (?:=|\\?\\?) (\\d[\\w.]*(?: \\* \\w+)*)`)
-  const expression = pattern.exec(textOf(`src/${file}.ts`))?.[1]
-  if (expression === undefined) throw new Error(`src/${file}.ts gives no value to ${name}: update this test`)
-  return runInNewContext(expression, { ...sizes })
-}
-
 const memory = memoryDefault(3, undefined, 64 * sizes.GiB)
 const cluster = checkClusterOptions({ dir: 'data', nodes: 3, memory })
 const { n, r, w, dw, ttl, clockEntries } = cluster.defaults
-const cache = (name: string) => inSource('client/cache/settings', name)
-const parser = (name: string) => inSource('server/resp/parser', name)
-const timeout = inSource('client/arguments/option-checks', 'timeoutMsDefault')
-const linger = inSource('processes/open', 'lingerMsDefault')
-const overhead = inSource('client/arguments/default-sizes', 'nodeOverheadBytes')
-const rangeLimit = inSource('client/bucket/range-query', 'limitDefault')
+const noOptionsGiven = { entryOf: () => 0, get: () => undefined }
+const cache = new CacheSettings(noOptionsGiven as never, 'cache', {})
 
 test('every default in the API reference, other than 0, is the value in the code', () => {
   const stated: Record<string, number> = {}
@@ -47,29 +66,29 @@ test('every default in the API reference, other than 0, is the value in the code
     'BucketProperties.w': w,
     'BucketProperties.dw': dw,
     'BucketProperties.clockEntries': clockEntries,
-    'CacheOptions.jitter': cache('jitter'),
-    'CacheOptions.timeout': cache('timeout'),
-    'CacheOptions.retryAfter': cache('retryAfter'),
-    'ClusterOptions.partitions': inSource('client/cluster/open-cluster', 'partitionsDefault'),
+    'CacheOptions.jitter': cache.jitter,
+    'CacheOptions.timeout': cache.timeout,
+    'CacheOptions.retryAfter': cache.retryAfter,
+    'ClusterOptions.partitions': partitionsDefault,
     'ClusterOptions.memory': memory,
     'ClusterOptions.valueBytesMax': cluster.valueBytesMax,
     'ClusterOptions.decodedBytesMax': cluster.decodedBytesMax,
     'ClusterOptions.reapAfterMs': cluster.reapAfterMs,
     'ClusterOptions.gossipEveryMs': cluster.gossipEveryMs,
     'DataWaitOptions.timeout': timeout,
-    'HomeSettings.forgetAfterMs': inSource('client/home/settings', 'forgetAfterMsDefault'),
-    'HomeSettings.hostAwayMs': inSource('client/home/settings', 'hostAwayMsDefault'),
-    'JetstreamOptions.replicas': inSource('adapters/jetstream-home/stream', 'replicasDefault'),
-    'JoinOptions.weight': inSource('client/operator/membership', 'weight'),
-    'Lifetime.ttl': cache('ttl'),
-    'LockOptions.ttl': inSource('client/lock/lease', 'ttlDefault'),
+    'HomeSettings.forgetAfterMs': forgetAfterMsDefault,
+    'HomeSettings.hostAwayMs': hostAwayMsDefault,
+    'JetstreamOptions.replicas': replicasDefault,
+    'JoinOptions.weight': memberOf({}).weight,
+    'Lifetime.ttl': cache.ttl,
+    'LockOptions.ttl': lockTtl,
     'LockOptions.timeout': timeout,
-    'PageOptions.port': inSource('monitor/monitor', 'port'),
+    'PageOptions.port': monitorPortDefault,
     'RangeOptions.limit': rangeLimit,
-    'RedisTierOptions.timeout': inSource('adapters/redis', 'timeout'),
+    'RedisTierOptions.timeout': tierTimeoutMsDefault,
     'RequestOptions.timeout': timeout,
-    'ScanOptions.limit': inSource('client/bucket/scan', 'limitDefault'),
-    'UndiciStoreOptions.bodyBytesMax': inSource('adapters/undici', 'bodyBytesMax'),
+    'ScanOptions.limit': scanLimit,
+    'UndiciStoreOptions.bodyBytesMax': limits.httpBodyBytesMaxDefault,
     'UpdateOptions.tries': limits.updateTriesDefault,
   })
 })
@@ -84,9 +103,9 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['each node holds up to #', memory],
   ],
   'docs/operations/upgrading.md': [
-    ['replaced # after the last process', inSource('processes/succession', 'settledMs')],
-    ['process has run for #', inSource('processes/succession', 'provenMs')],
-    ['unused for #', inSource('base/installation/private-copy', 'unusedMsMax')],
+    ['replaced # after the last process', settledMs],
+    ['process has run for #', provenMs],
+    ['unused for #', unusedMsMax],
   ],
   'docs/concepts.md': [
     ['of each key | #', n],
@@ -99,13 +118,14 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['up to # entries', limits.batchKeysMax],
   ],
   'docs/guides/cache.md': [
-    ...['ttl', 'jitter', 'timeout', 'retryAfter'].map((name) => [`| \`${name}\` | #`, cache(name)] as const),
-    ['waits up to # ms for the value', inSource('client/cache/key-load', 'storeWaitMsMax')],
+    ['| `ttl` | #', cache.ttl],
+    ['| `jitter` | #', cache.jitter],
+    ['| `timeout` | #', cache.timeout],
+    ['| `retryAfter` | #', cache.retryAfter],
+    ['waits up to # ms for the value', storeWaitMsMax],
   ],
-  'docs/guides/hosts.md': [
-    ['stream of the last #', inSource('adapters/redis-tier/invalidation-log', 'entriesMax')],
-  ],
-  'docs/guides/jobs-integration.md': [['up to # queues', inSource('adapters/bullmq-status', 'queuesMax')]],
+  'docs/guides/hosts.md': [['stream of the last #', entriesMax]],
+  'docs/guides/jobs-integration.md': [['up to # queues', queuesMax]],
   'docs/guides/ranges.md': [
     ['# by default and at most #, or # with', rangeLimit, limits.walkRowsMax, limits.listedKeysMax],
     ['the first # bytes', limits.indexedTextBytesMax],
@@ -119,7 +139,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
   ],
   'docs/guides/values.md': [
     ['up to # levels', limits.nestingMax],
-    ['up to # properties', inSource('client/values/pack', 'namesMax')],
+    ['up to # properties', namesMax],
   ],
   'docs/operations/containers.md': [['budget # per node', overhead]],
   'docs/operations/export.md': [
@@ -153,18 +173,18 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['or # in a bucket with a home', limits.clockEntriesMaxHomed],
     ['`ttl: Infinity`. Default: #', ttl],
     ['across all nodes, at least #', limits.bucketMemoryMin],
-    ['at least # bytes per entry', 8 * inSource('storage/buffer/pools', 'entryUnitsMin')],
+    ['at least # bytes per entry', 8 * entryUnitsMin],
     ['`deadline`, in milliseconds, from 1 to #', limits.timeoutMsMax],
-    ['# for `verify`', inSource('client/operator/compare', 'comparisonMsDefault')],
+    ['# for `verify`', comparisonMsDefault],
     ['per page: 1 to #, or up to #', limits.walkRowsMax, limits.listedKeysMax],
   ],
   'docs/reference/redis-protocol.md': [
     ['Key size | 1 to #', limits.keyBytesMax],
-    ['Request size | # and # arguments', parser('requestBytesMaxDefault'), parser('argumentsMaxDefault')],
-    ['`AUTH` | # arguments of #', parser('preAuthArgumentsMax'), parser('preAuthBulkBytesMax')],
-    ['| Connections | #', inSource('server/redis-server', 'connectionsDefault')],
+    ['Request size | # and # arguments', requestBytesMaxDefault, argumentsMaxDefault],
+    ['`AUTH` | # arguments of #', preAuthArgumentsMax, preAuthBulkBytesMax],
+    ['| Connections | #', connectionsDefault],
     ['size | # commands and #', limits.transactionCommandsMax, limits.transactionBytesMax],
-    ['one transaction | #', inSource('server/commands/batch', 'replyBytesMax')],
+    ['one transaction | #', replyBytesMax],
   ],
   'docs/reference/traces.md': [['the first # rows', limits.csvSampleRowsMax]],
 }

@@ -24,7 +24,7 @@ const needed = {
   deny_purge: false,
 } as const satisfies Partial<StreamConfig>
 
-const replicasDefault = 3
+export const replicasDefault = 3
 /** The error code from a non-clustered server that is asked for more than one replica. */
 const noCluster = 10_074
 /**

@@ -21,7 +21,7 @@ interface Entry extends Invalidation {
 }
 
 /** Redis keeps at least this many entries, and this process keeps at most this many tags. */
-const entriesMax = 10_000
+export const entriesMax = 10_000
 
 export class InvalidationLog {
   /** The ID of the last entry that was read. Undefined before the first read, and 0 if the log was empty. */

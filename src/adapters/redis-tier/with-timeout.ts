@@ -4,6 +4,8 @@ import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { within } from '../../runtime/threads/within.js'
 
+export const tierTimeoutMsDefault: Millis = 1_000
+
 /**
  * Runs `work` with a timeout. Rejects with `tier-failed` if it fails or times out, calling `onLate` first in
  * the latter case. Rejects with the reason of `signal` if that is aborted.

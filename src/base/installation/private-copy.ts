@@ -20,7 +20,7 @@ type Files = readonly PackageFile[]
 
 /** A process renews its copy this often, and a copy is removed after it has missed several renewals. */
 export const renewEveryMs = 1_200_000
-const unusedMsMax = 3 * 3_600_000
+export const unusedMsMax = 3 * 3_600_000
 const copyName = /^[0-9a-f]{16}-\w+$/
 
 export function chosenCacheFolder(): string | undefined {

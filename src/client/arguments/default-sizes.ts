@@ -10,7 +10,7 @@ const MiB = 1024 * 1024
 /** Enough for three replicas, as in the paper. */
 const nodesMin = 3
 /** The memory a node needs under load besides its objects: its heap, its mailboxes and RocksDB's buffers. */
-const nodeOverheadBytes = 128 * MiB
+export const nodeOverheadBytes = 128 * MiB
 /** The cluster leaves at least this share of the memory to the application. */
 const applicationShare = 0.2
 const memoryMax = 256 * MiB

@@ -180,7 +180,7 @@ export const abortSignal = satisfying('an AbortSignal', isSignal)
 /** These options are checked by `timeoutOf`. */
 export const requestShape: Shape<RequestOptions> = { timeout: onUse, signal: onUse }
 
-const timeoutMsDefault: Millis = 5_000
+export const timeoutMsDefault: Millis = 5_000
 
 /** Validates a request's timeout and signal, and returns the timeout. */
 export function timeoutOf({ signal, timeout }: RequestOptions): Millis {

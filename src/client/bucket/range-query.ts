@@ -32,7 +32,7 @@ const rangeShape = {
   wait: integer(0, limits.timeoutMsMax),
   explain: checkFlag,
 }
-const limitDefault = 128
+export const limitDefault = 128
 const cursorForm = /^r\.([\w-]+)$/
 
 export interface Indexed extends Scanned {

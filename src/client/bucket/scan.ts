@@ -44,7 +44,7 @@ export const prefixShape = { ...requestShape, prefix: onUse }
 export const pageShape = { ...prefixShape, cursor: onUse, limit: onUse, keyType: oneOf('bytes', 'text') }
 const scanShape = { ...pageShape, values: checkFlag }
 
-const limitDefault = 128
+export const limitDefault = 128
 /** The maximum number of partitions that are read concurrently. */
 export const parallelMax = 16
 /** The limit on concurrent partitions for a keys-only page, where each reply has at most 1/4 of the bytes. */

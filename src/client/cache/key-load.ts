@@ -37,7 +37,7 @@ export type CallKind = 'hits' | 'misses' | 'joined'
 /** How long after the load's timeout another thread may take over the lease. */
 const overdueMs: Millis = 500
 /** The longest time that calls wait for the loaded value to be stored. */
-const storeWaitMsMax: Millis = 200
+export const storeWaitMsMax: Millis = 200
 const noValue = { encoding: 0, bytes: Buffer.alloc(0) }
 
 export class KeyLoad<T> implements LoadInFlight {

@@ -19,7 +19,7 @@ import { foundingHistory, type RingState, readRing } from '../operator/membershi
 import { LocalCluster } from './cluster.js'
 import { type Overrides, recordOptions, recordOverrides } from './last-options.js'
 
-const partitionsDefault = 256
+export const partitionsDefault = 256
 
 /** Adapts the stored ring to the cluster's default n, which may have changed since the last open. */
 function withReplicas(ring: Ring, n: number): Ring {

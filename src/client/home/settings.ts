@@ -30,8 +30,8 @@ const methods = [
   'close',
 ] as const satisfies readonly (keyof Home)[]
 
-const forgetAfterMsDefault: Millis = 604_800_000
-const hostAwayMsDefault: Millis = 2_592_000_000
+export const forgetAfterMsDefault: Millis = 604_800_000
+export const hostAwayMsDefault: Millis = 2_592_000_000
 const time = orNull(integer(1_000, limits.reapAfterMsMax))
 const shape: Shape<HomeSettings> = {
   home: onUse,

@@ -13,7 +13,7 @@ import type { ClusterCore } from '../cluster/core.js'
 
 /** The number of partitions that are compared concurrently. */
 const parallelMax = 4
-const comparisonMsDefault: Millis = 600_000
+export const comparisonMsDefault: Millis = 600_000
 
 export type CompareOptions = RequestOptions & { readonly deep?: boolean }
 

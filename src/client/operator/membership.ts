@@ -375,7 +375,7 @@ function listOf<T>(name: string, given: Iterable<T> | undefined): T[] {
   throw invalidOption(name, 'an array of nodes', given)
 }
 
-function memberOf(join: JoinOptions): { weight: number; host: string; zone: string } {
+export function memberOf(join: JoinOptions): { weight: number; host: string; zone: string } {
   checkOptions(join, { weight: onUse, host: onUse, zone: onUse }, 'join')
   return { weight: join.weight ?? 1, host: join.host ?? '', zone: join.zone ?? '' }
 }

@@ -22,7 +22,7 @@ const shortText = 32
 /** A string below this length is written before its size in bytes is known. That size fits in two bytes. */
 const mediumText = 4096
 /** The largest property count that fits in MessagePack's two-byte form. */
-const namesMax = 0xffff
+export const namesMax = 0xffff
 
 /**
  * MessagePack has no undefined. Many libraries write it as this extension with a payload of 0. Here, a

@@ -16,7 +16,7 @@ import { CommandError, failureReply, failureText } from './errors.js'
 const MiB = 1024 * 1024
 
 /** Once the replies exceed this size, the remaining commands fail. */
-const replyBytesMax = 256 * MiB
+export const replyBytesMax = 256 * MiB
 
 export const abortedBy = (text: string): Reply => error(`EXECABORT Transaction discarded because of: ${text}`)
 

@@ -28,8 +28,8 @@ const pipelineMax = 64
 const KiB = 1024
 /** The maximum size of an inline request or a header line. */
 const lineBytesMax = 64 * KiB
-const argumentsMaxDefault = 1_048_576
-const requestBytesMaxDefault = 256 * KiB * KiB
+export const argumentsMaxDefault = 1_048_576
+export const requestBytesMaxDefault = 256 * KiB * KiB
 /** The heap that a parsed argument takes, however short it is: a Buffer object and its array slot. */
 const argumentOverheadBytes = 112
 
@@ -42,8 +42,8 @@ const zero = 48
 const tlsHandshake = 22
 
 /** The limits before AUTH, as in Redis. */
-const preAuthArgumentsMax = 10
-const preAuthBulkBytesMax = 16 * KiB
+export const preAuthArgumentsMax = 10
+export const preAuthBulkBytesMax = 16 * KiB
 
 /** Command names longer than this are not cached for the next request. */
 const nameBytesMax = 32

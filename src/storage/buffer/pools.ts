@@ -20,7 +20,7 @@ const poolWord = { nameLength: 0, limitUnits: 1, liveUnits: 2, objects: 3, evict
  * The minimum number of units charged per entry. The index has room for one object per 132 bytes of memory,
  * and a pool must not use more than its share of the index.
  */
-const entryUnitsMin = 16.5
+export const entryUnitsMin = 16.5
 /** A pool has one ghost for each this many bytes of its limit. */
 const bytesPerGhost = 448
 
