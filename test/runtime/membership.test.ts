@@ -2,8 +2,7 @@
 // adopts the history of other nodes. A dispatcher without gossip has no such timers, and refuses changes.
 
 import { describe, expect, it } from 'vitest'
-import type { GossipOptions } from '../../dist/actors/gossip/gossip.js'
-import { gossipDefaults } from '../../dist/actors/gossip/gossip.js'
+import { type GossipOptions, gossipDefaults } from '../../dist/actors/gossip/gossip.js'
 import { appendChange, membersOf } from '../../dist/core/membership/history.js'
 import { type Address, singleAddress } from '../../dist/core/protocol/address.js'
 import type { Message } from '../../dist/core/protocol/envelope.js'

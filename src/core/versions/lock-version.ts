@@ -7,8 +7,7 @@
 
 import { float64At, latin1Slice, onlyMalformed, viewOf } from '../../base/bytes.js'
 import type { Millis } from '../../base/units.js'
-import type { Located } from './encoded-object.js'
-import { findOnly, ValuePlace } from './encoded-object.js'
+import { findOnly, type Located, ValuePlace } from './encoded-object.js'
 import { codecOf } from './mode.js'
 import type { Sibling, StoredObject } from './object.js'
 import { decodeVerified } from './object-codec.js'

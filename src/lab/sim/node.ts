@@ -30,8 +30,7 @@ import { decodeMeta, type Meta, membershipRow, metaRow, purgedUntilOf } from '..
 import type { Verdict } from '../../storage/recovery.js'
 import { redoBounds } from '../../storage/redo-log/redo-record.js'
 import type { RowRanges } from '../../storage/row-ranges.js'
-import type { Store } from '../../storage/store.js'
-import { isCorruption, isDiskFull } from '../../storage/store.js'
+import { isCorruption, isDiskFull, type Store } from '../../storage/store.js'
 import { withBadBlocks } from './damage/bad-blocks.js'
 import type { SimMembership } from './membership.js'
 

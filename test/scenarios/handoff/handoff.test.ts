@@ -5,8 +5,7 @@ import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../dist/base/units.js'
 import { placeOwners } from '../../../dist/core/ring/placement.js'
 import { preferenceList } from '../../../dist/core/ring/preference.js'
-import type { SimRequest } from '../../../dist/lab/sim/client.js'
-import { textsOf } from '../../../dist/lab/sim/client.js'
+import { type SimRequest, textsOf } from '../../../dist/lab/sim/client.js'
 import type { World } from '../../../dist/lab/sim/world.js'
 import {
   answerOf,

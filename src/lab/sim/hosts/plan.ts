@@ -5,8 +5,7 @@
 import { type Random, randomBelow, seededRandom } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
 import type { Level } from '../../../core/protocol/write.js'
-import type { HomeFaults } from '../home/simulated-home.js'
-import { drawHomeFaults, noHomeFaults } from '../home/simulated-home.js'
+import { drawHomeFaults, type HomeFaults, noHomeFaults } from '../home/simulated-home.js'
 
 export const hostFaultKinds = [
   'node-dies',

@@ -1,8 +1,7 @@
 // Which nodes have their shares rounded up.
 
 import { describe, expect, test } from 'vitest'
-import type { Member } from '../../../../dist/core/ring/planning/members.js'
-import { chooseShares, memberSetOf } from '../../../../dist/core/ring/planning/members.js'
+import { chooseShares, type Member, memberSetOf } from '../../../../dist/core/ring/planning/members.js'
 import { membersOf, nodesOf } from './members.js'
 
 function sharesOf(
