@@ -198,23 +198,3 @@ export const defaultExportAllowed: readonly string[] = []
 
 /** The formatter's line width. It does not wrap comments, so a test does. */
 export const lineWidthMax = 110
-
-/** Words that have a standard term in the field, as regular expressions, and that term. */
-export const retiredWords: Readonly<Record<string, string>> = {
-  anew: 'again',
-  'carriers?': 'replicator',
-  'changes? of members': 'membership change',
-  damaged: 'corrupt',
-  '(?:ends?|ended|closed) in order': 'shuts down gracefully',
-  'for ever': 'forever',
-  'hears?|heard': 'receives',
-  'lines of JSON': 'JSON Lines',
-  'live page': 'dashboard',
-  'mend(?:s|ed|ing)?': 'repair',
-  'new life|next life|earlier life': 'incarnation',
-  'openers?': 'owning thread',
-  'owes?|owed|debts?': 'pending, unreplicated',
-  'processor time': 'CPU time',
-  'stands? still|stood still': 'hangs, is unresponsive',
-  'under way': 'in flight, in progress',
-}

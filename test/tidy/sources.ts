@@ -172,18 +172,6 @@ function calledName(call: Node): string | undefined {
   return nameOf(callee) ?? nameOf(callee['object']) ?? nameOf((callee['callee'] as Node)?.['object'])
 }
 
-/** Returns the titles of a file's tests and suites, without their quotes. */
-export function titlesOf({ program, text }: Source): { at: number; text: string }[] {
-  const titles: { at: number; text: string }[] = []
-  visit(program, (node) => {
-    if (node.type !== 'CallExpression' || !['it', 'test', 'describe'].includes(calledName(node) ?? '')) return
-    const [title] = node['arguments'] as readonly Node[]
-    if (title?.type === 'TemplateLiteral' || typeof title?.['value'] === 'string')
-      titles.push({ at: title.start, text: text.slice(title.start + 1, title.end - 1) })
-  })
-  return titles
-}
-
 /** Returns the names of a file's top-level function declarations. */
 export function declaredFunctions(source: Source): string[] {
   const body = source.program['body'] as readonly Node[]

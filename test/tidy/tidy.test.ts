@@ -18,6 +18,7 @@ import {
   type Layer,
   layerOf,
   layers,
+  lineWidthMax,
   mayWait,
   openingLinesMax,
   publicFaces,
@@ -174,7 +175,21 @@ describe('comments, strings and documents', () => {
     )
   })
 
-  it('name files that exist', () => {
+  it(`no comment is wider than ${lineWidthMax} columns`, () => {
+    const faults = everything.flatMap((source) =>
+      proseOf(source, false)
+        .replaceAll('¦', (blot, at) => (source.text[at] === '\n' ? '\n' : blot))
+        .split('\n')
+        .flatMap((line, index) =>
+          line.length > lineWidthMax && /[^¦\s]/.test(line)
+            ? `${source.path}:${index + 1} is too wide: wrap it`
+            : [],
+        ),
+    )
+    expectNone(faults)
+  })
+
+  it('every file that a comment names exists', () => {
     const folders = [...new Set(src.map(({ path }) => path.split('/')[1] as string))]
     const paths = [...everything.map(({ path }) => path), ...documents.map(({ path }) => path)]
     const exists = (name: RegExp) => paths.some((path) => name.test(path))
