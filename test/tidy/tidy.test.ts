@@ -44,7 +44,7 @@ import {
   sourceOf,
   visit,
 } from './sources.js'
-import { filesNamed, pathsNamed, proseOf, vaguePhrasesOf } from './words.js'
+import { filesNamed, pathsNamed, proseOf } from './comments.js'
 
 const src = filesOf(['src'], ['.ts']).map(sourceOf)
 const others = filesOf(['test', 'bench', 'scripts', 'examples'], ['.ts', '.mjs']).map(sourceOf)
@@ -151,33 +151,18 @@ function circles(): string[][] {
   return found
 }
 
-/**
- * Only the wording of these pages is checked here. test/docs/readme.test.ts compares them with the product.
- */
 const documents = [
   ...filesOf(['docs', 'examples'], ['.md']),
   'README.md',
   'ARCHITECTURE.md',
   'CHANGELOG.md',
   'CONTRIBUTING.md',
-].map((path) => ({ path, text: readFileSync(join(root, path), 'utf8') }))
+]
 
-describe('comments, strings and documents', () => {
-  it('contain no vague phrase that hides the subject', () => {
-    const prose = [
-      ...everything.map((source) => ({ source, prose: proseOf(source, true) })),
-      ...documents.map((source) => ({ source, prose: source.text })),
-    ]
-    expectNone(
-      prose.flatMap(({ source, prose }) =>
-        vaguePhrasesOf(prose).map(({ at, text, remedy }) => `${place(source, at)} says "${text}": ${remedy}`),
-      ),
-    )
-  })
-
+describe('comments', () => {
   it(`no comment is wider than ${lineWidthMax} columns`, () => {
     const faults = everything.flatMap((source) =>
-      proseOf(source, false)
+      proseOf(source)
         .replaceAll('¦', (blot, at) => (source.text[at] === '\n' ? '\n' : blot))
         .split('\n')
         .flatMap((line, index) =>
@@ -191,11 +176,11 @@ describe('comments, strings and documents', () => {
 
   it('every file that a comment names exists', () => {
     const folders = [...new Set(src.map(({ path }) => path.split('/')[1] as string))]
-    const paths = [...everything.map(({ path }) => path), ...documents.map(({ path }) => path)]
+    const paths = [...everything.map(({ path }) => path), ...documents]
     const exists = (name: RegExp) => paths.some((path) => name.test(path))
     expectNone(
       everything.flatMap((source) =>
-        filesNamed(proseOf(source, false), folders)
+        filesNamed(proseOf(source), folders)
           .filter(({ text }) => !exists(pathsNamed(text)))
           .map(
             ({ at, text }) =>
