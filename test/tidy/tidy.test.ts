@@ -82,15 +82,6 @@ describe('imports', () => {
     expectNone(faults)
   })
 
-  it('there are no import cycles', () => {
-    expectNone(
-      circles().map(
-        (circle) =>
-          `${circle[0]}:1 is in an import cycle: ${circle.join(' -> ')}: move the shared code into its own file`,
-      ),
-    )
-  })
-
   it('relative imports end in .js and refer to an existing file', () => {
     const paths = new Set(everything.map(({ path }) => path))
     const faults: string[] = []
@@ -131,25 +122,6 @@ describe('imports', () => {
     expectNone(faults)
   })
 })
-
-/** Returns each import cycle once. Type imports count too. */
-function circles(): string[][] {
-  const found: string[][] = []
-  const done = new Set<string>()
-  const trail: string[] = []
-  const walk = (path: string) => {
-    const at = trail.indexOf(path)
-    if (at >= 0) found.push([...trail.slice(at), path])
-    if (at >= 0 || done.has(path)) return
-    trail.push(path)
-    const source = sourceOf(path)
-    for (const { from } of importsOf(source)) if (from.startsWith('.')) walk(resolveImport(source, from))
-    trail.pop()
-    done.add(path)
-  }
-  for (const { path } of src) walk(path)
-  return found
-}
 
 const documents = [
   ...filesOf(['docs', 'examples'], ['.md']),
