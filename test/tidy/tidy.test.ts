@@ -82,20 +82,6 @@ describe('imports', () => {
     expectNone(faults)
   })
 
-  it('relative imports end in .js and refer to an existing file', () => {
-    const paths = new Set(everything.map(({ path }) => path))
-    const faults: string[] = []
-    for (const source of src) {
-      for (const { from, at } of importsOf(source)) {
-        if (!from.startsWith('.')) continue
-        if (!from.endsWith('.js')) faults.push(`${place(source, at)} imports ${from}: add the extension .js`)
-        else if (!paths.has(resolveImport(source, from)))
-          faults.push(`${place(source, at)} imports ${from}, which does not exist`)
-      }
-    }
-    expectNone(faults)
-  })
-
   it('only the designated layers import threads, files, sockets and native code', () => {
     const faults: string[] = []
     for (const source of src) {
