@@ -2,7 +2,7 @@
 // Vitest's parser, so that a word in a comment or a string is never mistaken for code.
 
 import { readdirSync, readFileSync } from 'node:fs'
-import { basename, dirname, join, normalize, relative } from 'node:path'
+import { dirname, join, normalize } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseAst } from 'vitest/node'
 
@@ -179,12 +179,4 @@ export function declaredFunctions(source: Source): string[] {
     const declaration = isNode(statement['declaration']) ? statement['declaration'] : statement
     return declaration.type === 'FunctionDeclaration' ? (nameOf(declaration['id']) ?? []) : []
   })
-}
-
-export function fileName(path: string): string {
-  return basename(path)
-}
-
-export function folderOf(path: string): string {
-  return slashed(relative('.', dirname(path)))
 }

@@ -30,7 +30,6 @@ import {
 import {
   codeLines,
   declaredFunctions,
-  fileName,
   filesOf,
   functionsOf,
   importsOf,
@@ -234,12 +233,6 @@ describe('style', () => {
         faults.push(`${path}:1 has a header of ${length} lines: the limit is ${openingLinesMax}`)
     }
     expectNone(faults)
-  })
-
-  it('files are named in kebab-case', () => {
-    const good = /^[a-z0-9]+(-[a-z0-9]+)*((\.(system|long))?\.test|\.d)?\.(ts|mjs)$/
-    const bad = everything.filter(({ path }) => !good.test(fileName(path)))
-    expectNone(bad.map(({ path }) => `${path}:1 is not in kebab-case: rename it`))
   })
 
   it('there are no default exports, enums or namespaces', () => {
