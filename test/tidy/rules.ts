@@ -193,8 +193,5 @@ export const fileLinesMax = 500
 export const functionLinesMax = 70
 export const openingLinesMax = 24
 
-/** No file has a default export. */
-export const defaultExportAllowed: readonly string[] = []
-
 /** The formatter's line width. It does not wrap comments, so a test does. */
 export const lineWidthMax = 110

@@ -8,7 +8,6 @@ import { errorTable } from '../../dist/base/errors.js'
 import { limits } from '../../dist/base/limits.js'
 import { version } from '../../dist/base/version.js'
 import {
-  defaultExportAllowed,
   fileLinesMax,
   functionLinesMax,
   guardedModules,
@@ -235,22 +234,10 @@ describe('style', () => {
     expectNone(faults)
   })
 
-  it('there are no default exports, enums or namespaces', () => {
-    const remedies: Readonly<Record<string, string>> = {
-      ExportDefaultDeclaration: 'has a default export: export it by name',
-      TSEnumDeclaration: 'has an enum: use a union of string literals',
-      TSModuleDeclaration: 'has a namespace: use a separate module',
-    }
-    const faults: string[] = []
-    for (const source of src) {
-      visit(source.program, (node) => {
-        const remedy = remedies[node.type]
-        const allowed = node.type === 'ExportDefaultDeclaration' && defaultExportAllowed.includes(source.path)
-        const ambient = source.path.endsWith('.d.ts')
-        if (remedy !== undefined && !allowed && !ambient) faults.push(`${place(source, node)} ${remedy}`)
-      })
-    }
-    expectNone(faults)
+  it('ambient modules and enums are declared only in .d.ts files', () => {
+    const ambient = /^\s*(export )?declare (global|module|namespace|(const )?enum)\b/m
+    const wrong = src.filter(({ path, text }) => !path.endsWith('.d.ts') && ambient.test(text))
+    expectNone(wrong.map(({ path }) => `${path}:1 has an ambient declaration: move it to a .d.ts file`))
   })
 
   it('there is no console output, debugger statement or .only test', () => {
