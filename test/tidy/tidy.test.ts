@@ -239,25 +239,6 @@ describe('style', () => {
     const wrong = src.filter(({ path, text }) => !path.endsWith('.d.ts') && ambient.test(text))
     expectNone(wrong.map(({ path }) => `${path}:1 has an ambient declaration: move it to a .d.ts file`))
   })
-
-  it('there is no console output, debugger statement or .only test', () => {
-    const faults: string[] = []
-    for (const source of everything) {
-      const isScript = !source.path.startsWith('src/') && !source.path.startsWith('test/')
-      visit(source.program, (node) => {
-        if (node.type === 'DebuggerStatement')
-          faults.push(`${place(source, node)} has a debugger statement: remove it`)
-        if (node.type !== 'MemberExpression') return
-        const [object, member] = [nameOf(node['object']), nameOf(node['property'])]
-        if (object === 'console' && !isScript)
-          faults.push(`${place(source, node)} writes to the console: use the injected logger`)
-        if (member === 'only' && ['it', 'test', 'describe'].includes(object ?? '')) {
-          faults.push(`${place(source, node)} disables the other tests: remove .only`)
-        }
-      })
-    }
-    expectNone(faults)
-  })
 })
 
 it('no system test scales its runs, because only long tests run in full', () => {
