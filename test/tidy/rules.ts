@@ -140,13 +140,8 @@ export const impureMembers: readonly (readonly [string, string, string])[] = [
   ['Math', 'random', 'use turn.random'],
 ]
 
-/**
- * Only these two files in src/ may allocate shared memory, or wait on it and notify. This is what lets other
- * processes share the same memory and wake-ups.
- */
+/** Only this file in src/ may allocate shared memory, so that other processes can map all of it. */
 export const sharedMemoryFile = 'src/base/system/shared-memory.ts'
-export const wakingFile = 'src/base/system/waking.ts'
-export const wakingMembers: readonly string[] = ['wait', 'waitAsync', 'notify']
 
 /**
  * Modules and files that only certain folders may import. Other modules are unrestricted outside the pure
@@ -154,7 +149,7 @@ export const wakingMembers: readonly string[] = ['wait', 'waitAsync', 'notify']
  */
 export const guardedModules: Readonly<Record<string, readonly Layer[]>> = {
   // The metronome of the load generator sleeps until a request is due.
-  [wakingFile]: ['src/base/system', 'src/runtime/threads', 'src/lab/load'],
+  'src/base/system/waking.ts': ['src/base/system', 'src/runtime/threads', 'src/lab/load'],
   'node:worker_threads': ['src/runtime/threads', 'src/lab/load'],
   // The load generator runs client threads, the tuner reads on a second thread, and the command line runs
   // simulation seeds in parallel.

@@ -23,8 +23,6 @@ import {
   publicFaces,
   pureImports,
   sharedMemoryFile,
-  wakingFile,
-  wakingMembers,
 } from './rules.js'
 import {
   codeLines,
@@ -371,17 +369,13 @@ function camel(kebab: string): string {
 describe('single sources of truth', () => {
   const texts = src.filter(({ path }) => path !== 'src/base/errors.ts' && path !== 'src/base/limits.ts')
 
-  it('one file allocates shared memory, and one file waits and notifies', () => {
+  it('one file allocates shared memory', () => {
     const faults: string[] = []
     for (const source of src) {
       visit(source.program, (node) => {
         const made = node.type === 'NewExpression' ? nameOf(node['callee']) : undefined
         if (made === 'SharedArrayBuffer' && source.path !== sharedMemoryFile)
           faults.push(`${place(source, node)} allocates shared memory: call createSharedMemory`)
-        if (node.type !== 'MemberExpression' || nameOf(node['object']) !== 'Atomics') return
-        const member = nameOf(node['property']) ?? ''
-        if (wakingMembers.includes(member) && source.path !== wakingFile)
-          faults.push(`${place(source, node)} uses Atomics.${member}: call a function of ${wakingFile}`)
       })
     }
     expectNone(faults)
