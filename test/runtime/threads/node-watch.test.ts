@@ -16,6 +16,7 @@ vi.mock('/src/runtime/threads/clock.js', () => ({
 }))
 // Other test files in this process may already have loaded NodeWatch with the real timers.
 vi.resetModules()
+// biome-ignore lint/style/noRestrictedImports: Vitest cannot mock a module that Node loads from dist/.
 const { NodeWatch } = await import('/src/runtime/threads/node-watch.js')
 
 beforeEach(() => void vi.useFakeTimers())
