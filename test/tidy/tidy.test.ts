@@ -1,5 +1,5 @@
-// Enforces the conventions of the source: imports, purity, sizes, names and wording. Every failure names the
-// file, the line and the remedy. The tables are in test/tidy/rules.ts.
+// Enforces the conventions that biome.json cannot express, such as layers, purity and the names of messages.
+// Every failure names the file, the line and the remedy. The tables are in test/tidy/rules.ts.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,6 +7,7 @@ import { describe, expect, it } from 'vitest'
 import { errorTable } from '../../dist/base/errors.js'
 import { limits } from '../../dist/base/limits.js'
 import { version } from '../../dist/base/version.js'
+import { filesNamed, pathsNamed, proseOf } from './comments.js'
 import {
   fileLinesMax,
   functionLinesMax,
@@ -40,7 +41,6 @@ import {
   sourceOf,
   visit,
 } from './sources.js'
-import { filesNamed, pathsNamed, proseOf } from './comments.js'
 
 const src = filesOf(['src'], ['.ts']).map(sourceOf)
 const others = filesOf(['test', 'bench', 'scripts', 'examples'], ['.ts', '.mjs']).map(sourceOf)
@@ -92,6 +92,7 @@ describe('imports', () => {
     expectNone(faults)
   })
 
+  // Biome's noBarrelFile ignores re-exported types.
   it('only the public entry points re-export from other files', () => {
     const faults: string[] = []
     for (const source of src) {
@@ -193,6 +194,7 @@ function impurities(source: Source): string[] {
   return faults
 }
 
+// Biome's size limits count comments and `describe` blocks, but not signatures or template literals.
 describe('size limits', () => {
   it(`no file has more than ${fileLinesMax} lines`, () => {
     const long = everything.filter(({ lines }) => codeLines(lines) > fileLinesMax)
