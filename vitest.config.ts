@@ -14,13 +14,16 @@ const movesClock = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .map((file) => `test/${file.replaceAll('\\', '/')}`)
   .filter((file) => file.endsWith('.system.test.ts') && readFileSync(file, 'utf8').includes('/testing.js'))
 const simulated = ['test/scenarios/**/*.test.ts', 'test/lab/sim/**/*.test.ts']
+/**
+ * Tests import the build, which Node loads natively. Otherwise Vitest would transform every module again in
+ * each process, and the modules would call each other through getters. Coverage needs that transformation.
+ */
+const deps = process.argv.includes('--coverage') ? {} : { external: [/\/dist\//] }
 
 // The folder and name of a test file determine when it runs (see CONTRIBUTING.md).
 export default defineConfig({
   test: {
-    // Tests import the build, which Node loads natively. Otherwise Vitest would transform every module again
-    // in each process, and the modules would call each other through getters.
-    server: { deps: { external: [/\/dist\//] } },
+    server: { deps },
     pool: 'forks',
     reporters: ['default', './test/support/retried.ts'],
     globalSetup: ['./test/support/build.ts'],
@@ -66,7 +69,8 @@ export default defineConfig({
     // `npm run coverage` measures how much of the actors and their dependencies the simulator covers.
     coverage: {
       provider: 'v8',
-      include: ['actors', 'base', 'core'].map((folder) => `src/${folder}/**/*.ts`),
+      // The source maps translate the results to src/.
+      include: ['actors', 'base', 'core'].map((folder) => `dist/${folder}/**/*.js`),
       reporter: ['text'],
     },
   },
