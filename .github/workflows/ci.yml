@@ -1,4 +1,5 @@
-# Every check lives in .ci/run, so that it runs the same way here and on a maintainer's machine.
+# `quick` gives a first result within minutes, and `platforms` tests its package on other systems. `check` calls
+# .ci/run, so that the full checks run the same way here and on a maintainer's machine.
 name: CI
 
 on:
@@ -14,6 +15,59 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  quick:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+          cache: npm
+      - run: npm ci
+      - run: npm run check
+      - run: npm run test:unit
+      - run: npm pack && mv ringspun-*.tgz ringspun.tgz
+      - uses: actions/upload-artifact@v4
+        with:
+          name: package
+          path: ringspun.tgz
+          if-no-files-found: error
+
+  platforms:
+    name: ${{ matrix.name }}
+    needs: quick
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: macOS
+            runner: macos-15
+          - name: Windows
+            runner: windows-2025
+          - name: Linux arm64
+            runner: ubuntu-24.04-arm
+          - name: Alpine
+            runner: ubuntu-24.04
+            image: node:24-alpine
+    runs-on: ${{ matrix.runner }}
+    # Without an image, the job runs on the runner itself. The init process reaps stopped holder processes.
+    container:
+      image: ${{ matrix.image }}
+      options: --init
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+      # This action installs a build for glibc, so Alpine keeps the Node.js of its image.
+      - uses: actions/setup-node@v5
+        if: ${{ !matrix.image }}
+        with:
+          node-version-file: .node-version
+      - uses: actions/download-artifact@v5
+        with:
+          name: package
+      - run: node scripts/package/check-platforms.mjs --tarball ringspun.tgz native
+
   check:
     runs-on: ubuntu-24.04
     timeout-minutes: 90

@@ -2,17 +2,26 @@
 // checks that the results match the table in docs/reference/support.md. A platform whose tools cannot be
 // installed is reported as skipped. Exits with 1 if a scenario fails or the table differs.
 //
-//     npm run build && node scripts/package/check-platforms.mjs [PLATFORM...]
+//     npm run build && node scripts/package/check-platforms.mjs [--tarball FILE] [PLATFORM...]
+//
+// The platform `native` is this machine, on any operating system, and runs only if it is named. With
+// --tarball, the script needs neither a build nor the project's dependencies.
 
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { platforms, scenarios, stopWine } from './platforms.mjs'
+import { join, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { native, platforms, scenarios, stopWine } from './platforms.mjs'
 import { emptyFolder, pack, root, say } from './tools.mjs'
 
-const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(platforms)
-if (!names.every((name) => Object.hasOwn(platforms, name))) {
-  say(`usage: check-platforms.mjs [PLATFORM...]; platforms: ${Object.keys(platforms).join(', ')}`)
+const { values, positionals } = parseArgs({
+  options: { tarball: { type: 'string' } },
+  allowPositionals: true,
+})
+const choices = { ...platforms, native }
+const names = positionals.length > 0 ? positionals : Object.keys(platforms)
+if (!names.every((name) => Object.hasOwn(choices, name))) {
+  say(`usage: check-platforms.mjs [--tarball FILE] [${Object.keys(choices).join('|')}]...`)
   process.exit(64)
 }
 
@@ -38,11 +47,11 @@ process.once('exit', () => {
 })
 
 const documented = documentedRows()
-const tarball = pack(temporary).path
+const tarball = values.tarball === undefined ? pack(temporary).path : resolve(values.tarball)
 
 /** Returns the outcome and its details. */
 function check(name) {
-  const { title, tools, start } = platforms[name]
+  const { title, tools, start, expected } = choices[name]
   let fetched
   try {
     fetched = tools(toolsFolder)
@@ -54,8 +63,9 @@ function check(name) {
   try {
     const results = JSON.parse(/^results (.*)$/m.exec(start(fetched, project, tarball))?.[1] ?? '{}')
     const row = rowOf([title, ...columns.map((column) => results[column] ?? 'No result')])
-    if (row === documented.get(title)) return ['ok', row]
-    return ['FAILED', `${row}\n${page} says: ${documented.get(title)}`]
+    const wanted = expected ? rowOf([title, ...columns.map(expected)]) : documented.get(title)
+    if (row === wanted) return ['ok', row]
+    return ['FAILED', `${row}\n${expected ? 'expected' : `${page} says`}: ${wanted}`]
   } catch (error) {
     return ['FAILED', `${title}: ${error.message}`]
   }

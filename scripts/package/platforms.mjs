@@ -191,3 +191,17 @@ export const platforms = {
     start: (deno, project, tarball) => runAfterNpm(deno, ['run', '-A'], project, tarball),
   },
 }
+
+/** This machine and its Node.js. It has no row in the support table, so `expected` gives each result. */
+export const native = {
+  title: `Node.js ${process.versions.node} on ${process.platform} ${process.arch}`,
+  tools: () => process.execPath,
+  start: (node, project, tarball) => runAfterNpm(node, [], project, tarball),
+  expected(column) {
+    const isLinux = process.platform === 'linux'
+    if (column === 'Two processes') return isLinux ? 'Shared memory' : 'Messages'
+    if (column !== 'Store') return 'Yes'
+    const isMusl = isLinux && process.report.getReport().header.glibcVersionRuntime === undefined
+    return isMusl ? 'SQLite' : 'RocksDB'
+  },
+}

@@ -2,7 +2,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 export const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -11,6 +11,11 @@ export const say = (text) => process.stdout.write(`${text}\n`)
 
 /** Returns the standard output. Throws an error with all output if the program fails. */
 export function run(command, args, options = {}) {
+  // On Windows, `npm` is a batch file, which Node.js runs only through a shell.
+  if (command === 'npm' && process.platform === 'win32') {
+    const npm = join(dirname(process.execPath), 'node_modules/npm/bin/npm-cli.js')
+    return run(process.execPath, [npm, ...args], options)
+  }
   const done = spawnSync(command, args, { encoding: 'utf8', cwd: root, timeout: 300_000, ...options })
   if (done.status === 0) return done.stdout
   const reason = done.error?.message ?? `status ${done.status ?? done.signal}`
