@@ -8,17 +8,14 @@ import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Millis, Partition } from '../../base/units.js'
 import type { Conflicts } from '../versions/object.js'
 
-/**
- * Client to gateway: count a bucket's live keys in these partitions. The response is `tally-answered` or
- * `tally-failed`.
- */
+/** Client to gateway: count a bucket's live keys. The response is `tally-answered` or `tally-failed`. */
 export interface CountRequest {
   readonly type: 'tally'
   /** The bucket's mode, which decides whether older siblings count (runtime/accounts/shadowed-values.ts). */
   readonly conflicts?: Conflicts | undefined
   /** The prefix of all keys in the bucket. */
   readonly prefix: string
-  /** In ascending order. */
+  /** The partitions to count, in ascending order. */
   readonly partitions: readonly Partition[]
   readonly n: number
   readonly r: number

@@ -148,21 +148,21 @@ export function readVerdict(tally: ReadTally): ReadVerdict {
   const sure = complete & ~tally.mayLackHints
   const surePrimaries = tally.primariesComplete & ~tally.mayLackHints
   const isStrictEnough = pr === 0 || countBits(surePrimaries) >= pr || primariesResponded === all
-  const answered = complete | incomplete
+  const responded = complete | incomplete
   // Without a primary's response or a hint, nothing is known about the key.
   const isKnown = primariesResponded !== 0 || tally.hintsFound !== 0
-  if (isStrictEnough && (countBits(sure) >= r || (answered === all && isKnown))) return 'enough'
+  if (isStrictEnough && (countBits(sure) >= r || (responded === all && isKnown))) return 'enough'
   if (!isStrictEnough) {
     const openPrimaries = all & ~primariesResponded & ~primariesLost
     if (countBits(surePrimaries | openPrimaries) < pr && (primariesResponded | openPrimaries) !== all)
       return 'lost'
   }
-  const open = all & ~answered & ~failed
+  const open = all & ~responded & ~failed
   // Hints hold only the writes since their primary failed, so they count only once no slot can give a
   // complete response.
   if (isStrictEnough && open === 0 && countBits(complete | tally.fallbacksCounted) >= r) return 'enough'
   // A primary may still respond even though its fallback already has.
-  if (open !== 0 && (countBits(complete | tally.fallbacksCounted | open) >= r || (answered | open) === all))
+  if (open !== 0 && (countBits(complete | tally.fallbacksCounted | open) >= r || (responded | open) === all))
     return 'waiting'
   return 'lost'
 }

@@ -15,18 +15,13 @@ const replicasShift = 2
 const replicasBits = 0x0f
 
 /**
- * Builds the encoding byte of a new sibling. `codec` is the client's codec (0 to 3), and `replicaCount` is
+ * Builds the encoding byte of a new sibling. `codec` is the client's codec (0 to 3), and `n` is
  * the bucket's n (1 to 16).
  */
-export function withMode(
-  codec: number,
-  conflicts: Conflicts,
-  volatile: boolean,
-  replicaCount: number,
-): number {
+export function withMode(codec: number, conflicts: Conflicts, volatile: boolean, n: number): number {
   return (
     (codec & codecBits) |
-    (((replicaCount - 1) & replicasBits) << replicasShift) |
+    (((n - 1) & replicasBits) << replicasShift) |
     (conflicts === 'last-write-wins' ? lastWriteWinsBit : 0) |
     (volatile ? volatileBit : 0)
   )
@@ -55,10 +50,9 @@ export function isVolatile(object: StoredObject): boolean {
 
 /** Returns the object's replica count, which is the greatest among its values. */
 export function replicaCountOf(object: StoredObject): number {
-  let replicaCount = 1
-  for (const { encoding } of object.siblings)
-    replicaCount = Math.max(replicaCount, replicasOfEncoding(encoding))
-  return replicaCount
+  let n = 1
+  for (const { encoding } of object.siblings) n = Math.max(n, replicasOfEncoding(encoding))
+  return n
 }
 
 export function replicasOfEncoding(encoding: number): number {
@@ -66,10 +60,10 @@ export function replicasOfEncoding(encoding: number): number {
 }
 
 /** Returns the same version with at least this replica count, or `object` itself if nothing changes. */
-export function withReplicas(object: StoredObject, replicaCount: number): StoredObject {
-  const isEnough = (encoding: number) => replicasOfEncoding(encoding) >= replicaCount
+export function withReplicas(object: StoredObject, n: number): StoredObject {
+  const isEnough = (encoding: number) => replicasOfEncoding(encoding) >= n
   if (object.siblings.every(({ encoding }) => isEnough(encoding))) return object
-  const raised = (replicaCount - 1) << replicasShift
+  const raised = (n - 1) << replicasShift
   const siblings = object.siblings.map((sibling) => {
     const { encoding } = sibling
     if (isEnough(encoding)) return sibling
@@ -82,12 +76,8 @@ export function withReplicas(object: StoredObject, replicaCount: number): Stored
  * Returns the same versions with a different volatility and replica count, which each host configures
  * separately for a bucket. The conflict resolution mode is preserved.
  */
-export function withPlace(
-  { clock, siblings }: StoredObject,
-  volatile: boolean,
-  replicaCount: number,
-): StoredObject {
-  const place = ((replicaCount - 1) << replicasShift) | (volatile ? volatileBit : 0)
+export function withPlace({ clock, siblings }: StoredObject, volatile: boolean, n: number): StoredObject {
+  const place = ((n - 1) << replicasShift) | (volatile ? volatileBit : 0)
   return {
     clock,
     siblings: siblings.map((sibling) => {

@@ -15,7 +15,7 @@ export interface MemberSet {
   readonly count: number
   readonly nodes: readonly NodeId[]
   readonly weights: readonly number[]
-  /** The length of a replica group: `replicaCount`, or less if there are fewer members or partitions. */
+  /** The length of a replica group: `n`, or less if there are fewer members or partitions. */
   readonly span: number
   /** The labels that must differ within a replica group, in order of importance: members, hosts and zones. */
   readonly labels: readonly Int32Array[]
@@ -28,9 +28,9 @@ export type LabelKind = 'nodes' | 'hosts' | 'zones'
 /** The owner of a partition whose node has left. */
 export const noMember = 0xffff
 
-export function memberSetOf(members: readonly Member[], replicaCount: number, partitions: number): MemberSet {
+export function memberSetOf(members: readonly Member[], n: number, partitions: number): MemberSet {
   assert(members.length >= 1 && members.length <= limits.nodesMax, 'a ring has members')
-  assert(replicaCount >= 1 && partitions >= 1, 'a ring has copies and partitions')
+  assert(n >= 1 && partitions >= 1, 'a ring has copies and partitions')
   const sorted = [...members].sort((a, b) => a.node - b.node)
   const nodes = sorted.map(({ node }) => node)
   assert(new Set(nodes).size === nodes.length, 'a member is named once')
@@ -38,7 +38,7 @@ export function memberSetOf(members: readonly Member[], replicaCount: number, pa
     assert(Number.isInteger(node) && node >= 1 && node < noMember, 'a member is a node')
     assert(weight > 0 && Number.isFinite(weight), 'a weight is above 0')
   }
-  const span = Math.min(replicaCount, nodes.length, partitions)
+  const span = Math.min(n, nodes.length, partitions)
   const labels: Int32Array[] = [Int32Array.from(nodes.keys())]
   const kinds: LabelKind[] = ['nodes']
   const texts = { hosts: hostsOf(sorted), zones: zonesOf(sorted) }

@@ -27,12 +27,8 @@ import {
 } from './members.js'
 
 /** Returns each partition's new owner. `before` may name non-member nodes, and uses 0 for no owner. */
-export function rebalance(
-  before: Uint16Array,
-  members: readonly Member[],
-  replicaCount: number,
-): Uint16Array {
-  const memberSet = memberSetOf(members, replicaCount, before.length)
+export function rebalance(before: Uint16Array, members: readonly Member[], n: number): Uint16Array {
+  const memberSet = memberSetOf(members, n, before.length)
   const was = membersOf(before, memberSet)
   const isNew = was.every((owner) => owner === noMember)
   const owners = isNew ? placeMembers(memberSet, was.length) : planChange(memberSet, was)
@@ -106,7 +102,7 @@ export interface NodeChange {
 }
 
 /**
- * How many groups of `replicaCount` adjacent partitions contain the same node, host or zone twice. Hosts and
+ * How many groups of `n` adjacent partitions contain the same node, host or zone twice. Hosts and
  * zones count only if there are enough of them.
  */
 export type ViolatingGroups = Readonly<Record<LabelKind, number>>
@@ -127,9 +123,7 @@ export interface PlanReport {
    */
   readonly balance: BeforeAfter<number>
   readonly violations: BeforeAfter<ViolatingGroups>
-  /**
-   * The number of (partition, node) pairs where the node enters the preference list's first `replicaCount`.
-   */
+  /** The number of (partition, node) pairs where the node enters the preference list's first `n`. */
   readonly replicaMoves: number
 }
 
@@ -138,7 +132,7 @@ export function describePlan(
   after: Uint16Array,
   membersBefore: readonly Member[],
   membersAfter: readonly Member[],
-  replicaCount: number,
+  n: number,
 ): PlanReport {
   assert(before.length === after.length, 'both plans have the same partitions')
   return {
@@ -146,10 +140,10 @@ export function describePlan(
     perNode: changesOf(before, after, [...membersBefore, ...membersAfter]),
     balance: { before: balanceOf(before, membersBefore), after: balanceOf(after, membersAfter) },
     violations: {
-      before: violationsOf(before, membersBefore, replicaCount),
-      after: violationsOf(after, membersAfter, replicaCount),
+      before: violationsOf(before, membersBefore, n),
+      after: violationsOf(after, membersAfter, n),
     },
-    replicaMoves: replicaMoves(before, after, membersBefore, membersAfter, replicaCount),
+    replicaMoves: replicaMoves(before, after, membersBefore, membersAfter, n),
   }
 }
 
@@ -184,14 +178,10 @@ function balanceOf(owners: Uint16Array, members: readonly Member[]): number {
   return most === 0 ? 0 : loads.reduce((sum, load) => sum + load, 0) / loads.length / most
 }
 
-function violationsOf(
-  owners: Uint16Array,
-  members: readonly Member[],
-  replicaCount: number,
-): ViolatingGroups {
+function violationsOf(owners: Uint16Array, members: readonly Member[], n: number): ViolatingGroups {
   const groups: Record<LabelKind, number> = { nodes: 0, hosts: 0, zones: 0 }
   if (members.length === 0) return groups
-  const memberSet = memberSetOf(members, replicaCount, owners.length)
+  const memberSet = memberSetOf(members, n, owners.length)
   const found = violatingGroups(memberSet, membersOf(owners, memberSet))
   for (const [level, kind] of memberSet.kinds.entries()) groups[kind] = found[level] as number
   return groups
@@ -202,36 +192,30 @@ function replicaMoves(
   after: Uint16Array,
   membersBefore: readonly Member[],
   membersAfter: readonly Member[],
-  replicaCount: number,
+  n: number,
 ): number {
-  const had = replicasOf(before, membersBefore, replicaCount)
+  const had = replicasOf(before, membersBefore, n)
   let moves = 0
-  for (const [at, nodes] of replicasOf(after, membersAfter, replicaCount).entries()) {
+  for (const [at, nodes] of replicasOf(after, membersAfter, n).entries()) {
     const kept = had[at] as readonly NodeId[]
     for (const node of nodes) if (!kept.includes(node)) moves++
   }
   return moves
 }
 
-/**
- * Returns each preference list's first `replicaCount` nodes (preference.ts), visiting partitions in reverse.
- */
-function replicasOf(
-  owners: Uint16Array,
-  members: readonly Member[],
-  replicaCount: number,
-): (readonly NodeId[])[] {
+/** Returns each preference list's first `n` nodes (preference.ts), visiting partitions in reverse. */
+function replicasOf(owners: Uint16Array, members: readonly Member[], n: number): (readonly NodeId[])[] {
   const met = new Set<NodeId>(owners)
   if (met.size > 1 || !met.has(0)) {
     for (const node of members.map((member) => member.node).sort((a, b) => a - b)) met.add(node)
   }
   met.delete(0)
-  let list: readonly NodeId[] = [...met].slice(0, replicaCount)
+  let list: readonly NodeId[] = [...met].slice(0, n)
   const lists = new Array<readonly NodeId[]>(owners.length)
   for (let at = owners.length - 1; at >= 0; at--) {
     const owner = owners[at] as NodeId
     if (owner !== 0 && list[0] !== owner) {
-      list = [owner, ...list.filter((node) => node !== owner)].slice(0, replicaCount)
+      list = [owner, ...list.filter((node) => node !== owner)].slice(0, n)
     }
     lists[at] = list
   }
