@@ -256,9 +256,9 @@ export class Arena {
   private countReuse(segment: number): void {
     // The atomic load orders the following writes after the new reuse count. On ARM, a plain store may be
     // reordered before an earlier atomic store, but not before an earlier atomic load.
-    const reuseCount = this.tableWord + segment * 2
-    Atomics.add(this.words, reuseCount, 1)
-    Atomics.load(this.words, reuseCount)
+    const reuseCountWord = this.tableWord + segment * 2
+    Atomics.add(this.words, reuseCountWord, 1)
+    Atomics.load(this.words, reuseCountWord)
   }
 
   private startSegment(segment: number, queue: Queue, length: number): void {
@@ -329,9 +329,7 @@ export class Arena {
     if (this.trimming[queue] === first) this.trimming[queue] = -1
   }
 
-  /**
-   * Moves a segment, or an extent of `length` segments, to another queue. Only an extent may change its pool.
-   */
+  /** Moves a segment, or an extent of `length` segments, to another queue. Only extents may change pools. */
   private enqueue(first: number, queue: Queue, length: number): void {
     const { queueSegments, pools } = this
     const old = this.queues[first] as Queue
@@ -363,8 +361,7 @@ export class Arena {
   }
 
   /**
-   * Takes a segment out of use, to empty it or add it to an extent. Returns false if it is already in an
-   * extent.
+   * Takes a segment out of use, to empty it or add it to an extent. Returns false if it is already in one.
    */
   reserve(segment: number): boolean {
     const queue = this.queues[segment] as Queue

@@ -33,9 +33,7 @@ function binOf(ms: Millis): number {
   return doublings * 4 + ((rest >>> (doublings - 2)) & 3)
 }
 
-/**
- * Scans a full segment or an extent, and records when to rescan. Removes expired entries if `drops` is true.
- */
+/** Scans a full segment or an extent, and records when to rescan. With `drops`, removes expired entries. */
 export function scanSegment(entries: LiveEntries, segment: number, drops: boolean): void {
   const { arena, index, words, now } = entries
   const end = arena.endUnit(segment)

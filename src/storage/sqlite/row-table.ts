@@ -69,7 +69,7 @@ export function createSchema(connection: Connection): void {
 }
 
 /** A row whose checksum was verified. A number stands for a value in `large_values`. */
-export interface VerifiedRow {
+export interface IntactRow {
   readonly row: RowKey
   readonly value: Uint8Array | number
 }
@@ -137,7 +137,7 @@ export class RowTable {
     return row ?? to
   }
 
-  private valueOf({ row, value: stored }: VerifiedRow): Uint8Array {
+  private valueOf({ row, value: stored }: IntactRow): Uint8Array {
     if (typeof stored !== 'number') return stored
     const { checksum, value } = this.sql.largeValue.get(stored) ?? {}
     if (isValueOf(row, checksum, value)) return value
@@ -165,12 +165,7 @@ export function isValueOf(row: RowKey, checksum: unknown, value: unknown): value
 }
 
 /** Returns undefined unless the checksum of these columns of `entries` is correct. */
-export function intactEntry({
-  key,
-  checksum,
-  value,
-  large,
-}: Record<string, unknown>): VerifiedRow | undefined {
+export function intactRow({ key, checksum, value, large }: Record<string, unknown>): IntactRow | undefined {
   if (isBytes(key)) {
     const row = latin1Slice(Buffer.from(key.buffer, key.byteOffset, key.length), 0, key.length)
     const keySum = crc32(key, key.length)
@@ -180,8 +175,8 @@ export function intactEntry({
   return undefined
 }
 
-function verified(columns: Columns): VerifiedRow {
-  const entry = intactEntry(columns)
+function verified(columns: Columns): IntactRow {
+  const entry = intactRow(columns)
   if (entry === undefined) throw corruption('checksum mismatch in a row')
   return entry
 }

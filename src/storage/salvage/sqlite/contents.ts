@@ -6,7 +6,7 @@
 import { viewOf } from '../../../base/bytes.js'
 import type { Range } from '../../redo-log/logged-store.js'
 import { redoBounds } from '../../redo-log/redo-record.js'
-import { databaseFile, intactEntry, schema, type VerifiedRow } from '../../sqlite/row-table.js'
+import { databaseFile, type IntactRow, intactRow, schema } from '../../sqlite/row-table.js'
 import type { Row, RowKey } from '../../store.js'
 import { allRows, onlyRow, successorOf } from '../gaps.js'
 import type { Contents, Inspection, Steps } from '../inspection.js'
@@ -92,21 +92,21 @@ class SqliteContents implements Contents {
   *rows(range: Range): Generator<Row> {
     for (const found of this.walk(rootPage, 0, allRows, range)) {
       const value = 'page' in found ? undefined : this.valueOf(found)
-      if (value !== undefined) yield { row: (found as VerifiedRow).row, value }
+      if (value !== undefined) yield { row: (found as IntactRow).row, value }
       else if (!('page' in found ? this.corruptPages.has(found.page) : this.hasLostValues))
         throw this.inspection.file(databaseFile).changedError()
     }
   }
 
   /** Walks the part of a subtree that overlaps `wanted`. Its ancestors confine its rows to `allowed`. */
-  private *walk(number: number, depth: number, allowed: Range, wanted: Range): Generator<VerifiedRow | Hole> {
+  private *walk(number: number, depth: number, allowed: Range, wanted: Range): Generator<IntactRow | Hole> {
     if (allowed.from >= wanted.to || allowed.to <= wanted.from) return
     const hole = { page: number }
     const page = this.pages.page(number)
     const isLeaf = page[0] === pageType.indexLeaf
     if ((!isLeaf && page[0] !== pageType.indexInterior) || depth > depthMax) return yield hole
     const cells = Array.from({ length: cellCount(page) }, (_, at) => cellAt(page, page[0] as number, at))
-    const entries = cells.map((cell) => cell && this.entryOf(page, cell))
+    const entries = cells.map((cell) => cell && this.rowOf(page, cell))
     const rows = entries.flatMap((entry) => entry?.row ?? [])
     if (rows.length === 0 && depth > 0) return yield hole
     if (rows.some((row, at) => at > 0 && row <= (rows[at - 1] as RowKey))) return yield hole
@@ -133,12 +133,12 @@ class SqliteContents implements Contents {
     }
   }
 
-  private entryOf(page: Buffer, cell: Cell): VerifiedRow | undefined {
+  private rowOf(page: Buffer, cell: Cell): IntactRow | undefined {
     const [key, checksum, value, large] = columnsOf(this.pages, page, cell)
-    return intactEntry({ key, checksum, value, large })
+    return intactRow({ key, checksum, value, large })
   }
 
-  private valueOf({ row, value }: VerifiedRow): Uint8Array | undefined {
+  private valueOf({ row, value }: IntactRow): Uint8Array | undefined {
     return typeof value === 'number' ? this.large.get(row, value) : value
   }
 
@@ -164,7 +164,7 @@ class SqliteContents implements Contents {
   }
 
   private remnantIn(page: Buffer, cell: Cell): Row | undefined {
-    const entry = this.entryOf(page, cell)
+    const entry = this.rowOf(page, cell)
     if (entry === undefined) return undefined
     const value = this.valueOf(entry) ?? this.large.search(entry.row, entry.value as number)
     return value && { row: entry.row, value }
