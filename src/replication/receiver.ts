@@ -12,8 +12,8 @@ import type { KeySync } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
 import { deathOf, type Purger } from './purger.js'
 import type { Reconciliation } from './reconciliation.js'
-import { StoredRevision } from './stored-revision.js'
 import { backOff } from './timing.js'
+import { WatchPosition } from './watch-position.js'
 
 const mergingMax = 256
 const mergingBytesMax = 4_194_304
@@ -26,7 +26,7 @@ interface ReceiverParts extends ReplicatorParts {
 }
 
 export class Receiver {
-  position: StoredRevision
+  position: WatchPosition
   reconciliation: Reconciliation | undefined
   /**
    * The keys whose entries this host knew before the watch started and that the watch has not yet delivered,
@@ -41,7 +41,7 @@ export class Receiver {
     private readonly parts: ReceiverParts,
     position: Revision,
   ) {
-    this.position = new StoredRevision(position)
+    this.position = new WatchPosition(position)
   }
 
   /** True if further entries must wait for merges to finish. */

@@ -20,12 +20,12 @@ import { Reconciliation } from './reconciliation.js'
 import { type HostRecord, randomName } from './record.js'
 import { dotsOf } from './resynchronization.js'
 import { heartbeatEveryMs, Session, type SessionParts } from './session.js'
-import { StoredRevision } from './stored-revision.js'
 import { Throttle } from './throttle.js'
 import { Pauses, withTimeout } from './timing.js'
 import { UnsentKeys } from './unsent-keys.js'
 import { UnsentScans } from './unsent-scans.js'
 import { Uploader } from './uploader.js'
+import { WatchPosition } from './watch-position.js'
 
 export interface ReplicatorStatus {
   readonly connected: boolean
@@ -96,7 +96,7 @@ export class Replicator {
     const { known, hosts, receiver, progress } = this.parts
     known.clear()
     hosts.clear()
-    receiver.position = new StoredRevision(0)
+    receiver.position = new WatchPosition(0)
     progress.beat = 0
     progress.beatAt = 0
     progress.comparedAt = 0

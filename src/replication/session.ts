@@ -22,10 +22,10 @@ import type { Progress } from './progress.js'
 import type { Purger } from './purger.js'
 import type { Receiver } from './receiver.js'
 import { Reconciliation } from './reconciliation.js'
-import { StoredRevision } from './stored-revision.js'
 import { backOff, responseMsMax, withTimeout } from './timing.js'
 import type { UnsentScans } from './unsent-scans.js'
 import type { Uploader } from './uploader.js'
+import { WatchPosition } from './watch-position.js'
 
 export const heartbeatEveryMs: Millis = 1_000
 const silentMsMax: Millis = 5_000
@@ -201,13 +201,13 @@ export class Session {
         'this host was offline for too long, or was restored from a backup: it is downloading everything from the home again',
       )
       sync.renewSince ??= progress.through
-      receiver.position = new StoredRevision(0)
+      receiver.position = new WatchPosition(0)
       receiver.reconciliation = new Reconciliation(never)
     } else if (this.isReconcileDue(at)) {
       receiver.reconciliation ??= new Reconciliation(never)
     }
     // The home still has the last heartbeat, but may have lost later entries and reused their revisions.
-    if (receiver.position.settled > progress.beat) receiver.position = new StoredRevision(progress.beat)
+    if (receiver.position.settled > progress.beat) receiver.position = new WatchPosition(progress.beat)
     const { reconciliation } = receiver
     if (reconciliation !== undefined)
       reconciliation.position = Math.min(reconciliation.position, progress.beat)
@@ -224,7 +224,7 @@ export class Session {
     purger.clear()
     hosts.resetPositions()
     sync.renewSince = undefined
-    receiver.position = new StoredRevision(0)
+    receiver.position = new WatchPosition(0)
     receiver.reconciliation = new Reconciliation(0)
   }
 

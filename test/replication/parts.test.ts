@@ -20,8 +20,8 @@ import {
   parseHostText,
 } from '../../dist/replication/record.js'
 import { withoutPurged } from '../../dist/replication/resynchronization.js'
-import { StoredRevision } from '../../dist/replication/stored-revision.js'
 import { type UnsentKey, UnsentKeys, unsentKeysMax } from '../../dist/replication/unsent-keys.js'
+import { WatchPosition } from '../../dist/replication/watch-position.js'
 import { anyObject, clockOf, made } from '../core/versions/arbitrary.js'
 import type { Copies } from './copies.js'
 import type { Host } from './host.js'
@@ -215,7 +215,7 @@ describe('unsent keys', () => {
 
 describe('the position', () => {
   it('advances over contiguous merged entries, after a delay', () => {
-    const position = new StoredRevision(5)
+    const position = new WatchPosition(5)
     const merged = [6, 9, 12].map((revision) => position.begin(revision))
     merged[2]?.()
     merged[0]?.()
@@ -232,7 +232,7 @@ describe('the position', () => {
   })
 
   it('does not move backward when earlier entries are redelivered', () => {
-    const position = new StoredRevision(5)
+    const position = new WatchPosition(5)
     position.begin(3)()
     position.settle(0)
     position.settle(10_000)

@@ -6,9 +6,9 @@ import { Hosts } from '../../dist/replication/hosts.js'
 import { KeySync } from '../../dist/replication/key-sync.js'
 import { WallWindow } from '../../dist/replication/progress.js'
 import { Session } from '../../dist/replication/session.js'
-import { StoredRevision } from '../../dist/replication/stored-revision.js'
 import { UnsentKeys } from '../../dist/replication/unsent-keys.js'
 import { UnsentScans } from '../../dist/replication/unsent-scans.js'
+import { WatchPosition } from '../../dist/replication/watch-position.js'
 import type { Trouble, Violation } from './random-scenario.js'
 
 // biome-ignore lint/suspicious/noExplicitAny: replacements reach what is private.
@@ -40,7 +40,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'the position is saved before entries are merged',
-    of: StoredRevision,
+    of: WatchPosition,
     method: 'begin',
     plant: (begin) =>
       function (revision) {

@@ -15,7 +15,7 @@ interface Delivery {
   isMerged: boolean
 }
 
-export class StoredRevision {
+export class WatchPosition {
   /** All entries up to this revision have been merged. */
   private merged: Revision
   private readonly deliveries: Delivery[] = []
