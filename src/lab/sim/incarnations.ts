@@ -5,17 +5,17 @@ import type { StatusTable } from '../../runtime/shared/status-table.js'
 import type { SimNode } from './node.js'
 
 export function statusTableOf(
-  nodes: ReadonlyMap<NodeId, Pick<SimNode, 'generation' | 'alive'>>,
+  nodes: ReadonlyMap<NodeId, Pick<SimNode, 'startCount' | 'alive'>>,
 ): Pick<StatusTable, 'isFenced' | 'fences'> {
   return {
-    isFenced: (node, generation) => {
+    isFenced: (node, startCount) => {
       const simNode = nodes.get(node)
-      return simNode === undefined || !simNode.alive || simNode.generation !== generation
+      return simNode === undefined || !simNode.alive || simNode.startCount !== startCount
     },
     // The value changes whenever a node dies or restarts.
     fences: () => {
       let moves = 0
-      for (const { generation, alive } of nodes.values()) moves += 2 * generation + (alive ? 0 : 1)
+      for (const { startCount, alive } of nodes.values()) moves += 2 * startCount + (alive ? 0 : 1)
       return moves
     },
   }

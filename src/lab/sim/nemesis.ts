@@ -82,12 +82,12 @@ export class Nemesis {
       const random = seededRandom(seed, 30_000 + ++starts)
       const faults = nemesis()?.faultsOf(node) ?? noDiskFaults()
       const simNode = world().nodes.get(node)
-      const generation = simNode?.generation
+      const startCount = simNode?.startCount
       return new FaultyDisk(store, faults, {
         random,
         now: () => world().now(),
         schedule: (delay, run) => world().scheduleFor(node, delay, run),
-        isOver: () => simNode?.alive !== true || simNode.generation !== generation,
+        isOver: () => simNode?.alive !== true || simNode.startCount !== startCount,
         commitMsMax,
         pageMs,
       })
@@ -267,16 +267,10 @@ export class Nemesis {
   private away(node: SimNode, ms: Millis): void {
     if (!node.alive) return
     const { world } = this
-    const { generation } = node
+    const exited = node.exitNotice('away', { failure: false })
     node.die()
     world.threads.resume(node.node)
-    world.notifySupervisor({
-      type: 'node-exited',
-      node: node.node,
-      generation,
-      reason: 'away',
-      failure: false,
-    })
+    world.notifySupervisor(exited)
     this.later(ms, () => world.spawn(node.node))
   }
 
@@ -288,18 +282,12 @@ export class Nemesis {
   private wipe(node: SimNode, { amount }: SimFault): void {
     if (this.damages.length > 0) return
     const { world } = this
-    const { generation } = node
+    const exited = node.exitNotice('wiped', { failure: true })
     this.damages.push({ at: world.now(), kind: 'wipe' })
     if (amount < 0.5 && this.plan.reapAfterMs === 0) node.corruptLog(2 * amount)
     else node.wipe()
     world.threads.resume(node.node)
-    world.notifySupervisor({
-      type: 'node-exited',
-      node: node.node,
-      generation,
-      reason: 'wiped',
-      failure: true,
-    })
+    world.notifySupervisor(exited)
     this.nodeLost()
   }
 
@@ -310,18 +298,11 @@ export class Nemesis {
     const backup = node.disk.copy()
     this.later(ageMs, () => {
       if (this.damages.length > 0) return
-      const { generation } = node
+      const exited = node.exitNotice('restored', { failure: true })
       this.damages.push({ at: world.now(), kind: 'wipe' })
       node.restore(backup, amount < 0.5)
       world.threads.resume(node.node)
-      const gone = {
-        type: 'node-exited',
-        node: node.node,
-        generation,
-        reason: 'restored',
-        failure: true,
-      } as const
-      world.notifySupervisor(gone)
+      world.notifySupervisor(exited)
       this.nodeLost()
     })
   }

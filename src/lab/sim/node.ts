@@ -10,6 +10,7 @@ import type { Incarnation, Millis, NodeId } from '../../base/units.js'
 import { decodeHistory, emptyHistory, type History } from '../../core/membership/history.js'
 import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
+import type { NodeExited } from '../../core/protocol/nodes.js'
 import { transitMsOf } from '../../core/protocol/reap.js'
 import type { ReplicaCountsChanged } from '../../core/protocol/replica-count.js'
 import type { Ring } from '../../core/ring/ring.js'
@@ -135,7 +136,7 @@ export class SimNode {
   /** The dispatcher of the node's thread. Undefined until the node has recovered, and while it is down. */
   dispatcher: NodeDispatcher | undefined
   /** The node's start count. */
-  generation = 0
+  startCount = 0
   disk: MemoryStore
   damage = noStoreDamage()
   verdict: Verdict | undefined
@@ -189,8 +190,8 @@ export class SimNode {
   }
 
   /** Starts a new incarnation: reads the store, recovers, and starts the dispatcher. */
-  begin(generation: number, ready: () => void): void {
-    this.generation = generation
+  begin(startCount: number, ready: () => void): void {
+    this.startCount = startCount
     this.closed = false
     const start = ++this.starts
     const { node, world } = this
@@ -282,7 +283,7 @@ export class SimNode {
       deciders: world.decidersOf(this),
       generations: world.generations,
       homes: world.homes,
-      serving: new ServingEntries(world.serving, this.node, this.generation),
+      serving: new ServingEntries(world.serving, this.node, this.startCount),
       antiEntropyEveryMs: world.antiEntropyEveryMs,
       ...(world.gossipEveryMs > 0 && world.members.gossip(this.node, this.history)),
       transitMsMax: transitMsOf(world.reapAfterMs),
@@ -317,6 +318,11 @@ export class SimNode {
     if (message === undefined) return
     this.dispatcher?.receive({ to, from: to, request: 0, deadline: 0, message })
     this.world.wake(this)
+  }
+
+  /** Returns the message that reports the exit of the current incarnation to the supervisor. */
+  exitNotice(reason: string, { failure }: Pick<NodeExited, 'failure'>): NodeExited {
+    return { type: 'node-exited', node: this.node, generation: this.startCount, reason, failure }
   }
 
   /** Kills the thread. Its memory is kept for the next incarnation, unless it started read-only. */

@@ -259,30 +259,30 @@ export class World implements SimNodeWorld {
 
   spawn(node: NodeId): void {
     const simNode = this.nodes.get(node) as SimNode
-    const generation = simNode.generation + 1
+    const startCount = simNode.startCount + 1
     const { processRestarts } = this
     this.schedule(spawnMs, () => {
       if (simNode.alive || processRestarts !== this.processRestarts) return
-      simNode.begin(generation, () => {
+      simNode.begin(startCount, () => {
         this.note(`node ${node} is up: ${simNode.verdict?.reason}`)
         for (const each of this.observers) each.started?.(simNode)
-        this.notifySupervisor({ type: 'node-ready', node, generation })
+        this.notifySupervisor({ type: 'node-ready', node, generation: startCount })
       })
     })
   }
 
   died(node: SimNode, reason: string): void {
-    const { generation } = node
+    const exited = node.exitNotice(reason, { failure: true })
     this.note(`node ${node.node} died: ${reason}`)
     node.die()
     this.threads.resume(node.node)
-    this.notifySupervisor({ type: 'node-exited', node: node.node, generation, reason, failure: true })
+    this.notifySupervisor(exited)
   }
 
   /** A node with a full disk keeps serving reads, and exits after a while so that it can try again. */
   full(node: SimNode, reason: string): void {
-    const { generation } = node
-    const isSame = () => node.alive && node.generation === generation
+    const { startCount } = node
+    const isSame = () => node.alive && node.startCount === startCount
     this.note(`node ${node.node} takes no writes: ${reason}`)
     this.schedule(fullNoticeMs, () => {
       if (isSame()) this.notifySupervisor({ type: 'node-full', node: node.node })
@@ -306,10 +306,9 @@ export class World implements SimNodeWorld {
     this.homes.keepFrom(0)
     this.serving.assumeHints([...this.nodes.keys()])
     for (const node of this.nodes.values()) {
-      const { generation } = node
+      const exited = node.exitNotice(kind, { failure: false })
       node.loseMemory(kind, keep)
-      const gone = { type: 'node-exited', node: node.node, generation, reason: kind, failure: false } as const
-      this.notifySupervisor(gone)
+      this.notifySupervisor(exited)
     }
     this.deciders.startAbove(latestTimestampOf(this.nodes))
     this.pass(10)
@@ -348,22 +347,22 @@ export class World implements SimNodeWorld {
   /** Pauses a node's thread for `ms`. The supervisor notices after a while. */
   pause(node: NodeId, ms: Millis): void {
     const simNode = this.nodes.get(node)
-    const generation = simNode?.generation
+    const startCount = simNode?.startCount
     this.threads.pause(node, ms, (event) => {
-      if (simNode?.alive !== true || simNode.generation !== generation) return
+      if (simNode?.alive !== true || simNode.startCount !== startCount) return
       this.notifySupervisor({ type: event, node, silentMs: noticeMs })
     })
   }
 
   /** Stalls the thread in the middle of its turn while all others continue. It may die in the meantime. */
   private stall(node: SimNode, ms: Millis): void {
-    const { generation } = node
+    const { startCount } = node
     const others = () => {
       this.pause(node.node, ms)
       this.pass(ms)
     }
     this.threads.holdTurn(node.node, others)
-    if (!node.alive || node.generation !== generation) throw new ThreadEnded()
+    if (!node.alive || node.startCount !== startCount) throw new ThreadEnded()
   }
 
   /** Makes the node's mailboxes full for `ms`. */
@@ -380,7 +379,7 @@ export class World implements SimNodeWorld {
   // -- envelopes ----------------------------------------------------------------------------------------
 
   post(from: SimNode, envelope: Envelope): Posted {
-    return this.postFrom(from.node, from.generation, envelope)
+    return this.postFrom(from.node, from.startCount, envelope)
   }
 
   private notifySent(envelope: Envelope): void {
@@ -398,7 +397,7 @@ export class World implements SimNodeWorld {
     // As with real threads, a message that cannot be refused waits for space instead.
     const isJammed = this.jammed.size > 0 && (this.jammed.get(to) ?? 0) > this.now()
     if (isJammed && refusalOf(envelope.message, 'overloaded') !== undefined) return 'full'
-    this.network.send({ envelope, from, fromStartCount, toStartCount: node?.generation ?? 1 })
+    this.network.send({ envelope, from, fromStartCount, toStartCount: node?.startCount ?? 1 })
     return 'sent'
   }
 
@@ -409,9 +408,9 @@ export class World implements SimNodeWorld {
   private arrive(delivery: Delivery): void {
     const { envelope, from, fromStartCount, toStartCount } = delivery
     const sender = this.nodes.get(from)
-    if (sender !== undefined && (!sender.alive || sender.generation !== fromStartCount)) return
+    if (sender !== undefined && (!sender.alive || sender.startCount !== fromStartCount)) return
     const receiver = this.nodes.get(envelope.to.node)
-    if (receiver !== undefined && (receiver.generation !== toStartCount || receiver.dispatcher === undefined))
+    if (receiver !== undefined && (receiver.startCount !== toStartCount || receiver.dispatcher === undefined))
       return
     splitRun(envelope, (part) => {
       this.transcript.envelope(this.now(), part)

@@ -220,9 +220,9 @@ export function expectNoTrace(world: World, key: string): void {
 export function sendAway(world: World, nodes: readonly NodeId[]): void {
   for (const number of nodes) {
     const node = nodeOf(world, number)
-    const { generation } = node
+    const exited = node.exitNotice('away', { failure: false })
     node.die()
-    world.notifySupervisor({ type: 'node-exited', node: number, generation, reason: 'away', failure: false })
+    world.notifySupervisor(exited)
   }
   world.pass(5)
 }

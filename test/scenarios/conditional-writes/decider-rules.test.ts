@@ -156,9 +156,9 @@ class Scenario {
   /** Makes the node lose its thread, its memory and its disk, and waits for it to restart. */
   wipe(node: NodeId): void {
     const { world } = this
-    const { generation } = nodeOf(world, node)
+    const exited = nodeOf(world, node).exitNotice('wiped', { failure: true })
     nodeOf(world, node).wipe()
-    world.notifySupervisor({ type: 'node-exited', node, generation, reason: 'wiped', failure: true })
+    world.notifySupervisor(exited)
     expect(world.runUntil(() => nodeOf(world, node).dispatcher !== undefined, 10_000)).toBe(true)
   }
 }

@@ -87,7 +87,7 @@ describe('a commit that fails', () => {
       expect(world.transcript.toString()).toContain('node 1 died: EIO')
       faults.commit = none.commit
       settle(world)
-      expect(nodeOf(world, 1).generation).toBeGreaterThan(1)
+      expect(nodeOf(world, 1).startCount).toBeGreaterThan(1)
       expect(world.whole).toBe(true)
       expect(values(world, key, { r: 3, conflicts: 'last-write-wins' })).toEqual(['v'])
     },

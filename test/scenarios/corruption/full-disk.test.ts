@@ -61,7 +61,7 @@ describe('a full disk', () => {
     isFull = true
     expect(put(world, 'other', 'v', { ...lastWins, dw: 1 }).type).toBe('put-failed')
     untilKnown(world, [1, 2, 3])
-    const lives = [1, 2, 3].map((node) => nodeOf(world, node).generation)
+    const lives = [1, 2, 3].map((node) => nodeOf(world, node).startCount)
     for (let i = 0; i < 20; i++) {
       expect(put(world, `k${i}`, 'refused', { ...lastWins, w: 1, dw: 0 })).toMatchObject({
         code: 'unavailable',
@@ -73,7 +73,7 @@ describe('a full disk', () => {
     // The deciders of exact buckets can serve these reads without writing.
     expect(values(world, 'exact', { ...lastWins, w: 2 })).toEqual(['before'])
     expect(values(world, 'missing', { ...lastWins, w: 2 })).toEqual([])
-    expect([1, 2, 3].map((node) => nodeOf(world, node).generation)).toEqual(lives)
+    expect([1, 2, 3].map((node) => nodeOf(world, node).startCount)).toEqual(lives)
     isFull = false
     world.pass(5_000)
     settle(world)

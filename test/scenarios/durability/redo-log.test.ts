@@ -118,11 +118,10 @@ describe('a corrupt record in the redo log', () => {
     const world = startWorld({ seed: 5, nodes: 3 })
     for (const key of keys) mustPut(world, key, `value ${key}`, { ...latest, w: 3, dw: 3 })
     const node = nodeOf(world, 1)
-    const { generation } = node
+    const exited = node.exitNotice('damaged', { failure: false })
     node.corruptLog(0.5)
     world.pass(1)
-    const gone = { type: 'node-exited', node: 1, generation, reason: 'damaged', failure: false } as const
-    world.notifySupervisor(gone)
+    world.notifySupervisor(exited)
     world.pass(5)
     for (const other of [2, 3]) world.network.cutLink(other, 1)
     world.start()

@@ -23,10 +23,10 @@ const latest = { conflicts: 'last-write-wins' } as const
 
 /** Kills the node's thread and waits for its next incarnation. */
 function reborn(world: World, node: NodeId): void {
-  const { generation } = nodeOf(world, node)
+  const { startCount } = nodeOf(world, node)
   world.kill(node)
   world.runUntil(
-    () => nodeOf(world, node).generation > generation && nodeOf(world, node).dispatcher !== undefined,
+    () => nodeOf(world, node).startCount > startCount && nodeOf(world, node).dispatcher !== undefined,
   )
   world.pass(5)
 }
@@ -102,11 +102,11 @@ describe('a restarted node', () => {
     mustPut(world, key, 'there', { w: 3 })
     for (const node of [first, second]) {
       const each = nodeOf(world, node)
-      const { generation } = each
+      const { startCount } = each
       world.kill(node)
       each.wipe()
       // Kill the empty incarnation while it is starting.
-      expect(world.runUntil(() => each.generation > generation && each.memory !== undefined)).toBe(true)
+      expect(world.runUntil(() => each.startCount > startCount && each.memory !== undefined)).toBe(true)
       expect(each.dispatcher).toBeUndefined()
       world.kill(node)
       expect(world.runUntil(() => each.dispatcher !== undefined)).toBe(true)

@@ -47,7 +47,7 @@ describe('when a link between two nodes is cut', () => {
     world.network.healAll()
     world.pass(3_000)
     expect(stateSeen(world, first, second)).toBe('up')
-    expect([...world.nodes.values()].map(({ generation }) => generation)).toEqual([1, 1, 1, 1, 1])
+    expect([...world.nodes.values()].map(({ startCount }) => startCount)).toEqual([1, 1, 1, 1, 1])
   })
 
   it('a get that waits for a suspected replica responds as soon as that replica dies', () => {
@@ -84,8 +84,8 @@ describe('when a link between two nodes is cut', () => {
       // Only the first puts wait for the suspicion, so all of them take less than the timeout of one.
       expect(world.now() - begun).toBeLessThan(2_000)
       world.pass(60_000)
-      const lives = [...world.nodes.values()].map(({ generation, alive }) => ({ generation, alive }))
-      for (const life of lives) expect(life).toEqual({ generation: 1, alive: true })
+      const lives = [...world.nodes.values()].map(({ startCount, alive }) => ({ startCount, alive }))
+      for (const life of lives) expect(life).toEqual({ startCount: 1, alive: true })
     }
   })
 })

@@ -49,9 +49,9 @@ it('a write by restarted primaries does not hide a later delete through fallback
   world.pass(5_000)
   for (const number of owners) {
     const node = nodeOf(world, number)
-    const { generation } = node
+    const exited = node.exitNotice('away', { failure: false })
     node.die()
-    world.notifySupervisor({ type: 'node-exited', node: number, generation, reason: 'away', failure: false })
+    world.notifySupervisor(exited)
   }
   world.pass(1_000)
   mustPut(world, key, '', { ...latest, w: 2, change: 'delete' })

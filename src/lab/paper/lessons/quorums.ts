@@ -189,15 +189,9 @@ async function availabilities(options: AvailabilityOptions): Promise<Availabilit
 export function takeDown(world: World, nodes: readonly NodeId[]): void {
   for (const number of nodes) {
     const node = world.nodes.get(number) as SimNode
-    const { generation } = node
+    const exited = node.exitNotice('taken down', { failure: false })
     node.loseMemory('process')
-    world.notifySupervisor({
-      type: 'node-exited',
-      node: number,
-      generation,
-      reason: 'taken down',
-      failure: false,
-    })
+    world.notifySupervisor(exited)
   }
   world.pass(5)
 }

@@ -70,7 +70,7 @@ export class ReplicaReadChecker implements Observer {
   private checkNotServed(due: Acknowledged): void {
     const { serving, ring, nodes } = this.world
     const { node, hash } = due.location
-    const mark = markOf(nodes.get(node)?.generation ?? 0, ring.epoch)
+    const mark = markOf(nodes.get(node)?.startCount ?? 0, ring.epoch)
     if (!serving.isServed(node, partitionOf(ring, hash), mark)) return
     const held = this.inspector.read(due.location, 'memory')
     if (held !== undefined && this.omits(held, due)) this.report(due.location, held, due.versions)
