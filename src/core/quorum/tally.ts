@@ -3,8 +3,6 @@
 // counts once. A slot is filled either by its primary or by a fallback that stores a hint for it.
 
 export class WriteTally {
-  /** How many primaries must have stored the write themselves. */
-  readonly pw: number
   /** Slots with a copy, at the primary or as a hint. */
   stored = 0
   /** Slots with a copy at the level that `dw` counts. */
@@ -20,10 +18,9 @@ export class WriteTally {
     readonly n: number,
     readonly w: number,
     readonly dw: number,
-    pw = 0,
-  ) {
-    this.pw = pw
-  }
+    /** How many primaries must have stored the write themselves. */
+    readonly pw = 0,
+  ) {}
 }
 
 export type WriteVerdict = 'waiting' | 'ok' | 'lost'

@@ -65,7 +65,6 @@ export class LiveEntries {
   /** The ghost queue of pool 0. */
   private readonly ghosts: Ghosts
   private readonly prefetcher = new Prefetcher(limits.turnMessagesMax)
-  readonly lifetimes: Lifetimes
   /** The wall-clock time at which space was last needed. */
   now: Millis = 0
   objects = 0
@@ -96,9 +95,8 @@ export class LiveEntries {
 
   constructor(
     readonly memory: SharedArrayBuffer,
-    lifetimes = forEver,
+    readonly lifetimes = forEver,
   ) {
-    this.lifetimes = lifetimes
     const geometry = geometryOf(memory)
     this.words = new Int32Array(memory, 0, memory.byteLength >>> 2)
     this.bytes = Buffer.from(memory, 0, memory.byteLength)

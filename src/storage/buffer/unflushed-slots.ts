@@ -20,7 +20,6 @@ export class UnflushedSlots {
   private readonly bits: Int32Array
   /** The slots that the current round skips, because they became unflushed after it started. */
   private readonly excluded: Int32Array
-  private readonly gatheredMax: number
   private size = 0
   /** The current round has yet to visit the slots below this one, and will hand out `awaited` of them. */
   private unvisitedBelow = 0
@@ -37,9 +36,8 @@ export class UnflushedSlots {
     private readonly words: Int32Array,
     private readonly firstWord: number,
     slots: number,
-    gatheredMax = gatheredMaxDefault,
+    private readonly gatheredMax = gatheredMaxDefault,
   ) {
-    this.gatheredMax = gatheredMax
     this.bits = new Int32Array((slots >>> wordShift) + 1)
     this.excluded = new Int32Array(this.bits.length)
   }

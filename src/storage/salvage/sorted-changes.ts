@@ -40,18 +40,13 @@ interface Window extends Range {
 }
 
 export class SortedChanges {
-  private readonly combine: typeof newerOf
-  private readonly windowBytes: number
   private last: Window | undefined
 
   constructor(
     private readonly scan: Scan,
-    combine = newerOf,
-    windowBytes = windowBytesDefault,
-  ) {
-    this.combine = combine
-    this.windowBytes = windowBytes
-  }
+    private readonly combine = newerOf,
+    private readonly windowBytes = windowBytesDefault,
+  ) {}
 
   /** Yields one combined change per row, in order. */
   *within(range: Range): Generator<RowChange> {
