@@ -159,6 +159,7 @@ export class Attachment {
     this.unstored = this.makeUnstored(gate)
     this.shared = relay?.shared ?? sharedOf(welcome)
     const { thread, generation, messageBytesMax } = welcome
+    this.published = welcome.shared && this.publishRequests(options.activity !== undefined)
     this.client = new ClientThread({
       shared: this.shared,
       thread,
@@ -181,9 +182,9 @@ export class Attachment {
       activity: options.activity,
       home: this.homeOf(welcome),
       intercept: (envelope) => this.intercept(gate, envelope),
+      observer: this.published,
       relay,
     })
-    this.published = welcome.shared && this.publishRequests(options.activity !== undefined)
     if (welcome.nodes !== undefined) this.client.notifyActors(welcome.nodes)
     // The first request may come before the first turn, and needs the ring and the nodes to find a gateway.
     this.client.dispatcher.step()
@@ -195,14 +196,12 @@ export class Attachment {
 
   private publishRequests(outlivesOwner: boolean): PublishedRequests {
     const { thread, generation } = this.welcome
-    const published = new PublishedRequests({
+    return new PublishedRequests({
       table: new RequestTable(this.shared.requests),
       thread,
       isAttached: () => this.client.status.isAlive(thread, generation),
       closing: () => outlivesOwner && this.hold(),
     })
-    this.client.core.requests.observer = published
-    return published
   }
 
   /** Tells the owning thread that this one is reacting to its shutdown, and will detach by itself. */

@@ -6,8 +6,7 @@ import type { Millis, NodeId } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import { otherSlot, type RequestTable, slotOf, slotsPerThread } from '../../runtime/shared/request-table.js'
 import { writtenBucket } from '../catalog/write-gate.js'
-import type { RequestObserver } from '../requests/request-path.js'
-import { graceMs } from '../requests/requests.js'
+import { graceMs, type RequestObserver } from '../requests/open-requests.js'
 
 interface PublishingPorts {
   readonly table: RequestTable

@@ -43,9 +43,10 @@ import type { HomeLink } from '../home/home-link.js'
 import { logDecisions } from '../operator/logged-events.js'
 import { Flow } from '../requests/flow.js'
 import { Meter } from '../requests/meter.js'
+import type { RequestObserver } from '../requests/open-requests.js'
 import { Pace } from '../requests/pace.js'
 import { ReadGroup } from '../requests/read-group.js'
-import { Requests } from '../requests/requests.js'
+import { type RequestPath, Requests } from '../requests/requests.js'
 import { passLock } from '../transactions/locked-keys.js'
 import { HotValues } from '../values/hot-values.js'
 import { DecodeMemo } from '../values/memo.js'
@@ -72,7 +73,8 @@ interface ClientThreadOptions {
   /** Receives envelopes for recipients outside the dispatcher, other than the client. */
   readonly outside?: (envelope: Envelope) => void
   /** Sees every request before it is sent. If it returns true, it has taken the request over. */
-  readonly intercept?: (envelope: Envelope) => boolean
+  readonly intercept: (envelope: Envelope) => boolean
+  readonly observer?: RequestObserver | undefined
   readonly more?: Partial<ClientPorts>
   /** The heartbeat timer with which the owning thread monitors the nodes. */
   readonly pulse?: HeartbeatTimer
@@ -101,7 +103,7 @@ export class ClientThread {
       relay?.transport(generation, messageBytesMax) ??
       new Transport(shared, thread, generation, messageBytesMax, exchange)
     const meter = new Meter(this.status.counters, thread)
-    const requests = this.makeRequests(meter)
+    const requests = this.createRequests(meter)
     const generations = new Generations(shared.generations)
     this.events = new ClientEvents({
       thread,
@@ -176,17 +178,15 @@ export class ClientThread {
     return activity.use(relay?.activity ?? sharedActivity(shared, thread, isAttached))
   }
 
-  private makeRequests(meter: Meter): Requests {
-    const { thread, intercept } = this.options
-    const requests = new Requests(thread, meter, {
-      deliver: (envelope) => {
-        if (intercept?.(envelope) !== true) this.deliver(envelope)
-      },
+  private createRequests(meter: Meter): Requests {
+    const { thread, intercept, observer } = this.options
+    const path: RequestPath = {
+      deliver: (envelope) => intercept(envelope) || this.deliver(envelope),
       gateway: () => this.gateway(),
       ended: (gateway, isInTime) => this.gateways.ended(this.dispatcher.gateway, gateway, isInTime, now()),
-    })
-    requests.passLock = (message, deadline) => passLock(this.core, message, deadline)
-    return requests
+      passLock: (message, deadline) => passLock(this.core, message, deadline),
+    }
+    return new Requests(thread, meter, path, observer)
   }
 
   private observed(): ClusterCore['observed'] {

@@ -1,14 +1,16 @@
-// A request that has been handed to `Requests` and is still in flight.
+// A request in flight. It turns its response or its failure into the result of the caller's promise.
 
-import type { ErrorCode } from '../../base/errors.js'
+import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
-import type { Millis, NodeId } from '../../base/units.js'
+import type { Millis, NodeId, RequestId } from '../../base/units.js'
 import type { ClientMessage, Envelope } from '../../core/protocol/envelope.js'
 import type { Put, PutFailed } from '../../core/protocol/write.js'
+import { failureOf, rejectedWithStack } from './failure.js'
+import type { Meter } from './meter.js'
 import type { KeyQueue } from './write-queue.js'
 
 /**
- * A successful response, that is, one without an error code. `receive` does not compile unless it has a case
+ * A successful response, that is, one without an error code. `settle` does not compile unless it has a case
  * for every failure.
  */
 export type SuccessResponse = Exclude<ClientMessage, { readonly code: ErrorCode }>
@@ -54,6 +56,10 @@ export class OpenRequest {
     readonly begunAt: Millis,
   ) {}
 
+  get id(): RequestId {
+    return this.envelope.request
+  }
+
   get gateway(): NodeId {
     return this.envelope.to.node
   }
@@ -70,5 +76,46 @@ export class OpenRequest {
   get isWrite(): boolean {
     const { type } = this.envelope.message
     return type === 'put' || type === 'publish'
+  }
+
+  /** The error code if the gateway is lost before it responds. */
+  get lostCode(): ErrorCode {
+    return this.isWrite ? 'coordinator-lost' : 'unavailable'
+  }
+
+  settle(meter: Meter, response: ClientMessage): void {
+    if (this.isAbandoned) return
+    switch (response.type) {
+      case 'put-failed': {
+        const result = this.refused?.(response)
+        if (result === undefined) return this.fail(meter, response.code, response.details)
+        meter.ended(this.envelope.message, this.begunAt, response.code)
+        return this.resolve(result as never)
+      }
+      case 'get-failed':
+      case 'scan-failed':
+      case 'tally-failed':
+      case 'range-failed':
+      case 'membership-refused':
+      case 'channel-failed':
+        return this.fail(meter, response.code, response.details)
+      case 'audit-failed':
+      case 'explain-failed':
+        return this.fail(meter, response.code)
+      default:
+        meter.ended(this.envelope.message, this.begunAt, undefined)
+        try {
+          this.resolve(this.read(response, this.envelope.message as never) as never)
+        } catch (reason) {
+          this.reject(reason)
+        }
+    }
+  }
+
+  fail(meter: Meter, code: ErrorCode, details?: ErrorDetails, reason?: string): void {
+    if (this.isAbandoned) return
+    const { message } = this.envelope
+    meter.ended(message, this.begunAt, code)
+    this.resolve(rejectedWithStack(() => failureOf(message, code, details, reason)) as never)
   }
 }

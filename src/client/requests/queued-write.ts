@@ -13,7 +13,8 @@ import { timeoutOf } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { keyFailure, rejectedWithStack } from './failure.js'
 import { countedBytes, type Flow } from './flow.js'
-import { graceMs, type Requests, type WriteReader } from './requests.js'
+import { graceMs } from './open-requests.js'
+import type { Requests, WriteReader } from './requests.js'
 import { KeyQueue, type Waiter } from './write-queue.js'
 
 const ignore = () => {}
