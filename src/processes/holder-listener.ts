@@ -45,20 +45,16 @@ export interface ListenerEvents {
 /** The part of a cluster that the listener uses. */
 export interface HeldCluster extends Cluster {
   attachProcess(port: AttachPort, route: Route): void
-  mayRollBack: () => boolean
 }
 
 /** The maximum number of log lines that are buffered until a process attaches. */
 const linesMax = 200
 
 export class HolderListener {
-  /** Undefined if this process uses the directory exclusively. */
-  private readonly events: ListenerEvents | undefined
   private readonly server: Server
   private readonly sockets = new Set<Socket>()
   /** The ports of the attached processes, in order of arrival. */
   private readonly ports = new Map<SocketPort, Route>()
-  private readonly succession: Succession | undefined
   /** The connections of earlier releases that may start the next holder. */
   private readonly earlier = new Set<Socket>()
   private folder = ''
@@ -72,9 +68,11 @@ export class HolderListener {
   private isClosing = false
   private readonly pendingLog: { readonly level: LogLevel; readonly text: string }[] = []
 
-  constructor(events?: ListenerEvents, succession?: Succession) {
-    this.succession = succession
-    this.events = events
+  /** `events` is undefined if this process uses the directory exclusively. */
+  constructor(
+    private readonly events?: ListenerEvents,
+    private readonly succession?: Succession,
+  ) {
     this.server = createServer((socket) => void this.greet(socket))
   }
 
@@ -117,10 +115,12 @@ export class HolderListener {
     return this.ports.size > 0
   }
 
+  /** Whether a process of an earlier release is connected to the open cluster. */
+  readonly mayRollBack = (): boolean => this.cluster !== undefined && this.earlier.size > 0
+
   /** Attaches the waiting processes, and all that connect later. */
   open(cluster: HeldCluster, log: (level: LogLevel, text: string) => void): void {
     this.cluster = cluster
-    cluster.mayRollBack = () => this.earlier.size > 0
     this.operator = new Operator(cluster, log)
     for (const socket of this.operators.splice(0)) this.operator.serve(socket)
     if (this.http !== undefined) this.operator.showPage(this.http)

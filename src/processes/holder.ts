@@ -71,8 +71,11 @@ export async function holdDirectory(
   let cluster: LocalCluster
   try {
     checkClients(processesDirectory(dir))
-    const offer = (path: string) => offerCluster(path, listener)
-    cluster = await openCluster({ ...options, dir, log }, undefined, offer, command)
+    const hooks = {
+      locked: (path: string) => offerCluster(path, listener),
+      mayRollBack: listener.mayRollBack,
+    }
+    cluster = await openCluster({ ...options, dir, log }, undefined, hooks, command)
   } catch (error) {
     report(failureOf(error))
     listener.close()
@@ -83,10 +86,8 @@ export async function holdDirectory(
     shutdown.after(isAwaited ? firstClientMsMax : 0, 'the process that started this holder never connected')
   listener.open(cluster, log)
   log('info', `holder process ${process.pid} is serving ${dir} with ringspun ${version}`)
-  const lost = new Promise<never>((_, reject) => {
-    cluster.directoryLost = reject
-  })
-  const reason = await Promise.race([shutdown.reason, lost])
+  const reason = await Promise.race([shutdown.reason, cluster.directoryLost])
+  if (typeof reason !== 'string') throw reason
   log('info', `${reason}: closing the cluster`)
   listener.refuse()
   await cluster.close().finally(() => listener.close())

@@ -16,7 +16,7 @@ import {
   logToStandardError,
 } from '../client/arguments/options.js'
 import { attach } from '../client/attach/attached-cluster.js'
-import type { LocalCluster } from '../client/cluster/cluster.js'
+import type { DirectoryHooks, LocalCluster } from '../client/cluster/cluster.js'
 import type { Overrides } from '../client/cluster/last-options.js'
 import { openCluster } from '../client/cluster/open-cluster.js'
 import { checkStreams } from '../client/cluster/stream-check.js'
@@ -73,15 +73,25 @@ function open<Shared>(options?: OpenOptions<Shared>): Promise<OpenedCluster<Shar
 }
 
 async function openAlone(options?: ClusterOptions): Promise<ClusterApi> {
-  const cluster = await openAfterIdleHolder(options)
-  await listenToOperators(cluster, options?.log ?? logToStandardError)
+  let listener: HolderListener | undefined
+  const cluster = await openAfterIdleHolder(options, {
+    mayRollBack: () => listener?.mayRollBack() === true,
+    unlocking: (dir) => {
+      listener?.close()
+      if (listener !== undefined) removeAloneFolder(dir)
+    },
+  })
+  listener = await listenToOperators(cluster, options?.log ?? logToStandardError)
   return cluster
 }
 
 /** Listens for operator commands. If the file system has no socket support, the cluster runs without them. */
-async function listenToOperators(cluster: LocalCluster, log: ClusterSettings['log']): Promise<void> {
+async function listenToOperators(
+  cluster: LocalCluster,
+  log: ClusterSettings['log'],
+): Promise<HolderListener | undefined> {
   const { dir } = cluster.options
-  if (dir === undefined) return
+  if (dir === undefined) return undefined
   const listener = new HolderListener()
   try {
     await listener.listen(openAloneFolder(dir), undefined)
@@ -89,27 +99,27 @@ async function listenToOperators(cluster: LocalCluster, log: ClusterSettings['lo
     // A socket that is already listening would keep the process alive.
     listener.close()
     log('info', `commands with --dir cannot connect to this cluster: ${(error as Error).message}`)
-    return
+    return undefined
   }
   listener.open(cluster, log)
-  cluster.leaving = () => {
-    listener.close()
-    removeAloneFolder(dir)
-  }
-  cluster.directoryLost = () => listener.close()
+  void cluster.directoryLost.then(() => listener.close())
+  return listener
 }
 
 /** Opens the cluster. A holder lingering in the directory without clients is asked to exit first. */
-async function openAfterIdleHolder(options?: ClusterOptions): Promise<LocalCluster> {
+async function openAfterIdleHolder(
+  options: ClusterOptions | undefined,
+  hooks: DirectoryHooks,
+): Promise<LocalCluster> {
   try {
-    return await openCluster(options)
+    return await openCluster(options, undefined, hooks)
   } catch (error) {
     const isLocked = error instanceof RingspunError && error.code === 'data-dir-locked'
     const dir = options?.dir
     if (!isLocked || dir === undefined) throw error
     // The holder may exit by itself at any moment, so only a second attempt shows whether it is gone.
     await endUnusedHolder(dir).catch(() => {})
-    return openCluster(options)
+    return openCluster(options, undefined, hooks)
   }
 }
 

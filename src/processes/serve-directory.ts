@@ -32,8 +32,8 @@ export async function serveDirectory(
     stop,
   })
   const cannotShare = (error: Error) => log('warn', `other processes cannot share ${dir}: ${error.message}`)
-  const open = () =>
-    openCluster(options, undefined, (path) => offerCluster(path, listener).catch(cannotShare))
+  const locked = (path: string) => offerCluster(path, listener).catch(cannotShare)
+  const open = () => openCluster(options, undefined, { locked, mayRollBack: listener.mayRollBack })
   let folder: string | undefined
   try {
     folder = openHolderFolder(dir)

@@ -41,7 +41,7 @@ export class SharedCluster extends AttachedCluster {
 
   override use(attachment: Attachment): this {
     super.use(attachment)
-    this.leftovers ??= new LeftoverOptions(() => this.buckets_, attachment.settings.log)
+    this.leftovers ??= new LeftoverOptions(() => this.catalog)
     this.replace({ atClose: (end) => this.atClose(end) })
     if (this.isClosed) this.refuseNewCalls()
     else this.replace({ caches: this.core.caches.forHandle() })
@@ -75,7 +75,7 @@ export class SharedCluster extends AttachedCluster {
   }
 
   private refuseNewCalls(): void {
-    const { core, buckets_: buckets } = this
+    const { core, catalog: buckets } = this
     this.replace({
       requests: core.requests.closedCopy(),
       // A closed handle must not create a bucket in the table that it shares with open ones.

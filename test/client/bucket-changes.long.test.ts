@@ -36,7 +36,7 @@ it.each(Object.entries(sharing))(
 it('the buckets that an earlier release did not record are found by their objects', async () => {
   const dir = temporary()
   const first = await openSmall({ dir })
-  first.buckets_.needsRecord = () => false
+  first.catalog.needsRecord = () => false
   await first.bucket('carts').put('ann', 'tea', patient)
   await first.close()
   const cluster = await openSmall({ dir })

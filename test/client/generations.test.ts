@@ -14,6 +14,7 @@ function start(inMemory: readonly string[] = []) {
   const buckets: BucketGenerations = new BucketGenerations({
     isInMemory: (bucket) => inMemory.includes(bucket),
     hasHome: (bucket) => bucket === 'homed',
+    confirm: () => undefined,
     write: () => {
       if (disk.fails-- > 0) throw new Error('the disk is full')
       writes.push([Object.fromEntries(buckets.stored), shared.of('a')])

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
 import { checkBucketOptions, checkClusterOptions } from '../../dist/client/arguments/options.js'
 import { Buckets } from '../../dist/client/catalog/buckets.js'
+import { CatalogFiles } from '../../dist/client/catalog/buckets-file.js'
 import { openDataDirectory } from '../../dist/storage/data-directory.js'
 import { replaceFile } from '../storage/replace-file.js'
 
@@ -16,7 +17,8 @@ afterAll(() => rmSync(dir, { recursive: true, force: true }))
 function use<R>(act: (buckets: Buckets) => R): R {
   const directory = openDataDirectory(dir, { nodes: 3, partitions: 8, hash: undefined }, '0.0.0')
   try {
-    return act(new Buckets(checkClusterOptions({ dir, nodes: 3 }), directory))
+    const settings = checkClusterOptions({ dir, nodes: 3 })
+    return act(new Buckets(settings, new CatalogFiles(directory, settings)))
   } finally {
     directory.close()
   }

@@ -10,6 +10,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { RingspunError } from '../../dist/base/errors.js'
 import { checkClusterOptions } from '../../dist/client/arguments/options.js'
 import { Buckets } from '../../dist/client/catalog/buckets.js'
+import { CatalogFiles } from '../../dist/client/catalog/buckets-file.js'
 import { readRing } from '../../dist/client/operator/membership.js'
 import { Cluster } from '../../dist/index.js'
 import { type DataDirectory, openDataDirectory } from '../../dist/storage/data-directory.js'
@@ -95,7 +96,7 @@ describe('a corrupt file in a real data directory', () => {
     const settings = checkClusterOptions({ dir, nodes: 3, log: () => {} })
     const answers = new Set<string>()
     const read = (directory: DataDirectory) => {
-      for (const { properties } of new Buckets(settings, directory).list()) {
+      for (const { properties } of new Buckets(settings, new CatalogFiles(directory, settings)).list()) {
         const { n, r, w, dw } = properties
         expect([n >= 1 && n <= 3, r <= n, w <= n, dw <= w]).toEqual([true, true, true, true])
         expect(Object.getPrototypeOf(properties)).toBe(Object.prototype)

@@ -221,9 +221,7 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
   const signal = new Promise<string>((resolve) => onStopSignal(resolve))
   const served = await serveDirectory(settings)
   const { cluster } = served
-  const lost = new Promise<Error>((resolve) => {
-    cluster.directoryLost = resolve
-  })
+  const lost = cluster.directoryLost
   const connectionsMax = fewerConnections(connectionsDefault)
   if (connectionsMax !== undefined) {
     log('warn', `accepting at most ${connectionsMax} connections because of the open file limit (ulimit -n)`)

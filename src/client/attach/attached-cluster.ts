@@ -59,7 +59,7 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
     return this.attachment.ring
   }
 
-  protected get buckets_(): Buckets {
+  protected get catalog(): Buckets {
     return this.attachment.currentBuckets()
   }
 
@@ -77,11 +77,11 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
     const checked = checkBucketOptions(properties)
     this.leftovers?.noteOptions(name, checked)
     await this.attachment.setProperties(name, checked)
-    return this.buckets_.get(name)
+    return this.catalog.get(name)
   }
 
   verify(options: RequestOptions & { readonly deep?: boolean } = {}): Promise<Comparison> {
-    return verifyReplicas(this.core, this.buckets_.replicasMax(), options)
+    return verifyReplicas(this.core, this.catalog.replicasMax(), options)
   }
 
   status(options?: StatusOptions): ClusterStatus {

@@ -392,7 +392,7 @@ function withMode(
   given: Partial<BucketProperties>,
 ): Partial<BucketProperties> {
   const { conflicts } = buckets.inspect(name)
-  return conflicts === 'siblings' && buckets.defaultsFor({}).conflicts !== conflicts
+  return conflicts === 'siblings' && buckets.settings.defaults.conflicts !== conflicts
     ? { conflicts, ...given }
     : given
 }

@@ -137,7 +137,7 @@ export class Attachment {
     const { exchange, log, routing, decodedBytesMax = welcome.settings.decodedBytesMax } = options
     const ring = ringFromJson(welcome.ring)
     this.firstRing = ring
-    const relay = relayOf(port, welcome)
+    const relay = relayOf(port, welcome, () => this.client)
     this.relay = relay
     const wanted = relay === undefined ? routing : 'server'
     const settings = {
@@ -352,7 +352,7 @@ export class Attachment {
    * nodes have stopped.
    */
   async loseNodes(): Promise<void> {
-    await this.client.drainMailboxes(drainMsMax)
+    await this.client.loop.settle(drainMsMax)
     this.client.core.requests.abandonSent()
   }
 
@@ -449,11 +449,11 @@ export class Attachment {
   close(msMax = closeMsMax): Promise<void> {
     // Gets that were called earlier are read first. Their merge functions may call `close` too.
     this.client.core.group?.read()
-    this.closing ??= this.closeAll(msMax)
+    this.closing ??= this.detach(msMax)
     return this.closing
   }
 
-  private async closeAll(msMax: number): Promise<void> {
+  private async detach(msMax: number): Promise<void> {
     const until = now() + msMax
     await this.client.finishRequests(msMax)
     await pollUntil(() => this.calls.size === 0, until - now())
@@ -486,7 +486,7 @@ function renewedMessage(message: Message, generations: Generations): Message {
 }
 
 function bucketsOf(settings: ClusterSettings, welcome: Welcome): Buckets {
-  const buckets = new Buckets(settings, undefined)
+  const buckets = new Buckets(settings)
   for (const [name, given] of welcome.buckets) buckets.set(name, given, true)
   for (const name of welcome.frozen) buckets.frozen.add(name)
   for (const name of welcome.dropped) buckets.forget(name)
@@ -495,10 +495,20 @@ function bucketsOf(settings: ClusterSettings, welcome: Welcome): Buckets {
   return buckets
 }
 
-function relayOf(port: AttachPort, { relay: start, thread, ring }: Welcome): ClientRelay | undefined {
+function relayOf(
+  port: AttachPort,
+  { relay: start, thread, ring }: Welcome,
+  client: () => ClientThread,
+): ClientRelay | undefined {
   if (start === undefined) return undefined
-  const { partitions } = ring
-  const relay = new ClientRelay({ start, thread, partitions, post: (message) => port.postMessage(message) })
+  const relay = new ClientRelay({
+    start,
+    thread,
+    partitions: ring.partitions,
+    post: (message) => port.postMessage(message),
+    arrived: () => client().loop.wake(),
+    joined: (wire) => client().transport.connect(wire),
+  })
   port.once('close', () => relay.close())
   return relay
 }

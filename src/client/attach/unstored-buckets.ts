@@ -7,13 +7,11 @@
 import { RingspunError } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
-import type { BucketProperties } from '../api/api.js'
 import type { Buckets } from '../catalog/buckets.js'
+import type { Given } from '../catalog/given-properties.js'
 import { isPlainCache } from '../catalog/internal-buckets.js'
 import { refusedPut } from '../catalog/write-gate.js'
 import type { Failure } from './handle.js'
-
-type Given = Partial<BucketProperties>
 
 /** The reason why the owning thread did not store the properties, and the properties that it has instead. */
 export interface NotStored extends Failure {

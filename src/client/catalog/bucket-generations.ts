@@ -21,7 +21,7 @@ interface Waiting {
   readonly reject: (error: unknown) => void
 }
 
-export interface GenerationFile {
+export interface GenerationPorts {
   isInMemory(bucket: string): boolean
   /** A bucket with a home cannot be cleared by generation, because other hosts must receive each deletion. */
   hasHome(bucket: string): boolean
@@ -30,20 +30,17 @@ export interface GenerationFile {
    * for a clear that the application may repeat at every start: one in memory, or not the bucket's first.
    */
   write(isRoutine: boolean): void
+  /** Resolves when all clients without shared memory have the generations. Undefined if there are none. */
+  confirm(): Promise<unknown> | undefined
 }
 
 export class BucketGenerations {
   /** The generation of each bucket in buckets.json, as of the next write. */
   readonly stored = new Map<string, number>()
-  /**
-   * Resolves when all clients without shared memory have received the generations. Returns undefined if there
-   * are no such clients.
-   */
-  confirm: () => Promise<unknown> | undefined = () => undefined
   private shared: Generations | undefined
   private waiting: Waiting[] = []
 
-  constructor(private readonly file: GenerationFile) {}
+  constructor(private readonly ports: GenerationPorts) {}
 
   /** Publishes the stored generations to all threads. */
   share(generations: Generations): void {
@@ -85,7 +82,7 @@ export class BucketGenerations {
       const resolveAll = () => {
         for (const { bucket, resolve } of waiting) resolve(begun.has(bucket))
       }
-      const confirmed = this.confirm()
+      const confirmed = this.ports.confirm()
       if (confirmed === undefined) resolveAll()
       else void confirmed.then(resolveAll)
     } catch (error) {
@@ -94,7 +91,7 @@ export class BucketGenerations {
   }
 
   private beginGenerations(buckets: ReadonlySet<string>): ReadonlyMap<string, number> {
-    const { shared, stored, file } = this
+    const { shared, stored, ports } = this
     const begun = new Map<string, number>()
     if (shared === undefined) return begun
     const before = new Map(stored)
@@ -102,11 +99,11 @@ export class BucketGenerations {
     let isStored = true
     let isRoutine = false
     for (const bucket of buckets) {
-      if (file.hasHome(bucket)) continue
+      if (ports.hasHome(bucket)) continue
       const generation = this.following(bucket)
       if (generation === undefined || (generation === 1 && --room < 0)) continue
       begun.set(bucket, generation)
-      const isInMemory = file.isInMemory(bucket)
+      const isInMemory = ports.isInMemory(bucket)
       if (isInMemory && generation <= (stored.get(bucket) ?? 0)) continue
       stored.set(bucket, generation + (isInMemory ? aheadMax : 0))
       isStored = false
@@ -122,14 +119,14 @@ export class BucketGenerations {
    * and the next open must find the generations that the threads continue to use.
    */
   private write(before: ReadonlyMap<string, number>, isRoutine: boolean): void {
-    const { stored, file } = this
+    const { stored, ports } = this
     try {
-      file.write(isRoutine)
+      ports.write(isRoutine)
     } catch (error) {
       stored.clear()
       for (const [bucket, generation] of before) stored.set(bucket, generation)
       try {
-        file.write(false)
+        ports.write(false)
       } catch {
         // The first error already describes the problem with the disk.
       }

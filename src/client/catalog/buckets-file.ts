@@ -1,15 +1,53 @@
-// The format of buckets.json, which holds the given properties and the generation of each bucket.
+// The persistence of the catalog: buckets.json holds the given properties and the generation of each bucket,
+// and indexes.json holds the indexes.
 
 import { RingspunError } from '../../base/errors.js'
+import { generationMax } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
-import { corruptFile, type DirectoryFiles, bucketsFile as file } from '../../storage/data-directory.js'
-import type { BucketProperties } from '../api/api.js'
+import {
+  corruptFile,
+  type DataDirectory,
+  type DirectoryFiles,
+  bucketsFile as file,
+} from '../../storage/data-directory.js'
 import { isReservedName, isStoredName } from '../arguments/keys.js'
+import { type ClusterSettings, checkBucketOptions } from '../arguments/options.js'
+import { type Given, resolveProperties } from './given-properties.js'
 
 /** The key of the `FileSummary`. It is not a valid bucket name. */
 export const everyBucket = '*'
 /** The feature that a directory requires after its first clear. It then always has a buckets.json. */
-export const generationsFeature = 'generations'
+const generationsFeature = 'generations'
+/**
+ * The indexes of each bucket. They have their own file so that earlier versions, which do not support
+ * indexes, can ignore it and still open the directory.
+ */
+const indexesFile = 'indexes.json'
+/** The feature a directory requires once it has an exact bucket, which older versions would see as plain. */
+const exactFeature = 'exact'
+
+/** What the catalog knows of every bucket with objects. Earlier releases left it `partial` (migration.ts). */
+export type Coverage = 'partial' | 'names' | 'modes'
+
+interface StoredCatalog {
+  readonly coverage: Coverage
+  readonly given: ReadonlyMap<string, Given>
+  readonly generations: ReadonlyMap<string, number>
+  readonly creations: ReadonlyMap<string, number>
+  readonly dropped: readonly string[]
+}
+
+/** The reason for a write. `isRoutine` means that the application may repeat it at every start. */
+export type CatalogWrite =
+  | { readonly type: 'properties'; readonly isExact?: boolean; readonly hasNewIndexes?: boolean }
+  | { readonly type: 'clear'; readonly isRoutine: boolean }
+  | { readonly type: 'drop'; readonly isRoutine: boolean; readonly hadIndexes: boolean }
+
+export interface CatalogStore {
+  load(): StoredCatalog
+  /** Returns once the catalog is on disk. After an error, the disk may have either version. */
+  save(catalog: StoredCatalog, write: CatalogWrite): void
+}
 
 export interface FileSummary {
   /** The file has the mode of every bucket with objects. */
@@ -22,12 +60,126 @@ export interface FileSummary {
   readonly creations?: Readonly<Record<string, number>>
 }
 
-interface StoredBucket extends Partial<BucketProperties> {
+interface StoredBucket extends Given {
   readonly generation?: number
 }
 
+export class CatalogFiles implements CatalogStore {
+  /** True while indexes.json may still have the indexes of a dropped bucket. */
+  private hasDroppedIndexes = false
+
+  constructor(
+    private readonly directory: DataDirectory,
+    private readonly settings: ClusterSettings,
+  ) {}
+
+  load(): StoredCatalog {
+    const { directory, settings } = this
+    const { [everyBucket]: every, ...stored } = readBuckets(directory)
+    const summary = (every ?? {}) as FileSummary
+    const given = new Map<string, Given>()
+    const generations = new Map<string, number>()
+    const dropped: string[] = []
+    for (const [name, { generation, ...properties }] of Object.entries(stored)) {
+      if (generation !== undefined) {
+        if (!Number.isInteger(generation) || generation < 1 || generation > generationMax)
+          throw corruptFile(directory.path, file, `: bucket ${name}`)
+        generations.set(name, generation)
+      }
+      if (Array.isArray(summary.dropped) && summary.dropped.includes(name)) dropped.push(name)
+      else given.set(name, this.checkStored(name, properties))
+    }
+    this.loadIndexes(given, dropped)
+    const homed = [...given].find(([, { home }]) => home === 'all')
+    if (settings.home === undefined && homed !== undefined) {
+      const reason = `${directory.path} has buckets with a home (${homed[0]}): open it with the same home option as before`
+      throw new RingspunError('option-invalid', reason, { option: 'home' })
+    }
+    const creations = Object.entries(summary.creations ?? {}).filter(([, each]) => Number.isInteger(each))
+    const { created } = directory
+    const hasModes = summary.named === true || (created && settings.defaults.conflicts === 'last-write-wins')
+    const coverage = hasModes ? 'modes' : summary.recorded === true || created ? 'names' : 'partial'
+    return { coverage, given, generations, creations: new Map(creations), dropped }
+  }
+
+  /** The caller did not pass these options, so the errors name the file. */
+  private checkStored(name: string, properties: Given): Given {
+    try {
+      const given = checkBucketOptions(properties)
+      resolveProperties(this.settings, name, given)
+      return given
+    } catch (error) {
+      const how = `bucket ${name}: ${(error as Error).message}`
+      if ((error as RingspunError).code !== 'quorum-invalid' || !hasQuorums(properties))
+        throw corruptFile(this.directory.path, file, `: ${how}`, error)
+      const reason = `${how}; these settings come from ${this.directory.path}/${file} and the options of Cluster.open`
+      throw new RingspunError('quorum-invalid', reason, { bucket: name }, error)
+    }
+  }
+
+  /** Skips the buckets that an earlier version has since switched to siblings, which cannot have indexes. */
+  private loadIndexes(given: Map<string, Given>, dropped: readonly string[]): void {
+    const stored = this.directory.readJson(indexesFile) ?? {}
+    try {
+      for (const [name, indexes] of Object.entries(stored)) {
+        this.hasDroppedIndexes ||= dropped.includes(name)
+        const others = given.get(name)
+        if (!others || resolveProperties(this.settings, name, others).conflicts === 'siblings') continue
+        const indexed = checkBucketOptions({ ...others, indexes })
+        resolveProperties(this.settings, name, indexed)
+        given.set(name, indexed)
+      }
+    } catch (error) {
+      throw corruptFile(this.directory.path, indexesFile, '', error)
+    }
+  }
+
+  save(catalog: StoredCatalog, write: CatalogWrite): void {
+    const { directory } = this
+    if (write.type !== 'properties') this.prepareGenerations(write.isRoutine)
+    else if (write.isExact) directory.need(exactFeature)
+    // A new bucket with the name of a dropped one must not find that bucket's indexes after a crash.
+    if (this.hasDroppedIndexes) this.saveIndexes(catalog)
+    directory.writeJson(file, jsonOf(catalog))
+    if (write.type === 'properties' && write.hasNewIndexes) this.saveIndexes(catalog)
+    this.hasDroppedIndexes = write.type === 'drop' && write.hadIndexes
+    if (write.type === 'drop' && write.hadIndexes && write.isRoutine) directory.unwatch(indexesFile)
+  }
+
+  private saveIndexes({ given }: StoredCatalog): void {
+    const all = [...given].flatMap(([name, { indexes }]) => (indexes ? [[name, indexes]] : []))
+    this.directory.writeJson(indexesFile, Object.fromEntries(all))
+    this.hasDroppedIndexes = false
+  }
+
+  private prepareGenerations(isRoutine: boolean): void {
+    const { directory } = this
+    if (!directory.identity.needs.includes(generationsFeature)) {
+      // A directory that requires generations but has no file counts as corrupt, so the file comes first.
+      if (directory.readJson(file) === undefined) directory.writeJson(file, {})
+      directory.need(generationsFeature)
+    }
+    // Version 0.1.0 logs a repair when it finds the file unwatched, so a one-time change leaves it in place.
+    if (isRoutine) directory.unwatch(file)
+  }
+}
+
+function jsonOf({ coverage, given, generations, creations, dropped }: StoredCatalog): object {
+  const summary: FileSummary = {
+    ...(coverage === 'modes' ? { named: true } : coverage === 'names' && { recorded: true }),
+    ...(dropped.length > 0 && { dropped }),
+    ...(creations.size > 0 && { creations: Object.fromEntries(creations) }),
+  }
+  // JSON omits undefined properties.
+  const all = [...given.keys(), ...dropped].map((name) => [
+    name,
+    { ...given.get(name), indexes: undefined, generation: generations.get(name) },
+  ])
+  return { [everyBucket]: summary, ...Object.fromEntries(all) }
+}
+
 /** Returns true if the quorums are well-formed numbers, which then merely do not fit this cluster. */
-export function hasQuorums({ n, r, w, dw }: Partial<BucketProperties>): boolean {
+function hasQuorums({ n, r, w, dw }: Given): boolean {
   const isQuorum = (value: unknown) => Number.isInteger(value) && Number(value) <= limits.replicasMax
   return [n, r, w, dw].every((value) => value === undefined || isQuorum(value))
 }
@@ -46,16 +198,12 @@ export function readBuckets(directory: DirectoryFiles): Readonly<Record<string, 
   }
   const isRecord = (value: unknown) => typeof value === 'object' && value !== null && !Array.isArray(value)
   if (!isRecord(stored) || !Object.values(stored as object).every(isRecord))
-    throw corruptBucketsFile(directory, '')
+    throw corruptFile(directory.path, file, '')
   for (const name of Object.keys(stored as object)) {
     if (isStoredName(name) || name === everyBucket) continue
-    if (!isReservedName(name)) throw corruptBucketsFile(directory, '')
+    if (!isReservedName(name)) throw corruptFile(directory.path, file, '')
     const reason = `${directory.path}/${file} has the bucket ${name}, which a later version of ringspun created`
     throw new RingspunError('data-dir-format', reason, { bucket: name })
   }
   return stored as Readonly<Record<string, StoredBucket>>
-}
-
-export function corruptBucketsFile(directory: DirectoryFiles, how: string, cause?: unknown): RingspunError {
-  return corruptFile(directory.path, file, how, cause)
 }

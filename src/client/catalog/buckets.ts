@@ -1,5 +1,5 @@
-// The properties of all buckets. Explicitly given properties override the cluster's defaults. The owning
-// thread stores them in buckets.json, and attached threads keep a copy in memory.
+// The catalog: the state and properties of every bucket, and the order in which a change is validated
+// (given-properties.ts), stored (buckets-file.ts) and announced. Attached threads keep a copy in memory.
 //
 // Invariants: a change takes effect only if it was stored. A bucket keeps the mode (`conflicts`) of its first
 // use, whatever options the cluster is opened with later. A bucket without a mode in buckets.json uses
@@ -7,12 +7,8 @@
 // cache.
 
 import { RingspunError } from '../../base/errors.js'
-import { cacheBucketPrefix, generationMax } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
-import type { ReplicaCountsChanged } from '../../core/protocol/replica-count.js'
-import type { ExactQuorums } from '../../core/quorum/transition.js'
 import type { Conflicts } from '../../core/versions/object.js'
-import { corruptFile, type DataDirectory, bucketsFile as file } from '../../storage/data-directory.js'
 import type { BucketProperties } from '../api/api.js'
 import { memoryForLimits } from '../arguments/default-sizes.js'
 import { areSameIndexes, type Indexes } from '../arguments/indexes.js'
@@ -23,18 +19,18 @@ import {
   isDatabaseBucket,
   isStoredName,
 } from '../arguments/keys.js'
-import { type ClusterSettings, checkBucketOptions, checkProperties } from '../arguments/options.js'
-import { BucketGenerations } from './bucket-generations.js'
+import type { ClusterSettings } from '../arguments/options.js'
+import { BucketGenerations, type GenerationPorts } from './bucket-generations.js'
 import { checkMemories, nodeLimits } from './bucket-memory.js'
+import type { CatalogStore, CatalogWrite, Coverage } from './buckets-file.js'
 import {
-  corruptBucketsFile,
-  everyBucket,
-  type FileSummary,
-  generationsFeature,
-  hasQuorums,
-  readBuckets,
-} from './buckets-file.js'
-import { definedOf, fitDefaults, withoutNone } from './given-properties.js'
+  checkExact,
+  checkHome,
+  definedOf,
+  type Given,
+  resolveProperties,
+  withoutNone,
+} from './given-properties.js'
 import {
   cacheProperties,
   type Demand,
@@ -44,32 +40,25 @@ import {
   wantedQuorums,
 } from './internal-buckets.js'
 
-/**
- * The indexes of each bucket. They have their own file so that earlier versions, which do not support
- * indexes, can ignore it and still open the directory.
- */
-const indexesFile = 'indexes.json'
-/** The feature a directory requires once it has an exact bucket, which older versions would see as plain. */
-const exactFeature = 'exact'
-
-/** The mode of a bucket, read from its objects. */
-export interface FoundMode {
-  readonly bucket: string
-  readonly conflicts: Conflicts
+/** The rest of the cluster, as the owning thread's catalog sees it. */
+export interface CatalogOwner extends Pick<GenerationPorts, 'confirm'> {
+  demand(): Demand
+  /** Called just before storing that a bucket now has a home. */
+  joinsHome(): void
+  /** Called after given properties have been stored. */
+  changed(name: string, given: Given): void
+  modeChanged(name: string, from: Conflicts, to: Conflicts): void
+  dropped(name: string): void
 }
 
 export class Buckets {
   /** The explicitly given properties. Defaults are not stored, as the next open may use different ones. */
-  private readonly given = new Map<string, Partial<BucketProperties>>()
+  private readonly given = new Map<string, Given>()
   private readonly effective = new Map<string, BucketProperties>()
-  /** True if the file lists every bucket with objects, so that any other bucket is new. */
-  private areAllNamed: boolean
-  /** False for a directory of an earlier release, until its buckets have been found (`takeFound`). */
-  private areAllRecorded: boolean
+  /** Only the migration changes this (migration.ts). */
+  coverage: Coverage = 'names'
   /** The buckets that need not be recorded before a write. */
   private recorded = new Set<string>()
-  /** True while indexes.json may still have the indexes of a dropped bucket. */
-  private hasDroppedIndexes = false
   /** The buckets that are being converted or dropped, and accept no writes. */
   readonly frozen = new Set<string>()
   /** The buckets that were dropped, and accept no writes until they are opened again. */
@@ -82,61 +71,24 @@ export class Buckets {
   readonly generations = new BucketGenerations({
     isInMemory: (name) => this.get(name).durability === 'memory',
     hasHome: (name) => this.get(name).home === 'all',
-    write: (isRoutine) => this.storeGenerations(isRoutine),
+    write: (isRoutine) => this.save({ type: 'clear', isRoutine }),
+    confirm: () => this.owner?.confirm(),
   })
 
-  /** Called just before storing that a bucket now has a home. */
-  joinsHome: () => void = () => {}
-
-  /** Called after given properties have been stored. */
-  changed: (name: string, given: Partial<BucketProperties>) => void = () => {}
-
-  /** Called after a bucket was dropped. */
-  removed: (name: string) => void = () => {}
-
-  /** Called after the mode of an existing bucket has changed. */
-  modeChanged: (name: string, from: Conflicts, to: Conflicts) => void = () => {}
-
-  /** Only the owning thread knows this. Other threads estimate it until they receive its decision. */
-  demand = (): Demand => ({ nodes: this.settings.nodes, n: this.settings.defaults.n, transactional: [] })
-
+  /** An attached thread has no store and no owner. A cluster without a directory has no store. */
   constructor(
-    private readonly settings: ClusterSettings,
-    private readonly directory: DataDirectory | undefined,
+    readonly settings: ClusterSettings,
+    private readonly store?: CatalogStore,
+    private readonly owner?: CatalogOwner,
   ) {
-    this.areAllNamed = directory?.created === true && settings.defaults.conflicts === 'last-write-wins'
-    this.areAllRecorded = directory?.created !== false
-    if (directory === undefined) return
-    const { [everyBucket]: every, ...stored } = readBuckets(directory)
-    const { named, recorded, dropped, creations } = (every ?? {}) as FileSummary
-    for (const [name, creation] of Object.entries(creations ?? {}))
-      if (Number.isInteger(creation)) this.creations.set(name, creation)
-    this.areAllNamed ||= named === true
-    this.areAllRecorded ||= recorded === true
-    for (const [name, { generation, ...properties }] of Object.entries(stored)) {
-      if (generation !== undefined) {
-        if (!Number.isInteger(generation) || generation < 1 || generation > generationMax)
-          throw corruptBucketsFile(directory, `: bucket ${name}`)
-        this.generations.stored.set(name, generation)
-      }
-      try {
-        if (Array.isArray(dropped) && dropped.includes(name)) this.dropped.add(name)
-        else this.apply(name, checkBucketOptions(properties))
-      } catch (error) {
-        // The caller did not pass this option, so the message names the file.
-        const how = `bucket ${name}: ${(error as Error).message}`
-        if ((error as RingspunError).code !== 'quorum-invalid' || !hasQuorums(properties))
-          throw corruptBucketsFile(directory, `: ${how}`, error)
-        const reason = `${how}; these settings come from ${directory.path}/${file} and the options of Cluster.open`
-        throw new RingspunError('quorum-invalid', reason, { bucket: name }, error)
-      }
-    }
-    this.recorded = new Set(this.given.keys())
-    this.readIndexes(directory)
-    const homed = this.homed()
-    if (settings.home !== undefined || homed.length === 0) return
-    const reason = `${directory.path} has buckets with a home (${homed[0]}): open it with the same home option as before`
-    throw new RingspunError('option-invalid', reason, { option: 'home' })
+    if (store === undefined) return
+    const { coverage, given, generations, creations, dropped } = store.load()
+    this.coverage = coverage
+    this.creations = new Map(creations)
+    this.dropped = new Set(dropped)
+    this.recorded = new Set(given.keys())
+    for (const [name, generation] of generations) this.generations.stored.set(name, generation)
+    for (const [name, properties] of given) this.apply(name, properties)
   }
 
   get(name: string): BucketProperties {
@@ -148,13 +100,13 @@ export class Buckets {
     const first = this.firstProperties(name)
     const effective = this.apply(name, first)
     if (first.conflicts !== undefined && this.isListed(name))
-      this.storeOrRevert(name, undefined, () => this.store())
+      this.storeOrRevert(name, undefined, () => this.save())
     return effective
   }
 
   /** Returns the properties that a bucket has or would get. Unlike `get`, it never creates the bucket. */
   inspect(name: string): BucketProperties {
-    return this.effective.get(name) ?? this.resolve(name, this.firstProperties(name))
+    return this.effective.get(name) ?? resolveProperties(this.settings, name, this.firstProperties(name))
   }
 
   /** Returns whether a bucket has ever been used, in this process or an earlier one. */
@@ -165,11 +117,6 @@ export class Buckets {
   /** Returns undefined while the name is dropped. */
   creationOf(name: string): number | undefined {
     return this.dropped.has(name) ? undefined : (this.creations.get(name) ?? 0)
-  }
-
-  /** Returns the defaults that a new bucket with these properties would get. */
-  defaultsFor(given: Partial<BucketProperties>): BucketProperties {
-    return fitDefaults(this.settings.defaults, given)
   }
 
   /** Whether `record` must precede a write. A bucket with given properties is stored when it gets them. */
@@ -187,15 +134,8 @@ export class Buckets {
     this.reopened.delete(name)
     if (this.recorded.has(name)) return
     this.set(name, {})
-    this.store()
+    this.save()
     this.recorded.add(name)
-  }
-
-  /** Returns the properties that a conversion gives the bucket, or throws if it cannot be converted. */
-  exactVersionOf(name: string): BucketProperties {
-    const current = this.get(name)
-    const { n, r, w } = current
-    return this.resolve(name, { ...current, exact: true, r: Math.max(r, n - w + 1), dw: w })
   }
 
   /** Removes the bucket's keys and properties in one write. */
@@ -212,13 +152,10 @@ export class Buckets {
       this.forget(name)
       this.creations.set(name, generation)
       this.generations.stored.set(name, generation)
-      this.storeGenerations(generation > 1)
+      this.save({ type: 'drop', isRoutine: generation > 1, hadIndexes: before?.indexes !== undefined })
     })
-    this.hasDroppedIndexes ||= before?.indexes !== undefined
-    // An application may drop and recreate the bucket at every start.
-    if (this.hasDroppedIndexes && generation > 1) this.directory?.unwatch(indexesFile)
     this.generations.publish(name, generation)
-    this.removed(name)
+    this.owner?.dropped(name)
   }
 
   /** Marks the bucket as dropped, in memory only. */
@@ -229,61 +166,28 @@ export class Buckets {
     this.dropped.add(name)
   }
 
-  /**
-   * What the nodes must read from their objects (`takeFound`) before any bucket is used: the modes of the
-   * buckets, or only their names.
-   */
-  get missing(): 'modes' | 'names' | undefined {
-    const { directory, areAllNamed, areAllRecorded, settings } = this
-    if (directory !== undefined && !areAllNamed && settings.defaults.conflicts === 'last-write-wins')
-      return 'modes'
-    return areAllRecorded || areAllNamed ? undefined : 'names'
-  }
-
-  /** Stores the buckets that have objects. Returns those whose mode is not the cluster's default. */
-  takeFound(modes: Iterable<FoundMode>): string[] {
-    const found = [...modes].filter(({ bucket }) => isStoredName(bucket))
-    const unknown = found.filter(({ bucket }) => !this.has(bucket) && !this.dropped.has(bucket))
-    if (this.missing === 'modes') return this.storeModes(unknown)
-    for (const { bucket } of unknown) if (isBucketName(bucket)) this.apply(bucket, {})
-    this.areAllRecorded = true
-    try {
-      if (found.length > 0) this.store()
-    } catch {
-      // The cluster must open on a full disk too. The next open repeats the search.
-    }
-    return []
-  }
-
-  private storeModes(modes: readonly FoundMode[]): string[] {
-    for (const { bucket, conflicts } of modes)
-      this.apply(bucket, isCacheBucket(bucket) ? cacheProperties : { conflicts })
-    this.areAllNamed = true
-    this.store()
-    const { conflicts } = this.settings.defaults
-    return this.list().flatMap(({ name, properties }) => (properties.conflicts === conflicts ? [] : name))
-  }
-
   /** Returns the properties to store at a bucket's first use: its mode, if a later open could change it. */
-  private firstProperties(name: string): Partial<BucketProperties> {
+  private firstProperties(name: string): Given {
     if (isCacheBucket(name)) return cacheProperties
     if (isManaged(name)) return this.firstManaged(name, {})
     if (isDatabaseBucket(name)) return { conflicts: 'last-write-wins' }
     const { conflicts } = this.settings.defaults
-    if (name === 'default' || (conflicts === 'siblings' && !this.areAllNamed)) return {}
+    if (name === 'default' || (conflicts === 'siblings' && this.coverage !== 'modes')) return {}
     return { conflicts }
   }
 
-  private firstManaged(name: string, asked: Partial<BucketProperties>): BucketProperties {
-    const quorums = wantedQuorums(name, asked, this.demand())
-    return managedProperties(quorums, this.settings.diskless === undefined)
+  private firstManaged(name: string, asked: Given): BucketProperties {
+    const { nodes, defaults, diskless } = this.settings
+    // Other threads estimate the demand until they receive the owning thread's decision.
+    const demand = this.owner?.demand() ?? { nodes, n: defaults.n, transactional: [] }
+    return managedProperties(wantedQuorums(name, asked, demand), diskless === undefined)
   }
 
   /**
    * Removes the quorums from a change to a managed bucket, and completes its first properties. A bucket that
    * is not exact yet has only been read, so it starts over.
    */
-  private withManaged(name: string, asked: Partial<BucketProperties>): Partial<BucketProperties> {
+  private withManaged(name: string, asked: Given): Given {
     const { n: _n, r: _r, w: _w, dw: _dw, ...others } = asked
     if (this.isManaged(name)) return others
     // Four places are kept for locks and transactions.
@@ -305,11 +209,6 @@ export class Buckets {
     return this.names().filter((name) => this.isManaged(name))
   }
 
-  /** Stores one step of a managed bucket's transition (managed-quorums.ts). */
-  setQuorums(name: string, { n, r, w }: ExactQuorums): void {
-    this.set(name, { n, r, w, dw: w }, true)
-  }
-
   /** Whether buckets.json needs an entry for the bucket. */
   private isListed(name: string): boolean {
     const given = this.given.get(name)
@@ -320,11 +219,7 @@ export class Buckets {
    * Runs the writes for a change that was already applied in memory. If one fails, the bucket reverts to its
    * properties from `before`, so that a second attempt counts as a change again.
    */
-  private storeOrRevert(
-    name: string,
-    before: Partial<BucketProperties> | undefined,
-    write: () => void,
-  ): void {
+  private storeOrRevert(name: string, before: Given | undefined, write: () => void): void {
     const { stored } = this.generations
     const generation = stored.get(name)
     const creation = this.creations.get(name)
@@ -339,8 +234,7 @@ export class Buckets {
       else this.creations.delete(name)
       try {
         // A file may have been replaced before the failure.
-        this.store()
-        if (hasNewIndexes) this.storeIndexes()
+        this.save({ type: 'properties', hasNewIndexes })
       } catch {
         // The first error already describes the problem with the disk.
       }
@@ -349,73 +243,26 @@ export class Buckets {
   }
 
   /** Replaces the given properties in memory only. Undefined makes the bucket unknown or dropped again. */
-  reset(name: string, given: Partial<BucketProperties> | undefined): void {
+  reset(name: string, given: Given | undefined): void {
     if (given !== undefined) return void this.apply(name, given)
     this.given.delete(name)
     this.effective.delete(name)
     if (this.creations.has(name)) this.dropped.add(name)
   }
 
-  givenOf(name: string): Partial<BucketProperties> | undefined {
+  givenOf(name: string): Given | undefined {
     return this.given.get(name)
   }
 
-  private store(): void {
-    if (this.directory === undefined) return
-    // A new bucket with the name of a dropped one must not find that bucket's indexes after a crash.
-    if (this.hasDroppedIndexes) this.storeIndexes()
-    const { stored } = this.generations
-    const dropped = [...stored.keys()].filter((name) => !this.given.has(name))
-    const summary: FileSummary = {
-      ...(this.areAllNamed ? { named: true } : this.areAllRecorded && { recorded: true }),
-      ...(dropped.length > 0 && { dropped }),
-      ...(this.creations.size > 0 && { creations: Object.fromEntries(this.creations) }),
-    }
-    const listed = this.names().filter((name) => this.isListed(name))
-    // JSON omits undefined properties.
-    const all = [...listed, ...dropped].map((name) => [
-      name,
-      { ...this.given.get(name), indexes: undefined, generation: stored.get(name) },
-    ])
-    this.directory.writeJson(file, { [everyBucket]: summary, ...Object.fromEntries(all) })
-    this.recorded = new Set(listed)
-  }
-
-  /**
-   * Reads the stored indexes. It skips buckets that an earlier version has since switched to siblings, which
-   * cannot have indexes.
-   */
-  private readIndexes(directory: DataDirectory): void {
-    const stored = (directory.readJson(indexesFile) ?? {}) as Readonly<Record<string, Indexes>>
-    try {
-      for (const [name, indexes] of Object.entries(stored)) {
-        this.hasDroppedIndexes ||= this.dropped.has(name)
-        if (this.effective.get(name)?.conflicts !== 'last-write-wins') continue
-        this.apply(name, checkBucketOptions({ ...this.given.get(name), indexes }))
-      }
-    } catch (error) {
-      throw corruptFile(directory.path, indexesFile, '', error)
-    }
-  }
-
-  private storeIndexes(): void {
-    const all = [...this.given].flatMap(([name, { indexes }]) => (indexes ? [[name, indexes]] : []))
-    this.directory?.writeJson(indexesFile, Object.fromEntries(all))
-    this.hasDroppedIndexes = false
-  }
-
-  private storeGenerations(isRoutine: boolean): void {
-    const { directory } = this
-    if (directory === undefined) return
-    if (!directory.identity.needs.includes(generationsFeature)) {
-      // A directory that requires generations but has no file counts as corrupt, so the file is created
-      // first.
-      if (directory.readJson(file) === undefined) directory.writeJson(file, {})
-      directory.need(generationsFeature)
-    }
-    // Version 0.1.0 logs a repair when it finds the file unwatched, so a one-time change leaves it in place.
-    if (isRoutine) directory.unwatch(file)
-    this.store()
+  /** Every write of the catalog goes through here. */
+  save(write: CatalogWrite = { type: 'properties' }): void {
+    if (this.store === undefined) return
+    const { coverage, creations } = this
+    const generations = this.generations.stored
+    const given = new Map([...this.given].filter(([name]) => this.isListed(name)))
+    const dropped = [...generations.keys()].filter((name) => !given.has(name))
+    this.store.save({ coverage, given, generations, creations, dropped }, write)
+    this.recorded = new Set(given.keys())
   }
 
   /**
@@ -423,21 +270,22 @@ export class Buckets {
    * the owning thread has already accepted the change, even if this thread used the bucket with other
    * properties before it was notified.
    */
-  set(name: string, asked: Partial<BucketProperties>, isDecided = false): BucketProperties {
+  set(name: string, asked: Given, isDecided = false): BucketProperties {
     if (!isStoredName(name)) checkBucketName(name)
     const isInternal = !isDecided && (this.isManaged(name) || isManaged(name, asked))
     const properties = isInternal ? this.withManaged(name, asked) : asked
     if (!this.isChange(name, properties))
       return this.dropped.delete(name) ? this.reopen(name) : this.get(name)
     const isUnused = this.reopened.has(name)
-    const startsOver = isUnused || (isInternal && this.effective.get(name)?.exact !== true)
-    if (!isDecided && !startsOver) this.checkExact(name, properties)
-    if (properties.home === 'all') this.checkHome(name)
+    const known = this.effective.get(name)
+    const startsOver = isUnused || (isInternal && known?.exact !== true)
+    if (!isDecided && !startsOver && known !== undefined) checkExact(this.settings, name, known, properties)
+    if (properties.home === 'all') checkHome(this.settings, name, this.homed())
     // An exact bucket uses last-write-wins, whatever the default is.
     const first = properties.exact === true ? {} : this.firstProperties(name)
     const before = this.given.get(name)
     const wasListed = this.isListed(name)
-    const { conflicts: mode, home } = this.effective.get(name) ?? {}
+    const { conflicts: mode, home } = known ?? {}
     const wanted = definedOf(properties)
     const { nodes, memory } = this.settings
     if (properties.memory)
@@ -446,62 +294,31 @@ export class Buckets {
     // An exact bucket stores all its properties, so that its quorums do not change with later defaults.
     if (effective.exact) this.apply(name, effective)
     this.storeOrRevert(name, before, () => {
-      if (effective.exact) this.directory?.need(exactFeature)
-      if (effective.home === 'all' && home !== 'all') this.joinsHome()
+      if (effective.home === 'all' && home !== 'all') this.owner?.joinsHome()
       if (effective.durability !== 'memory') this.generations.becomesDurable(name)
-      if (wasListed || this.isListed(name)) this.store()
-      if (properties.indexes !== undefined) this.storeIndexes()
+      if (wasListed || this.isListed(name))
+        this.save({
+          type: 'properties',
+          isExact: effective.exact === true,
+          hasNewIndexes: 'indexes' in wanted,
+        })
     })
     if (!startsOver && mode !== undefined && mode !== effective.conflicts)
-      this.modeChanged(name, mode, effective.conflicts)
+      this.owner?.modeChanged(name, mode, effective.conflicts)
     this.reopened.delete(name)
-    this.changed(name, wanted)
+    this.owner?.changed(name, wanted)
     return this.get(name)
   }
 
   private reopen(name: string): BucketProperties {
     const properties = this.get(name)
     this.reopened.add(name)
-    this.changed(name, {})
+    this.owner?.changed(name, {})
     return properties
   }
 
-  /**
-   * Refuses changes to `exact` and to the quorums of an exact bucket, which are fixed at first use. A thread
-   * that learned of such a change late would bypass the decider.
-   */
-  private checkExact(name: string, properties: Partial<BucketProperties>): void {
-    const known = this.effective.get(name)
-    if (known === undefined) return
-    const { exact = false } = known
-    const fixed = exact
-      ? (['exact', 'n', 'w', 'dw', 'conflicts', 'durability'] as const)
-      : (['exact'] as const)
-    for (const option of fixed) {
-      const wanted = properties[option]
-      if (wanted === undefined || wanted === (option === 'exact' ? exact : known[option])) continue
-      // Without a directory, an exact bucket that asks for 'memory' is stored with 'os'.
-      if (wanted === 'memory' && this.settings.dir === undefined) continue
-      const how = exact ? 'is exact' : 'was used before, and is not exact'
-      const convert = exact ? '' : `, or convert it with cluster.admin.makeExact('${name}')`
-      const reason = `bucket ${name} ${how}: ${option} can no longer be changed. Use another bucket name${convert}`
-      throw new RingspunError('option-invalid', reason, { option })
-    }
-  }
-
-  /** Refuses a home if the cluster has none or if too many buckets would have one to reopen the directory. */
-  private checkHome(name: string): void {
-    const homed = this.homed()
-    let reason: string | undefined
-    if (this.settings.home === undefined)
-      reason = `bucket ${name} cannot have a home, because the cluster has none: set the home option of Cluster.open`
-    else if (homed.length >= limits.homedBucketsMax && !homed.includes(name))
-      reason = `bucket ${name} cannot have a home: the limit of ${homed.length} such buckets is reached`
-    if (reason !== undefined) throw new RingspunError('option-invalid', reason, { option: 'home' })
-  }
-
   /** Returns true if any of the properties is new, or differs from its previous value. */
-  isChange(name: string, properties: Partial<BucketProperties>): boolean {
+  isChange(name: string, properties: Given): boolean {
     const before = this.given.get(name) ?? {}
     return Object.entries(withoutNone(properties, before)).some(
       ([key, value]) =>
@@ -516,26 +333,16 @@ export class Buckets {
     return [...this.effective].flatMap(([name, { home }]) => (home === 'all' ? name : []))
   }
 
-  allGiven(): readonly (readonly [string, Partial<BucketProperties>])[] {
+  allGiven(): readonly (readonly [string, Given])[] {
     return [...this.given]
   }
 
-  private apply(name: string, given: Partial<BucketProperties>): BucketProperties {
-    const effective = this.resolve(name, given)
+  private apply(name: string, given: Given): BucketProperties {
+    const effective = resolveProperties(this.settings, name, given)
     this.given.set(name, given)
     this.effective.set(name, effective)
     this.dropped.delete(name)
     return effective
-  }
-
-  private resolve(name: string, given: Partial<BucketProperties>): BucketProperties {
-    const { defaults, nodes, diskless } = this.settings
-    const conflicts = name === 'default' || given.exact === true ? 'last-write-wins' : 'siblings'
-    const base = isCacheBucket(name) ? cacheProperties : fitDefaults({ ...defaults, conflicts }, given)
-    // A managed bucket also uses the nodes that have joined since the cluster was opened.
-    const nMax = isManaged(name, given) ? limits.nodesMax : nodes
-    // The object is frozen because callers receive it, and modifying it would affect later requests.
-    return Object.freeze(checkProperties(given, base, nMax, diskless))
   }
 
   /** Lists the application's buckets, without those of caches and Redis databases. */
@@ -546,15 +353,6 @@ export class Buckets {
 
   names(): readonly string[] {
     return [...this.effective.keys()]
-  }
-
-  /** Returns the message that tells the nodes each bucket's n. */
-  copiesChanged(): ReplicaCountsChanged {
-    const { n: defaultN } = this.settings.defaults
-    const nByBucket = [...this.effective].flatMap(([name, { n }]) =>
-      n === defaultN || name.startsWith(cacheBucketPrefix) ? [] : [[name, n] as const],
-    )
-    return { type: 'copies-changed', defaultN, nByBucket }
   }
 
   /** Returns the bytes per node for each bucket with a memory budget, in a cluster of `nodes` nodes. */

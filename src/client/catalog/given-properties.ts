@@ -1,10 +1,18 @@
-// Normalizes the properties that were given for a bucket, and fits the cluster's defaults to them.
+// Property resolution: derives a bucket's effective properties from the given ones and the cluster's
+// defaults, and refuses the changes that a bucket cannot make. It has no state.
 
+import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { BucketProperties } from '../api/api.js'
+import { isCacheBucket } from '../arguments/keys.js'
+import { type ClusterSettings, checkProperties } from '../arguments/options.js'
+import { cacheProperties, isManaged } from './internal-buckets.js'
+
+/** The properties that were passed explicitly, as opposed to the effective ones. */
+export type Given = Partial<BucketProperties>
 
 /** An option with the value undefined counts as omitted. */
-export function definedOf(properties: Partial<BucketProperties>): Partial<BucketProperties> {
+export function definedOf(properties: Given): Given {
   return Object.fromEntries(Object.entries(properties).filter(([, value]) => value !== undefined))
 }
 
@@ -12,10 +20,7 @@ export function definedOf(properties: Partial<BucketProperties>): Partial<Bucket
  * Drops `home: 'none'`, so that earlier versions can read the file. It is kept if `before` has a `home`
  * property, which it must override.
  */
-export function withoutNone(
-  given: Partial<BucketProperties>,
-  before: Partial<BucketProperties> = {},
-): Partial<BucketProperties> {
+export function withoutNone(given: Given, before: Given = {}): Given {
   if (given.home !== 'none' || before.home !== undefined) return given
   const { home: _none, ...others } = given
   return others
@@ -26,7 +31,7 @@ export function withoutNone(
  * An exact bucket gets dw = w and r + w > n. A bucket with a home gets a durability other than 'memory', and
  * a larger version clock.
  */
-export function fitDefaults(defaults: BucketProperties, given: Partial<BucketProperties>): BucketProperties {
+export function fitDefaults(defaults: BucketProperties, given: Given): BucketProperties {
   const n = given.n ?? defaults.n
   const w = Math.min(defaults.w, n)
   const isExact = given.exact === true
@@ -41,4 +46,53 @@ export function fitDefaults(defaults: BucketProperties, given: Partial<BucketPro
   }
   const dw = durability === 'memory' ? 0 : Math.min(defaults.dw, given.w ?? w)
   return { ...defaults, n, r, w, dw, durability }
+}
+
+export function resolveProperties(settings: ClusterSettings, name: string, given: Given): BucketProperties {
+  const { defaults, nodes, diskless } = settings
+  const conflicts = name === 'default' || given.exact === true ? 'last-write-wins' : 'siblings'
+  const base = isCacheBucket(name) ? cacheProperties : fitDefaults({ ...defaults, conflicts }, given)
+  // A managed bucket also uses the nodes that have joined since the cluster was opened.
+  const nMax = isManaged(name, given) ? limits.nodesMax : nodes
+  // The object is frozen because callers receive it, and modifying it would affect later requests.
+  return Object.freeze(checkProperties(given, base, nMax, diskless))
+}
+
+/** Returns the properties that a conversion gives the bucket, or throws if it cannot be converted. */
+export function exactVersionOf(
+  settings: ClusterSettings,
+  name: string,
+  current: BucketProperties,
+): BucketProperties {
+  const { n, r, w } = current
+  return resolveProperties(settings, name, { ...current, exact: true, r: Math.max(r, n - w + 1), dw: w })
+}
+
+/**
+ * Refuses changes to `exact` and to the quorums of an exact bucket, which are fixed at first use. A thread
+ * that learned of such a change late would bypass the decider.
+ */
+export function checkExact(settings: ClusterSettings, name: string, known: Given, properties: Given): void {
+  const { exact = false } = known
+  const fixed = exact ? (['exact', 'n', 'w', 'dw', 'conflicts', 'durability'] as const) : (['exact'] as const)
+  for (const option of fixed) {
+    const wanted = properties[option]
+    if (wanted === undefined || wanted === (option === 'exact' ? exact : known[option])) continue
+    // Without a directory, an exact bucket that asks for 'memory' is stored with 'os'.
+    if (wanted === 'memory' && settings.dir === undefined) continue
+    const how = exact ? 'is exact' : 'was used before, and is not exact'
+    const convert = exact ? '' : `, or convert it with cluster.admin.makeExact('${name}')`
+    const reason = `bucket ${name} ${how}: ${option} can no longer be changed. Use another bucket name${convert}`
+    throw new RingspunError('option-invalid', reason, { option })
+  }
+}
+
+/** Refuses a home if the cluster has none or if too many buckets would have one to reopen the directory. */
+export function checkHome(settings: ClusterSettings, name: string, homed: readonly string[]): void {
+  let reason: string | undefined
+  if (settings.home === undefined)
+    reason = `bucket ${name} cannot have a home, because the cluster has none: set the home option of Cluster.open`
+  else if (homed.length >= limits.homedBucketsMax && !homed.includes(name))
+    reason = `bucket ${name} cannot have a home: the limit of ${homed.length} such buckets is reached`
+  if (reason !== undefined) throw new RingspunError('option-invalid', reason, { option: 'home' })
 }

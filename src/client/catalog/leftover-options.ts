@@ -2,11 +2,8 @@
 // The stored value still applies, so the same code would behave differently in a new directory.
 
 import { setImmediate } from '../../runtime/threads/clock.js'
-import type { BucketProperties } from '../api/api.js'
-import type { ClusterSettings } from '../arguments/options.js'
 import type { Buckets } from './buckets.js'
-
-type Given = Partial<BucketProperties>
+import { fitDefaults, type Given } from './given-properties.js'
 
 const watched = ['durability', 'ttl', 'n', 'r', 'w', 'dw'] as const
 type Watched = (typeof watched)[number]
@@ -16,10 +13,7 @@ export class LeftoverOptions {
   private readonly unchecked: Map<string, Given>
   private readonly passed = new Map<string, Given>()
 
-  constructor(
-    private readonly buckets: () => Buckets,
-    private readonly log: ClusterSettings['log'],
-  ) {
+  constructor(private readonly buckets: () => Buckets) {
     this.unchecked = new Map(buckets().allGiven())
   }
 
@@ -39,7 +33,8 @@ export class LeftoverOptions {
     this.passed.delete(name)
     if (buckets.isManaged(name)) return
     const current = buckets.inspect(name)
-    const fresh = { ...buckets.defaultsFor({ ...passed, ...(current.exact && { exact: true }) }), ...passed }
+    const given = { ...passed, ...(current.exact && { exact: true }) }
+    const fresh = { ...fitDefaults(buckets.settings.defaults, given), ...passed }
     const isLeftOver = (option: Watched) =>
       passed?.[option] === undefined && stored?.[option] === current[option]
     const weaker = watched.filter(
@@ -52,7 +47,7 @@ export class LeftoverOptions {
     const reset = isFixed
       ? 'export the exact bucket, drop it and import it again'
       : `call cluster.setBucket('${name}', { ${list(fresh)} }) once`
-    this.log(
+    buckets.settings.log(
       'warn',
       `bucket ${name} keeps the stored { ${list(current)} }, but in a new directory this code would get { ${list(fresh)} }. To reset it, ${reset}. To keep it, pass it to cluster.bucket()`,
     )

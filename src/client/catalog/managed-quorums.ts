@@ -45,7 +45,6 @@ export class ManagedQuorums {
   constructor(private readonly ports: ManagedPorts) {
     this.table = new DeciderTable(ports.shared.deciders)
     this.transactional = new Set(new LockTable(ports.shared.locks).names())
-    ports.buckets.demand = () => this.demand()
     for (const name of ports.buckets.managed()) this.publish(name)
   }
 
@@ -109,7 +108,7 @@ export class ManagedQuorums {
     if (this.isRunning) this.timer = setTimeout(() => this.review(), reviewAgainMs).unref()
   }
 
-  private demand(): Demand {
+  demand(): Demand {
     const { buckets, settings, membership } = this.ports
     const names = [...this.transactional].filter((name) => !isTransactionBucket(name))
     return {
@@ -123,11 +122,15 @@ export class ManagedQuorums {
     return wantedQuorums(name, this.ports.buckets.get(name), this.demand())
   }
 
+  private store(name: string, { n, r, w }: ExactQuorums): void {
+    this.ports.buckets.set(name, { n, r, w, dw: w }, true)
+  }
+
   private begin(name: string): void {
     const { buckets, settings } = this.ports
     const [current, wanted] = [buckets.get(name), this.wanted(name)]
     if (areSameQuorums(current, wanted)) return
-    buckets.setQuorums(name, jointQuorums(current, wanted))
+    this.store(name, jointQuorums(current, wanted))
     if (this.transitions.has(name)) return
     const failed = ({ message }: Error) => {
       if (this.isRunning) settings.log('warn', `copying bucket ${name} failed, and is retried: ${message}`)
@@ -145,7 +148,7 @@ export class ManagedQuorums {
     await copyBucket(core, name, joint, transitMsOf(settings.reapAfterMs))
     // Every change creates a new object. The next review then starts over.
     if (!this.isRunning || buckets.get(name) !== joint) return
-    buckets.setQuorums(name, wanted)
+    this.store(name, wanted)
     settings.log('info', `bucket ${name} now has n = ${wanted.n} and w = ${wanted.w}`)
     void membership.beginNextChange()
   }

@@ -1,11 +1,13 @@
 // Sends the nodes those bucket properties that they need outside requests.
 
+import { cacheBucketPrefix } from '../../base/internal-key.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { wall } from '../../runtime/threads/clock.js'
 import type { RemoteControl } from '../../runtime/threads/control.js'
 import type { Machine } from '../../runtime/threads/machine.js'
 import { declaredIndexes } from '../arguments/indexes.js'
 import type { Buckets } from './buckets.js'
+import type { Given } from './given-properties.js'
 
 const controlMsMax: Millis = 10_000
 
@@ -22,13 +24,24 @@ export class NodeSettings {
     this.sendIndexes(nodes)
   }
 
+  sendChange(name: string, { n, indexes, memory }: Given): void {
+    if (n !== undefined && !name.startsWith(cacheBucketPrefix)) this.sendReplicaCounts()
+    if (indexes !== undefined) this.sendIndexes()
+    if (memory !== undefined) this.sendMemoryLimits()
+  }
+
   /** Sends each bucket's n to the nodes, which copy existing values if it was raised. */
-  sendReplicaCounts(nodes: readonly NodeId[] = this.nodes()): void {
-    const wanted = this.buckets.copiesChanged()
+  private sendReplicaCounts(nodes: readonly NodeId[] = this.nodes()): void {
+    const defaultN = this.buckets.settings.defaults.n
+    const nByBucket = this.buckets.names().flatMap((name) => {
+      const { n } = this.buckets.inspect(name)
+      return n === defaultN || name.startsWith(cacheBucketPrefix) ? [] : [[name, n] as const]
+    })
+    const wanted = { type: 'copies-changed', defaultN, nByBucket } as const
     this.callNodes(nodes, (control) => control.wantReplicas(wanted))
   }
 
-  sendIndexes(nodes: readonly NodeId[] = this.nodes()): void {
+  private sendIndexes(nodes: readonly NodeId[] = this.nodes()): void {
     const declared = declaredIndexes(this.buckets.allGiven())
     this.callNodes(nodes, (control) => control.declareIndexes(declared, wall()))
   }

@@ -88,7 +88,7 @@ export class ClientThread {
   readonly core: ClusterCore
   readonly status: StatusTable
   readonly decisions: Decisions
-  private readonly loop: Loop
+  readonly loop: Loop
   private readonly gateways = new GatewayRotation()
   private readonly events: ClientEvents
   private readonly endLog: () => void = () => {}
@@ -156,10 +156,6 @@ export class ClientThread {
       requests.close()
     }
     this.loop = new Loop(shared, thread, this.dispatcher, this.transport, failed, options.pulse)
-    if (relay !== undefined) {
-      relay.arrived = () => this.loop.wake()
-      relay.joined = (wire) => this.transport.connect(wire)
-    }
     this.notifyActors({ type: 'ring-changed', ring })
     if (options.isSupervisor) this.endLog = logDecisions(this.decisions, settings.log)
   }
@@ -283,11 +279,6 @@ export class ClientThread {
   /** Waits up to `msMax` for the responses to requests that were already sent. */
   finishSent(msMax: number): Promise<boolean> {
     return pollUntil(() => this.core.requests.unanswered === 0, msMax)
-  }
-
-  /** Drains the remaining messages from the mailboxes. */
-  drainMailboxes(msMax: number): Promise<void> {
-    return this.loop.settle(msMax)
   }
 
   stop(): void {

@@ -28,7 +28,7 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
   abstract readonly options: AttachedCluster['options']
   abstract readonly core: ClusterCore
   abstract readonly ring: Ring
-  protected abstract readonly buckets_: Buckets
+  protected abstract readonly catalog: Buckets
   protected abstract readonly client: ClientThread
   /** Undefined in attached threads, which often leave the options to the thread that opened the cluster. */
   protected leftovers: LeftoverOptions | undefined
@@ -75,25 +75,25 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
 
   /** Returns whether a bucket has ever been used, in this process or an earlier one. */
   hasBucket(name: string): boolean {
-    return this.buckets_.has(name)
+    return this.catalog.has(name)
   }
 
   /** Tells the buckets of one name apart. Returns undefined while the name is dropped. */
   creationOf(name: string): number | undefined {
-    return this.buckets_.creationOf(name)
+    return this.catalog.creationOf(name)
   }
 
   /** Returns the properties that a bucket has or would get, without creating it. */
   inspectBucket(name: string): BucketProperties {
-    return this.buckets_.inspect(name)
+    return this.catalog.inspect(name)
   }
 
   buckets(): readonly { readonly name: string; readonly properties: BucketProperties }[] {
-    return this.buckets_.list()
+    return this.catalog.list()
   }
 
   givenProperties(): ReturnType<Buckets['allGiven']> {
-    return this.buckets_.allGiven()
+    return this.catalog.allGiven()
   }
 
   abstract setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties>

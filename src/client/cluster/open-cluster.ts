@@ -16,7 +16,7 @@ import { type ClusterSettings, checkClusterOptions } from '../arguments/options.
 import { HostHome } from '../home/host-home.js'
 import { readHomeSettings } from '../home/settings.js'
 import { foundingHistory, type RingState, readRing } from '../operator/membership.js'
-import { LocalCluster } from './cluster.js'
+import { type DirectoryHooks, LocalCluster } from './cluster.js'
 import { type Overrides, recordOptions, recordOverrides } from './last-options.js'
 
 export const partitionsDefault = 256
@@ -59,15 +59,14 @@ function warnOfSmallPool({ nodes, diskless, defaults, log }: ClusterSettings): v
 }
 
 /**
- * Opens a cluster in this thread. `experiment` is for the measurements from the paper. `locked` is called
- * once the directory is locked against other processes, before any shared memory is created. `command` is set
+ * Opens a cluster in this thread. `experiment` is for the measurements from the paper. `command` is set
  * if the cluster is opened for a command, whose options must not be recorded as the application's.
  * `acceptsLoss` is for `ringspun accept-loss`.
  */
 export async function openCluster(
   options: ClusterOptions = {},
   experiment?: Experiment,
-  locked: (dir: string) => Promise<void> = async () => {},
+  hooks: DirectoryHooks = {},
   command?: Overrides,
   acceptsLoss = false,
 ): Promise<LocalCluster> {
@@ -80,7 +79,7 @@ export async function openCluster(
     for (const concern of directory?.concerns ?? []) asked.log('warn', concern)
     const identity = directory?.identity
     prepareThreads(identity?.nodes ?? asked.nodes, asked.threads)
-    if (directory !== undefined) await locked(directory.path)
+    if (directory !== undefined) await hooks.locked?.(directory.path)
     keepPrograms(asked.dir, asked.log)
     // An existing directory fixes the number of nodes; `openDataDirectory` refuses an explicit `nodes` that
     // differs.
@@ -106,7 +105,7 @@ export async function openCluster(
     const kept = { ring, history, settled: founding ?? (found as RingState).settled }
     const id = identity?.id ?? randomBytes(8).toString('hex')
     const home = homeSettings && directory && new HostHome(homeSettings, directory, settings.log)
-    const cluster = new LocalCluster(settings, directory, kept, id, home, experiment)
+    const cluster = new LocalCluster(settings, directory, kept, id, hooks, home, experiment)
     await cluster.start(found === undefined, acceptsLoss)
     if (directory === undefined) return cluster
     if (command === undefined) recordOptions(directory, settings)

@@ -6,7 +6,6 @@ import { RingspunError } from '../../base/errors.js'
 import { sleep, timeLeft } from '../../base/retry.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { preferenceList } from '../../core/ring/preference.js'
-import type { Ring } from '../../core/ring/ring.js'
 import { now, threadClock } from '../../runtime/threads/clock.js'
 import type { Machine } from '../../runtime/threads/machine.js'
 import { within } from '../../runtime/threads/within.js'
@@ -14,6 +13,7 @@ import type { Cluster } from '../api/api.js'
 import type { Admin, BackupReport, ByteStream, PlanOptions } from '../api/operator.js'
 import type { ChangeReport, Comparison, HintReport, Plan, RingReport } from '../api/reports.js'
 import { checkNode } from '../arguments/option-checks.js'
+import type { Buckets } from '../catalog/buckets.js'
 import type { ClusterCore } from '../cluster/core.js'
 import type { BucketChanges } from './bucket-changes.js'
 import { type CompareOptions, repairReplicas, verifyReplicas } from './compare.js'
@@ -27,11 +27,9 @@ const flushMsMax: Millis = 600_000
 /** The pause before retrying a node that is down. */
 const flushRetryMs: Millis = 20
 
-type Owner = Pick<Cluster, 'handle'> & { readonly core: ClusterCore; readonly bucketChanges: BucketChanges }
+type Owner = Pick<Cluster, 'handle'> & { readonly core: ClusterCore }
 
 export class LocalAdmin implements Admin {
-  private readonly core: ClusterCore
-  private readonly ringNow: () => Ring
   private readonly paused = new Set<NodeId>()
   private flushing: Promise<unknown> = Promise.resolve()
   private closing = false
@@ -40,18 +38,14 @@ export class LocalAdmin implements Admin {
     private readonly machine: Machine,
     private readonly cluster: Owner,
     private readonly membership: Membership,
-
-    /** The largest n of any bucket. */
-    private readonly copies: () => number,
+    private readonly catalog: Buckets,
+    private readonly bucketChanges: BucketChanges,
     private readonly transferStates: () => readonly TransferState[],
-  ) {
-    this.core = cluster.core
-    this.ringNow = () => membership.ring
-  }
+  ) {}
 
   ring(): RingReport {
-    const { epoch, partitions, copies, hash, nodes, owners } = this.ringNow()
-    const replicas = primaryPartitions(this.ringNow(), copies)
+    const { epoch, partitions, copies, hash, nodes, owners } = this.membership.ring
+    const replicas = primaryPartitions(this.membership.ring, copies)
     return {
       epoch,
       partitions,
@@ -68,7 +62,7 @@ export class LocalAdmin implements Admin {
         changes: changes.map((change) => ({ ...change })),
       })),
       preferences: Array.from({ length: partitions }, (_, partition) => [
-        ...preferenceList(this.ringNow(), partition),
+        ...preferenceList(this.membership.ring, partition),
       ]),
     }
   }
@@ -82,7 +76,7 @@ export class LocalAdmin implements Admin {
   }
 
   transfers(): ChangeReport {
-    const { change, partitions } = this.ringNow()
+    const { change, partitions } = this.membership.ring
     const all = this.transferStates()
     const at = now()
     const bytes = all.reduce((sum, each) => sum + each.bytes, 0)
@@ -94,7 +88,7 @@ export class LocalAdmin implements Admin {
     return {
       isChanging: change !== undefined,
       partitions,
-      moved: movedPartitions(this.ringNow()),
+      moved: movedPartitions(this.membership.ring),
       bytes,
       bytesPerSecond: spentMs > 0 ? Math.round((bytes * 1000) / spentMs) : 0,
       etaMs: done > 0 ? Math.round((spentMs * left) / done) : undefined,
@@ -111,19 +105,19 @@ export class LocalAdmin implements Admin {
   }
 
   repair(options: CompareOptions = {}): Promise<Comparison> {
-    return repairReplicas(this.core, this.copies(), options)
+    return repairReplicas(this.cluster.core, this.catalog.replicasMax(), options)
   }
 
   verify(options: CompareOptions = {}): Promise<Comparison> {
-    return verifyReplicas(this.core, this.copies(), options)
+    return verifyReplicas(this.cluster.core, this.catalog.replicasMax(), options)
   }
 
   makeExact(bucket: string): Promise<void> {
-    return this.cluster.bucketChanges.makeExact(bucket)
+    return this.bucketChanges.makeExact(bucket)
   }
 
   dropBucket(bucket: string): Promise<boolean> {
-    return this.cluster.bucketChanges.drop(bucket)
+    return this.bucketChanges.drop(bucket)
   }
 
   backup(target: string | ByteStream): Promise<BackupReport> {
@@ -168,7 +162,7 @@ export class LocalAdmin implements Admin {
   }
 
   private get nodes(): readonly NodeId[] {
-    return this.ringNow().nodes
+    return this.membership.ring.nodes
   }
 
   async hints(): Promise<readonly HintReport[]> {

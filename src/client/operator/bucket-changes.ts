@@ -7,12 +7,14 @@
 
 import { RingspunError, withRemedy } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
+import { transitMsOf } from '../../core/protocol/reap.js'
 import { pollUntil } from '../../runtime/threads/poll-until.js'
 import { KeyedMutex } from '../../transactions/keyed-mutex.js'
 import type { NodeStatus } from '../api/reports.js'
 import { checkBucketName } from '../arguments/keys.js'
 import type { Buckets } from '../catalog/buckets.js'
 import { copyBucket } from '../catalog/copy-bucket.js'
+import { exactVersionOf } from '../catalog/given-properties.js'
 import { locksBucket } from '../catalog/internal-buckets.js'
 import type { ClusterCore } from '../cluster/core.js'
 
@@ -22,7 +24,6 @@ export const settleMsMax: Millis = 10_000
 interface ChangePorts {
   readonly core: ClusterCore
   readonly buckets: Buckets
-  readonly travelMs: Millis
   readonly nodes: () => readonly NodeStatus[]
   readonly hasHints: (owner: NodeId) => boolean
   /** See `announceBucket` in attach/attached-threads.ts. */
@@ -35,15 +36,15 @@ export class BucketChanges {
   constructor(private readonly ports: ChangePorts) {}
 
   makeExact(name: string): Promise<void> {
-    const { core, buckets, travelMs } = this.ports
+    const { core, buckets } = this.ports
     return this.exclusively(name, async () => {
       if (!buckets.has(name)) return void buckets.set(name, { exact: true })
       const before = buckets.get(name)
       if (before.exact) return
-      const exact = buckets.exactVersionOf(name)
+      const exact = exactVersionOf(buckets.settings, name, before)
       await this.whileFrozen(name, true, async () => {
         await this.untilSettled(name)
-        const volatile = await copyBucket(core, name, exact, travelMs)
+        const volatile = await copyBucket(core, name, exact, transitMsOf(buckets.settings.reapAfterMs))
         if (volatile > 0 && core.diskless === undefined) throw stillInMemory(name, volatile)
         if (buckets.get(name) !== before) throw unchanged(name, 'its properties were changed meanwhile')
         core.requests.check(undefined)

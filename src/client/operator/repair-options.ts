@@ -11,6 +11,7 @@ import { type DamageRecord, damageFile, parseDamageRecord } from '../../storage/
 import { corruptFile, type DataDirectory, type DirectoryFiles } from '../../storage/data-directory.js'
 import { isCacheBucket } from '../arguments/keys.js'
 import type { Buckets } from '../catalog/buckets.js'
+import { missingFrom } from '../catalog/migration.js'
 
 const feature = 'repair'
 
@@ -28,8 +29,8 @@ export function repairOptionsOf(directory: DataDirectory, buckets: Buckets): Rep
         return isCacheBucket(name) || durability === 'memory' ? [] : [{ prefix, n }]
       })
       // The first releases did not list every bucket that has objects.
-      const mayHaveOthers = buckets.missing !== undefined && directory.identity.createdBy === '0.1.0'
-      return mayHaveOthers ? [...durable, { prefix: '', n: buckets.defaultsFor({}).n }] : durable
+      const mayHaveOthers = missingFrom(buckets) !== undefined && directory.identity.createdBy === '0.1.0'
+      return mayHaveOthers ? [...durable, { prefix: '', n: buckets.settings.defaults.n }] : durable
     },
   }
 }

@@ -38,7 +38,7 @@ interface HousekeepingParts {
   readonly directory: DataDirectory | undefined
   readonly nodes: () => readonly NodeId[]
   /** Whether the next holder may run an earlier release. */
-  readonly mayRollBack: () => boolean
+  readonly mayRollBack: (() => boolean) | undefined
 }
 
 export class Housekeeping {
@@ -119,7 +119,7 @@ export class Housekeeping {
 
   /** At most one of the two files exists at any time, so that no release finds an outdated list. */
   private storeReaders(folder: string, readers: readonly ListedReader[]): boolean {
-    const [used, unused] = this.parts.mayRollBack()
+    const [used, unused] = this.parts.mayRollBack?.()
       ? [earlierReadersFile, readersFile]
       : [readersFile, earlierReadersFile]
     return writeNote(join(folder, unused), []) && writeNote(join(folder, used), readers)

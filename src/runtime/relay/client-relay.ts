@@ -37,6 +37,10 @@ interface ClientRelayOptions {
   readonly thread: NodeId
   readonly partitions: number
   readonly post: (message: RelayToHolder) => void
+  /** Called when frames have arrived. */
+  readonly arrived: () => void
+  /** Called when a node has joined. */
+  readonly joined: (wire: Wire) => void
 }
 
 type Reply = Lease | boolean | undefined
@@ -47,10 +51,6 @@ export class ClientRelay {
   readonly invalidations: RelayedInvalidations
   readonly cacheOptions: RelayedCacheOptions
   readonly activity: RelayedActivity
-  /** Called when frames have arrived. */
-  arrived: () => void = () => {}
-  /** Called when a node has joined. */
-  joined: (wire: Wire) => void = () => {}
   private readonly status: StatusTable
   private readonly generations: Generations
   private readonly deciders: DeciderTable
@@ -143,7 +143,7 @@ export class ClientRelay {
         if (message.news !== undefined) this.take(message.news)
         if (message.frames !== undefined) this.mailboxes.receive(message.frames, () => {})
         if (message.envelopes !== undefined) this.portable?.accept(message.envelopes)
-        this.arrived()
+        this.options.arrived()
         return
       case 'relay-told': {
         const settle = this.asks.get(message.call)
@@ -155,7 +155,7 @@ export class ClientRelay {
         this.options.post({ type: 'relay-confirmed', call: message.call })
         return
       case 'relay-node':
-        this.joined(this.connect(message.node))
+        this.options.joined(this.connect(message.node))
         return
       case 'relay-counters':
         this.takeCounters(message)

@@ -26,7 +26,14 @@ function startTables() {
   const watch = new TableWatch(shared, status, client, leases)
   const news = watch.take() ?? {}
   const start = structuredClone({ nodes: [], news, counters: watch.takeCounters(), process: '1f' })
-  const relay = new ClientRelay({ start, thread: client, partitions: ring.partitions, post: () => {} })
+  const relay = new ClientRelay({
+    start,
+    thread: client,
+    partitions: ring.partitions,
+    post: () => {},
+    arrived: () => {},
+    joined: () => {},
+  })
   const tables = {
     generations: new Generations(shared.generations),
     invalidations: new Invalidations(shared.invalidations),
