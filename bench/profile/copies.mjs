@@ -54,7 +54,7 @@ function hitRatio(requests, each) {
       if ((await bucket.get(key)).value !== undefined) hits++
       else await bucket.put(key, value)
     }
-    const { objects } = cluster.core.memoryOf('cache')
+    const { objects } = cluster.core.current.memoryOf('cache')
     const percent = (count) => (count / requests.length) * 100
     return {
       copies: each.what,

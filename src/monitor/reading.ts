@@ -88,8 +88,8 @@ export class ClusterReader {
   private memoryOf({ kind, name }: Group): GroupReading['memory'] {
     const bucket = kind === 'cache' ? cacheBucket(name) : name
     const { core } = this.cluster
-    const use = core.memoryOf(bucket)
-    return use && { ...use, most: core.propertiesOf(bucket).memory ?? 0 }
+    const use = core.current.memoryOf(bucket)
+    return use && { ...use, most: core.current.propertiesOf(bucket).memory ?? 0 }
   }
 
   /** Fetches the disk usage in the background for the next reading, as a network file system may be slow. */

@@ -98,7 +98,7 @@ export class HolderLink implements HandleOwner {
   }
 
   addHandle(opening: Opening): SharedCluster {
-    const handle = new SharedCluster(this).use(this.attachment as Attachment)
+    const handle = new SharedCluster(this, this.attachment as Attachment)
     this.handles.set(handle, opening)
     this.opening = opening
     return handle
@@ -199,7 +199,7 @@ export class HolderLink implements HandleOwner {
     for (const handle of [...this.handles.keys(), ...this.draining]) handle.use(next)
     this.attaching = undefined
     const { log } = this.opening.settings
-    next.client.core.events.takeOver(last.client.core.events)
+    next.client.core.current.events.takeOver(last.client.core.current.events)
     this.openCaches()
     if (next.welcome.id === last.welcome.id) last.moveTo(next)
     else {
@@ -239,7 +239,7 @@ export class HolderLink implements HandleOwner {
       const what = isGone ? 'the directory was deleted or renamed' : 'requests are waiting'
       const text = `${given.dir} has no holder process, and ${what}: ${error.message}`
       if (isGone)
-        last.client.core.requests.refuseHeld(
+        last.client.core.current.requests.refuseHeld(
           new RingspunError('storage-unavailable', text, { dir: given.dir }),
         )
       if (error.message !== lastLogged) settings.log('error', text)
@@ -263,7 +263,7 @@ export class HolderLink implements HandleOwner {
     this.removeMark()
     const attachment = this.attachment ?? last
     if (this.attaching === undefined) await attachment.close(until - now())
-    else attachment.client.core.caches.retire()
+    else attachment.client.core.current.caches.retire()
     attachment.end()
     dropMemory(attachment)
   }

@@ -11,7 +11,7 @@ import { AttachedCluster } from '../client/attach/attached-cluster.js'
 import type { Attachment } from '../client/attach/attachment.js'
 import type { ReopenedCache } from '../client/cache/cache.js'
 import { LeftoverOptions } from '../client/catalog/leftover-options.js'
-import type { ClusterCore } from '../client/cluster/core.js'
+import type { CoreParts } from '../client/cluster/core.js'
 import { pollUntil } from '../runtime/threads/poll-until.js'
 import { within } from '../runtime/threads/within.js'
 import type { SharedClusterOptions } from './api.js'
@@ -35,25 +35,25 @@ export class SharedCluster extends AttachedCluster {
   private closing: Promise<void> | undefined
   private isClosed = false
 
-  constructor(private readonly owner: HandleOwner) {
-    super(() => owner.optionsForThread())
+  constructor(
+    private readonly owner: HandleOwner,
+    attachment: Attachment,
+  ) {
+    super(attachment, () => owner.optionsForThread())
+    this.leftovers = new LeftoverOptions(() => this.catalog)
+    this.use(attachment)
   }
 
-  override use(attachment: Attachment): this {
-    super.use(attachment)
-    this.leftovers ??= new LeftoverOptions(() => this.catalog)
-    this.replace({ atClose: (end) => this.atClose(end) })
-    if (this.isClosed) this.refuseNewCalls()
-    else this.replace({ caches: this.core.caches.forHandle() })
-    return this
+  /** Points this handle, and with it all its buckets and caches, at the nodes of an attachment. */
+  use(attachment: Attachment): void {
+    this.attachment = attachment
+    const { current } = attachment.client.core
+    this.core.current = this.isClosed
+      ? this.refusing(current)
+      : { ...current, caches: current.caches.forHandle() }
   }
 
-  /** Buckets and caches keep a reference to the core, so its parts are replaced in place. */
-  private replace(parts: Partial<ClusterCore>): void {
-    Object.assign(this.core, parts)
-  }
-
-  private atClose(end: () => void): () => void {
+  protected override atClose(end: () => void): () => void {
     if (this.isClosed) end()
     else this.onClose.add(end)
     return () => this.onClose.delete(end)
@@ -69,29 +69,27 @@ export class SharedCluster extends AttachedCluster {
 
   override close(): Promise<void> {
     // Gets that were called earlier are read first. Their merge functions may call `close` too.
-    if (!this.isClosed) this.core.group?.read()
+    if (!this.isClosed) this.core.current.group?.read()
     this.closing ??= this.closeHandle()
     return this.closing
   }
 
-  private refuseNewCalls(): void {
-    const { core, catalog: buckets } = this
-    this.replace({
-      requests: core.requests.closedCopy(),
-      // A closed handle must not create a bucket in the table that it shares with open ones.
-      propertiesOf: (name) => buckets.inspect(name),
-    })
+  /** Returns the parts of a closed handle, which refuse new calls and let earlier ones finish. */
+  private refusing(parts: CoreParts): CoreParts {
+    const { catalog } = this
+    // A closed handle must not create a bucket in the catalog that it shares with open ones.
+    return { ...parts, requests: parts.requests.closedCopy(), propertiesOf: (name) => catalog.inspect(name) }
   }
 
   private async closeHandle(): Promise<void> {
     const { core } = this
-    const { requests } = core
+    const { requests } = core.current
     this.isClosed = true
-    this.refuseNewCalls()
+    core.current = this.refusing(core.current)
     for (const end of [...this.onClose]) end()
     // The subscribers may have asked for a delay.
     const haveEnded = requests.snapshot()
-    const released = core.caches.release(core.requests.refuseNew()).catch(() => {})
+    const released = core.current.caches.release(core.current.requests.refuseNew()).catch(() => {})
     const finished = this.owner.removeHandle(this, () => pollUntil(haveEnded, closeMsMax))
     await Promise.all([finished, within(released, { ms: closeMsMax })])
   }

@@ -12,8 +12,8 @@ const keysFrom = (from: number, count: number) => Array.from({ length: count }, 
 
 function use(cluster: Cluster, name: string) {
   type Use = { readonly objects: number; readonly bytes: number }
-  const { core } = cluster as unknown as { core: { memoryOf(name: string): Use | undefined } }
-  return core.memoryOf(name) ?? { objects: 0, bytes: Number.NaN }
+  const { core } = cluster as unknown as { core: { current: { memoryOf(name: string): Use | undefined } } }
+  return core.current.memoryOf(name) ?? { objects: 0, bytes: Number.NaN }
 }
 
 async function fill(cluster: Cluster, name: string, from: number, count: number): Promise<void> {

@@ -19,7 +19,7 @@ for (const name of ['renameSync', 'writeFileSync']) {
   }
 }
 syncBuiltinESMExports()
-const { requests } = cluster.core
+const { requests } = cluster.core.current
 const sendRaw = requests.sendRaw.bind(requests)
 requests.sendRaw = (message, deadline) =>
   sendRaw(message, deadline).finally(() => message.type === 'put' && reach())

@@ -43,8 +43,7 @@ test.each([
 })
 
 test('a page takes at most two round trips on average', async () => {
-  const { requests } = (cluster as unknown as { core: { requests: { send: (...all: never[]) => unknown } } })
-    .core
+  const { requests } = cluster.core.current
   const send = requests.send.bind(requests)
   let isRound = false
   let rounds = 0

@@ -41,7 +41,7 @@ it('reads of a quiet bucket resolve no locks, and its counts and key lists read 
   const cluster = await openSmall()
   const { bank } = await bankOf(cluster)
   const { resolver } = transactionsOf(cluster.core)
-  const [resolved, sent] = [spyOn(resolver, 'read'), spyOn(cluster.core.requests, 'send')]
+  const [resolved, sent] = [spyOn(resolver, 'read'), spyOn(cluster.core.current.requests, 'send')]
   expect(await bank.count(patient)).toBe(6)
   expect(await all(bank.keys(patient))).toHaveLength(6)
   expect(await bank.getMany(names, patient)).toHaveLength(6)
@@ -57,7 +57,8 @@ it('counts and key lists omit the deleted keys in a merged page while a transact
     await bank.put(key, 0, patient)
     await bank.delete(key, patient)
   }
-  const { requests, activity } = cluster.core
+  const { activity } = cluster.core
+  const { requests } = cluster.core.current
   const send = requests.send.bind(requests)
   // With `since`, the gateway merges the pages of the replicas, as it does when they differ.
   spyOn(requests, 'send').mockImplementation((message, ...rest) =>

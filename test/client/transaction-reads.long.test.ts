@@ -69,9 +69,9 @@ async function disturbed(seed: number) {
     states.push([...model])
   }
   await shuffle()
-  const { send } = core.requests
-  spyOn(core.requests, 'send').mockImplementation(async (...request) => {
-    const answer = await send.apply(core.requests, request)
+  const { send } = core.current.requests
+  spyOn(core.current.requests, 'send').mockImplementation(async (...request) => {
+    const answer = await send.apply(core.current.requests, request)
     if (writesLeft-- > 0) writing = writing.then(shuffle)
     await writing
     return answer
@@ -122,7 +122,7 @@ it.each(seeds(1, 16))('ranges and counts match one state of the bucket (seed %i)
 it.each(seeds(1, 16))('scans and listings match one state of the bucket (seed %i)', async (seed) => {
   const { bucket, size, below, check, opened } = await disturbed(seed)
   const isAfter = (cursor: string | undefined, [key]: Entry) => {
-    const { partition, after } = readCursor(cursor, bucket.prefix, core.partitions)
+    const { partition, after } = readCursor(cursor, bucket.prefix, core.current.partitions)
     const own = ports.partitionOf(bucket.prefix + key)
     return own === partition ? bucket.prefix + key > after : own > partition
   }

@@ -163,7 +163,7 @@ describe('a transaction', () => {
     await cluster.update(keysOf(bucket, 'a', 'c', 'd'), () => [0, 0, 0], patient)
     // The nodes propose the locked key b, which has no value, so the page needs a second step for c.
     await abandon(cluster, bucket.name, { b: 1 }, false, 60_000)
-    const { requests } = (cluster as LocalCluster).core
+    const { requests } = (cluster as LocalCluster).core.current
     const { send } = requests
     let steps = 0
     const spy = vi.spyOn(requests, 'send').mockImplementation(async (message, ...rest) => {

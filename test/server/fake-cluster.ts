@@ -47,7 +47,7 @@ interface Record_ {
 export type Operation = 'get' | 'put' | 'operate' | 'delete' | 'expire' | 'scan' | 'count' | 'clear'
 
 export interface FakeCluster extends Cluster, WithDatabases {
-  readonly core: { readonly events: FakeEvents }
+  readonly core: { readonly current: { readonly events: FakeEvents } }
   /**
    * Called before every operation. It can delay the operation by returning a promise, or fail it by throwing.
    */
@@ -89,10 +89,10 @@ export function fakeCluster({ valueBytesMax = 1024 * 1024 }: FakeOptions = {}): 
     return bucket
   }
   const cluster: FakeCluster = {
-    core: { events: fakeEvents() },
+    core: { current: { events: fakeEvents() } },
     before: undefined,
     history: [],
-    // The server uses `core.events`.
+    // The server uses `core.current.events`.
     publish: async () => 0,
     subscribe: () => Promise.reject(new Error('not faked')),
     options: {
@@ -314,7 +314,7 @@ class FakeBucket implements Bucket<Uint8Array> {
     record.versions.push({ dot: ++this.dots.last, value: kept, expiresAt, type })
     records.set(key, record)
     const change = value === undefined ? 'delete' : 'put'
-    this.cluster.core.events.wrote({ type: change, bucket: this.name, key, stamp: this.dots.last })
+    this.cluster.core.current.events.wrote({ type: change, bucket: this.name, key, stamp: this.dots.last })
     return {
       context: contextOf(record),
       w: options.w ?? 2,

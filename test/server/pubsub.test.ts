@@ -121,7 +121,7 @@ test('with NOLOOP, a client is notified of writes by others and of expiry', asyn
   await writer.command('SET', 'b', '1')
   const invalidated = (key: string) => `>2\r\n${bulk('invalidate')}*1\r\n${bulk(key)}`
   expect(await client.receive(1)).toBe(invalidated('b'))
-  cluster.core.events.wrote({ type: 'expire', bucket: 'default', key: 'c', stamp: 1 })
+  cluster.core.current.events.wrote({ type: 'expire', bucket: 'default', key: 'c', stamp: 1 })
   expect(await client.receive(1)).toBe(invalidated('c'))
 })
 

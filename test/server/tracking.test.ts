@@ -38,7 +38,7 @@ test('closed connections are cleaned up even if the key that they read is never 
 test('CLIENT TRACKING times out if a node does not respond', async () => {
   vi.useFakeTimers()
   const cluster = fakeCluster()
-  cluster.core.events.watch = () => new Promise(() => {})
+  cluster.core.current.events.watch = () => new Promise(() => {})
   const sessions = new Map<number, Session>()
   const tracking = new Tracking(cluster, sessions)
   const session = connect(sessions, 1)

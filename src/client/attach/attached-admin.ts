@@ -23,7 +23,7 @@ const longMsMax: Millis = 610_000
 const shortMsMax: Millis = 30_000
 
 export interface AdminPorts {
-  readonly core: () => ClusterCore
+  readonly core: ClusterCore
   readonly attachment: () => Attachment
   readonly backupSource: () => BackupSource
 }
@@ -37,8 +37,8 @@ export class ForwardingAdmin implements AttachedAdmin {
   constructor(private readonly ports: AdminPorts) {}
 
   async backup(target: string | ByteStream): Promise<BackupReport> {
-    const core = this.ports.core()
-    core.requests.check(undefined)
+    const { core } = this.ports
+    core.current.requests.check(undefined)
     // The backup thread has its own attachment, which would otherwise outlive this one.
     const closing = new AbortController()
     const unsubscribe = core.atClose(() => closing.abort())
@@ -53,7 +53,7 @@ export class ForwardingAdmin implements AttachedAdmin {
   }
 
   repair(options: CompareOptions = {}): Promise<Comparison> {
-    return repairReplicas(this.ports.core(), this.ports.attachment().currentBuckets().replicasMax(), options)
+    return repairReplicas(this.ports.core, this.ports.attachment().currentBuckets().replicasMax(), options)
   }
 
   async makeExact(bucket: string): Promise<void> {
@@ -91,7 +91,7 @@ export class ForwardingAdmin implements AttachedAdmin {
   }
 
   private async forward<R>(call: AdminCall, ms: Millis): Promise<R> {
-    this.ports.core().requests.check(undefined)
+    this.ports.core.current.requests.check(undefined)
     const late = () => new RingspunError('deadline', `admin.${call.method} got no response in ${ms} ms`)
     return within(this.ports.attachment().askOwningThread<R>({ type: 'admin', call }), { ms, late })
   }

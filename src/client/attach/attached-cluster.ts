@@ -1,9 +1,5 @@
 // A cluster that another thread has opened, in this process or another one. Only that owning thread can
 // change the membership, inject faults or shut the cluster down.
-//
-// Invariant: the application's buckets, caches and watches keep the same `core` for as long as the cluster is
-// open, and its parts are replaced when another process takes over the nodes. Nothing may hold on to a part,
-// because that would retain the shared memory of the previous nodes.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Ring } from '../../core/ring/ring.js'
@@ -30,25 +26,21 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
   readonly admin: AttachedAdmin
   declare readonly faults: never
   declare readonly handle: never
-  core!: ClusterCore
-  protected attachment!: Attachment
+  readonly core: ClusterCore
 
   /** `backupSource` tells a backup thread how to reach the same cluster. */
-  constructor(backupSource: () => BackupSource) {
+  constructor(
+    protected attachment: Attachment,
+    backupSource: () => BackupSource,
+  ) {
     super()
-    this.admin = new ForwardingAdmin({
-      core: () => this.core,
-      attachment: () => this.attachment,
-      backupSource,
-    })
+    const { current, activity } = attachment.client.core
+    this.core = { current, activity, atClose: (end) => this.atClose(end) }
+    this.admin = new ForwardingAdmin({ core: this.core, attachment: () => this.attachment, backupSource })
   }
 
-  /** Switches to this attachment. It must be called once before any other method. */
-  use(attachment: Attachment): this {
-    this.attachment = attachment
-    const { core } = attachment.client
-    this.core = this.core === undefined ? { ...core } : Object.assign(this.core, core)
-    return this
+  protected atClose(end: () => void): () => void {
+    return this.client.core.atClose(end)
   }
 
   get options(): AnyCluster['options'] {
@@ -73,7 +65,7 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
 
   async setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties> {
     checkBucketName(name)
-    this.core.requests.check(undefined)
+    this.core.current.requests.check(undefined)
     const checked = checkBucketOptions(properties)
     this.leftovers?.noteOptions(name, checked)
     await this.attachment.setProperties(name, checked)
@@ -110,11 +102,11 @@ export async function attach(handle: unknown): Promise<AttachedCluster> {
     exchange: portRouterOver(port),
     log: logToStandardError,
     closing: (attachment, lost) => {
-      const { requests } = attachment.client.core
+      const { requests } = attachment.client.core.current
       if (lost !== undefined) requests.close(new RingspunError('storage-unavailable', lost))
       void attachment.close()
     },
     closed: (attachment) => attachment.end(),
   })
-  return new AttachedCluster(() => checked).use(attachment)
+  return new AttachedCluster(attachment, () => checked)
 }

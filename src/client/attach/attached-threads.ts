@@ -187,7 +187,7 @@ export class AttachedThreads {
 
   private welcome(thread: NodeId, client: Attached): void {
     const { shared, settings, id, openedAt, messageBytesMax, buckets, core, ring, view } = this.options
-    const { home } = core
+    const { home } = core.current
     const { log: _log, ...plain } = settings
     const { mailboxes, memories, partitions: _partitions, ...tables } = shared
     const { relay } = client
@@ -234,9 +234,9 @@ export class AttachedThreads {
   private execute(thread: NodeId, wanted: OwnerRequest): unknown {
     const { core, admin } = this.options
     if (wanted.type === 'set-bucket') return this.storeBucket(wanted.bucket, wanted.isWritten)
-    if (wanted.type === 'clear') return core.beginGeneration(wanted.bucket)
-    if (wanted.type === 'declare-types') return core.declareTypes()
-    if (wanted.type === 'declare-transactional') return core.declareTransactional(wanted.bucket)
+    if (wanted.type === 'clear') return core.current.beginGeneration(wanted.bucket)
+    if (wanted.type === 'declare-types') return core.current.declareTypes()
+    if (wanted.type === 'declare-transactional') return core.current.declareTransactional(wanted.bucket)
     if (wanted.type === 'resume-snapshots')
       return this.options.housekeeping.keeper.resume(thread, wanted.pid, wanted.request)
     if (wanted.type === 'admin') {
@@ -246,8 +246,10 @@ export class AttachedThreads {
       return 'owner' in call ? admin()[call.method](call.owner) : admin()[call.method]()
     }
     if (!['carry', 'refresh'].includes(wanted.type)) throw unknownFeature(`the request '${wanted.type}'`)
-    if (core.home === undefined) throw new Error('the cluster has no home')
-    return wanted.type === 'carry' ? core.home.whenUploaded(wanted.key) : core.home.refresh(wanted.key)
+    if (core.current.home === undefined) throw new Error('the cluster has no home')
+    return wanted.type === 'carry'
+      ? core.current.home.whenUploaded(wanted.key)
+      : core.current.home.refresh(wanted.key)
   }
 
   private storeBucket([name, given]: GivenBucket, isWritten: boolean): NotStored | undefined {
@@ -269,7 +271,7 @@ export class AttachedThreads {
   private detach(thread: NodeId, client: Attached, isCutOff = false): void {
     if (this.attached.get(thread) !== client) return
     const { core, machine } = this.options
-    const leases = core.caches.leases as Leases
+    const leases = core.current.caches.leases as Leases
     machine.status.fence(thread, client.generation)
     leases.releaseAllOf(thread, client.generation)
     this.options.housekeeping.detach(thread, isCutOff)

@@ -154,7 +154,7 @@ export class Attachment {
     const gate: GatePorts = {
       buckets: this.buckets,
       record: (name) => this.unstored.record(name),
-      reply: (response) => this.client.core.requests.receive(response),
+      reply: (response) => this.client.core.current.requests.receive(response),
     }
     this.unstored = this.makeUnstored(gate)
     this.shared = relay?.shared ?? sharedOf(welcome)
@@ -169,16 +169,14 @@ export class Attachment {
       ring,
       settings,
       isSupervisor: false,
-      propertiesOf: (bucket) => this.currentBuckets().get(bucket),
-      creationOf: (bucket) => this.buckets.creationOf(bucket),
-      beginGeneration: (bucket) =>
-        unlessOwnerHangs(
-          'clear',
-          bucket,
-          this.askOwningThread<boolean>({ type: 'clear', bucket }, { bucket }),
-        ),
-      declareTypes: () => this.declareTypes(),
-      declareTransactional: (bucket) => this.declareTransactional(bucket),
+      catalog: {
+        propertiesOf: (bucket) => this.currentBuckets().get(bucket),
+        creationOf: (bucket) => this.buckets.creationOf(bucket),
+        beginGeneration: (bucket) =>
+          unlessOwnerHangs('clear', bucket, this.askOwningThread({ type: 'clear', bucket }, { bucket })),
+        declareTypes: () => this.declareTypes(),
+        declareTransactional: (bucket) => this.declareTransactional(bucket),
+      },
       activity: options.activity,
       home: this.homeOf(welcome),
       intercept: (envelope) => this.intercept(gate, envelope),
@@ -294,7 +292,7 @@ export class Attachment {
     else buckets.frozen.delete(bucket)
     if (state !== 'dropped') return
     buckets.forget(bucket)
-    buckets.creations.set(bucket, creation ?? client.core.generations.of(bucket))
+    buckets.creations.set(bucket, creation ?? client.core.current.generations.of(bucket))
     this.transactionalBuckets.delete(bucket)
   }
 
@@ -307,13 +305,14 @@ export class Attachment {
 
   private failRequestsOfLostNodes({ nodes }: NodesChanged): void {
     for (const { node, state } of nodes) {
-      if (state !== 'up' && state !== 'slow' && state !== 'full') this.client.core.requests.nodeLost(node)
+      if (state !== 'up' && state !== 'slow' && state !== 'full')
+        this.client.core.current.requests.nodeLost(node)
     }
   }
 
   /** Fails all pending requests and calls, and stops the client. */
   end(): void {
-    this.client.core.requests.close()
+    this.client.core.current.requests.close()
     this.client.stop()
     this.relay?.retire('closed')
     this.isEnded = true
@@ -326,12 +325,12 @@ export class Attachment {
 
   /** Whether any request or call is waiting for a response. */
   get isAwaiting(): boolean {
-    return this.calls.size > 0 || this.client.core.requests.isBusy
+    return this.calls.size > 0 || this.client.core.current.requests.isBusy
   }
 
   /** Called when the nodes are stopping and another process will take over. New requests await `moveTo`. */
   hold(): void {
-    const { requests, caches } = this.client.core
+    const { requests, caches } = this.client.core.current
     this.isHeld = true
     requests.hold()
     caches.stopStoring()
@@ -353,7 +352,7 @@ export class Attachment {
    */
   async loseNodes(): Promise<void> {
     await this.client.loop.settle(drainMsMax)
-    this.client.core.requests.abandonSent()
+    this.client.core.current.requests.abandonSent()
   }
 
   /**
@@ -361,14 +360,14 @@ export class Attachment {
    * buckets and caches.
    */
   moveTo(next: Attachment): void {
-    const { requests, caches } = this.client.core
+    const { requests, caches } = this.client.core.current
     const { core } = next.client
-    const { generations } = core
+    const { generations } = core.current
     this.next = next
     // Move the buckets first: waiting requests need their properties, which the new owning thread does not
     // have yet.
     this.unstored.moveTo(next.unstored)
-    requests.moveTo(core.requests, (message) => renewedMessage(message, generations))
+    requests.moveTo(core.current.requests, (message) => renewedMessage(message, generations))
     for (const call of this.calls.values()) {
       if (call.wanted.type === 'set-bucket' || call.wanted.type === 'resume-snapshots') continue
       if (!isUnrepeatable(call)) next.pass(call)
@@ -448,7 +447,7 @@ export class Attachment {
   /** Waits up to `msMax` for the calls in flight, and detaches. */
   close(msMax = closeMsMax): Promise<void> {
     // Gets that were called earlier are read first. Their merge functions may call `close` too.
-    this.client.core.group?.read()
+    this.client.core.current.group?.read()
     this.closing ??= this.detach(msMax)
     return this.closing
   }

@@ -24,8 +24,8 @@ export function checkBoundTypes(
   query: Query,
   firstEntry: FirstEntry,
 ): Promise<void> | undefined {
-  const known = knownTypes.get(core.requests) ?? new Set()
-  knownTypes.set(core.requests, known)
+  const known = knownTypes.get(core.current.requests) ?? new Set()
+  knownTypes.set(core.current.requests, known)
   const nameOf = (field: number, term: string) => `${bucket}\0${query.names[field]}\0${typeOfTerm(term)}`
   const isKnown = ({ field, term }: GivenTerm) => known.has(nameOf(field, term))
   if (query.terms.every(isKnown)) return undefined

@@ -20,15 +20,15 @@ export class BucketIdentity {
     private readonly core: ClusterCore,
     private readonly name: string,
   ) {
-    this.properties = core.propertiesOf(name)
-    this.creation = core.creationOf(name) ?? 0
+    this.properties = core.current.propertiesOf(name)
+    this.creation = core.current.creationOf(name) ?? 0
   }
 
   /** Returns the properties for a write, or throws `bucket-dropped`. */
   checkWritable(): BucketProperties {
     const { core, name } = this
-    const properties = core.propertiesOf(name)
-    const creation = core.creationOf(name)
+    const properties = core.current.propertiesOf(name)
+    const creation = core.current.creationOf(name)
     if (creation === undefined) throw dropped(name, '')
     // The number falls to 0 under a holder process of version 0.1.0, which does not record it.
     const lost = creation > this.creation ? lostProperty(this.properties, properties) : undefined

@@ -28,27 +28,27 @@ export class BucketKeys {
     private readonly core: ClusterCore,
     private readonly bucket: string,
   ) {
-    this.generations = core.generations
+    this.generations = core.current.generations
     this.currentPrefix = bucketPrefix(bucket)
     this.words = new KeyWords(this.currentPrefix)
   }
 
   /** The prefix of all internal keys in the current generation. */
   get prefix(): string {
-    const { generations } = this.core
+    const { generations } = this.core.current
     if (generations !== this.generations || generations.changes !== this.changes) this.findGeneration()
     return this.currentPrefix
   }
 
   /** The offset of the bucket's counters, to pass to the meter. */
   get counts(): number {
-    if (this.core.generations !== this.generations) this.findGeneration()
-    this.place ??= this.core.meter.bucket(this.bucket)
+    if (this.core.current.generations !== this.generations) this.findGeneration()
+    this.place ??= this.core.current.meter.bucket(this.bucket)
     return this.place
   }
 
   private findGeneration(): void {
-    const { generations } = this.core
+    const { generations } = this.core.current
     if (generations !== this.generations) this.place = undefined
     this.generations = generations
     this.changes = generations.changes
@@ -62,13 +62,13 @@ export class BucketKeys {
   /** Validates a key, packs and hashes it into `words`, and returns it as a binary string. */
   prepare(key: KeyInput): string {
     const { core } = this
-    const { generations } = core
+    const { generations } = core.current
     if (generations !== this.generations || generations.changes !== this.changes) this.findGeneration()
     const isCommon = typeof key === 'string' && key.length > 0 && key.length <= limits.keyBytesMax
     // Most keys are ASCII, and are therefore binary strings already.
-    if (isCommon && core.hashKey(this.words, key) < 0x80) return key
+    if (isCommon && core.current.hashKey(this.words, key) < 0x80) return key
     const text = keyText(key)
-    core.hashKey(this.words, text)
+    core.current.hashKey(this.words, text)
     return text
   }
 

@@ -31,15 +31,15 @@ export async function clear(
   if (prefixText(prefix) !== '') return clearBucket(bucket, core, options)
   const timeout = Math.min(timeoutOf(options), countMsMax)
   const keys = await countReachable(bucket, core, { ...options, timeout })
-  core.requests.check(signal)
+  core.current.requests.check(signal)
   // A dropped bucket is empty, but its successor may belong to other code.
-  if (core.creationOf(bucket.name) !== undefined) bucket.identity.checkWritable()
+  if (core.current.creationOf(bucket.name) !== undefined) bucket.identity.checkWritable()
   const aborted = () => {
     const reason = `clear of ${bucket.name}: the signal was aborted after the request was sent`
     return new RingspunError('aborted-in-flight', reason, { bucket: bucket.name })
   }
-  if (!(await within(core.beginGeneration(bucket.name), { signal, aborted })))
+  if (!(await within(core.current.beginGeneration(bucket.name), { signal, aborted })))
     return clearBucket(bucket, core, options)
-  core.events.bucketCleared()
+  core.current.events.bucketCleared()
   return keys
 }

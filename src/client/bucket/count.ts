@@ -102,7 +102,7 @@ function sumOf(walk: Walk, sum = new Sum()): Promise<Sum> {
 async function addKnown(walk: Walk, view: ReadView, sum: Sum): Promise<readonly Partition[] | undefined> {
   const { bucket, core, prefix, waits } = walk
   if (prefix !== bucket.prefix || view.mayHaveLocks) return undefined
-  let partitions: readonly Partition[] = partitionsFrom(0, core.partitions)
+  let partitions: readonly Partition[] = partitionsFrom(0, core.current.partitions)
   for (let tries = 0; tries < triesMax && partitions.length > 0; tries++) {
     const counts = await countPartitions(bucket, core, partitions, waits)
     sum.add(counts)

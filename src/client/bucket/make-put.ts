@@ -64,6 +64,6 @@ export function mergeObject(
   const put = mergingPut(key, value, { ...needs, pw: 0 })
   // Merges commute, so they bypass the key's write queue.
   const timeoutMs = timeoutOf(noOptions)
-  const send = (leftMs: Millis) => core.requests.sendFor(put, leftMs, undefined, () => undefined)
-  return value.length < countedBytes ? send(timeoutMs) : core.flow.pass(value.length, timeoutMs, send)
+  const send = (leftMs: Millis) => core.current.requests.sendFor(put, leftMs, undefined, () => undefined)
+  return value.length < countedBytes ? send(timeoutMs) : core.current.flow.pass(value.length, timeoutMs, send)
 }

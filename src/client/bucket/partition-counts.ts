@@ -37,7 +37,7 @@ export async function countPartitions(
     const some = partitions.slice(from, from + limits.countPartitionsMax)
     try {
       const message = { type: 'tally', prefix, partitions: some, conflicts, n, r } as const
-      const response = (await core.requests.send(message, timeoutMs, options.signal)) as CountResponse
+      const response = (await core.current.requests.send(message, timeoutMs, options.signal)) as CountResponse
       counts.keys += response.keys
       counts.expires += response.expires
       counts.expirySum += response.expirySum

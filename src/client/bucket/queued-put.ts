@@ -22,11 +22,11 @@ export function sendPut<R>(
   reader: WriteReader<R>,
   isOrdered: boolean,
 ): Promise<R> {
-  const { requests, flow } = core
+  const { requests, flow } = core.current
   const { writes } = requests
   const { key, hash } = put
   // Gets that were called before this write must not see it.
-  core.group?.read()
+  core.current.group?.read()
   const { length } = put.value
   const isLarge = length >= countedBytes
   if ((isLarge && flow.wouldDelay(length)) || (isOrdered && writes.find(key, hash) !== undefined))

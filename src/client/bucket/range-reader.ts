@@ -123,7 +123,7 @@ export class RangeReader<T, K extends keyof KeyTypes> {
 /** Fetches the next entries from r replicas. With a limit of 0, it counts them instead. */
 export async function fetchEntries(
   { prefix, properties }: Scanned,
-  { requests }: ClusterCore,
+  { current: { requests } }: ClusterCore,
   { names, from, to, isSkipped = false }: Query & Pick<Range, 'isSkipped'>,
   limit: number,
   isReverse: boolean,
@@ -200,7 +200,7 @@ async function readKeys(
   waits: RequestOptions,
   visit: Visitor,
 ): Promise<void> {
-  const { shared } = core
+  const { shared } = core.current
   const internalKeys = new BucketKeys(core, name)
   // A listing treats an exact bucket like any other.
   const plain = { ...properties, exact: false }
@@ -217,7 +217,7 @@ async function readKeys(
       const { words } = internalKeys
       const found = readShared(core, plain, words, true)
       if (found === undefined) {
-        const request = readObject(core, plain, words.hash, internalKeys.internal(text), waits)
+        const request = readObject(core.current, plain, words.hash, internalKeys.internal(text), waits)
         requested.push(request.then(({ object }) => object && visit(start + place, object)))
       } else if (found.object !== undefined) visit(start + place, found.object)
     }

@@ -14,7 +14,7 @@ import { wall } from '../../runtime/threads/clock.js'
 import { absent } from '../../storage/buffer/reader.js'
 import type { BucketProperties, KeyInput, RequestOptions } from '../api/api.js'
 import { timeoutOf } from '../arguments/option-checks.js'
-import type { ClusterCore } from '../cluster/core.js'
+import type { ClusterCore, CoreParts } from '../cluster/core.js'
 import type { BucketKeys } from './bucket-keys.js'
 
 export type { FoundObject }
@@ -26,10 +26,7 @@ export function valuesIn(object: StoredObject | undefined): number {
 
 /** Reads an object with messages. */
 export function readObject(
-  {
-    requests,
-    shared,
-  }: Pick<ClusterCore, 'shared'> & { readonly requests: ClusterCore['requests']['admitted'] },
+  { requests, shared }: Pick<CoreParts, 'shared'> & { readonly requests: CoreParts['requests']['admitted'] },
   { n, r, w, conflicts, exact }: BucketProperties,
   hash: number,
   key: Key,
@@ -58,7 +55,7 @@ export function readShared(
 
 /** Reads shared memory, even for an exact bucket, where it may hold a write that is not acknowledged yet. */
 export function readUnconfirmed(
-  { shared }: ClusterCore,
+  { current: { shared } }: ClusterCore,
   { n, r, w, conflicts }: BucketProperties,
   sought: KeyWords,
   isLoaded = false,
@@ -73,7 +70,7 @@ export function readUnconfirmed(
  */
 export function locate(
   { internalKeys, properties }: { readonly internalKeys: BucketKeys; readonly properties: BucketProperties },
-  { shared, requests }: ClusterCore,
+  { current: { shared, requests } }: ClusterCore,
   key: KeyInput,
   place: ValuePlace,
 ): boolean | undefined {

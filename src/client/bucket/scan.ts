@@ -125,7 +125,7 @@ async function readPage<T, K extends keyof KeyTypes>(
   const limitMax = form === 'keys' ? limits.listedKeysMax : limits.walkRowsMax
   const limit = checkInteger('limit', options.limit ?? limitDefault, 1, limitMax)
   const prefix = internalPrefix(bucket, options.prefix)
-  const from = readCursor(options.cursor, bucket.prefix, core.partitions)
+  const from = readCursor(options.cursor, bucket.prefix, core.current.partitions)
   const listing = { bucket, core, prefix, limit, form, waits }
   const isFirst = (options.cursor ?? undefined) === undefined
   return withIsolation(core, bucket, waits, (view) => fillPage(listing, from, isFirst, view, entriesOf))
@@ -152,7 +152,7 @@ async function fillPage<T, K extends keyof KeyTypes>(
   let width = Math.min(widthMax, partitionsFor(limit, live?.density ?? at.density))
   let partitionsRead = 0
   for (;;) {
-    const cursors = nextCursors(at, core.partitions, width, live?.partitions)
+    const cursors = nextCursors(at, core.current.partitions, width, live?.partitions)
     if (cursors.length === 0 || isOutdated()) return { entries, cursor: undefined }
     const answers = await Promise.all(cursors.map((cursor) => readPartition(listing, cursor, view)))
     for (const [index, response] of answers.entries()) {
@@ -166,7 +166,7 @@ async function fillPage<T, K extends keyof KeyTypes>(
       // The cursor can hold only one position, so the responses for later partitions are discarded.
       if (response.next !== undefined) break
     }
-    if (at.partition >= core.partitions) return { entries, cursor: undefined }
+    if (at.partition >= core.current.partitions) return { entries, cursor: undefined }
     if (entries.length >= limit) {
       const density = Math.ceil(entries.length / partitionsRead)
       return { entries, cursor: writeCursor({ ...at, density }) }
@@ -197,7 +197,7 @@ export async function liveFrom(
   const { live, unknown, keys } = await countPartitions(
     bucket,
     core,
-    partitionsFrom(first, core.partitions),
+    partitionsFrom(first, core.current.partitions),
     waits,
   )
   const current = [...live, ...unknown].sort((a, b) => a - b)
@@ -259,7 +259,7 @@ async function readStoredPage(
   // the new generation.
   const own = bucket.prefix
   const inGeneration = (text: string) => own + text.slice(text.indexOf('\0') + 1)
-  const response = await core.requests.send(
+  const response = await core.current.requests.send(
     {
       type: 'scan',
       form,
@@ -292,7 +292,7 @@ export async function readPageWithRetries(
   question: Scan,
 ): Promise<ScanResponse> {
   const policy = { deadline: timing.now() + triesMsMax, pauseMsMin, pauseMsMax }
-  const read = () => core.requests.send(question, pageTimeoutMs, undefined)
+  const read = () => core.current.requests.send(question, pageTimeoutMs, undefined)
   return (await retry(timing, policy, read)) as ScanResponse
 }
 

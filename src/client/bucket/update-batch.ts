@@ -61,7 +61,7 @@ class UpdateBatch {
     private readonly queue: KeyQueue,
   ) {
     this.name = first.writes.name
-    this.waitlist = new UpdateWaitlist(first.writes.core.caches, first.hash)
+    this.waitlist = new UpdateWaitlist(first.writes.core.current.caches, first.hash)
     this.updates = [first]
   }
 
@@ -70,7 +70,7 @@ class UpdateBatch {
     try {
       // Updates that are called in the same tick share the first write. The pace keeps a loop of updates
       // that write nothing from blocking the event loop.
-      await this.first.writes.core.pace.resolve(undefined)
+      await this.first.writes.core.current.pace.resolve(undefined)
       this.gather()
       while (this.hasUpdates()) {
         if (!waitlist.isJoined && (this.hasConflicted || waitlist.isContested)) {
@@ -202,7 +202,7 @@ class UpdateBatch {
     writers: readonly Update[],
   ): Promise<PutResponse | PutFailed | undefined> {
     // Gets that were called before this write must not see it.
-    this.first.writes.core.group?.read()
+    this.first.writes.core.current.group?.read()
     return sendForAll(writers, put, conditionalReader)
   }
 
@@ -217,7 +217,7 @@ class UpdateBatch {
     if ('error' in outcome) return update.reject(outcome.error)
     if (!isWrite) return update.resolveDeclined(version, context)
     const { core, keys } = update.writes
-    core.meter.countWrite(keys.counts)
+    core.current.meter.countWrite(keys.counts)
     update.resolveWritten(outcome.value, context)
   }
 
@@ -232,26 +232,26 @@ class UpdateBatch {
     const { writes, userKey, isExplained } = this.first
     if (isExplained) return undefined
     const { core, keys, bucket } = writes
-    const begunAt = core.meter.beginGets()
+    const begunAt = core.current.meter.beginGets()
     keys.prepare(userKey)
     const found = readUnconfirmed(core, bucket.properties, keys.words)
     if (found === undefined) return undefined
-    core.meter.countSharedGet(keys.counts, valuesIn(found.object))
-    core.meter.endGets(begunAt)
+    core.current.meter.countSharedGet(keys.counts, valuesIn(found.object))
+    core.current.meter.endGets(begunAt)
     return versionOf(found)
   }
 
   private async readByMessages(): Promise<Version> {
     const { core, keys } = this.first.writes
     const found = await traced('bucket', this, 'get', this.fetch, this.first.userKey)
-    core.meter.countValues(keys.counts, valuesIn(found.object))
+    core.current.meter.countValues(keys.counts, valuesIn(found.object))
     return versionOf(found)
   }
 
   private fetch(userKey: KeyInput): Promise<FoundObject> {
     const { writes, requests } = this.first
     const { key, hash } = writes.locate(userKey)
-    const reader = { requests: requests.admitted, shared: writes.core.shared }
+    const reader = { requests: requests.admitted, shared: writes.core.current.shared }
     return readObject(reader, writes.bucket.properties, hash, key, { timeout: timeLeftOf(this.updates) })
   }
 }

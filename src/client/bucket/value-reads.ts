@@ -43,8 +43,8 @@ export class ValueReads {
    */
   expect(keys: readonly Uint8Array[]): void {
     const { core } = this
-    const { shared, generations } = core
-    const { r } = core.propertiesOf(this.name)
+    const { shared, generations } = core.current
+    const { r } = core.current.propertiesOf(this.name)
     if (shared === undefined) return
     this.changes = generations.changes
     this.next = 0
@@ -63,7 +63,7 @@ export class ValueReads {
 
   private takeExpected(key: Uint8Array): KeyWords | undefined {
     const place = this.expected[this.next]
-    if (place?.key !== key || this.changes !== this.core.generations.changes) return undefined
+    if (place?.key !== key || this.changes !== this.core.current.generations.changes) return undefined
     this.next++
     place.key = undefined
     return place.words
@@ -75,8 +75,8 @@ export class ValueReads {
    */
   read(key: Uint8Array): Uint8Array | null | undefined {
     const { core, keys } = this
-    const { meter, shared, requests } = core
-    const { n, r, w, exact } = core.propertiesOf(this.name)
+    const { meter, shared, requests } = core.current
+    const { n, r, w, exact } = core.current.propertiesOf(this.name)
     if (shared === undefined || requests.refuses(undefined) || exact === true) return undefined
     const begunAt = meter.beginGets()
     const expected = this.takeExpected(key)

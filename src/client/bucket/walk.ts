@@ -77,7 +77,7 @@ export async function* pagesOf(walk: Walk, step: LoopStep): AsyncGenerator<ScanR
     sinceYield += count
     if (sinceYield < keysPerYieldMax) continue
     sinceYield = 0
-    await core.pace.yield()
+    await core.current.pace.yield()
   }
 }
 
@@ -101,7 +101,7 @@ export function walkEntries<T, K extends keyof KeyTypes>(
         bucket,
         core,
         prefix: internalPrefix(bucket, options.prefix),
-        from: readCursor(options.cursor, bucket.prefix, core.partitions),
+        from: readCursor(options.cursor, bucket.prefix, core.current.partitions),
         limit: checkInteger('limit', options.limit ?? limits.walkRowsMax, 1, limits.walkRowsMax),
         form: 'objects',
         waits: copyWaitOptions(options, 'scan'),
@@ -150,7 +150,7 @@ export function walkKeys<K extends keyof KeyTypes>(
         bucket,
         core,
         prefix: internalPrefix(bucket, options.prefix),
-        from: readCursor(options.cursor, bucket.prefix, core.partitions),
+        from: readCursor(options.cursor, bucket.prefix, core.current.partitions),
         limit:
           limit === undefined ? limits.listedKeysMax : checkInteger('limit', limit, 1, limits.walkRowsMax),
         form: 'keys',

@@ -94,7 +94,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
   [printed](): object {
     const { name, context, core } = this
     const { keys } = context
-    const { memory } = core.propertiesOf(cacheBucket(name))
+    const { memory } = core.current.propertiesOf(cacheBucket(name))
     const options = { ...context.settings.plain, ...(memory !== undefined && { memory }) }
     return keys.names === '' ? { name, options } : { name, namespace: keys.names, options }
   }
@@ -127,7 +127,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       if (options.explain !== undefined) return explainLoad(this, core, stored, key, loader, options)
       if (options === noOptions || options.mode === undefined || options.mode === 'normal') {
         const value = freshValue(context, misses, stored, key, loader, options)
-        if (value !== notFresh) return core.pace.resolve(value)
+        if (value !== notFresh) return core.current.pace.resolve(value)
       }
       return misses.serve({
         stored,
@@ -199,7 +199,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     const { context } = this
     const result = await apply(context)
     // Closing a handle also replaces the context, but keeps the tables.
-    if (context !== this.context && context.tables !== this.core.caches) await apply(this.context)
+    if (context !== this.context && context.tables !== this.core.current.caches) await apply(this.context)
     return result
   }
 
@@ -215,7 +215,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       const encoded = encodeTransient(
         value,
         settings.codec,
-        this.core.valueBytesMax - headBytes(slots.length),
+        this.core.current.valueBytesMax - headBytes(slots.length),
       )
       let entry: Entry | undefined
       await this.change(async (context) => {
@@ -302,7 +302,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     const { invalidations } = tables
     const tier = context.tier()
     const { prefix } = keys
-    this.core.requests.check(undefined)
+    this.core.current.requests.check(undefined)
     invalidations.raise(slots, how, cacheWall())
     if (tier !== undefined) {
       await tier.invalidate(names ?? (prefix === '' ? undefined : [prefix]), how)
@@ -317,7 +317,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
 
   /** Called when another host has changed a value, or the tier has lost it. `text` is the stored key. */
   async keyChanged(text: string, isMissing: boolean): Promise<void> {
-    const { invalidations, leases } = this.core.caches
+    const { invalidations, leases } = this.core.current.caches
     try {
       const { key, leaseKey } = this.context.keys.identify(Buffer.from(text, 'latin1'))
       await leases.forbidStoring(leaseKey)
@@ -334,11 +334,11 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     const { scopeSlots, slotsOf } = this.context
     const slotOf = (name: string) => (isPrefix(name) ? [wholeSlot(`${this.name}\0${name}`)] : slotsOf([name]))
     const slots = tags === 'all' ? scopeSlots : tags.flatMap(slotOf)
-    this.core.caches.invalidations.raise(slots, how, cacheWall())
+    this.core.current.caches.invalidations.raise(slots, how, cacheWall())
   }
 
   lost(): void {
-    this.core.caches.invalidations.raise(this.context.scopeSlots, 'stale', cacheWall())
+    this.core.current.caches.invalidations.raise(this.context.scopeSlots, 'stale', cacheWall())
   }
 
   cached<A extends readonly unknown[], R extends T>(
@@ -349,7 +349,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
   }
 
   stats(): CacheStats {
-    const use = this.core.memoryOf(cacheBucket(this.name))
+    const use = this.core.current.memoryOf(cacheBucket(this.name))
     return {
       ...this.context.counts.stats,
       entries: use?.objects,

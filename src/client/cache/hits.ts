@@ -73,13 +73,13 @@ export function get<T>(
   const index = decoded?.findFresh(stored)
   if (decoded !== undefined && index !== undefined) {
     counts.countHit()
-    return core.pace.resolve(decoded.valueAt(index) as T)
+    return core.current.pace.resolve(decoded.valueAt(index) as T)
   }
 
   const entry = entries.find(stored)
   if (entry === undefined) return getFromNodes(context, stored)
   const state = countRead(context, entry)
-  return core.pace.resolve(isUsable(state) ? decode(context, stored, entry, state) : undefined)
+  return core.current.pace.resolve(isUsable(state) ? decode(context, stored, entry, state) : undefined)
 }
 
 async function getFromNodes<T>(context: CacheContext<T>, stored: KeyInput): Promise<T | undefined> {

@@ -22,14 +22,14 @@ export class Misses<T> {
   /** Reads the entry, with messages if necessary, and loads the key if the entry is not usable. */
   async serve(call: Call<T>): Promise<T> {
     const { counts, entries, settings } = this.context
-    const { caches } = this.core
+    const { caches } = this.core.current
     const { mode = 'normal', signal } = call.options
     if (signal?.aborted) throw abortedCall(signal)
     if (caches.areCopies && mode === 'load') await untilAborted(caches.sync() as Promise<void>, signal)
     let startNumber = caches.invalidations.last
     const entry = mode === 'normal' ? await untilAborted(entries.read(call.stored), signal) : undefined
     // With copied tables, this thread only learns of earlier invalidations when the read's response arrives.
-    if (caches.areCopies) startNumber = this.core.caches.invalidations.last
+    if (caches.areCopies) startNumber = this.core.current.caches.invalidations.last
     const state = stateOf(this.context, entry, cacheWall())
     if (entry === undefined || state === 'gone') return this.waitForLoad(call, startNumber, false)
     if (state === 'grace' && settings.patience > 0) return this.waitForLoad(call, startNumber, true)
@@ -70,7 +70,7 @@ export class Misses<T> {
 
   /** Starts or joins a load and returns its value. `hasFallback` means the key has an entry in `grace`. */
   private async waitForLoad(call: Call<T>, startNumber: number, hasFallback: boolean): Promise<T> {
-    const { invalidations } = this.core.caches
+    const { invalidations } = this.core.current.caches
     const { counts, entries, settings, scopeSlots } = this.context
     const { signal, mode } = call.options
     const request = this.requestOf(call, mode === 'load' ? cacheWall() - 1 : 0)

@@ -33,7 +33,7 @@ export async function copyBucket(
   travelMs: Millis,
 ): Promise<number> {
   const { n, conflicts } = properties
-  const prefix = bucketPrefix(name, core.generations.of(name))
+  const prefix = bucketPrefix(name, core.current.generations.of(name))
   const listing = { form: 'keys', prefix, conflicts, n, r: n, since: 1 } as const
   // A node may have accepted a write just before the copy started. It has stored that version by the time it
   // responds to this request.
@@ -57,7 +57,7 @@ async function forPartitions(
   core: ClusterCore,
   visit: (partition: Partition) => Promise<unknown>,
 ): Promise<void> {
-  const left = partitionsFrom(0, core.partitions)
+  const left = partitionsFrom(0, core.current.partitions)
   while (left.length > 0) await Promise.all(left.splice(0, partitionsAtOnce).map(visit))
 }
 
@@ -68,16 +68,19 @@ function copyKey(
   { n, conflicts, durability, clockEntries }: BucketProperties,
   travelMs: Millis,
 ): Promise<boolean> {
-  const hash = core.hash(key)
+  const hash = core.current.hash(key)
   const get = { type: 'get', key, hash, conflicts, n, r: n, pr: n } as const
   const all = { conflicts, n, r: n, w: n, dw: n, pw: n, level: durability, clockEntriesMax: clockEntries }
   return retry(threadClock, { deadline: now() + keyMsMax }, async () => {
-    core.requests.check(undefined)
+    core.current.requests.check(undefined)
     const deadline = now() + travelMs
-    const { object } = (await core.requests.sendRaw(get, deadline)) as GetResponse
+    const { object } = (await core.current.requests.sendRaw(get, deadline)) as GetResponse
     if (object === undefined) return true
     const needs = isVolatile(object) ? ({ ...all, dw: 0, level: 'memory' } as const) : all
-    await core.requests.sendRaw(mergingPut(get, encodeObject(withReplicas(object, n), hash), needs), deadline)
+    await core.current.requests.sendRaw(
+      mergingPut(get, encodeObject(withReplicas(object, n), hash), needs),
+      deadline,
+    )
     return !isVolatile(object)
   })
 }

@@ -51,7 +51,7 @@ import { passLock } from '../transactions/locked-keys.js'
 import { HotValues } from '../values/hot-values.js'
 import { DecodeMemo } from '../values/memo.js'
 import { ClientEvents } from '../watch/client-events.js'
-import type { ClusterCore } from './core.js'
+import type { CatalogAccess, ClusterCore, CoreParts } from './core.js'
 
 interface ClientThreadOptions {
   readonly shared: SharedState
@@ -63,11 +63,7 @@ interface ClientThreadOptions {
   readonly ring: Ring
   readonly settings: ClusterSettings
   readonly isSupervisor: boolean
-  readonly propertiesOf: ClusterCore['propertiesOf']
-  readonly creationOf: ClusterCore['creationOf']
-  readonly beginGeneration: ClusterCore['beginGeneration']
-  readonly declareTypes: ClusterCore['declareTypes']
-  readonly declareTransactional: ClusterCore['declareTransactional']
+  readonly catalog: CatalogAccess
   readonly activity?: Activity | undefined
   readonly home: HomeLink | undefined
   /** Receives envelopes for recipients outside the dispatcher, other than the client. */
@@ -102,53 +98,23 @@ export class ClientThread {
     this.transport =
       relay?.transport(generation, messageBytesMax) ??
       new Transport(shared, thread, generation, messageBytesMax, exchange)
-    const meter = new Meter(this.status.counters, thread)
-    const requests = this.createRequests(meter)
+    const requests = this.createRequests()
     const generations = new Generations(shared.generations)
     this.events = new ClientEvents({
       thread,
       send: (envelope) => this.deliver(envelope),
       requests,
       generations,
-      rOf: (bucket) => options.propertiesOf(bucket).r,
+      rOf: (bucket) => options.catalog.propertiesOf(bucket).r,
       aliveNodes: () => this.status.runningNodes().map(({ node }) => node),
     })
     this.dispatcher = new ClientDispatcher(this.ports(requests), { supervisor: options.isSupervisor })
-    const reads = settings.routing === 'client' ? this.sharedReads() : undefined
-    const pace = new Pace()
-    const caches = new CacheTables(shared, this.status, thread, generation, relay)
+    const { activity = new Activity() } = options
+    const isAttached = () => !this.isStopped && this.status.isAlive(thread, generation)
     this.core = {
-      requests,
-      shared: reads,
-      group: reads && new ReadGroup(reads, pace, meter),
-      ...decodedValues(reads, generations, caches, settings.decodedBytesMax),
-      generations,
-      homes: new Homes(shared.homes),
-      activity: this.makeActivity(),
-      meter,
-      caches,
-      events: this.events,
-      pace,
-      flow: new Flow(),
-      secret: ring.seed,
-      valueBytesMax: settings.valueBytesMax,
-      home: options.home,
-      diskless: settings.diskless,
-      partitions: ring.partitions,
-      observed: this.observed(),
+      current: createParts(this, options, { requests, generations, events: this.events }),
+      activity: activity.use(relay?.activity ?? sharedActivity(shared, thread, isAttached)),
       atClose: (end) => this.events.atClose(end),
-      hash: (key) => hashOf(ring, key),
-      hashKey: (words, key) => packAndHash(ring, words, key),
-      propertiesOf: options.propertiesOf,
-      creationOf: options.creationOf,
-      memoryOf: (bucket) =>
-        relay === undefined
-          ? memoryUse(shared.memories, (this.dispatcher.gateway.ring ?? ring).nodes, bucket)
-          : relay.memoryOf(bucket),
-      ...this.nodeConditions(),
-      beginGeneration: options.beginGeneration,
-      declareTypes: options.declareTypes,
-      declareTransactional: options.declareTransactional,
     }
     const failed = (error: Error) => {
       const text = `the client's dispatcher stopped: ${error.stack ?? error.message}`
@@ -160,21 +126,7 @@ export class ClientThread {
     if (options.isSupervisor) this.endLog = logDecisions(this.decisions, settings.log)
   }
 
-  private nodeConditions(): Pick<ClusterCore, 'hasCorruptStore' | 'lostPartitions' | 'areRequestsLate'> {
-    return {
-      hasCorruptStore: () => this.status.greatest('damagesMet') > 0,
-      lostPartitions: () => this.status.greatest('lostPartitions'),
-      areRequestsLate: () => this.status.greatest('lateUntil') > now(),
-    }
-  }
-
-  private makeActivity(): Activity {
-    const { shared, thread, generation, relay, activity = new Activity() } = this.options
-    const isAttached = () => !this.isStopped && this.status.isAlive(thread, generation)
-    return activity.use(relay?.activity ?? sharedActivity(shared, thread, isAttached))
-  }
-
-  private createRequests(meter: Meter): Requests {
+  private createRequests(): Requests {
     const { thread, intercept, observer } = this.options
     const path: RequestPath = {
       deliver: (envelope) => intercept(envelope) || this.deliver(envelope),
@@ -182,12 +134,7 @@ export class ClientThread {
       ended: (gateway, isInTime) => this.gateways.ended(this.dispatcher.gateway, gateway, isInTime, now()),
       passLock: (message, deadline) => passLock(this.core, message, deadline),
     }
-    return new Requests(thread, meter, path, observer)
-  }
-
-  private observed(): ClusterCore['observed'] {
-    const { record } = new Recorder(this.transport, this.options.thread)
-    return { record, decisions: this.decisions, gateway: () => this.dispatcher.gateway }
+    return new Requests(thread, new Meter(this.status.counters, thread), path, observer)
   }
 
   private ports(requests: Requests): ClientPorts {
@@ -209,7 +156,7 @@ export class ClientThread {
       incarnationInfo: new ClientIncarnation(this.status),
       keepers: new ServingTable(shared.serving, shared.partitions),
       deciders: new DeciderTable(shared.deciders),
-      primaryCopies: (key, hash, n) => this.core.shared?.primaryCopies(key, hash, n),
+      primaryCopies: (key, hash, n) => this.core.current.shared?.primaryCopies(key, hash, n),
       cores: availableParallelism(),
       ...more,
       news: (message) => {
@@ -217,19 +164,6 @@ export class ClientThread {
         more?.news?.(message)
       },
     }
-  }
-
-  private sharedReads(): SharedReads {
-    const { shared, thread } = this.options
-    const links = new Links(shared.links)
-    return new SharedReads(this.dispatcher.gateway, {
-      serving: new ServingTable(shared.serving, shared.partitions),
-      status: this.status,
-      memoryOf: (node) => shared.memories[node],
-      now,
-      isCut: (node) => links.isCut(thread, node),
-      bind: keepOnThread,
-    })
   }
 
   /** Notifies this thread's actors of changed node states or a new ring. */
@@ -265,20 +199,20 @@ export class ClientThread {
 
   /** Refuses new requests, and waits up to `msMax` for those in flight. */
   async finishRequests(msMax: number): Promise<void> {
-    const { requests } = this.core
+    const { requests } = this.core.current
     this.events.close()
     let areTiersWritten = false
     const written = () => {
       areTiersWritten = true
     }
-    void this.core.caches.close(requests.refuseNew()).then(written, written)
+    void this.core.current.caches.close(requests.refuseNew()).then(written, written)
     await pollUntil(() => !requests.isBusy && areTiersWritten, msMax)
     requests.close()
   }
 
   /** Waits up to `msMax` for the responses to requests that were already sent. */
   finishSent(msMax: number): Promise<boolean> {
-    return pollUntil(() => this.core.requests.unanswered === 0, msMax)
+    return pollUntil(() => this.core.current.requests.unanswered === 0, msMax)
   }
 
   stop(): void {
@@ -302,16 +236,66 @@ class ClientIncarnation implements IncarnationInfo {
   }
 }
 
-/** Creates the two users of a thread's decoded values, which share one limit. */
-function decodedValues(
-  reads: SharedReads | undefined,
-  generations: Generations,
-  { invalidations }: CacheTables,
-  bytesMax: number,
-): Pick<ClusterCore, 'decoded' | 'memo'> {
-  const hot = new HotValues(bytesMax)
+/** Creates the parts that buckets and caches use. The thread's loop needs only those in `connected`. */
+function createParts(
+  client: ClientThread,
+  options: ClientThreadOptions,
+  connected: Pick<CoreParts, 'requests' | 'generations' | 'events'>,
+): CoreParts {
+  const { status, decisions, dispatcher, transport } = client
+  const { shared, thread, generation, ring, relay, settings, catalog } = options
+  const { requests, generations, events } = connected
+  const reads = settings.routing === 'client' ? sharedReads(client, options) : undefined
+  const pace = new Pace()
+  const caches = new CacheTables(shared, status, thread, generation, relay)
+  const hot = new HotValues(settings.decodedBytesMax)
   return {
-    decoded: reads && new DecodedMemory(reads, generations, invalidations, hot),
+    requests,
+    shared: reads,
+    group: reads && new ReadGroup(reads, pace, requests.meter),
+    decoded: reads && new DecodedMemory(reads, generations, caches.invalidations, hot),
     memo: new DecodeMemo(hot),
+    generations,
+    homes: new Homes(shared.homes),
+    meter: requests.meter,
+    caches,
+    events,
+    pace,
+    flow: new Flow(),
+    secret: ring.seed,
+    valueBytesMax: settings.valueBytesMax,
+    home: options.home,
+    diskless: settings.diskless,
+    partitions: ring.partitions,
+    observed: {
+      record: new Recorder(transport, thread).record,
+      decisions,
+      gateway: () => dispatcher.gateway,
+    },
+    hash: (key) => hashOf(ring, key),
+    hashKey: (words, key) => packAndHash(ring, words, key),
+    memoryOf: (bucket) =>
+      relay === undefined
+        ? memoryUse(shared.memories, (dispatcher.gateway.ring ?? ring).nodes, bucket)
+        : relay.memoryOf(bucket),
+    hasCorruptStore: () => status.greatest('damagesMet') > 0,
+    lostPartitions: () => status.greatest('lostPartitions'),
+    areRequestsLate: () => status.greatest('lateUntil') > now(),
+    ...catalog,
   }
+}
+
+function sharedReads(
+  { dispatcher, status }: ClientThread,
+  { shared, thread }: ClientThreadOptions,
+): SharedReads {
+  const links = new Links(shared.links)
+  return new SharedReads(dispatcher.gateway, {
+    serving: new ServingTable(shared.serving, shared.partitions),
+    status,
+    memoryOf: (node) => shared.memories[node],
+    now,
+    isCut: (node) => links.isCut(thread, node),
+    bind: keepOnThread,
+  })
 }

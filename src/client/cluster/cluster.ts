@@ -159,7 +159,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     const gate: GatePorts = {
       buckets: this.catalog,
       record: (name) => this.catalog.record(name),
-      reply: (response) => this.core.requests.receive(response),
+      reply: (response) => this.core.current.requests.receive(response),
     }
     return new ClientThread({
       intercept: (envelope) => refusesWrite(gate, envelope),
@@ -172,13 +172,15 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       ring,
       settings,
       isSupervisor: true,
-      propertiesOf: (bucket) => this.catalog.get(bucket),
-      creationOf: (bucket) => this.catalog.creationOf(bucket),
-      beginGeneration: (bucket) => this.catalog.generations.begin(bucket),
-      declareTypes: () => void this.directory?.need('types'),
-      declareTransactional: (bucket) => {
-        this.managed.cover(bucket)
-        return this.housekeeping.declare(bucket)
+      catalog: {
+        propertiesOf: (bucket) => this.catalog.get(bucket),
+        creationOf: (bucket) => this.catalog.creationOf(bucket),
+        beginGeneration: (bucket) => this.catalog.generations.begin(bucket),
+        declareTypes: () => void this.directory?.need('types'),
+        declareTransactional: (bucket) => {
+          this.managed.cover(bucket)
+          return this.housekeeping.declare(bucket)
+        },
       },
       home: this.home,
       outside: (envelope) => this.nodes.receive(envelope),
@@ -254,7 +256,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   }
 
   handle(): ClusterHandle {
-    this.core.requests.check(undefined)
+    this.core.current.requests.check(undefined)
     return this.attached.handle()
   }
 
@@ -265,7 +267,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
 
   close(): Promise<void> {
     // Gets that were called earlier are read first. Their merge functions may call `close` too.
-    this.client.core.group?.read()
+    this.client.core.current.group?.read()
     this.closing ??= this.shutDown()
     return this.closing
   }
@@ -301,7 +303,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   loseDirectory(error: RingspunError): void {
     this.hasLostDirectory = true
     // A graceful shutdown continues, but no longer waits for requests or restarts that cannot succeed.
-    if (this.closing !== undefined) return this.core.requests.close(error)
+    if (this.closing !== undefined) return this.core.current.requests.close(error)
     this.closing = this.abandon(error)
     void this.home?.close()
     this.reportLoss(error)
@@ -312,7 +314,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.managed.close()
     this.housekeeping.abandon()
     void this.attached.close(0, error?.message)
-    this.core.requests.close(error)
+    this.core.current.requests.close(error)
     await this.machine.destroyAll()
     this.client.stop()
     this.directory?.close()

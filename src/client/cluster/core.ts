@@ -1,4 +1,7 @@
 // The interface through which buckets use their cluster. Opened and attached clusters provide the same one.
+//
+// Invariant: buckets, caches and watches keep the `ClusterCore`, and read `current` at each use. A part that
+// they held on to would retain the shared memory of the previous nodes.
 
 import type { GatewayState } from '../../actors/gateway/state.js'
 import type { Partition } from '../../base/units.js'
@@ -25,6 +28,38 @@ import type { ClientEvents } from '../watch/client-events.js'
 import type { Diskless } from './diskless.js'
 
 export interface ClusterCore {
+  /** Only `SharedCluster` replaces this, when another process takes over the nodes or the handle closes. */
+  current: CoreParts
+  /** This thread's locks and snapshots. */
+  readonly activity: Activity
+  /** Calls `end` when the cluster or this handle of it is closed. Returns a function that unsubscribes. */
+  atClose(end: () => void): () => void
+}
+
+/** The calls that the owning thread serves from its catalog, and other threads from a copy or by message. */
+export interface CatalogAccess {
+  propertiesOf(bucket: string): BucketProperties
+  /** The bucket's creation number (buckets.ts) as of the last `propertiesOf`. Undefined if it is dropped. */
+  creationOf(bucket: string): number | undefined
+  /**
+   * Marks the data directory as containing data types, so that older versions refuse to open it. It is called
+   * before the first operation, and returns undefined if the mark already exists or there is no directory.
+   */
+  declareTypes(): Promise<void> | undefined
+  /**
+   * Adds a bucket to the lock table before its first transaction (transactions/housekeeping.ts). Returns
+   * undefined if there is nothing to wait for.
+   */
+  declareTransactional(bucket: string): Promise<void> | undefined
+  /**
+   * Asks the owning thread to clear a bucket by starting a new generation. Resolves to false, with no effect,
+   * if the keys must be deleted one by one instead.
+   */
+  beginGeneration(bucket: string): Promise<boolean>
+}
+
+/** The components that belong to one attachment to the nodes. */
+export interface CoreParts extends CatalogAccess {
   readonly requests: Requests
   /** Shared-memory reads, or undefined with routing 'server'. */
   readonly shared: SharedReads | undefined
@@ -36,8 +71,6 @@ export interface ClusterCore {
   readonly memo: DecodeMemo
   readonly generations: Generations
   readonly homes: Homes
-  /** This thread's locks and snapshots. It stays the same when another process takes over the nodes. */
-  readonly activity: Activity
   readonly meter: Meter
   readonly caches: CacheTables
   readonly events: ClientEvents
@@ -57,14 +90,9 @@ export interface ClusterCore {
     readonly decisions: Decisions
     gateway(): GatewayState
   }
-  /** Calls `end` when the cluster or this handle of it is closed. Returns a function that unsubscribes. */
-  atClose(end: () => void): () => void
   hash(key: string): number
   /** Packs and hashes a key (`packAndHash` in core/ring/ring.ts). */
   hashKey(words: KeyWords, key: string): number
-  propertiesOf(bucket: string): BucketProperties
-  /** The bucket's creation number (buckets.ts) as of the last `propertiesOf`. Undefined if it is dropped. */
-  creationOf(bucket: string): number | undefined
   /**
    * Returns the memory that a bucket with a budget uses across all nodes, counting every replica. Returns
    * undefined for other buckets.
@@ -75,25 +103,10 @@ export interface ClusterCore {
   /** Whether a node is running with a store in which it has met corruption. */
   hasCorruptStore(): boolean
   /**
-   * Marks the data directory as containing data types, so that older versions refuse to open it. It is called
-   * before the first operation, and returns undefined if the mark already exists or there is no directory.
-   */
-  declareTypes(): Promise<void> | undefined
-  /**
-   * Adds a bucket to the lock table before its first transaction (transactions/housekeeping.ts). Returns
-   * undefined if there is nothing to wait for.
-   */
-  declareTransactional(bucket: string): Promise<void> | undefined
-  /**
    * Returns true if more than a few requests, from any client, are waiting for their nodes. Background work
    * then yields to them.
    */
   areRequestsLate(): boolean
-  /**
-   * Asks the owning thread to clear a bucket by starting a new generation. Resolves to false, with no effect,
-   * if the keys must be deleted one by one instead.
-   */
-  beginGeneration(bucket: string): Promise<boolean>
 }
 
 export type PartitionCursor = {

@@ -132,7 +132,7 @@ export class LocalNodes {
       },
       exited: (node, generation, error) => {
         settings.log('warn', `node ${node} ended: ${error?.message ?? 'no reason given'}`)
-        client().core.requests.nodeLost(node)
+        client().core.current.requests.nodeLost(node)
         if (this.machine.repairs?.isPostponed(node)) this.notify('supervisor', { type: 'node-full', node })
         const reason = error?.message ?? 'ended'
         this.notify('supervisor', { type: 'node-exited', node, generation, reason, failure: true })
@@ -209,7 +209,7 @@ export class LocalNodes {
     const { nodes } = this.ring
     const node = nodes.find((each) => this.machine.status.state(each) === 'up') ?? (nodes[0] as NodeId)
     const to = singleAddress('gossip', node)
-    const { requests } = this.ports.client().core
+    const { requests } = this.ports.client().core.current
     return requests.sendTo(to, { type: 'change-membership', changes }, issueMsMax, undefined)
   }
 

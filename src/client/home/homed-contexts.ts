@@ -35,7 +35,7 @@ export class HomedSource<T> implements ResultSource<T> {
   }
 
   token(context: Context, _hash: number, coordinator: NodeId): ContextToken {
-    const { secret } = this.core.home as HomeLink
+    const { secret } = this.core.current.home as HomeLink
     return writeToken(encodeContext(context, sharedHash(this.key), secret, true), coordinator)
   }
 }
@@ -45,7 +45,7 @@ export class HomedSource<T> implements ResultSource<T> {
  * from before the bucket had a home.
  */
 export function readContext(
-  { home, secret }: ClusterCore,
+  { current: { home, secret } }: ClusterCore,
   key: Key,
   hash: number,
   token: ContextToken | undefined,
@@ -79,11 +79,11 @@ export class HomeWaits {
     keys: readonly KeyInput[],
     options: RequestOptions,
   ) {
-    if (core.home === undefined) {
+    if (core.current.home === undefined) {
       const reason = 'the option "home" requires a cluster that was opened with a home'
       throw new RingspunError('option-unknown', reason, { option: 'home' })
     }
-    if (core.propertiesOf(bucket).home !== 'all') {
+    if (core.current.propertiesOf(bucket).home !== 'all') {
       const reason = `bucket ${bucket} has no home: give it one with cluster.bucket('${bucket}', { home: 'all' })`
       throw new RingspunError('option-invalid', reason, { option: 'home' })
     }
@@ -96,7 +96,7 @@ export class HomeWaits {
   /** Calls `read` with the remaining timeout once this host has caught up with the home on these keys. */
   refresh<R>(read: (timeout: Millis) => Promise<R>): Promise<R> {
     const run = async () => {
-      this.core.requests.check(this.signal)
+      this.core.current.requests.check(this.signal)
       await waitForHome(() => this.ask('refresh'), timeLeft(threadClock, this.until), this.signal, {
         failed: (why, cause) => {
           const reason = `the home did not report its state: ${why}. Without home: true, a read returns the state of this host`
@@ -130,7 +130,7 @@ export class HomeWaits {
   }
 
   private ask(what: 'refresh' | 'whenUploaded'): Promise<unknown>[] {
-    const home = this.core.home as HomeLink
+    const home = this.core.current.home as HomeLink
     return this.keys.map((key) => home[what](`${this.name}\0${keyText(key)}`))
   }
 }

@@ -12,7 +12,8 @@ const headBytesMax = 4 * 1024
 const siblingsWithRoom = 4
 
 /** Returns the size of the largest value that a bucket accepts. */
-export function valueBytesMaxOf({ valueBytesMax, home, propertiesOf }: ClusterCore, bucket: string): number {
+export function valueBytesMaxOf(core: ClusterCore, bucket: string): number {
+  const { valueBytesMax, home, propertiesOf } = core.current
   if (home === undefined || home.entryBytesMax === 0) return valueBytesMax
   const { home: record, conflicts } = propertiesOf(bucket)
   if (record !== 'all') return valueBytesMax

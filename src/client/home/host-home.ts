@@ -74,7 +74,7 @@ export class HostHome implements HomeLink {
    * have a home. `publish` is called about once per second.
    */
   serve(cluster: HostCluster, publish: (news: HomeState) => void): void {
-    const isHomed = (bucket: string) => cluster.core.propertiesOf(bucket).home === 'all'
+    const isHomed = (bucket: string) => cluster.core.current.propertiesOf(bucket).home === 'all'
     const host: HostCluster = {
       core: cluster.core,
       hasBucket: (name) => cluster.hasBucket(name),
@@ -170,7 +170,7 @@ export class HostHome implements HomeLink {
 
   bucketChanged(bucket: string): void {
     const { cluster, copies } = this.served as Served
-    const { homes } = cluster.core
+    const { homes } = cluster.core.current
     const hadHome = homes.has(bucket)
     copies.bucketChanged(bucket)
     if (!hadHome && homes.has(bucket) && !this.isAdopting) this.replicator?.bucketJoined()

@@ -52,7 +52,7 @@ export class ClusterCopies implements LocalCopies {
 
   /** Call this when a bucket may have gained or lost its home. */
   bucketChanged(bucket: string): void {
-    const { homes } = this.cluster.core
+    const { homes } = this.cluster.core.current
     const isHomed = this.isHomed(bucket)
     if (homes.has(bucket) === isHomed) return
     if (!homes.set(bucket, isHomed)) {
@@ -69,7 +69,7 @@ export class ClusterCopies implements LocalCopies {
     wrote: (key: HomedKey, stamp: Timestamp) => void,
     missed: (until?: Promise<void>) => void,
   ): { close(): void } {
-    const { events, homes } = this.cluster.core
+    const { events, homes } = this.cluster.core.current
     const watches = new HomedWatches(events, wrote, missed)
     this.watches.add(watches)
     watches.add(homes.names())
@@ -85,7 +85,7 @@ export class ClusterCopies implements LocalCopies {
     const { bucket } = partsOf(key)
     // Once a bucket has left its home, its data is private to this host.
     if (!this.cluster.hasBucket(bucket) || !this.isHomed(bucket)) return undefined
-    const properties = this.cluster.core.propertiesOf(bucket)
+    const properties = this.cluster.core.current.propertiesOf(bucket)
     const response = this.readAs(key, properties)
     // Most reads are served synchronously from shared memory.
     const { object: found } = response instanceof Promise ? await response : response
@@ -100,10 +100,11 @@ export class ClusterCopies implements LocalCopies {
 
   private readAs(key: HomedKey, properties: BucketProperties): FoundObject | Promise<FoundObject> {
     const { core } = this.cluster
-    core.requests.check(undefined)
+    core.current.requests.check(undefined)
     const { internal, words } = this.prepare(key)
     return (
-      readShared(core, properties, words) ?? readObject(core, properties, words.hash, internal, noOptions)
+      readShared(core, properties, words) ??
+      readObject(core.current, properties, words.hash, internal, noOptions)
     )
   }
 
@@ -113,7 +114,7 @@ export class ClusterCopies implements LocalCopies {
     const { conflicts, n, r, w, durability, clockEntries } = properties
     const isVolatile = durability === 'memory'
     const incoming = withPlace(object, isVolatile, n)
-    core.requests.check(undefined)
+    core.current.requests.check(undefined)
     const { internal, words } = this.prepare(key)
     const stored = readShared(core, properties, words)?.object
     // Most of the versions that a comparison with the home delivers are already on this host.
@@ -142,12 +143,12 @@ export class ClusterCopies implements LocalCopies {
     if (isCacheBucket(bucket)) reason = 'it belongs to a cache, and caches have no home'
     else if (object.siblings.some(({ type }) => type !== undefined))
       reason = 'a counter, map or set cannot come from another host'
-    else if (!cluster.hasBucket(bucket) && cluster.core.creationOf(bucket) === undefined)
+    else if (!cluster.hasBucket(bucket) && cluster.core.current.creationOf(bucket) === undefined)
       reason = "it was dropped on this host. To share it again, open it with home: 'all'"
     else if (!cluster.hasBucket(bucket)) cluster.storedBucket(bucket, { conflicts: conflictsOf(object) })
     else if (!this.isHomed(bucket))
       reason = "it has no home on this host. To share it, give it home: 'all' here, too"
-    if (reason === undefined) return cluster.core.propertiesOf(bucket)
+    if (reason === undefined) return cluster.core.current.propertiesOf(bucket)
     throw new RingspunError('option-invalid', `bucket ${bucket} ignores writes from other hosts: ${reason}`, {
       bucket,
     })
@@ -167,15 +168,15 @@ export class ClusterCopies implements LocalCopies {
 
   async *walk(since: Timestamp): AsyncGenerator<HomedKey> {
     const { core } = this.cluster
-    for (const bucket of core.homes.names()) yield* keysSince(core, this.timing, bucket, since)
+    for (const bucket of core.current.homes.names()) yield* keysSince(core, this.timing, bucket, since)
   }
 
   areRequestsLate(): boolean {
-    return this.cluster.core.areRequestsLate()
+    return this.cluster.core.current.areRequestsLate()
   }
 
   keepFrom(stamp: Timestamp): void {
-    this.cluster.core.homes.keepFrom(stamp)
+    this.cluster.core.current.homes.keepFrom(stamp)
   }
 }
 
@@ -201,10 +202,10 @@ async function* keysSince(
   bucket: string,
   since: Timestamp,
 ): AsyncGenerator<HomedKey> {
-  const { conflicts, n, r } = core.propertiesOf(bucket)
-  const prefix = bucketPrefix(bucket, core.generations.of(bucket))
+  const { conflicts, n, r } = core.current.propertiesOf(bucket)
+  const prefix = bucketPrefix(bucket, core.current.generations.of(bucket))
   const question = { form: 'keys', prefix, conflicts, n, r, since: Math.max(1, since) } as const
-  for (let partition = 0; partition < core.partitions; partition++) {
+  for (let partition = 0; partition < core.current.partitions; partition++) {
     for await (const page of pagesWithRetries(core, timing, {
       ...question,
       partition,

@@ -13,7 +13,7 @@ import { within } from '../../runtime/threads/within.js'
 import { describe, keyText } from '../arguments/keys.js'
 import { UpdateWaitlist } from '../bucket/update-waitlist.js'
 import { locksBucket } from '../catalog/internal-buckets.js'
-import type { ClusterCore } from '../cluster/core.js'
+import type { ClusterCore, CoreParts } from '../cluster/core.js'
 import { type LockLease, pollMsMax } from './lease.js'
 
 /** However short the timeout is, the nodes have this long from the call to respond. */
@@ -29,7 +29,7 @@ export class Acquisition {
   private readonly stopped = new AbortController()
   private until: Millis
   /** The tables are replaced when another process takes over the nodes. */
-  private tables: ClusterCore['caches']
+  private tables: CoreParts['caches']
   private waitlist: UpdateWaitlist | undefined
 
   constructor(
@@ -39,7 +39,7 @@ export class Acquisition {
     private readonly timeoutMs: Millis,
   ) {
     this.until = this.calledAt + timeoutMs
-    this.tables = core.caches
+    this.tables = core.current.caches
   }
 
   /** `ticket` resolves when the earlier callers of this thread are done. */
@@ -75,7 +75,7 @@ export class Acquisition {
 
   /** Waits for this thread's turn. Under a new holder process, it rejoins with its original arrival time. */
   private async queue(arrivedAt: Millis, isFirst: boolean): Promise<void> {
-    const hash = this.core.hash(bucketPrefix(locksBucket) + keyText(this.lease.name))
+    const hash = this.core.current.hash(bucketPrefix(locksBucket) + keyText(this.lease.name))
     for (let mayPass = isFirst; this.hasTime(); mayPass = false) {
       this.waitlist ??= new UpdateWaitlist(this.tables, hash, arrivedAt)
       const { waitlist, tables } = this
@@ -117,8 +117,8 @@ export class Acquisition {
   /** Also notices a new holder process. */
   private hasTime(): boolean {
     const { core, calledAt, timeoutMs } = this
-    if (core.caches !== this.tables) {
-      this.tables = core.caches
+    if (core.current.caches !== this.tables) {
+      this.tables = core.current.caches
       this.waitlist = undefined
       const resumedAt = Math.min(now(), calledAt + timeoutMs + lastAttemptMs)
       if (timeoutMs > 0) this.until = Math.max(this.until, resumedAt + Math.min(timeoutMs, afterHandoverMs))

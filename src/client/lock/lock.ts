@@ -45,7 +45,7 @@ export class Locks {
     checkOptions(options, lockShape, 'lock')
     const { ttl = ttlDefault, signal } = options
     const timeoutDefault = timeoutOf({ signal })
-    const refusal = core.requests.admit(undefined, signal)
+    const refusal = core.current.requests.admit(undefined, signal)
     if (refusal !== undefined) return refusal
     this.openBucket()
     const lease = new LockLease(transactionsOf(core).keys, name, ttl)
@@ -79,7 +79,7 @@ export class Locks {
     let timer: NodeJS.Timeout | undefined
     // An earlier delay would also hold up the other handles of this thread.
     const unsubscribe = this.core.atClose(() => {
-      allow = this.core.requests.delayClose()
+      allow = this.core.current.requests.delayClose()
       timer = setTimeout(allow, closeMsMax)
     })
     return () => {

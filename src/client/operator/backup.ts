@@ -66,7 +66,7 @@ export async function* backupOf(
   skipsCorrupt = false,
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
   const { core, ring, options } = cluster
-  if (only === undefined) checkDisk('a backup', core.diskless)
+  if (only === undefined) checkDisk('a backup', core.current.diskless)
   const begun = new Date(wall()).toISOString()
   const writer = new FrameWriter()
   const skipped = skipsCorrupt ? new Set<Partition>() : undefined
@@ -139,10 +139,10 @@ async function* bucketFrames(
         'closed',
         'the data directory now holds a different cluster than when the backup started',
       )
-    const { generations } = core
+    const { generations } = core.current
     const generation = generations.of(name)
     // Another holder has a new table of generations, and may have lost a bucket that is kept only in memory.
-    const isKept = () => core.generations === generations || isPersistent(cluster, name)
+    const isKept = () => core.current.generations === generations || isPersistent(cluster, name)
     const creation = cluster.creationOf(name)
     const { exact, conflicts, ttl } = cluster.inspectBucket(name)
     const [, properties = {}] = cluster.givenProperties().find(([bucket]) => bucket === name) ?? []
@@ -157,7 +157,7 @@ async function* bucketFrames(
     const isSame = () =>
       isKept() &&
       isSameBucket() &&
-      core.generations.of(name) === generation &&
+      core.current.generations.of(name) === generation &&
       String(cluster.ring.seed) === seed
     // Only a new frame can take back the objects of an earlier attempt.
     if (creation !== undefined || attempt > 1) yield writer.bucket({ name, properties })
@@ -190,7 +190,7 @@ export function packed(rows: Rows): [packed: Uint8Array, count: number] {
 function addPage(rows: Rows, page: readonly SnapshotObject[], core: ClusterCore): void {
   for (const { key, object } of page) {
     if (liveSiblings(object, wall()).length === 0) continue
-    rows.add(key.slice(key.indexOf('\0') + 1), encodeObject(object, core.hash(key)))
+    rows.add(key.slice(key.indexOf('\0') + 1), encodeObject(object, core.current.hash(key)))
   }
 }
 
@@ -211,12 +211,12 @@ function isPersistent(cluster: BackedUp, name: string): boolean {
 
 async function livePartitions(cluster: BackedUp, name: string) {
   const { core } = cluster
-  const prefix = bucketPrefix(name, core.generations.of(name))
+  const prefix = bucketPrefix(name, core.current.generations.of(name))
   const bucket = { prefix, properties: quorumOf(cluster, name) }
   const { live, unknown, keys } = await countPartitions(
     bucket,
     core,
-    partitionsFrom(0, core.partitions),
+    partitionsFrom(0, core.current.partitions),
     noOptions,
   )
   return { partitions: [...live, ...unknown].sort((a, b) => a - b), keys }
@@ -231,7 +231,7 @@ async function* pagesOf(
   const { core } = cluster
   const prefix = bucketPrefix(name, generation)
   const partitions = await snapshot.step(name, async (view) => {
-    if (skipped !== undefined) return partitionsFrom(0, core.partitions)
+    if (skipped !== undefined) return partitionsFrom(0, core.current.partitions)
     const live = (await livePartitions(cluster, name)).partitions
     return view.snapshot?.partitions(prefix, live) ?? live
   })
@@ -269,7 +269,7 @@ async function* readablePages(
     } catch (error) {
       const { code } = error as RingspunError
       const isLost = code === 'data-lost' && !scan.skipsLost
-      if (!isLost && !(code === 'unavailable' && core.hasCorruptStore())) throw error
+      if (!isLost && !(code === 'unavailable' && core.current.hasCorruptStore())) throw error
       skipped.add(question.partition)
       if (!isLost) return
       scan = { ...scan, skipsLost: true }
@@ -291,7 +291,7 @@ function strictRead(cluster: BackedUp, name: string) {
 export async function storedBuckets(cluster: BackedUp): Promise<string[]> {
   const { core } = cluster
   const names = new Set(cluster.givenProperties().map(([name]) => name))
-  const partitions = partitionsFrom(0, core.partitions)
+  const partitions = partitionsFrom(0, core.current.partitions)
   const search = async () => {
     for (let next = partitions.pop(); next !== undefined; next = partitions.pop())
       for await (const name of bucketsIn(cluster, next)) names.add(name)

@@ -45,9 +45,9 @@ export class BucketChanges {
       await this.whileFrozen(name, true, async () => {
         await this.untilSettled(name)
         const volatile = await copyBucket(core, name, exact, transitMsOf(buckets.settings.reapAfterMs))
-        if (volatile > 0 && core.diskless === undefined) throw stillInMemory(name, volatile)
+        if (volatile > 0 && core.current.diskless === undefined) throw stillInMemory(name, volatile)
         if (buckets.get(name) !== before) throw unchanged(name, 'its properties were changed meanwhile')
-        core.requests.check(undefined)
+        core.current.requests.check(undefined)
         buckets.set(name, exact, true)
       })
     })
@@ -62,7 +62,7 @@ export class BucketChanges {
         })
       if (!buckets.has(name)) return false
       await this.whileFrozen(name, false, async () => buckets.drop(name))
-      core.events.bucketCleared()
+      core.current.events.bucketCleared()
       return true
     })
   }
@@ -72,7 +72,7 @@ export class BucketChanges {
     const place = this.changes.join([name])
     try {
       await place.ready
-      this.ports.core.requests.check(undefined)
+      this.ports.core.current.requests.check(undefined)
       return await change()
     } finally {
       place.leave()
@@ -84,7 +84,7 @@ export class BucketChanges {
     buckets.frozen.add(name)
     try {
       const confirmed = await Promise.all([announce(name, drains), !drains || writesEnded(core, name)])
-      core.requests.check(undefined)
+      core.current.requests.check(undefined)
       if (confirmed.includes(false)) throw unchanged(name, 'a client is still writing to it')
       await change()
     } finally {
@@ -98,7 +98,7 @@ export class BucketChanges {
   private async untilSettled(name: string): Promise<void> {
     const { core, nodes, hasHints } = this.ports
     const isSettled = () => {
-      core.requests.check(undefined)
+      core.current.requests.check(undefined)
       return nodes().every(
         ({ node, state, complete }) => (state === 'up' || state === 'slow') && complete && !hasHints(node),
       )
@@ -109,7 +109,7 @@ export class BucketChanges {
 }
 
 /** Resolves to whether this thread's writes to a frozen bucket have ended in time. */
-export function writesEnded({ requests }: ClusterCore, name: string): Promise<boolean> {
+export function writesEnded({ current: { requests } }: ClusterCore, name: string): Promise<boolean> {
   return pollUntil(requests.writesTo(name), settleMsMax)
 }
 

@@ -51,14 +51,14 @@ async function compare(
   let sum = emptyReport
   let missing = 0
   let next = 0
-  const { partitions } = core
+  const { partitions } = core.current
   const worker = async () => {
     while (next < partitions) {
       const partition = next++
       const message = { type: 'audit', partition, n: copies, repairs, deep } as const
       const left = timeLeft(threadClock, until)
       try {
-        const response = (await core.requests.send(message, left, signal)) as AuditResponse
+        const response = (await core.current.requests.send(message, left, signal)) as AuditResponse
         sum = addReports(sum, response.report)
         if (response.missing.length > 0) missing++
       } catch (error) {
@@ -70,7 +70,7 @@ async function compare(
   }
   await Promise.all(Array.from({ length: Math.min(parallelMax, partitions) }, worker))
   const { listed, differing, damaged, pulled, pushed, bytes, messages } = sum
-  const lost = core.lostPartitions()
+  const lost = core.current.lostPartitions()
   return {
     equal: missing === 0 && differing === 0 && damaged === 0 && lost === 0,
     partitions,

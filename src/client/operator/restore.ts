@@ -144,13 +144,13 @@ export class Restore {
   private async write(bucket: string, { key: text, object: stored }: BackupRow): Promise<void> {
     const { core, options } = this.cluster
     const key = (bucketPrefix(bucket) + text) as Key
-    const hash = core.hash(key)
+    const hash = core.current.hash(key)
     const object = decodeObject(stored, hash)
-    const { conflicts, exact, n: bucketN } = core.propertiesOf(bucket)
+    const { conflicts, exact, n: bucketN } = core.current.propertiesOf(bucket)
     // An exact bucket needs all its replicas at once, and a managed one may have more than in the backup.
     const n = exact ? bucketN : Math.min(replicaCountOf(object), options.nodes)
     const placed = n === replicaCountOf(object) ? object : withPlace(object, false, n)
-    if (object.siblings.some(({ type }) => type !== undefined)) await core.declareTypes()
+    if (object.siblings.some(({ type }) => type !== undefined)) await core.current.declareTypes()
     const needs = { conflicts, n, r: n, w: n, dw: 0, level: 'disk', clockEntriesMax } as const
     const encoded = encodeObject(placed, hash)
     await writeWithRetries(() => mergeObject(core, { key, hash }, encoded, needs))

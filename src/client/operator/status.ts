@@ -19,7 +19,7 @@ import type { ClusterCore } from '../cluster/core.js'
 export interface WithCounters {
   readonly counters: Counters
   /** Provides the memory use of buckets. */
-  readonly core: Pick<ClusterCore, 'memoryOf' | 'propertiesOf'>
+  readonly core: ClusterCore
   /** The ring, including the change in progress if partitions are moving. */
   readonly ring: Ring
 }
@@ -46,7 +46,7 @@ export function statusOf(
 ): ClusterStatus {
   checkOptions(options, { verbose: onUse }, 'status')
   const { n, r, w, dw, durability } = settings.defaults
-  const { home } = client.core
+  const { home } = client.core.current
   return {
     version,
     id,
@@ -58,9 +58,9 @@ export function statusOf(
     dw,
     durability,
     uptimeMs: Math.round(now() - openedAt),
-    requestsInFlight: client.core.requests.inFlight,
+    requestsInFlight: client.core.current.requests.inFlight,
     readRepairs: client.status.counters.total('readRepairs'),
-    lostPartitions: client.core.lostPartitions(),
+    lostPartitions: client.core.current.lostPartitions(),
     nodes: nodeStatuses(client.status, ring, n, now() - lagMs),
     ...(home !== undefined && { home: home.status() }),
     ...(checkFlag('verbose', options.verbose) && { decisions: client.decisions.after() }),

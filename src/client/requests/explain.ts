@@ -179,7 +179,7 @@ class Trace {
     this.shown = shown
     this.text = subject.text
     this.wanted = { recording: randomBytes(4).readUInt32LE(0), key: subject.key, hash: subject.hash }
-    this.decidedBefore = core.observed.decisions.last
+    this.decidedBefore = core.current.observed.decisions.last
     this.begun = this.recordUntil(this.begunAt + 3_600_000)
   }
 
@@ -194,12 +194,12 @@ class Trace {
    */
   private async recordUntil(until: Millis): Promise<{ steps: Step[]; silent: NodeId[] }> {
     const { core, wanted } = this
-    const nodes = core.observed.gateway().nodes.flatMap((view) => view?.node ?? [])
-    const steps = [...core.observed.record({ ...wanted, until })]
+    const nodes = core.current.observed.gateway().nodes.flatMap((view) => view?.node ?? [])
+    const steps = [...core.current.observed.record({ ...wanted, until })]
     const silent: NodeId[] = []
     const ask = async (node: NodeId) => {
       const message = { type: 'explain', ...wanted, until } as const
-      const asked = core.requests.sendTo(singleAddress('host', node), message, silentMsMax, undefined)
+      const asked = core.current.requests.sendTo(singleAddress('host', node), message, silentMsMax, undefined)
       await asked.then(
         (answer) => steps.push(...(answer as Explained).steps),
         () => silent.push(node),
@@ -218,8 +218,8 @@ class Trace {
     )
     const { steps, silent } = await this.recordUntil(0)
     const { core, wanted, bucket, operation, text } = this
-    const { ring, nodes } = core.observed.gateway()
-    const { n, r, w, dw } = core.propertiesOf(bucket)
+    const { ring, nodes } = core.current.observed.gateway()
+    const { n, r, w, dw } = core.current.propertiesOf(bucket)
     const since = this.sentAt === 0 ? this.begunAt : this.sentAt
     const isRange = operation === 'range'
     const partition = ring === undefined ? 0 : partitionOf(ring, wanted.hash)
@@ -241,7 +241,7 @@ class Trace {
       remarks: this.remarks,
       exchanges: exchangesOf(steps, since),
       versions: versionsOf(steps),
-      decisions: core.observed.decisions.after(this.decidedBefore).map(describeDecision),
+      decisions: core.current.observed.decisions.after(this.decidedBefore).map(describeDecision),
     }
     return Object.defineProperty(explanation, 'toString', { value: () => formatExplanation(explanation) })
   }
@@ -253,12 +253,12 @@ function rounded(ms: Millis): Millis {
 
 /** Describes what an ordinary get would do, since most are served from shared memory without a message. */
 function inMemory(core: ClusterCore, bucket: string, words: KeyWords): string {
-  const { n, r, exact } = core.propertiesOf(bucket)
+  const { n, r, exact } = core.current.propertiesOf(bucket)
   if (exact === true)
     return 'the bucket is exact, so an ordinary get uses shared memory only while no write of its partition is open'
-  if (core.shared === undefined)
+  if (core.current.shared === undefined)
     return 'an ordinary get asks a node, because this thread does not read shared memory'
-  const found = core.shared.read(words, n, r)
+  const found = core.current.shared.read(words, n, r)
   if (found !== undefined)
     return `an ordinary get reads this from the shared memory of ${r} nodes, without a message`
   return `an ordinary get also sends messages: fewer than ${r} up-to-date nodes have identical copies in memory`

@@ -40,7 +40,7 @@ export abstract class QueuedWrite<R> implements Waiter {
   private settle: (result: R | Promise<R>) => void = ignore
 
   constructor(
-    { requests, flow }: ClusterCore,
+    { current: { requests, flow } }: ClusterCore,
     { key, hash }: Pick<Put, 'key' | 'hash'>,
     waits: RequestOptions,
   ) {

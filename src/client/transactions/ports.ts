@@ -68,36 +68,40 @@ class ClientPorts implements TransactionPorts {
   }
 
   get(message: Get, deadline: Millis): Promise<GetResponse> {
-    return this.core.requests.sendRaw(message, deadline) as Promise<GetResponse>
+    return this.core.current.requests.sendRaw(message, deadline) as Promise<GetResponse>
   }
 
   put(message: Put, deadline: Millis): Promise<PutResponse | PutFailed> {
-    return this.core.requests.sendRaw(message, deadline) as Promise<PutResponse | PutFailed>
+    return this.core.current.requests.sendRaw(message, deadline) as Promise<PutResponse | PutFailed>
   }
 
   range(message: Range, deadline: Millis): Promise<RangeResponse> {
-    return this.core.requests.sendRaw(message, deadline) as Promise<RangeResponse>
+    return this.core.current.requests.sendRaw(message, deadline) as Promise<RangeResponse>
   }
 
   /** Unlike the other requests, it is refused during a shutdown, which therefore ends a search for locks. */
   scan(message: Scan, deadline: Millis): Promise<ScanResponse> {
-    return this.core.requests.send(message, timeLeft(this, deadline), undefined) as Promise<ScanResponse>
+    return this.core.current.requests.send(
+      message,
+      timeLeft(this, deadline),
+      undefined,
+    ) as Promise<ScanResponse>
   }
 
   async usedPartitions(prefix: string, n: number): Promise<Partition[]> {
     const { core } = this
-    const properties = { ...core.propertiesOf(bucketOf(prefix as Key)), r: n }
+    const properties = { ...core.current.propertiesOf(bucketOf(prefix as Key)), r: n }
     const { live, unknown } = await countPartitions(
       { prefix, properties },
       core,
-      partitionsFrom(0, core.partitions),
+      partitionsFrom(0, core.current.partitions),
       {},
     )
     return [...live, ...unknown]
   }
 
   checkOpen(): void {
-    this.core.requests.check(undefined)
+    this.core.current.requests.check(undefined)
   }
 
   peek(key: Key): FoundObject | undefined {
@@ -105,7 +109,7 @@ class ClientPorts implements TransactionPorts {
     const keys = this.keysOf(bucket)
     // After a clear, the words are those of another generation.
     if (keys.internal(keys.prepare(userKey(key))) !== key) return undefined
-    return readUnconfirmed(this.core, this.core.propertiesOf(bucket), keys.words)
+    return readUnconfirmed(this.core, this.core.current.propertiesOf(bucket), keys.words)
   }
 
   private keysOf(bucket: string): BucketKeys {
@@ -118,34 +122,34 @@ class ClientPorts implements TransactionPorts {
   }
 
   hash(key: Key): number {
-    return this.core.hash(key)
+    return this.core.current.hash(key)
   }
 
   partitionOf(key: Key): Partition {
-    return partitionOf(this.core.observed.gateway().ring as Ring, this.hash(key))
+    return partitionOf(this.core.current.observed.gateway().ring as Ring, this.hash(key))
   }
 
   quorumsOf(bucket: string): Quorums {
-    return this.core.propertiesOf(bucket)
+    return this.core.current.propertiesOf(bucket)
   }
 
   prefixOf(bucket: string): string {
-    return bucketPrefix(bucket, this.core.generations.of(bucket))
+    return bucketPrefix(bucket, this.core.current.generations.of(bucket))
   }
 
   declare(bucket: string): Promise<void> | undefined {
-    return this.core.declareTransactional(bucket)
+    return this.core.current.declareTransactional(bucket)
   }
 
   hasIndexes(bucket: string): boolean {
-    return this.core.propertiesOf(bucket).indexes !== undefined
+    return this.core.current.propertiesOf(bucket).indexes !== undefined
   }
 
   waitlistOf(key: Key): Waitlist {
-    return new UpdateWaitlist(this.core.caches, this.hash(key))
+    return new UpdateWaitlist(this.core.current.caches, this.hash(key))
   }
 
   count(event: TransactionEvent): void {
-    this.core.meter.countTransaction(event)
+    this.core.current.meter.countTransaction(event)
   }
 }

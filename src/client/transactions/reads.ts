@@ -83,7 +83,7 @@ function abortable<R>(
 ): typeof read {
   const failed = (error: unknown): never => {
     // An abort or a close ends the snapshot, which would otherwise be reported as the cause.
-    core.requests.check(waits.signal)
+    core.current.requests.check(waits.signal)
     throw error
   }
   return (view) => (view.mayHaveLocks ? unlessAborted(read(view), waits).catch(failed) : read(view))
@@ -97,12 +97,12 @@ export async function readLockable(
   batch: BatchRead,
   view: ReadView,
 ): Promise<Versions> {
-  core.requests.check(undefined)
+  core.current.requests.check(undefined)
   const distinct = [...new Set(texts)]
   const keys = distinct.map((text) => (prefix + text) as Key)
   const versions = await batch.pass(keys, view).catch(asReadFailure)
   const byText = new Map(distinct.map((text, at) => [text, versions[at]]))
-  return core.pace.resolve(texts.map((text) => byText.get(text)))
+  return core.current.pace.resolve(texts.map((text) => byText.get(text)))
 }
 
 /** A read may write to unlock a key, but it never has an effect on the values. */
@@ -120,14 +120,14 @@ export async function openSnapshot(
   bucket: string | undefined,
   waits: RequestOptions,
 ): Promise<Snapshot> {
-  core.requests.check(waits.signal)
+  core.current.requests.check(waits.signal)
   const { snapshots, unlocking, running } = transactionsOf(core)
   if (running === 0 && unlocking.size > 0) await within(Promise.all(unlocking), { ms: unlockingMsMax })
   const opening = snapshots.open(bucket, timeoutOf(waits))
   const late = () => new RingspunError('expired', 'the holder process did not open a snapshot in time')
   try {
     const snapshot = await within(unlessAborted(opening, waits), { ms: timeoutOf(waits) + hungAfterMs, late })
-    core.requests.check(waits.signal)
+    core.current.requests.check(waits.signal)
     const close = () => snapshot.close()
     const subscriptions = [onAbort(waits.signal, close), core.atClose(close)]
     snapshot.onClose = () => {
@@ -146,7 +146,7 @@ export function completeCommitted(
   prefix: string,
   waits: RequestOptions,
 ): Promise<unknown> {
-  core.requests.check(waits.signal)
+  core.current.requests.check(waits.signal)
   return transactionsOf(core).resolver.completeCommitted(prefix, now() + timeoutOf(waits))
 }
 

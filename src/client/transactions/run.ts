@@ -16,11 +16,11 @@ export async function runTransaction(
   signal: AbortSignal | undefined,
 ): Promise<TransactionOutcome> {
   const shared = transactionsOf(core)
-  const refusal = core.requests.admit(undefined, signal)
+  const refusal = core.current.requests.admit(undefined, signal)
   if (refusal !== undefined) return refusal
   const limit = limits.requestsInFlightMax
   if (shared.running >= limit) {
-    await core.pace.yield()
+    await core.current.pace.yield()
     throw new RingspunError('overloaded', `this thread has ${limit} open transactions, which is the limit`, {
       limit,
     })
@@ -40,7 +40,7 @@ export async function runTransaction(
       : new RingspunError('aborted-in-flight', 'the signal was aborted while the transaction was committing')
   const outcome = await (signal ? within(running, { signal, aborted }) : running)
   // A transaction that only reads shared memory never waits, and a loop of them would block the event loop.
-  return outcome.result === 'committed' ? outcome : core.pace.resolve(outcome)
+  return outcome.result === 'committed' ? outcome : core.current.pace.resolve(outcome)
 }
 
 /** How long a shutdown waits for the application's function, which may itself be waiting for the shutdown. */
@@ -52,7 +52,7 @@ class CloseDelay {
   private hasEnded = false
 
   constructor(private readonly core: ClusterCore) {
-    this.release = core.requests.delayClose()
+    this.release = core.current.requests.delayClose()
   }
 
   /** Fails with `closed` if a shutdown has stopped waiting for the function. */
@@ -64,8 +64,8 @@ class CloseDelay {
     }, functionMsMax)
     const result = await returned.finally(() => clearTimeout(timer))
     if (isLate && !this.hasEnded) {
-      this.core.requests.check(undefined)
-      this.release = this.core.requests.delayClose()
+      this.core.current.requests.check(undefined)
+      this.release = this.core.current.requests.delayClose()
     }
     return result
   }

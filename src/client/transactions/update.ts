@@ -155,13 +155,13 @@ class Update {
       note,
     }
     // Gets that were called before this transaction must not see it.
-    core.group?.read()
+    core.current.group?.read()
     const outcome = await runTransaction(core, call, this.signal).catch((error: unknown) => {
       const isInDoubt = error instanceof RingspunError && error.outcome === 'indeterminate'
-      core.meter.transactionEnded(isInDoubt ? 'indeterminate' : 'refused', begunAt)
+      core.current.meter.transactionEnded(isInDoubt ? 'indeterminate' : 'refused', begunAt)
       throw error
     })
-    core.meter.transactionEnded(outcome.result, begunAt)
+    core.current.meter.transactionEnded(outcome.result, begunAt)
     return this.resultOf(outcome)
   }
 
@@ -198,7 +198,7 @@ class Update {
       const value = this.encode(bucket, changes[at], versions[at], writtenAt)
       writes.set(keys[at] as Key, value)
       bytes += value?.bytes.length ?? 0
-      checkLimit('or more bytes of new values', bytes, this.core.valueBytesMax)
+      checkLimit('or more bytes of new values', bytes, this.core.current.valueBytesMax)
     }
     return writes
   }
@@ -216,7 +216,7 @@ class Update {
     const before = valueIn(old)
     const kept = isLive(before, writtenAt) ? before.expires : 0
     return {
-      ...encodeValue(value, bucket.codec, this.core.valueBytesMax),
+      ...encodeValue(value, bucket.codec, this.core.current.valueBytesMax),
       expires: keepExpiry ? kept : expires,
     }
   }
@@ -226,7 +226,7 @@ class Update {
     const values = this.members.map(({ bucket }, at) => {
       const key = this.keys[at] as Key
       if (writes?.has(key) !== true) return bucket.valuesOf(versions[at])[0]
-      this.core.meter.countWrite(bucket.internalKeys.counts)
+      this.core.current.meter.countWrite(bucket.internalKeys.counts)
       const value = writes.get(key)
       return value && decodeValue({ value: value.bytes, encoding: value.encoding }, bucket.codec)
     })

@@ -35,9 +35,9 @@ export async function publish(
     throw new RingspunError('value-invalid', reason)
   }
   const bytes = typeof message === 'string' ? Buffer.from(message) : message
-  checkMessageBytes(bytes, core.valueBytesMax)
-  core.requests.check(undefined)
-  return core.events.publish(name, bytes, options)
+  checkMessageBytes(bytes, core.current.valueBytesMax)
+  core.current.requests.check(undefined)
+  return core.current.events.publish(name, bytes, options)
 }
 
 export function checkMessageBytes({ length }: Uint8Array, bytesMax: number): void {
@@ -52,7 +52,7 @@ export async function subscribe(
   options: { readonly signal?: AbortSignal | undefined },
 ): Promise<AsyncIterableIterator<ChannelMessage>> {
   checkOptions(options, { signal: abortSignal }, 'subscribe')
-  core.requests.check(options.signal)
+  core.current.requests.check(options.signal)
   const names = (Array.isArray(channels) ? channels : [channels]).map(channelName)
   const queue = new EventQueue<ChannelMessage>((full) => {
     const reason = `the subscriber fell ${limits.eventsWaitingMax} messages behind, so its subscription was closed`
@@ -60,9 +60,9 @@ export async function subscribe(
   })
   const listener: ChannelListener = (channel, message) =>
     queue.push({ channel: Buffer.from(channel, 'latin1').toString(), message: copyBytes(message) })
-  const subscribed = names.map((name) => core.events.subscribe('channel', name, listener))
+  const subscribed = names.map((name) => core.current.events.subscribe('channel', name, listener))
   endWithSignal(core, queue, options.signal, () => {
-    for (const name of names) core.events.unsubscribe('channel', name, listener)
+    for (const name of names) core.current.events.unsubscribe('channel', name, listener)
   })
   await Promise.all(subscribed)
   return queue
@@ -76,11 +76,11 @@ export type ServerEvents = Pick<
 >
 
 interface WithEvents {
-  readonly core: { readonly events: ServerEvents }
+  readonly core: { readonly current: { readonly events: ServerEvents } }
 }
 
 export function eventsOf(cluster: Cluster): ServerEvents {
-  return (cluster as Cluster & WithEvents).core.events
+  return (cluster as Cluster & WithEvents).core.current.events
 }
 
 // `bucket.watch`: the events of a bucket as an async iterator.
@@ -95,7 +95,7 @@ export function watchBucket<K extends keyof WatchedKeys>(
   checkOptions(options, shape, 'watch')
   const { prefix, keyType, signal } = options
   const isText = keyType === 'text'
-  core.requests.check(undefined)
+  core.current.requests.check(undefined)
   const queue = new EventQueue<BucketEvent<WatchedKeys[K]>>((full) => {
     full.empty()
     full.push({ type: 'missed', reason: 'slow' })
@@ -113,8 +113,8 @@ export function watchBucket<K extends keyof WatchedKeys>(
       }
     },
   }
-  void core.events.watch([watch])
-  endWithSignal(core, queue, signal, () => core.events.unwatch([watch]))
+  void core.current.events.watch([watch])
+  endWithSignal(core, queue, signal, () => core.current.events.unwatch([watch]))
   return queue
 }
 

@@ -88,14 +88,14 @@ async function listBuckets(cluster: LocalCluster): Promise<BucketList> {
   const list: BucketList = { buckets: [], caches: [] }
   for (const name of await allNames(cluster)) {
     const { keys } = await cluster.countStored(name)
-    const stored = cluster.core.propertiesOf(name)
+    const stored = cluster.core.current.propertiesOf(name)
     const { cache } = await find(cluster, name)
     const properties = cache === undefined ? stored : { ...cache.settings.plain, memory: stored.memory }
     const defined = Object.entries(properties).filter(([, value]) => value !== undefined)
     list[cache === undefined ? 'buckets' : 'caches'].push({
       name: shortName(name),
       keys,
-      memoryBytes: cluster.core.memoryOf(name)?.bytes,
+      memoryBytes: cluster.core.current.memoryOf(name)?.bytes,
       properties: toJson(Object.fromEntries(defined)) as JsonObject,
     })
   }

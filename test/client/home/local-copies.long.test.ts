@@ -89,7 +89,7 @@ describe('two hosts', () => {
     const host = await openHost({ dir: temporary() })
     await open(host, 'homed').put('k', 1)
     await open(host, 'homed-latest', { conflicts: 'last-write-wins' }).delete('k')
-    const requests = vi.spyOn(host.cluster.core.requests, 'sendFor')
+    const requests = vi.spyOn(host.cluster.core.current.requests, 'sendFor')
     for (const key of ['homed\0k', 'homed-latest\0k']) {
       const object = (await host.copies.read(key)) as StoredObject
       // Until all replicas have it.

@@ -29,7 +29,7 @@ async function attachRelayed(cluster: Cluster): Promise<Relayed> {
     closing: (attachment) => void attachment.close(),
     closed: (attachment) => attachment.end(),
   })
-  const client = new AttachedCluster().use(attachment)
+  const client = new AttachedCluster(attachment, )
   onTestFinished(() => client.close())
   return { client, port: port2 }
 }

@@ -173,7 +173,7 @@ describe('gossip between nodes', () => {
     return node === 0 ? report.nodes.map((each) => each.node) : []
   }
   const wish = (cluster: LocalCluster, node: number, joining: number) =>
-    cluster.core.requests.sendTo(
+    cluster.core.current.requests.sendTo(
       singleAddress('gossip', node),
       {
         type: 'change-membership',

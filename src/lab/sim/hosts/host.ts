@@ -5,7 +5,7 @@ import type { ErrorCode, ErrorDetails } from '../../../base/errors.js'
 import type { Random } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
 import type { BucketProperties } from '../../../client/api/api.js'
-import type { ClusterCore } from '../../../client/cluster/core.js'
+import type { ClusterCore, CoreParts } from '../../../client/cluster/core.js'
 import { ClusterCopies, type HostCluster } from '../../../client/home/local-copies.js'
 import { failureOf } from '../../../client/requests/failure.js'
 import type { ResponseReader, SuccessResponse } from '../../../client/requests/requests.js'
@@ -260,16 +260,16 @@ function clusterOf(world: World, incarnation: HostIncarnation, timing: Timing): 
   world.news = (message) => {
     if (message.type === 'nodes-changed') incarnation.wake(() => events.nodesChanged(message))
   }
-  const core: Partial<ClusterCore> = {
+  const current: Partial<CoreParts> = {
     ...{ generations, homes, events, propertiesOf, partitions: ring.partitions, shared: world.shared },
-    requests: new SimRequests(world, incarnation) as unknown as ClusterCore['requests'],
-    flow: { pass: passAtOnce } as unknown as ClusterCore['flow'],
+    requests: new SimRequests(world, incarnation) as unknown as CoreParts['requests'],
+    flow: { pass: passAtOnce } as unknown as CoreParts['flow'],
     creationOf: () => 0,
     hashKey: (words, key) => packAndHash(ring, words, key),
     areRequestsLate: () => timing.now() % lateEveryMs < lateMs,
   }
   return {
-    core: core as ClusterCore,
+    core: { current } as ClusterCore,
     hasBucket: (name) => name === simBucket,
     storedBucket: () => undefined,
     storedNames: () => [simBucket],
