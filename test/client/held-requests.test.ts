@@ -43,7 +43,7 @@ test('a write that was sent is indeterminate, and all other requests go to the n
   last.requests.hold()
   const waiting = [send(last, put('first')), send(last, get('second'))]
   expect(keysOf(last.sent)).toEqual(['b\0sent', 'b\0read'])
-  expect(last.requests.unanswered).toBe(2)
+  expect(last.requests.outstanding).toBe(2)
   last.requests.abandonSent()
   expect(await written).toBe('coordinator-lost')
   last.requests.moveTo(next.requests, (message) => message)

@@ -41,8 +41,8 @@ export function sendPut<R>(
 }
 
 const outcomeReader: WriteReader<PutResponse | PutFailed> = {
-  answered: (response: SuccessResponse) => response as PutResponse,
-  refused: (failure) => failure,
+  onResponse: (response: SuccessResponse) => response as PutResponse,
+  onRefusal: (failure) => failure,
 }
 
 const ignore = () => {}
@@ -126,8 +126,8 @@ export class QueuedPut<R> extends QueuedWrite<R> {
     const { put, reader } = this
     const code = outcome.type === 'put-failed' ? outcome.code : undefined
     if (mustCount) this.requests.meter.ended(put, this.begunAt, code)
-    if (outcome.type === 'put-answered') return this.resolve(reader.answered(outcome, put))
-    const expected = reader.refused?.(outcome)
+    if (outcome.type === 'put-answered') return this.resolve(reader.onResponse(outcome, put))
+    const expected = reader.onRefusal?.(outcome)
     if (expected === undefined) this.fail(outcome.code, outcome.details)
     else this.resolve(expected)
   }

@@ -43,8 +43,8 @@ interface Step {
 }
 
 const conditionalReader: WriteReader<PutResponse | PutFailed> = {
-  answered: (response) => response as PutResponse,
-  refused: (failure) => failure,
+  onResponse: (response) => response as PutResponse,
+  onRefusal: (failure) => failure,
 }
 
 const noContext: Context = { clock: [], stamp: 0 }

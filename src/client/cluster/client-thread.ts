@@ -212,7 +212,7 @@ export class ClientThread {
 
   /** Waits up to `msMax` for the responses to requests that were already sent. */
   finishSent(msMax: number): Promise<boolean> {
-    return pollUntil(() => this.core.current.requests.unanswered === 0, msMax)
+    return pollUntil(() => this.core.current.requests.outstanding === 0, msMax)
   }
 
   stop(): void {

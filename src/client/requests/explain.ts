@@ -24,7 +24,7 @@ import type { CacheGetOptions, Hit, Loader } from '../cache/api.js'
 import type { ClusterCore } from '../cluster/core.js'
 
 /** If a node does not respond within this time, its records are omitted from the explanation. */
-const silentMsMax: Millis = 250
+const responseMsMax: Millis = 250
 /** How long to wait for late responses that the request did not need. */
 const lateResponsesMsMax: Millis = 200
 
@@ -74,7 +74,7 @@ export function explainPage<R extends { readonly entries: readonly unknown[] }>(
   { name, prefix }: { readonly name: string; readonly prefix: string },
   core: ClusterCore,
   { explain: _explain, signal: _signal, ...asked }: RangeOptions<keyof KeyTypes>,
-  run: (core: ClusterCore) => Promise<R>,
+  run: () => Promise<R>,
 ): Promise<R> {
   const trace = new Trace(core, name, 'range', {
     text: inspect(asked, onOneLine),
@@ -83,7 +83,7 @@ export function explainPage<R extends { readonly entries: readonly unknown[] }>(
   })
   return withExplanation(trace, async () => {
     await trace.begin()
-    const page = await run(core)
+    const page = await run()
     trace.remarks.push(
       'the nodes supply candidate keys from their sorted lists, and a get confirms each one',
       `the page has ${page.entries.length} entries: deleted and changed ones are left out`,
@@ -117,7 +117,7 @@ export async function explainLoad<T>(
     'the cache had no value: it was not loaded yet, has expired, or was invalidated, deleted or evicted'
   const had = before && `the cache had a ${before.state} value, ${Math.round(before.ageMs)} ms old`
   let loading = before?.state === 'fresh' ? 'no loader ran' : 'the loader of another call produced the value'
-  const noted: Loader<T> = async (given) => {
+  const timedLoader: Loader<T> = async (given) => {
     const since = now()
     loading = 'the loader of this call is still running'
     try {
@@ -130,7 +130,7 @@ export async function explainLoad<T>(
     trace.remarks.push(had ?? none, loading)
     explain?.(await trace.explain(outcome))
   }
-  const value = await cache.getOrSet(own, noted, others).catch(async (failure: unknown) => {
+  const value = await cache.getOrSet(own, timedLoader, others).catch(async (failure: unknown) => {
     await report(failure instanceof Error ? failure.message : String(failure))
     throw failure
   })
@@ -158,15 +158,13 @@ function subjectOf(core: ClusterCore, bucket: string, key: KeyInput): Subject & 
 const onOneLine = { breakLength: Number.POSITIVE_INFINITY }
 
 class Trace {
-  /** The name of the bucket or cache, for display. */
-  private readonly shown: string
   private readonly text: string
   private readonly wanted: { readonly recording: number; readonly key: Key; readonly hash: number }
   private readonly begunAt = now()
   private sentAt: Millis = 0
   private readonly decidedBefore: number
   /** Resolves when all threads are recording. */
-  private readonly begun: Promise<{ readonly silent: readonly NodeId[] }>
+  private readonly begun: Promise<{ readonly unresponsive: readonly NodeId[] }>
   readonly remarks: string[] = []
 
   constructor(
@@ -174,9 +172,9 @@ class Trace {
     private readonly bucket: string,
     private readonly operation: string,
     subject: Subject,
-    shown = bucket,
+    /** The name of the bucket or cache, for display. */
+    private readonly shown = bucket,
   ) {
-    this.shown = shown
     this.text = subject.text
     this.wanted = { recording: randomBytes(4).readUInt32LE(0), key: subject.key, hash: subject.hash }
     this.decidedBefore = core.current.observed.decisions.last
@@ -192,31 +190,36 @@ class Trace {
    * Tells this thread and all nodes to record until the given time, or to stop if it is 0. Returns their
    * records, and the nodes that did not respond.
    */
-  private async recordUntil(until: Millis): Promise<{ steps: Step[]; silent: NodeId[] }> {
+  private async recordUntil(until: Millis): Promise<{ steps: Step[]; unresponsive: NodeId[] }> {
     const { core, wanted } = this
     const nodes = core.current.observed.gateway().nodes.flatMap((view) => view?.node ?? [])
     const steps = [...core.current.observed.record({ ...wanted, until })]
-    const silent: NodeId[] = []
+    const unresponsive: NodeId[] = []
     const ask = async (node: NodeId) => {
       const message = { type: 'explain', ...wanted, until } as const
-      const asked = core.current.requests.sendTo(singleAddress('host', node), message, silentMsMax, undefined)
+      const asked = core.current.requests.sendTo(
+        singleAddress('host', node),
+        message,
+        responseMsMax,
+        undefined,
+      )
       await asked.then(
-        (answer) => steps.push(...(answer as Explained).steps),
-        () => silent.push(node),
+        (response) => steps.push(...(response as Explained).steps),
+        () => unresponsive.push(node),
       )
     }
     await Promise.all(nodes.filter((node) => node !== supervisorThread).map(ask))
-    return { steps, silent }
+    return { steps, unresponsive }
   }
 
   async explain(outcome: string): Promise<Explanation> {
     const endedAt = now()
-    const { silent: silentAtFirst } = await this.begun
+    const { unresponsive: unresponsiveAtFirst } = await this.begun
     // Give the responses that the request did not wait for time to arrive.
     await new Promise((resolve) =>
       setTimeout(resolve, Math.min(lateResponsesMsMax, 20 + endedAt - this.begunAt)),
     )
-    const { steps, silent } = await this.recordUntil(0)
+    const { steps, unresponsive } = await this.recordUntil(0)
     const { core, wanted, bucket, operation, text } = this
     const { ring, nodes } = core.current.observed.gateway()
     const { n, r, w, dw } = core.current.propertiesOf(bucket)
@@ -236,7 +239,7 @@ class Trace {
         node,
         role: isRange ? rangeRole : place < n ? primaryRole : fallbackRole,
         state: nodes[node]?.state ?? 'away',
-        isSilent: silent.includes(node) || silentAtFirst.includes(node),
+        isSilent: unresponsive.includes(node) || unresponsiveAtFirst.includes(node),
       })),
       remarks: this.remarks,
       exchanges: exchangesOf(steps, since),
@@ -273,8 +276,12 @@ function exchangesOf(steps: readonly Step[], since: Millis): Exchange[] {
   const exchanges = new Map<string, { -readonly [K in keyof Exchange]: Exchange[K] }>()
   const sorted = [...steps].sort((a, b) => a.at - b.at)
   for (const { at, by, from, to, exchange, isAnswer, text, versions } of sorted) {
-    const [asker, asked] = isAnswer ? [to, from] : [from, to]
-    const known = exchanges.get(exchange) ?? { from: threadName(asker), to: threadName(asked), message: '' }
+    const [sender, recipient] = isAnswer ? [to, from] : [from, to]
+    const known = exchanges.get(exchange) ?? {
+      from: threadName(sender),
+      to: threadName(recipient),
+      message: '',
+    }
     exchanges.set(exchange, known)
     const ms = rounded(at - since)
     if (isAnswer) {

@@ -19,9 +19,9 @@ export type SuccessResponse = Exclude<ClientMessage, { readonly code: ErrorCode 
 export type ResponseReader<M, R> = (response: SuccessResponse, message: M) => R
 
 export interface WriteReader<R> {
-  readonly answered: ResponseReader<Put, R>
+  readonly onResponse: ResponseReader<Put, R>
   /** Turns a refusal that the caller expects into a result. If it returns undefined, the write fails. */
-  readonly refused?: ((failure: PutFailed) => R | undefined) | undefined
+  readonly onRefusal?: ((failure: PutFailed) => R | undefined) | undefined
 }
 
 /** The requests that change nothing, and are therefore safe to resend. */
@@ -36,7 +36,7 @@ const repeatable: ReadonlySet<string> = new Set([
 
 /** A class, like `PlainEnvelope`, because constructed objects are cheaper than literals here. */
 export class OpenRequest {
-  refused: WriteReader<unknown>['refused']
+  onRefusal: WriteReader<unknown>['onRefusal']
   /** The queue that this write occupies until it ends. */
   queue: KeyQueue | undefined
   unsubscribe: (() => void) | undefined
@@ -87,7 +87,7 @@ export class OpenRequest {
     if (this.isAbandoned) return
     switch (response.type) {
       case 'put-failed': {
-        const result = this.refused?.(response)
+        const result = this.onRefusal?.(response)
         if (result === undefined) return this.fail(meter, response.code, response.details)
         meter.ended(this.envelope.message, this.begunAt, response.code)
         return this.resolve(result as never)
