@@ -42,7 +42,7 @@ export const putManyShape = { ...putShape, explain: unsupported }
 /** An update supplies its own context and condition. */
 export const updateShape = { ...singleKeyShape, ...expiryShape, tries: integer(1, Number.MAX_SAFE_INTEGER) }
 
-export interface Change {
+export interface WriteIntent {
   readonly change: Put['change']
   readonly value: unknown
   readonly expires: Millis
@@ -51,7 +51,7 @@ export interface Change {
   readonly returnPrevious: boolean
 }
 
-export const plainChange: Change = {
+export const plainChange: WriteIntent = {
   change: 'value',
   value: undefined,
   expires: 0,
@@ -61,7 +61,7 @@ export const plainChange: Change = {
 }
 
 /** Returns the change for a put. `ttl` is the bucket's default, or 0 for none. It starts now, or `at`. */
-export function valueChange(value: unknown, options: PutOptions, ttl: Millis, at?: Millis): Change {
+export function valueChange(value: unknown, options: PutOptions, ttl: Millis, at?: Millis): WriteIntent {
   if (options === noOptions) return { ...plainChange, value, expires: ttl === 0 ? 0 : (at ?? wall()) + ttl }
   checkOptions(options, putShape, 'put')
   const { keepExpiry = false, condition = 'none', returnPrevious = false } = options
@@ -83,7 +83,7 @@ export function entryOptions(own: PutOptions | undefined, options: PutOptions): 
   return { ...options, ttl, expiresAt, keepExpiry }
 }
 
-export function deletion(options: DeleteOptions): Change {
+export function deletion(options: DeleteOptions): WriteIntent {
   checkOptions(options, deleteShape, 'delete')
   const { condition = 'none', returnPrevious = false } = options
   return { ...plainChange, change: 'delete', returnPrevious, condition }
@@ -92,7 +92,7 @@ export function deletion(options: DeleteOptions): Change {
 export function touch(
   expiresAt: Millis,
   options: WriteOptions & { readonly returnPrevious?: boolean | undefined },
-): Change {
+): WriteIntent {
   checkOptions(options, expireShape, 'expire')
   const expires = expiresAt === 0 ? 0 : checkInstant(expiresAt)
   const { returnPrevious = false } = options

@@ -21,8 +21,8 @@ export function makePut<W extends PutIntent>(
   properties: BucketProperties,
   key: KeyInput,
   options: WriteOptions,
-  wanted: W,
-  encode: (wanted: W) => EncodedValue,
+  intent: W,
+  encode: (intent: W) => EncodedValue,
 ): Put {
   const { n, r, conflicts, durability, clockEntries, exact = false } = properties
   const w = options.w === undefined ? properties.w : checkW(options.w, n)
@@ -31,11 +31,19 @@ export function makePut<W extends PutIntent>(
   const pw = exact ? checkExactWrite(w, dw, properties) : given
   const internal = internalKeys.internal(internalKeys.prepare(key))
   const { hash } = internalKeys.words
-  const { encoding, bytes: value } = encode(wanted)
+  const { encoding, bytes: value } = encode(intent)
   const checksum = crc32(value, hash)
   const seen = readContext(core, internal, hash, options.context)
   const needs = { exact, conflicts, n, r, w, dw, pw, level: durability, clockEntriesMax: clockEntries }
-  return new ClientPut({ key: internal, hash }, wanted, { value, encoding, checksum }, seen, needs)
+  return new ClientPut({ key: internal, hash }, intent, { value, encoding, checksum }, seen, needs)
+}
+
+export function withIntent(put: Put, intent: PutIntent): Put {
+  return new ClientPut(put, intent, put, put, put)
+}
+
+export function withValue(put: Put, value: Uint8Array): Put {
+  return new ClientPut(put, put, { value, encoding: 0, checksum: crc32(value, put.hash) }, put, put)
 }
 
 const merging = {

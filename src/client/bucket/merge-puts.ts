@@ -5,19 +5,19 @@
 // no other writer in between.
 
 import { refusalCodes } from '../../actors/vnode/operations.js'
-import { crc32 } from '../../base/crc.js'
 import { decodeOutcomes, encodeSequence, mayBeStep, sequenceLengthMax } from '../../core/crdt/sequence.js'
-import { ClientPut, type Put, type PutFailed, type PutResponse } from '../../core/protocol/write.js'
+import type { Put, PutFailed, PutResponse } from '../../core/protocol/write.js'
 import { wall } from '../../runtime/threads/clock.js'
+import { withValue } from './make-put.js'
 
-type Outcome = PutResponse | PutFailed
+type PutOutcome = PutResponse | PutFailed
 
 export interface Merger {
   /** Appends the next put. Returns false if it cannot join. */
   add(put: Put): boolean
   merged(): Put
   /** Returns one outcome per put, or undefined if the request had no effect and each must be sent alone. */
-  split(outcome: Outcome): readonly Outcome[] | undefined
+  split(outcome: PutOutcome): readonly PutOutcome[] | undefined
 }
 
 /** Returns a merger that starts with this put, or undefined if nothing can be merged with it. */
@@ -69,7 +69,7 @@ class Overwrites implements Merger {
     return this.puts.at(-1) as Put
   }
 
-  split(outcome: Outcome): readonly Outcome[] {
+  split(outcome: PutOutcome): readonly PutOutcome[] {
     const { puts } = this
     if (outcome.type === 'put-failed') return puts.map(() => outcome)
     // A superseded put gets a context that matches no version, so `condition: 'unchanged'` fails with it.
@@ -109,24 +109,16 @@ class Operations implements Merger {
   }
 
   merged(): Put {
-    const { first } = this
-    const value = encodeSequence(this.puts)
-    return new ClientPut(
-      first,
-      first,
-      { value, encoding: 0, checksum: crc32(value, first.hash) },
-      first,
-      first,
-    )
+    return withValue(this.first, encodeSequence(this.puts))
   }
 
-  split(outcome: Outcome): readonly Outcome[] | undefined {
+  split(outcome: PutOutcome): readonly PutOutcome[] | undefined {
     if (outcome.type === 'put-failed') {
       const { refused } = outcome.details
       const mayDiffer = refused === undefined ? outcome.code === 'value-too-large' : refused !== 'unchanged'
       return mayDiffer ? undefined : this.puts.map(() => outcome)
     }
-    return decodeOutcomes(outcome.result as Uint8Array).map((each): Outcome => {
+    return decodeOutcomes(outcome.result as Uint8Array).map((each): PutOutcome => {
       if (!('refused' in each)) return responseLike(outcome, each)
       const { refused, count } = each
       return { type: 'put-failed', code: refusalCodes[refused], details: { refused, number: String(count) } }

@@ -7,7 +7,7 @@ import type { ClusterCore } from '../cluster/core.js'
 import type { WriteReader } from '../requests/requests.js'
 import type { BucketIdentity } from './bucket-identity.js'
 import type { BucketKeys } from './bucket-keys.js'
-import type { Change } from './change.js'
+import type { WriteIntent } from './change.js'
 import type { ResultSource } from './results.js'
 
 /** The view of a bucket (bucket.ts) that its reads and writes use. */
@@ -29,5 +29,5 @@ export interface Writes<T> {
   readonly reader: WriteReader<WriteResult<T>>
   /** Validates a key, and returns its internal form in the current generation of the bucket. */
   locate(key: KeyInput): Pick<Put, 'key' | 'hash'>
-  makePut(key: KeyInput, options: WriteOptions, wanted: Change): Put
+  makePut(key: KeyInput, options: WriteOptions, intent: WriteIntent): Put
 }

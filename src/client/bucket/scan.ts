@@ -154,8 +154,8 @@ async function fillPage<T, K extends keyof KeyTypes>(
   for (;;) {
     const cursors = nextCursors(at, core.current.partitions, width, live?.partitions)
     if (cursors.length === 0 || isOutdated()) return { entries, cursor: undefined }
-    const answers = await Promise.all(cursors.map((cursor) => readPartition(listing, cursor, view)))
-    for (const [index, response] of answers.entries()) {
+    const responses = await Promise.all(cursors.map((cursor) => readPartition(listing, cursor, view)))
+    for (const [index, response] of responses.entries()) {
       for (const entry of entriesOf(response)) entries.push(entry)
       const { partition } = cursors[index] as PartitionCursor
       at =
@@ -173,7 +173,7 @@ async function fillPage<T, K extends keyof KeyTypes>(
     }
     const missing = Math.ceil(((limit - entries.length) * partitionsRead) / entries.length)
     width = Math.min(widthMax, width * 2, missing)
-    if (answers.some(({ count }) => count === 0)) live ??= await liveFrom(listing, at.partition, snapshot)
+    if (responses.some(({ count }) => count === 0)) live ??= await liveFrom(listing, at.partition, snapshot)
   }
 }
 
@@ -289,10 +289,10 @@ const pauseMsMax: Millis = 2_000
 export async function readPageWithRetries(
   core: ClusterCore,
   timing: Timing,
-  question: Scan,
+  request: Scan,
 ): Promise<ScanResponse> {
   const policy = { deadline: timing.now() + triesMsMax, pauseMsMin, pauseMsMax }
-  const read = () => core.current.requests.send(question, pageTimeoutMs, undefined)
+  const read = () => core.current.requests.send(request, pageTimeoutMs, undefined)
   return (await retry(timing, policy, read)) as ScanResponse
 }
 
@@ -300,12 +300,12 @@ export async function readPageWithRetries(
 export async function* pagesWithRetries(
   core: ClusterCore,
   timing: Timing,
-  question: Omit<Scan, 'type' | 'after' | 'limit'>,
+  request: Omit<Scan, 'type' | 'after' | 'limit'>,
 ): AsyncGenerator<ScanResponse> {
   for (let after: string | undefined = ''; after !== undefined; ) {
     const page = await readPageWithRetries(core, timing, {
       type: 'scan',
-      ...question,
+      ...request,
       after,
       limit: limits.walkRowsMax,
     })

@@ -15,6 +15,7 @@ import { traced } from '../cluster/diagnostics.js'
 import { markUnsent, sendForAll, timeLeftOf } from '../requests/queued-write.js'
 import type { WriteReader } from '../requests/requests.js'
 import type { KeyQueue } from '../requests/write-queue.js'
+import { withIntent } from './make-put.js'
 import { type FoundObject, readObject, readUnconfirmed, valuesIn } from './read-object.js'
 import { type Invocation, UpdateCall, type Version } from './update.js'
 import { UpdateWaitlist } from './update-waitlist.js'
@@ -176,8 +177,8 @@ class UpdateBatch {
     const { version } = steps.at(-1) as Step
     const last = version.put as Put
     const { change, expires, keepExpiry } = last
-    const wanted = { change, expires, keepExpiry, condition: 'unchanged', returnPrevious: false } as const
-    const put = new ClientPut(last, wanted, last, { context: base.context, coordinator: base.fastest }, last)
+    const intent = { change, expires, keepExpiry, condition: 'unchanged', returnPrevious: false } as const
+    const put = new ClientPut(last, intent, last, { context: base.context, coordinator: base.fastest }, last)
     let response: PutResponse | PutFailed | undefined
     try {
       response = await traced('bucket', this, 'put', this.send, this.first.userKey, put, writers)
@@ -262,6 +263,5 @@ function versionOf({ object, fastest }: FoundObject): Version {
 
 function withExpiryOf(put: Put, { keepExpiry, expires }: Put): Put {
   if (keepExpiry) return put
-  const wanted = { ...put, keepExpiry: false, expires: expires > wall() ? expires : 0 }
-  return new ClientPut(put, wanted, put, put, put)
+  return withIntent(put, { ...put, keepExpiry: false, expires: expires > wall() ? expires : 0 })
 }

@@ -115,10 +115,10 @@ export function walkEntries<T, K extends keyof KeyTypes>(
  * Runs the function immediately, because the caller may change its options later, and captures its result or
  * error in a promise.
  */
-function settled<R>(make: () => R): Promise<R> {
-  const made = new Promise<R>((resolve) => resolve(make()))
-  made.catch(() => {})
-  return made
+function settled<R>(run: () => R): Promise<R> {
+  const result = new Promise<R>((resolve) => resolve(run()))
+  result.catch(() => {})
+  return result
 }
 
 async function* entriesOf<E>(
