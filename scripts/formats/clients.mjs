@@ -68,7 +68,7 @@ export async function locks() {
 }
 
 export async function caches() {
-  const { Entry, kinds } = await load('client/cache/entry')
+  const { CacheEntry, kinds } = await load('client/cache/entry')
   const { KeySpace, tagName } = await load('client/cache/key-space')
   const { encodeFailure } = await load('client/cache/loader-error')
   const { cacheBucket, databaseBucket, outcomesBucket } = await load('client/arguments/keys')
@@ -76,7 +76,7 @@ export async function caches() {
   const tier = await load('adapters/redis-tier/record')
   const head = { createdAt: time, loadMs: 2, ttl: 3, stale: 4, grace: 5, number: 6, slots: [7, 8] }
   const entry = (kind, encoded) => {
-    const { bytes, start, end } = Entry.of({ ...head, kind }, encoded)
+    const { bytes, start, end } = CacheEntry.of({ ...head, kind }, encoded)
     return hex(bytes.subarray(start, end))
   }
   const stored = (space, key) => {

@@ -27,7 +27,7 @@ import type {
 } from './api.js'
 import { cachedFunction } from './cached-function.js'
 import { type CacheContext, type Call, stateOf } from './context.js'
-import { Entry, headBytes, kinds } from './entry.js'
+import { CacheEntry, headBytes, kinds } from './entry.js'
 import { freshValue, freshValueOfBatch, get, notFresh, peek } from './hits.js'
 import { isPrefix, loaderKeyOf, tagName, tagNames } from './key-space.js'
 import { LoadBatch } from './load-batch.js'
@@ -217,7 +217,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
         settings.codec,
         this.core.current.valueBytesMax - headBytes(slots.length),
       )
-      let entry: Entry | undefined
+      let entry: CacheEntry | undefined
       await this.change(async (context) => {
         const { invalidations, leases } = context.tables
         const tier = context.tier()
@@ -234,7 +234,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
           slots,
         }
         // The first attempt copies the bytes synchronously. A second one takes them from that copy.
-        entry = Entry.of(head, entry?.encoded ?? encoded)
+        entry = CacheEntry.of(head, entry?.encoded ?? encoded)
         await leases.forbidStoring(leaseKey)
         if (tier !== undefined) {
           await tier.write(text, tierWrite(value, head, [...tags, ...prefixes], false))

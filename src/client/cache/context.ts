@@ -4,7 +4,7 @@ import type { Millis } from '../../base/units.js'
 import type { KeyInput } from '../api/api.js'
 import type { CacheGetOptions, Loader } from './api.js'
 import type { PersistedInvalidations } from './entries.js'
-import type { Entry, EntryState } from './entry.js'
+import type { CacheEntry, EntryState } from './entry.js'
 import type { KeyLoad } from './key-load.js'
 import type { LoadContext } from './outcome.js'
 
@@ -27,6 +27,10 @@ export interface CacheContext<T> extends LoadContext<T> {
 }
 
 /** Classifies an entry against the current invalidations. A missing entry is 'gone'. */
-export function stateOf<T>(context: CacheContext<T>, entry: Entry | undefined, wall: Millis): EntryState {
+export function stateOf<T>(
+  context: CacheContext<T>,
+  entry: CacheEntry | undefined,
+  wall: Millis,
+): EntryState {
   return entry?.stateAt(wall, context.entries.invalidations, context.scopeSlots) ?? 'gone'
 }

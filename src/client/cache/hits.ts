@@ -12,7 +12,7 @@ import type { ClusterCore } from '../cluster/core.js'
 import type { CacheGetOptions, Hit, Loader } from './api.js'
 import { type CacheContext, stateOf } from './context.js'
 import { isDueEarly } from './early-refresh.js'
-import type { Entry, EntryState } from './entry.js'
+import type { CacheEntry, EntryState } from './entry.js'
 import { loaderKeyOf } from './key-space.js'
 import type { Misses } from './misses.js'
 
@@ -113,7 +113,7 @@ export function peek<T>(context: CacheContext<T>, stored: KeyInput): Hit<T> | un
 }
 
 /** Counts a `get` as a hit, a stale hit or a miss, and returns the entry's state. */
-function countRead<T>(context: CacheContext<T>, entry: Entry | undefined): EntryState {
+function countRead<T>(context: CacheContext<T>, entry: CacheEntry | undefined): EntryState {
   const state = stateOf(context, entry, cacheWall())
   context.counts.count(state === 'fresh' ? 'hits' : state === 'stale' ? 'staleHits' : 'misses')
   return state
@@ -127,7 +127,7 @@ function isUsable(state: EntryState): boolean {
 function decode<T>(
   { entries, scopeSlots }: CacheContext<T>,
   stored: KeyInput,
-  entry: Entry,
+  entry: CacheEntry,
   state: EntryState,
 ): T {
   return (state === 'fresh' ? entries.freshValueOf(stored, entry, scopeSlots) : entries.valueOf(entry)) as T

@@ -15,15 +15,15 @@ import { checkOptions } from '../arguments/option-checks.js'
 import { loadEnded } from '../cluster/diagnostics.js'
 import { type EncodedValue, encodeTransient } from '../values/codec.js'
 import type { KeepOptions, Load } from './api.js'
-import { Entry, headBytes, isInFuture, kinds } from './entry.js'
+import { CacheEntry, headBytes, isInFuture, kinds } from './entry.js'
 import { tagNames } from './key-space.js'
 import { backgroundStallMs, foregroundStallMs, holdLease, outwaitLease } from './lease-heartbeat.js'
 import { checkTags, keepShape } from './options.js'
 import {
   isUncacheable,
   type LoadContext,
+  type LoadOutcome,
   type LoadRequest,
-  type Outcome,
   outcomeOf,
   storeOutcome,
   withCacheRemedy,
@@ -41,7 +41,7 @@ export const storeWaitMsMax: Millis = 200
 const noValue = { encoding: 0, bytes: Buffer.alloc(0) }
 
 export class KeyLoad<T> implements LoadInFlight {
-  readonly ended: Promise<Outcome<T>>
+  readonly ended: Promise<LoadOutcome<T>>
   /** Its signal is created on first use, which takes microseconds. Most loaders never ask for it. */
   private readonly controller = new AbortController()
   private cancellation: RingspunError | undefined
@@ -54,7 +54,7 @@ export class KeyLoad<T> implements LoadInFlight {
   private hasWaited = false
   /** When the loader times out. An idle thread runs its next calls before the overdue timer. */
   private dueAt: Millis = Number.POSITIVE_INFINITY
-  private previous: Entry | undefined
+  private previous: CacheEntry | undefined
   /** The decoded value of `previous`, once the loader has accessed it. */
   private decodedPrevious: { readonly value: unknown } | undefined
   private hasFailedBefore = false
@@ -72,7 +72,7 @@ export class KeyLoad<T> implements LoadInFlight {
     const { loads } = context.tables
     loads.add(this)
     this.ended = this.run()
-      .catch((error: unknown): Outcome<T> => ({ type: 'failed', error }))
+      .catch((error: unknown): LoadOutcome<T> => ({ type: 'failed', error }))
       .finally(() => loads.delete(this))
   }
 
@@ -92,12 +92,12 @@ export class KeyLoad<T> implements LoadInFlight {
   }
 
   /** Waits for the outcome. After `patienceMs`, returns undefined while the load runs in the background. */
-  wait(signal: AbortSignal | undefined): Promise<Outcome<T>>
-  wait(signal: AbortSignal | undefined, patienceMs: Millis): Promise<Outcome<T> | undefined>
+  wait(signal: AbortSignal | undefined): Promise<LoadOutcome<T>>
+  wait(signal: AbortSignal | undefined, patienceMs: Millis): Promise<LoadOutcome<T> | undefined>
   wait(
     signal: AbortSignal | undefined,
     patienceMs = Number.POSITIVE_INFINITY,
-  ): Promise<Outcome<T> | undefined> {
+  ): Promise<LoadOutcome<T> | undefined> {
     this.calls++
     const isPatient = patienceMs === Number.POSITIVE_INFINITY
     if (signal === undefined && isPatient) return this.ended
@@ -142,7 +142,7 @@ export class KeyLoad<T> implements LoadInFlight {
     this.cancel(new RingspunError('aborted', 'all calls that waited for this loader were aborted'))
   }
 
-  private async run(): Promise<Outcome<T>> {
+  private async run(): Promise<LoadOutcome<T>> {
     const { tables, settings, entries } = this.context
     const { request, controller } = this
     const { leases } = tables
@@ -161,7 +161,7 @@ export class KeyLoad<T> implements LoadInFlight {
       this.hasWaited = true
       const hasEnded = await outwaitLease(leases, lease, controller.signal, () => this.calls > 0)
       if (!hasEnded) return this.lead(undefined)
-      const isNew = ({ createdAt }: Entry) => createdAt >= since && !isInFuture(createdAt, cacheWall())
+      const isNew = ({ createdAt }: CacheEntry) => createdAt >= since && !isInFuture(createdAt, cacheWall())
       const entry = await entries.read(request.key)
       if (entry !== undefined && isNew(entry)) return { type: 'entry', entry }
       const outcome = await entries.readOutcome(request.text)
@@ -170,7 +170,7 @@ export class KeyLoad<T> implements LoadInFlight {
   }
 
   /** Returns another load's outcome, or undefined if this thread must load an uncacheable value itself. */
-  private adopt(entry: Entry): Outcome<T> | undefined {
+  private adopt(entry: CacheEntry): LoadOutcome<T> | undefined {
     const outcome = outcomeOf<T>(entry)
     return outcome.type === 'failed' && this.tolerates(outcome.error) ? undefined : outcome
   }
@@ -194,7 +194,7 @@ export class KeyLoad<T> implements LoadInFlight {
    * Loads the key as the holder of its lease. `lease` is undefined if the lease table is full or the lease
    * is stuck in another thread, and the value then goes only to the calls in this thread.
    */
-  private async lead(lease: Lease | undefined): Promise<Outcome<T>> {
+  private async lead(lease: Lease | undefined): Promise<LoadOutcome<T>> {
     const { leases } = this.context.tables
     const release = lease === undefined ? () => {} : holdLease(leases, lease, () => this.stallMs())
     try {
@@ -218,7 +218,7 @@ export class KeyLoad<T> implements LoadInFlight {
    * Stores the outcome, which is usually immediate. If the store is slow, this thread's calls return first,
    * and the lease makes other calls wait for the write.
    */
-  private async storeAndRelease(lease: Lease, outcome: Outcome<T>, release: () => void): Promise<void> {
+  private async storeAndRelease(lease: Lease, outcome: LoadOutcome<T>, release: () => void): Promise<void> {
     const { context, request, hasFailedBefore } = this
     const kept = storeOutcome(context, request, lease, outcome, hasFailedBefore).then(release, release)
     await within(kept, { ms: storeWaitMsMax })
@@ -228,7 +228,7 @@ export class KeyLoad<T> implements LoadInFlight {
    * Looks for a result that makes the load unnecessary. Another thread may have loaded the key before this
    * one got the lease, or a load may have just failed.
    */
-  private async findKnown(): Promise<Outcome<T> | undefined> {
+  private async findKnown(): Promise<LoadOutcome<T> | undefined> {
     const { entries, tables, scopeSlots } = this.context
     const { key, text, newerThan, options } = this.request
     const { invalidations } = tables
@@ -247,7 +247,7 @@ export class KeyLoad<T> implements LoadInFlight {
     return isRecent && options.mode !== 'load' ? this.adopt(outcome) : undefined
   }
 
-  private async load(): Promise<Outcome<T>> {
+  private async load(): Promise<LoadOutcome<T>> {
     const { name, counts, tables } = this.context
     const { number, begunAt: startedAt } = { number: tables.invalidations.last, begunAt: now() }
     let kept: KeepOptions = {}
@@ -256,7 +256,7 @@ export class KeyLoad<T> implements LoadInFlight {
       kept = { ...kept, ...options }
     }
     let isInTier = false
-    let outcome: Outcome<T>
+    let outcome: LoadOutcome<T>
     try {
       const value = await this.callLoader(keep, () => {
         isInTier = true
@@ -316,7 +316,7 @@ export class KeyLoad<T> implements LoadInFlight {
     })
   }
 
-  private valueLoaded(value: T, kept: KeepOptions, number: number, loadMs: Millis): Outcome<T> {
+  private valueLoaded(value: T, kept: KeepOptions, number: number, loadMs: Millis): LoadOutcome<T> {
     if (value === undefined) {
       const reason = `the loader returned no value for ${JSON.stringify(this.request.loaderKey.slice(0, keyExcerptMax))}`
       throw new RingspunError('loader-empty', reason)
@@ -344,10 +344,10 @@ export class KeyLoad<T> implements LoadInFlight {
     }
     const encoded =
       kept.store === false ? undefined : this.encode(value, valueBytesMax - headBytes(slots.length))
-    if (encoded === undefined) return { type: 'value', value, entry: Entry.of(head, noValue) }
+    if (encoded === undefined) return { type: 'value', value, entry: CacheEntry.of(head, noValue) }
     // A tier needs the names of all tags, and tags inherited from `previous` are known only by their slots.
     const forTier = unnamed.length > 0 ? undefined : tierWrite(value, head, [...tags, ...prefixes], true)
-    return { type: 'entry', entry: Entry.of(head, encoded), forTier }
+    return { type: 'entry', entry: CacheEntry.of(head, encoded), forTier }
   }
 
   /** Returns undefined if the value is to be returned uncached. The bytes must be copied at once. */

@@ -12,7 +12,7 @@ import type { CacheGetOptions, Loader } from './api.js'
 import type { CacheCounts } from './cache-counts.js'
 import type { DecodedValues } from './decoded-values.js'
 import { type Entries, writeMsMax } from './entries.js'
-import { Entry, headBytes, kinds } from './entry.js'
+import { CacheEntry, headBytes, kinds } from './entry.js'
 import type { KeySpace, StoredKey } from './key-space.js'
 import { decodeFailure, encodeFailure } from './loader-error.js'
 import type { CacheSettings } from './settings.js'
@@ -55,14 +55,14 @@ export interface LoadRequest<T> extends StoredKey {
  * value that is not stored (type 'value'), `entry` has only a header, which is used to check for
  * invalidations.
  */
-export type Outcome<T> =
+export type LoadOutcome<T> =
   | {
       readonly type: 'entry'
-      readonly entry: Entry
+      readonly entry: CacheEntry
       readonly isFound?: boolean
       readonly forTier?: TierWrite<T> | undefined
     }
-  | { readonly type: 'value'; readonly entry: Entry; readonly value: T }
+  | { readonly type: 'value'; readonly entry: CacheEntry; readonly value: T }
   | { readonly type: 'failed'; readonly error: unknown }
 
 /** How long the outcome of a load is kept for waiting calls. */
@@ -85,7 +85,7 @@ export function withCacheRemedy(error: unknown): unknown {
 }
 
 /** Converts an entry that another load has stored to an outcome. */
-export function outcomeOf<T>(entry: Entry): Outcome<T> {
+export function outcomeOf<T>(entry: CacheEntry): LoadOutcome<T> {
   return entry.isFailure
     ? { type: 'failed', error: withCacheRemedy(decodeFailure(entry.value as string)) }
     : { type: 'entry', entry }
@@ -99,7 +99,7 @@ export async function storeOutcome<T>(
   context: LoadContext<T>,
   { key, text }: LoadRequest<T>,
   lease: Lease,
-  outcome: Outcome<T>,
+  outcome: LoadOutcome<T>,
   hasFailedBefore: boolean,
 ): Promise<void> {
   const { entries, tables, settings } = context
@@ -131,7 +131,7 @@ export async function storeOutcome<T>(
 async function storeInTier<T>(
   context: LoadContext<T>,
   text: string,
-  { entry, forTier }: Extract<Outcome<T>, { type: 'entry' }>,
+  { entry, forTier }: Extract<LoadOutcome<T>, { type: 'entry' }>,
 ): Promise<void> {
   const tier = context.tier()
   const isVoid = () => entry.isVoid(context.tables.invalidations, context.scopeSlots)
@@ -141,18 +141,18 @@ async function storeInTier<T>(
 }
 
 /** Encodes an uncached value for the calls in other threads. They receive an error if encoding fails. */
-function sharedValue<T>(context: LoadContext<T>, value: T, { number }: Entry): Entry {
+function sharedValue<T>(context: LoadContext<T>, value: T, { number }: CacheEntry): CacheEntry {
   const { settings, valueBytesMax } = context
   const times = { createdAt: cacheWall(), loadMs: 0, ttl: outcomeMs, stale: 0, grace: 0 }
   try {
     const encoded = encodeValue(value, settings.codec, valueBytesMax - headBytes(0))
-    return Entry.of({ kind: kinds.value, ...times, number, slots: [] }, encoded)
+    return CacheEntry.of({ kind: kinds.value, ...times, number, slots: [] }, encoded)
   } catch (error) {
     return failureOf(context, error)
   }
 }
 
-function failureOf<T>({ settings, tables }: LoadContext<T>, error: unknown): Entry {
+function failureOf<T>({ settings, tables }: LoadContext<T>, error: unknown): CacheEntry {
   const { last: number } = tables.invalidations
   const ttl = settings.retryAfter
   const head = {
@@ -165,5 +165,5 @@ function failureOf<T>({ settings, tables }: LoadContext<T>, error: unknown): Ent
     number,
     slots: [],
   }
-  return Entry.of(head, encodeFailure(error))
+  return CacheEntry.of(head, encodeFailure(error))
 }

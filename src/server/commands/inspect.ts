@@ -13,7 +13,7 @@ import { describe, isBucketName, isDatabaseBucket } from '../../client/arguments
 import type { Cache } from '../../client/cache/api.js'
 import type { ClusterCache } from '../../client/cache/cache.js'
 import { type CacheContext, stateOf } from '../../client/cache/context.js'
-import { Entry, type EntryState } from '../../client/cache/entry.js'
+import { CacheEntry, type EntryState } from '../../client/cache/entry.js'
 import type { LocalCluster } from '../../client/cluster/cluster.js'
 import { storedBuckets } from '../../client/operator/backup.js'
 import { textJson } from '../../import-export/format-entry.js'
@@ -119,7 +119,7 @@ async function listKeys(cluster: LocalCluster, args: Arguments): Promise<KeyList
   const namespaces = new Set<string>()
   for (const { key, value } of page.entries) {
     const parsed = cache.keys.parse(key)
-    if (parsed === undefined || stateOf(cache, new Entry(value as Uint8Array), cacheWall()) === 'gone')
+    if (parsed === undefined || stateOf(cache, new CacheEntry(value as Uint8Array), cacheWall()) === 'gone')
       continue
     if ('key' in parsed) keys.push(textJson(parsed.key))
     else namespaces.add(parsed.namespace)

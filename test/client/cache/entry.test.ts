@@ -2,7 +2,7 @@
 // invalidations.
 
 import { describe, expect, test } from 'vitest'
-import { Entry, kinds } from '../../../dist/client/cache/entry.js'
+import { CacheEntry, kinds } from '../../../dist/client/cache/entry.js'
 import {
   createInvalidations,
   Invalidations,
@@ -15,9 +15,9 @@ const whole = wholeSlot('cache')
 const tag = tagSlot('tag')
 const value = { encoding: 1, bytes: Buffer.from('value') }
 
-function entryOf(times: { ttl: number; stale: number; grace: number }, number = 0): Entry {
+function entryOf(times: { ttl: number; stale: number; grace: number }, number = 0): CacheEntry {
   const head = { kind: kinds.value, createdAt: created, loadMs: 3, number, slots: [tag], ...times }
-  return Entry.of(head, value)
+  return CacheEntry.of(head, value)
 }
 
 describe('an entry', () => {
