@@ -7,7 +7,7 @@ import { readChanges } from '../../core/protocol/changes-codec.js'
 import type { Changes, Follow } from '../../core/protocol/watch.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import type { Generations } from '../../runtime/shared/generations.js'
-import { type Change, ChangeCoalescer } from './coalescer.js'
+import { ChangeCoalescer, type KeyChange } from './coalescer.js'
 import type { Timing } from './event-clock.js'
 
 /** An event for a watch. Keys are binary strings, without the bucket's prefix. */
@@ -127,7 +127,7 @@ export class BucketWatches {
     return this.lastFound
   }
 
-  private emitChange({ kind, key, stamp }: Change): void {
+  private emitChange({ kind, key, stamp }: KeyChange): void {
     // No bucket matches if it was cleared in the meantime.
     const bucket = this.bucketOf(key)
     if (bucket === undefined) return

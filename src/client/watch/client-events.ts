@@ -49,10 +49,10 @@ export class ClientEvents {
     const { generations, rOf, timing = threadTiming } = ports
     this.timing = timing
     this.watches = new BucketWatches(generations, rOf, timing)
-    const things = { watched: () => this.watches.watched(), subscribers: () => this.channels.counts() }
+    const subscriptions = { watched: () => this.watches.watched(), subscribers: () => this.channels.counts() }
     const self = singleAddress('client', ports.thread)
     this.follower = new Follower(
-      things,
+      subscriptions,
       (node, message) => ports.send(new PlainEnvelope(singleAddress('host', node), self, 0, 0, message)),
       () => this.watches.missed('node-ended'),
       timing,
@@ -148,7 +148,7 @@ export class ClientEvents {
       queueMicrotask(() => {
         const changed = this.changed ?? new Map<string, readonly [SubscriptionKind, string]>()
         this.changed = undefined
-        const counts = Array.from(changed.values(), ([each, its]) => this.channels.count(each, its))
+        const counts = Array.from(changed.values(), (each) => this.channels.count(...each))
         if (!this.isClosed) this.follower.changed(counts)
       })
     }

@@ -16,14 +16,14 @@ const lateMs: Millis = 100
 const keptMs: Millis = 60_000
 const keysMax = 65_536
 
-export interface Change {
+export interface KeyChange {
   readonly kind: ChangeKind
   readonly key: Key
   /** The timestamp of the write. */
   readonly stamp: Timestamp
 }
 
-interface Version extends Change {
+interface Version extends KeyChange {
   readonly high: number
   readonly low: number
   /** The number of replicas that must report the write before reads are certain to see it. */
@@ -44,7 +44,7 @@ interface KeyRecord {
 }
 
 /** True for a change superseded by a later one, and for the write of a value that has already expired. */
-function isSuperseded({ lastStamp, hasExpired }: KeyRecord, { stamp, kind }: Change): boolean {
+function isSuperseded({ lastStamp, hasExpired }: KeyRecord, { stamp, kind }: KeyChange): boolean {
   return stamp < lastStamp || (stamp === lastStamp && hasExpired && kind !== 'expire')
 }
 
@@ -53,7 +53,7 @@ export class ChangeCoalescer {
   /** The versions that have had no event yet, oldest first. */
   private readonly pending = new Set<Version>()
 
-  constructor(private readonly emit: (change: Change) => void) {}
+  constructor(private readonly emit: (change: KeyChange) => void) {}
 
   /** Adds one replica's report. `r` is the bucket's read quorum. */
   add(report: ReportedChange, r: number, now: Millis): void {

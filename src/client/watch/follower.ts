@@ -15,7 +15,7 @@ const repeatAfterMs: Millis = 1_000
 interface FollowedNode {
   readonly generation: number
   /** The number of the last `follow` message that the node has acknowledged. */
-  answered: number
+  acknowledged: number
   sentAt: Millis
   /** True if an earlier incarnation of the node has reported to this client. */
   readonly hasRestarted: boolean
@@ -45,7 +45,7 @@ export class Follower {
   private waiting: { readonly number: number; readonly resolve: () => void }[] = []
 
   constructor(
-    private readonly things: Subscriptions,
+    private readonly subscriptions: Subscriptions,
     private readonly send: (node: NodeId, message: Follow) => void,
     private readonly missed: () => void,
     private readonly timing: Timing,
@@ -87,18 +87,24 @@ export class Follower {
 
   private startFollowing(node: NodeId, generation: number): void {
     const hasRestarted = this.ended.delete(node)
-    this.followed.set(node, { generation, answered: 0, sentAt: this.timing.now(), hasRestarted })
-    this.send(node, this.message(true, this.things.subscribers()))
+    this.followed.set(node, { generation, acknowledged: 0, sentAt: this.timing.now(), hasRestarted })
+    this.send(node, this.message(true, this.subscriptions.subscribers()))
   }
 
   private message(isWhole: boolean, subscribers: readonly SubscriberCount[]): Follow {
-    return { type: 'follow', number: this.number, isWhole, watched: this.things.watched(), subscribers }
+    return {
+      type: 'follow',
+      number: this.number,
+      isWhole,
+      watched: this.subscriptions.watched(),
+      subscribers,
+    }
   }
 
   /** Called after the client's watches or subscriptions change. `subscribers` are the counts that differ. */
   changed(subscribers: readonly SubscriberCount[]): void {
     this.number++
-    const isNeeded = this.things.watched().length + this.things.subscribers().length > 0
+    const isNeeded = this.subscriptions.watched().length + this.subscriptions.subscribers().length > 0
     if (isNeeded && !this.isActive) {
       this.isActive = true
       this.endRepeating = this.timing.every(repeatAfterMs, () => this.repeat())
@@ -116,9 +122,9 @@ export class Follower {
   private repeat(): void {
     const at = this.timing.now()
     for (const [node, followed] of this.followed) {
-      if (followed.answered >= this.number || at - followed.sentAt < repeatAfterMs) continue
+      if (followed.acknowledged >= this.number || at - followed.sentAt < repeatAfterMs) continue
       followed.sentAt = at
-      this.send(node, this.message(true, this.things.subscribers()))
+      this.send(node, this.message(true, this.subscriptions.subscribers()))
     }
   }
 
@@ -126,8 +132,8 @@ export class Follower {
   following(node: NodeId, number: number): void {
     const followed = this.followed.get(node)
     if (followed === undefined) return
-    const isFirst = followed.answered === 0
-    followed.answered = Math.max(followed.answered, number)
+    const isFirst = followed.acknowledged === 0
+    followed.acknowledged = Math.max(followed.acknowledged, number)
     if (isFirst && followed.hasRestarted) this.missed()
     this.resolveWaiting()
   }
@@ -144,7 +150,7 @@ export class Follower {
   private resolveWaiting(): void {
     if (this.waiting.length === 0 || (this.isActive && this.followed.size === 0)) return
     let least = this.number
-    for (const { answered } of this.followed.values()) least = Math.min(least, answered)
+    for (const { acknowledged } of this.followed.values()) least = Math.min(least, acknowledged)
     const open = this.waiting
     this.waiting = open.filter(({ number }) => number > least)
     for (const { number, resolve } of open) if (number <= least) resolve()
