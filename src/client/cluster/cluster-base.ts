@@ -19,7 +19,7 @@ import type { HeldLock, LockOptions } from '../lock/api.js'
 import { Locks } from '../lock/lock.js'
 import type { WithCounters } from '../operator/status.js'
 import type { TransactionOptions } from '../transactions/api.js'
-import { type Change, updateKeys } from '../transactions/update.js'
+import { type TransactionBody, updateKeys } from '../transactions/update.js'
 import { publish, subscribe } from '../watch/messaging.js'
 import type { ClientThread } from './client-thread.js'
 import type { ClusterCore } from './core.js'
@@ -65,7 +65,7 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
     options: TransactionOptions = {},
   ): Promise<never> {
     // The types of the values are those of the buckets, which only the interface knows.
-    return updateKeys(this.core, keys, change as Change, options) as Promise<never>
+    return updateKeys(this.core, keys, change as TransactionBody, options) as Promise<never>
   }
 
   lock<R>(name: string, work: (lock: HeldLock) => R | Promise<R>, options: LockOptions = {}): Promise<R> {

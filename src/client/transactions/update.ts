@@ -33,7 +33,7 @@ import { decodeValue, encodeValue } from '../values/codec.js'
 import type { TransactionOptions, TransactionResult, TransactionWrite, TransactionWrites } from './api.js'
 import { runTransaction } from './run.js'
 
-export type Change = (values: unknown[], writes: TransactionWrites) => unknown
+export type TransactionBody = (values: unknown[], writes: TransactionWrites) => unknown
 
 const idLengthMax = 256
 const transactionShape = {
@@ -78,7 +78,7 @@ interface Member {
 export async function updateKeys(
   core: ClusterCore,
   keys: unknown,
-  change: Change,
+  change: TransactionBody,
   options: TransactionOptions,
 ): Promise<TransactionResult<unknown[]>> {
   const members = membersOf(core, keys)
@@ -136,7 +136,7 @@ class Update {
   constructor(
     private readonly core: ClusterCore,
     private readonly members: readonly Member[],
-    private readonly change: Change,
+    private readonly change: TransactionBody,
     options: TransactionOptions,
   ) {
     this.id = options.id === undefined ? undefined : keyText(options.id)
