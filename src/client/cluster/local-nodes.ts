@@ -80,7 +80,7 @@ export class LocalNodes {
     this.membership = new Membership(stored, {
       machine: this.machine,
       directory: ports.directory,
-      copies: () => catalog.replicasMax(),
+      replicaCount: () => catalog.replicasMax(),
       nodesMin: () => catalog.nodesMin(),
       shrinks: ports.resized,
       bytes: () =>

@@ -237,11 +237,11 @@ async function* pagesOf(
   })
   const begunAt = now()
   for (const partition of partitions) {
-    const question = { ...strictRead(cluster, name), partition, prefix, begunAt }
+    const request = { ...strictRead(cluster, name), partition, prefix, begunAt }
     let after = ''
     const pages = skipped
-      ? readablePages(core, question, skipped)
-      : pagesWithRetries(core, threadTiming, question)
+      ? readablePages(core, request, skipped)
+      : pagesWithRetries(core, threadTiming, request)
     for await (const { rows, next } of pages) {
       const span = { prefix, partition, after, last: next }
       yield await snapshot.step(name, (view) => visibleRows(core, view, span, rows, snapshotMsMax))
@@ -256,10 +256,10 @@ async function* pagesOf(
  */
 async function* readablePages(
   core: ClusterCore,
-  question: Omit<Scan, 'type' | 'after' | 'limit'>,
+  request: Omit<Scan, 'type' | 'after' | 'limit'>,
   skipped: Set<Partition>,
 ): AsyncGenerator<ScanResponse> {
-  let scan: Scan = { type: 'scan', ...question, after: '', limit: limits.walkRowsMax }
+  let scan: Scan = { type: 'scan', ...request, after: '', limit: limits.walkRowsMax }
   for (;;) {
     try {
       const page = await readPageWithRetries(core, threadTiming, scan)
@@ -270,7 +270,7 @@ async function* readablePages(
       const { code } = error as RingspunError
       const isLost = code === 'data-lost' && !scan.skipsLost
       if (!isLost && !(code === 'unavailable' && core.current.hasCorruptStore())) throw error
-      skipped.add(question.partition)
+      skipped.add(request.partition)
       if (!isLost) return
       scan = { ...scan, skipsLost: true }
     }
@@ -302,7 +302,7 @@ export async function storedBuckets(cluster: BackedUp): Promise<string[]> {
 }
 
 async function* bucketsIn(cluster: BackedUp, partition: Partition): AsyncGenerator<string> {
-  const question = {
+  const request = {
     type: 'scan',
     ...strictRead(cluster, noBucket),
     partition,
@@ -311,7 +311,7 @@ async function* bucketsIn(cluster: BackedUp, partition: Partition): AsyncGenerat
   } as const
   let limit = 1
   for (let after: string | undefined = ''; after !== undefined; ) {
-    const page = await readPageWithRetries(cluster.core, threadTiming, { ...question, after, limit })
+    const page = await readPageWithRetries(cluster.core, threadTiming, { ...request, after, limit })
     const key: Key | undefined = page.rows[0]?.key
     if (key !== undefined) yield bucketOf(key)
     // There may be many deleted keys before the first live one.

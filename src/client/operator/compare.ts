@@ -17,26 +17,26 @@ export const comparisonMsDefault: Millis = 600_000
 
 export type CompareOptions = RequestOptions & { readonly deep?: boolean }
 
-/** Compares and repairs all replicas. `copies` is the largest n of any bucket. */
+/** Compares and repairs all replicas. `replicaCount` is the largest n of any bucket. */
 export function repairReplicas(
   core: ClusterCore,
-  copies: number,
+  replicaCount: number,
   options: CompareOptions,
 ): Promise<Comparison> {
-  return compare(core, copies, 'repair', options)
+  return compare(core, replicaCount, 'repair', options)
 }
 
 export function verifyReplicas(
   core: ClusterCore,
-  copies: number,
+  replicaCount: number,
   options: CompareOptions,
 ): Promise<Comparison> {
-  return compare(core, copies, 'verify', options)
+  return compare(core, replicaCount, 'verify', options)
 }
 
 async function compare(
   core: ClusterCore,
-  copies: number,
+  replicaCount: number,
   method: 'repair' | 'verify',
   options: CompareOptions,
 ): Promise<Comparison> {
@@ -55,7 +55,7 @@ async function compare(
   const worker = async () => {
     while (next < partitions) {
       const partition = next++
-      const message = { type: 'audit', partition, n: copies, repairs, deep } as const
+      const message = { type: 'audit', partition, n: replicaCount, repairs, deep } as const
       const left = timeLeft(threadClock, until)
       try {
         const response = (await core.current.requests.send(message, left, signal)) as AuditResponse

@@ -9,15 +9,11 @@ import type { Faults } from '../api/operator.js'
 import { checkInteger, checkNode } from '../arguments/option-checks.js'
 
 export class LocalFaults implements Faults {
-  private readonly nodesNow: () => readonly NodeId[]
-
   constructor(
     private readonly machine: Machine,
     private readonly links: Links,
-    nodes: () => readonly NodeId[],
-  ) {
-    this.nodesNow = nodes
-  }
+    private readonly nodes: () => readonly NodeId[],
+  ) {}
 
   kill(node: NodeId): void {
     this.machine.kill(this.check('node', node))
@@ -36,18 +32,14 @@ export class LocalFaults implements Faults {
   isolate(node: NodeId, from?: NodeId): void {
     this.check('node', node)
     if (from !== undefined) return this.links.cut(node, this.check('from', from))
-    for (const other of [supervisorThread, ...this.nodes]) if (other !== node) this.links.cut(node, other)
+    for (const other of [supervisorThread, ...this.nodes()]) if (other !== node) this.links.cut(node, other)
   }
 
   heal(): void {
     this.links.heal()
   }
 
-  private get nodes(): readonly NodeId[] {
-    return this.nodesNow()
-  }
-
   private check(name: string, node: NodeId): NodeId {
-    return checkNode(name, node, this.nodes)
+    return checkNode(name, node, this.nodes())
   }
 }

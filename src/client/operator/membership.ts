@@ -83,7 +83,7 @@ interface MembershipPorts {
   readonly machine: Machine
   readonly directory: DataDirectory | undefined
   /** The largest n of any bucket. */
-  readonly copies: () => number
+  readonly replicaCount: () => number
   /** Returns the estimated total bytes on all nodes. */
   readonly bytes: () => number
   /** Tells the claimant to move partitions to these owners. */
@@ -198,9 +198,9 @@ export class Membership {
     if (this.closed || this.startsNodes || this.isChanging) return
     const { history, ports } = this
     const members = membersOf(history).length
-    if (members < ports.copies() && members >= ports.nodesMin()) return ports.shrinks()
+    if (members < ports.replicaCount() && members >= ports.nodesMin()) return ports.shrinks()
     const now = { history: this.settled, ring: this.ring }
-    const owners = nextOwners(now, history, rebalance, ports.copies())
+    const owners = nextOwners(now, history, rebalance, ports.replicaCount())
     if (owners === undefined) {
       this.settled = history
       return this.checkWaiting()
@@ -261,11 +261,11 @@ export class Membership {
       ring: this.ring,
     })
     if (target === undefined) throw new RingspunError('membership-invalid', 'no node would be left')
-    const copies = this.ports.nodesMin()
+    const nodesMin = this.ports.nodesMin()
     const members = membersOf(history)
-    if (members.length < copies) {
-      const reason = `${copies} replicas need as many nodes, but only ${members.length} would be left`
-      throw new RingspunError('membership-invalid', reason, { nodes: members.length, copies })
+    if (members.length < nodesMin) {
+      const reason = `${nodesMin} replicas need as many nodes, but only ${members.length} would be left`
+      throw new RingspunError('membership-invalid', reason, { nodes: members.length, copies: nodesMin })
     }
     const { ring } = this
     const report = describePlan(ring.owners, target.owners, membersOf(this.history), members, ring.copies)

@@ -46,12 +46,12 @@ export async function writeBackup(
   checkStreams('a backup')
   const begunAt = now()
   const begun = new Date(wall())
-  let made = { keys: 0, buckets: 0, bytes: 0 }
+  let totals = { keys: 0, buckets: 0, bytes: 0 }
   const backup = async function* () {
-    made = yield* framesOf({ source: source(), only: undefined })
+    totals = yield* framesOf({ source: source(), only: undefined })
   }
   if (typeof target === 'string')
     await writeAtomically(resolve(target), Readable.from(backup(), { signal, highWaterMark: 1 }))
   else await pipeline(backup, target as Writable, { signal })
-  return { ...made, ms: Math.round(now() - begunAt), begun }
+  return { ...totals, ms: Math.round(now() - begunAt), begun }
 }

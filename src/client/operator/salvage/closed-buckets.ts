@@ -24,7 +24,7 @@ export interface ClosedBucket {
   /**
    * The number of replicas that can vouch for the bucket. It is below n until a higher n has taken effect.
    */
-  copies: number
+  replicaCount: number
   /** The number of live keys. */
   keys: number
 }
@@ -64,7 +64,7 @@ export class ClosedBuckets {
       prefix: bucketPrefix(name, generation),
       properties,
       isPersistent,
-      copies: n,
+      replicaCount: n,
       keys: 0,
     }
     this.byName.set(name, bucket)
@@ -89,11 +89,16 @@ export class ClosedBuckets {
     const durable = this.all().filter(
       ({ name, isPersistent, keys }) => (isPersistent || keys > 0) && !isCacheBucket(name),
     )
-    const counts = [...new Set(durable.map(({ copies }) => copies))]
-    const uncovered = new Map(counts.map((copies) => [copies, uncoveredRows(coverage, copies)]))
-    return durable.flatMap(({ name, prefix, copies }) => {
+    const counts = [...new Set(durable.map(({ replicaCount }) => replicaCount))]
+    const uncovered = new Map(
+      counts.map((replicaCount) => [replicaCount, uncoveredRows(coverage, replicaCount)]),
+    )
+    return durable.flatMap(({ name, prefix, replicaCount }) => {
       const earlier = recorded.filter(({ prefixes }) => prefixes.some((each) => prefix.startsWith(each)))
-      const rows = unionOf([...(uncovered.get(copies) ?? []), ...earlier.flatMap((loss) => loss.ranges)])
+      const rows = unionOf([
+        ...(uncovered.get(replicaCount) ?? []),
+        ...earlier.flatMap((loss) => loss.ranges),
+      ])
       const ranges = rows.length === 0 ? [] : keyRanges(rows, prefix, coverage.ring.partitions)
       return ranges.length === 0 ? [] : { bucket: name, ranges }
     })

@@ -162,7 +162,7 @@ class Census {
     const bucket = this.buckets.of(key)
     if (bucket === undefined || value === undefined) return
     const object = decodeVerified(value)
-    bucket.copies = Math.min(bucket.copies, replicaCountOf(object))
+    bucket.replicaCount = Math.min(bucket.replicaCount, replicaCountOf(object))
     const record = bucket.name === recordsBucket ? valueIn(object) : undefined
     // The bytes are copied, because a view would keep a whole read buffer alive.
     if (record !== undefined) this.records.set(key, decodeRecord(Buffer.from(record.bytes)))
