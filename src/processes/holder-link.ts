@@ -151,7 +151,7 @@ export class HolderLink implements HandleOwner {
     let holder: number | undefined
     const attached = await attachToHolder(this.target, {
       takeOver: () => void this.takeOver(holder ?? holderPid(folder)),
-      exchange: noPortRouter,
+      portRouter: noPortRouter,
       activity: this.activity,
       log: (level, text) => this.opening.settings.log(level, text),
       routing: settings.routing,

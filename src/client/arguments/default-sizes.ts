@@ -26,9 +26,9 @@ export function nodesDefault(
   cores: number = availableParallelism(),
   bytes: number = availableBytes(),
 ): number {
-  const copies = typeof n === 'number' && n <= limits.replicasMax ? Math.floor(n) : 0
+  const replicaCount = typeof n === 'number' && n <= limits.replicasMax ? Math.floor(n) : 0
   const affordable = Math.floor(bytes / 2 / nodeOverheadBytes)
-  return Math.max(nodesMin, copies, Math.min(cores, limits.replicasMax, affordable))
+  return Math.max(nodesMin, replicaCount, Math.min(cores, limits.replicasMax, affordable))
 }
 
 /**

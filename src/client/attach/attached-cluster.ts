@@ -99,7 +99,7 @@ export async function attach(handle: unknown): Promise<AttachedCluster> {
   }
   const port = await call(thread, name, {})
   const attachment = await attachOver(port, {
-    exchange: portRouterOver(port),
+    portRouter: portRouterOver(port),
     log: logToStandardError,
     closing: (attachment, lost) => {
       const { requests } = attachment.client.core.current

@@ -50,7 +50,7 @@ const ownerMsMax = 30_000
 /** The behavior that differs between attaching within a process and attaching to another process. */
 export interface AttachmentOptions {
   /** Transfers the ports with which threads wake each other. */
-  readonly exchange: PortRouter
+  readonly portRouter: PortRouter
   readonly log: ClusterSettings['log']
   /** Defaults to the owning thread's setting. */
   readonly routing?: 'client' | 'server' | undefined
@@ -134,7 +134,7 @@ export class Attachment {
     readonly welcome: Welcome,
     options: AttachmentOptions,
   ) {
-    const { exchange, log, routing, decodedBytesMax = welcome.settings.decodedBytesMax } = options
+    const { portRouter, log, routing, decodedBytesMax = welcome.settings.decodedBytesMax } = options
     const ring = ringFromJson(welcome.ring)
     this.firstRing = ring
     const relay = relayOf(port, welcome, () => this.client)
@@ -165,7 +165,7 @@ export class Attachment {
       thread,
       generation,
       messageBytesMax,
-      exchange,
+      portRouter,
       ring,
       settings,
       isSupervisor: false,

@@ -59,7 +59,7 @@ interface ClientThreadOptions {
   /** How many times this thread number has been used, which identifies this incarnation. */
   readonly generation: number
   readonly messageBytesMax: number
-  readonly exchange: PortRouter
+  readonly portRouter: PortRouter
   readonly ring: Ring
   readonly settings: ClusterSettings
   readonly isSupervisor: boolean
@@ -73,7 +73,7 @@ interface ClientThreadOptions {
   readonly observer?: RequestObserver | undefined
   readonly more?: Partial<ClientPorts>
   /** The heartbeat timer with which the owning thread monitors the nodes. */
-  readonly pulse?: HeartbeatTimer
+  readonly heartbeatTimer?: HeartbeatTimer
   /** Set if a process cannot map cluster memory. `shared` is then a local copy and `routing` is 'server'. */
   readonly relay?: ClientRelay | undefined
 }
@@ -91,13 +91,13 @@ export class ClientThread {
   private isStopped = false
 
   constructor(private readonly options: ClientThreadOptions) {
-    const { shared, thread, generation, messageBytesMax, ring, exchange, relay, settings } = options
+    const { shared, thread, generation, messageBytesMax, ring, portRouter, relay, settings } = options
     followClock(shared.clock)
     this.status = new StatusTable(shared.status, shared.counters)
     this.decisions = new Decisions(shared.decisions)
     this.transport =
       relay?.transport(generation, messageBytesMax) ??
-      new Transport(shared, thread, generation, messageBytesMax, exchange)
+      new Transport(shared, thread, generation, messageBytesMax, portRouter)
     const requests = this.createRequests()
     const generations = new Generations(shared.generations)
     this.events = new ClientEvents({
@@ -121,7 +121,7 @@ export class ClientThread {
       settings.log('error', withDecisions(text, this.decisions))
       requests.close()
     }
-    this.loop = new Loop(shared, thread, this.dispatcher, this.transport, failed, options.pulse)
+    this.loop = new Loop(shared, thread, this.dispatcher, this.transport, failed, options.heartbeatTimer)
     this.notifyActors({ type: 'ring-changed', ring })
     if (options.isSupervisor) this.endLog = logDecisions(this.decisions, settings.log)
   }

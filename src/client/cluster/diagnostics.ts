@@ -37,20 +37,20 @@ export function traced<S extends Observed, R extends Promise<unknown>, A, B, C>(
 }
 
 function publish<R extends Promise<unknown>>(call: { readonly operation: string }, run: () => R): R {
-  let made: R | undefined
+  let result: R | undefined
   const promise = calls.tracePromise(() => {
-    made = run()
-    return made
+    result = run()
+    return result
   }, call)
-  return (call.operation === 'range' ? withEntries(promise, made) : promise) as R
+  return (call.operation === 'range' ? withEntries(promise, result) : promise) as R
 }
 
 /** A range is both a promise of its first page and an async iterable of its entries. */
-function withEntries(traced: Promise<unknown>, made: unknown): Promise<unknown> {
+function withEntries(traced: Promise<unknown>, result: unknown): Promise<unknown> {
   const value = () => {
     // The loop reports a failure of the first page, so the traced promise must not report it again.
     traced.catch(() => {})
-    return (made as AsyncIterable<unknown>)[Symbol.asyncIterator]()
+    return (result as AsyncIterable<unknown>)[Symbol.asyncIterator]()
   }
   return Object.defineProperty(traced, Symbol.asyncIterator, { value })
 }

@@ -78,10 +78,10 @@ function mayBeGuessed(record: OptionsFile): boolean {
   return others.every((value) => value === undefined) || !others.includes(undefined)
 }
 
-/** Returns the recorded options, if they are valid. `copies` is the n to use if none is recorded. */
-export function lastOptionsOf(dir: string, copies: number | undefined): LastOptions {
+/** Returns the recorded options, if they are valid. `replicaCount` is the n to use if none is recorded. */
+export function lastOptionsOf(dir: string, replicaCount: number | undefined): LastOptions {
   const found = read(dir)
-  const fallback = copies === undefined ? {} : { n: copies }
+  const fallback = replicaCount === undefined ? {} : { n: replicaCount }
   const trusted = names.filter((name) => name !== 'conflicts' || !mayBeGuessed(found))
   const application = { ...fallback, ...pick(found, trusted) }
   const overrides = pick(found.overrides ?? {}, overrideNames)

@@ -70,21 +70,28 @@ export async function openCluster(
   command?: Overrides,
   acceptsLoss = false,
 ): Promise<LocalCluster> {
-  const asked = checkClusterOptions(options)
+  const requested = checkClusterOptions(options)
   const homeSettings = options.home === undefined ? undefined : await readHomeSettings(options.home)
-  const wanted = { nodes: options.nodes, partitions: asked.partitions, hash: asked.hash, store: asked.store }
+  const wanted = {
+    nodes: options.nodes,
+    partitions: requested.partitions,
+    hash: requested.hash,
+    store: requested.store,
+  }
   const directory =
-    asked.dir === undefined ? undefined : openDataDirectory(asked.dir, wanted, version, asked.nodes)
+    requested.dir === undefined
+      ? undefined
+      : openDataDirectory(requested.dir, wanted, version, requested.nodes)
   try {
-    for (const concern of directory?.concerns ?? []) asked.log('warn', concern)
+    for (const concern of directory?.concerns ?? []) requested.log('warn', concern)
     const identity = directory?.identity
-    prepareThreads(identity?.nodes ?? asked.nodes, asked.threads)
+    prepareThreads(identity?.nodes ?? requested.nodes, requested.threads)
     if (directory !== undefined) await hooks.locked?.(directory.path)
-    keepPrograms(asked.dir, asked.log)
+    keepPrograms(requested.dir, requested.log)
     // An existing directory fixes the number of nodes; `openDataDirectory` refuses an explicit `nodes` that
     // differs.
     const checked =
-      identity === undefined ? asked : checkClusterOptions({ ...options, nodes: identity.nodes })
+      identity === undefined ? requested : checkClusterOptions({ ...options, nodes: identity.nodes })
     const settings = directory === undefined ? checked : withStores(checked, directory)
     warnOfSmallPool(settings)
     const { n } = settings.defaults
@@ -102,16 +109,16 @@ export async function openCluster(
       })
     const founding = found === undefined ? foundingHistory(nodes) : undefined
     const history = founding ?? (found as RingState).history
-    const kept = { ring, history, settled: founding ?? (found as RingState).settled }
+    const ringState = { ring, history, settled: founding ?? (found as RingState).settled }
     const id = identity?.id ?? randomBytes(8).toString('hex')
     const home = homeSettings && directory && new HostHome(homeSettings, directory, settings.log)
-    const cluster = new LocalCluster(settings, directory, kept, id, hooks, home, experiment)
+    const cluster = new LocalCluster(settings, directory, ringState, id, hooks, home, experiment)
     await cluster.start(found === undefined, acceptsLoss)
     if (directory === undefined) return cluster
     if (command === undefined) recordOptions(directory, settings)
     else recordOverrides(directory, command)
     watchDirectory(directory, (error) => {
-      asked.log('error', `${error.message}: all further requests are refused`)
+      requested.log('error', `${error.message}: all further requests are refused`)
       cluster.loseDirectory(error)
     })
     return cluster

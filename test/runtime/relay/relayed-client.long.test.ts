@@ -24,12 +24,12 @@ async function attachRelayed(cluster: Cluster): Promise<Relayed> {
   const { port1, port2 } = new MessageChannel()
   attached.attach(port1, true)
   const attachment = await attachOver(port2, {
-    exchange: noPortRouter,
+    portRouter: noPortRouter,
     log: () => {},
     closing: (attachment) => void attachment.close(),
     closed: (attachment) => attachment.end(),
   })
-  const client = new AttachedCluster(attachment, )
+  const client = new AttachedCluster(attachment)
   onTestFinished(() => client.close())
   return { client, port: port2 }
 }
