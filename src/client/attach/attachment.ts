@@ -111,7 +111,7 @@ export class Attachment {
   readonly client: ClientThread
   private readonly shared: SharedState
   private readonly relay: ClientRelay | undefined
-  private homeNews: HomeState | undefined
+  private homeState: HomeState | undefined
   /** The ring at the time of attaching. */
   private readonly firstRing: Ring
   /** The pending calls, by call number. */
@@ -238,7 +238,7 @@ export class Attachment {
 
   private homeOf({ home }: Welcome): HomeLink | undefined {
     if (home === undefined) return undefined
-    const news = () => this.homeNews ?? home
+    const news = () => this.homeState ?? home
     return {
       secret: home.secret,
       get entryBytesMax() {
@@ -279,7 +279,7 @@ export class Attachment {
             ...call.details,
           }),
         )
-    } else if (message.type === 'home-news') this.homeNews = message.news
+    } else if (message.type === 'home-news') this.homeState = message.news
     else if (message.type === 'log') this.settings.log(message.level, message.text)
     else if (isFromRelay(message)) this.relay?.receive(message)
   }

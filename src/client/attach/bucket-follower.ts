@@ -8,16 +8,13 @@ import type { BucketLog } from '../../runtime/shared/bucket-log.js'
 import type { BucketChange } from './handle.js'
 
 export class BucketFollower {
-  private readonly apply: (change: BucketChange) => void
   private readonly waiting: (() => void)[] = []
 
   constructor(
     private readonly log: BucketLog<BucketChange> | undefined,
     private position: number,
-    apply: BucketFollower['apply'],
-  ) {
-    this.apply = apply
-  }
+    private readonly apply: (change: BucketChange) => void,
+  ) {}
 
   /** Applies all changes so far. Returns false if some of them must arrive as messages first. */
   catchUp(): boolean {

@@ -19,7 +19,7 @@ export interface NotStored extends Failure {
   readonly stored: Given | undefined
 }
 
-interface Change {
+interface PropertyChange {
   readonly properties: Given
   /** Set if the change only records the bucket, ahead of its first write. */
   readonly isWritten?: true
@@ -29,7 +29,7 @@ interface Change {
 
 interface Unstored {
   /** In call order. Only the first one is ever in flight. */
-  changes: Change[]
+  changes: PropertyChange[]
   waiting: Envelope[]
   isInFlight: boolean
   /** The result of the last attempt to store the first change. */
@@ -41,7 +41,11 @@ export interface UnstoredPorts {
   /** Without a data directory nothing is stored, and writes wait only for `record` and managed quorums. */
   readonly hasDirectory: boolean
   /** Asks the owning thread to store the properties. Never calls back once that thread is gone. */
-  readonly store: (name: string, change: Change, done: (failure: NotStored | undefined) => void) => void
+  readonly store: (
+    name: string,
+    change: PropertyChange,
+    done: (failure: NotStored | undefined) => void,
+  ) => void
   readonly send: (request: Envelope) => void
   readonly reply: (response: Envelope) => void
   readonly logError: (text: string) => void
@@ -123,7 +127,7 @@ export class UnstoredBuckets {
     this.unstored.clear()
   }
 
-  private enqueue(name: string, change: Change): void {
+  private enqueue(name: string, change: PropertyChange): void {
     const bucket = this.unstored.get(name) ?? {
       changes: [],
       waiting: [],
@@ -155,7 +159,7 @@ export class UnstoredBuckets {
 
   private failed(name: string, bucket: Unstored, failure: NotStored): void {
     const { code, reason, details } = failure
-    const [first] = bucket.changes as [Change]
+    const [first] = bucket.changes as [PropertyChange]
     for (const envelope of bucket.waiting.splice(0)) this.refuse(envelope, failure)
     if (first.caller !== undefined) {
       first.caller.reject(new RingspunError(code, reason, details))
@@ -188,13 +192,13 @@ export class UnstoredBuckets {
   }
 
   /** Returns to the stored properties, with the `kept` changes on top. */
-  private revert(name: string, bucket: Unstored, { stored }: NotStored, kept: Change[]): void {
+  private revert(name: string, bucket: Unstored, { stored }: NotStored, kept: PropertyChange[]): void {
     bucket.changes = kept
     this.ports.buckets.reset(name, stored)
     for (const change of kept) this.reapply(name, change)
   }
 
-  private reapply(name: string, { properties, isWritten }: Change): void {
+  private reapply(name: string, { properties, isWritten }: PropertyChange): void {
     if (isWritten) return
     try {
       this.ports.buckets.set(name, properties)
