@@ -110,7 +110,7 @@ export class HomeWaits {
   }
 
   /** Resolves when the write has succeeded on this host and has reached the home. */
-  carry<R>(written: Promise<R>): Promise<R> {
+  untilUploaded<R>(written: Promise<R>): Promise<R> {
     const run = async () => {
       const result = await written
       await waitForHome(() => this.ask('whenUploaded'), timeLeft(threadClock, this.until), this.signal, {

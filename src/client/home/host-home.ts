@@ -48,7 +48,7 @@ const clock = {
 interface Served {
   readonly cluster: HostCluster
   readonly copies: ClusterCopies
-  readonly publish: (news: HomeState) => void
+  readonly publish: (state: HomeState) => void
 }
 
 export class HostHome implements HomeLink {
@@ -73,7 +73,7 @@ export class HostHome implements HomeLink {
    * Connects the home to its cluster. Call this before the nodes start, because they must know which buckets
    * have a home. `publish` is called about once per second.
    */
-  serve(cluster: HostCluster, publish: (news: HomeState) => void): void {
+  serve(cluster: HostCluster, publish: (state: HomeState) => void): void {
     const isHomed = (bucket: string) => cluster.core.current.propertiesOf(bucket).home === 'all'
     const host: HostCluster = {
       core: cluster.core,
@@ -86,10 +86,10 @@ export class HostHome implements HomeLink {
   }
 
   /** Creates a bucket that another host has added to the home. It has no local keys to upload. */
-  private adopt<R>(make: () => R): R {
+  private adopt<R>(create: () => R): R {
     this.isAdopting = true
     try {
-      return make()
+      return create()
     } finally {
       this.isAdopting = false
     }
@@ -120,7 +120,7 @@ export class HostHome implements HomeLink {
     this.replicator = replicator
     const { secret } = await replicator.start()
     this.ownSecret = secret
-    this.statusTimer = setInterval(() => publish(this.news), publishEveryMs).unref()
+    this.statusTimer = setInterval(() => publish(this.state), publishEveryMs).unref()
   }
 
   private keep(record: HostRecord): void | Promise<void> {
@@ -143,7 +143,7 @@ export class HostHome implements HomeLink {
     return this.settings.home.entryBytesMax
   }
 
-  get news(): HomeState {
+  get state(): HomeState {
     return { status: this.status(), entryBytesMax: this.entryBytesMax }
   }
 

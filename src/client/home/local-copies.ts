@@ -204,10 +204,10 @@ async function* keysSince(
 ): AsyncGenerator<HomedKey> {
   const { conflicts, n, r } = core.current.propertiesOf(bucket)
   const prefix = bucketPrefix(bucket, core.current.generations.of(bucket))
-  const question = { form: 'keys', prefix, conflicts, n, r, since: Math.max(1, since) } as const
+  const request = { form: 'keys', prefix, conflicts, n, r, since: Math.max(1, since) } as const
   for (let partition = 0; partition < core.current.partitions; partition++) {
     for await (const page of pagesWithRetries(core, timing, {
-      ...question,
+      ...request,
       partition,
       begunAt: timing.now(),
     }))
