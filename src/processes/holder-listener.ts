@@ -28,7 +28,7 @@ import { Operator } from './operator.js'
 import { SocketPort } from './socket-port.js'
 import type { Succession } from './succession.js'
 
-export interface ListenerEvents {
+export interface HolderEvents {
   /** A process has attached. */
   readonly onAttach: () => void
   /** The last process has left, and asked the holder to keep running for `lingerMs`. */
@@ -70,7 +70,7 @@ export class HolderListener {
 
   /** `events` is undefined if this process uses the directory exclusively. */
   constructor(
-    private readonly events?: ListenerEvents,
+    private readonly events?: HolderEvents,
     private readonly succession?: Succession,
   ) {
     this.server = createServer((socket) => void this.greet(socket))

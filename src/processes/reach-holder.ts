@@ -45,7 +45,7 @@ const abandonedAfterTries = 4_000 / startupPollMs
 const lockedMsMax: Millis = 2_000
 
 /** How many holders may exit during startup without a report before the call fails. */
-const silentExitsMax = 3
+const unreportedExitsMax = 3
 
 /** How often a holder must refuse to yield the directory before it counts as being in use. */
 const refusalsMax = 5
@@ -91,14 +91,14 @@ async function reachHolder(target: HolderTarget): Promise<SocketPort> {
   const own = { deployment: deploymentId(), installedAt, isWorker: ownThreadId !== 0 }
   const wants = { wants: 'attach', lingerMs, mayHold, ...own, ...more } as const
   const find = () => findHolder(dir, folder, wants)
-  let silentExits = 0
+  let unreportedExits = 0
   const spawn = async () => {
     const other = await whenFree(dir, find)
     if (other !== undefined) return other
     checkClients(folder)
     const opening = spawnHolder(folder, dir, holderOptions())
     const hasOpened = await unlessHolderHangs(folder, opening).catch(unlessLocked)
-    if (!hasOpened && ++silentExits === silentExitsMax) throw holderFailed(folder)
+    if (!hasOpened && ++unreportedExits === unreportedExitsMax) throw holderFailed(folder)
     return undefined
   }
   for (let tries = 1; ; tries++) {
