@@ -142,12 +142,12 @@ class JetstreamHome implements Home {
 
   async watch(
     after: Revision,
-    tell: (news: HomeNews) => void | Promise<void>,
+    deliver: (news: HomeNews) => void | Promise<void>,
     interrupted: () => void = () => {},
   ): Promise<HomeWatch> {
     const deliverMessage = (message: StreamMessage) => {
       const news = this.newsOf(message)
-      return news && tell(news)
+      return news && deliver(news)
     }
     const watch = new StreamWatch(this.link, this.stream, after, deliverMessage, interrupted)
     this.watches.add(watch)
@@ -171,10 +171,10 @@ class JetstreamHome implements Home {
 
   beat(text: string, expected: Revision): Promise<Revision | 'changed'> {
     return this.call(async (session) => {
-      const answer = await this.store(session, `${this.prefix}h.${this.host}`, Buffer.from(text), expected)
+      const result = await this.store(session, `${this.prefix}h.${this.host}`, Buffer.from(text), expected)
       // The stream may have been deleted, and recreated by another host.
-      if (answer === 'changed') this.link.recheck(session)
-      return answer
+      if (result === 'changed') this.link.recheck(session)
+      return result
     })
   }
 

@@ -123,7 +123,7 @@ export function nextIncrementalCacheHandler(
     private readonly build: string
     private readonly createdAt = nextTime()
     /** When this request first asked for each entry. Entries it generates reflect no later revalidation. */
-    private readonly askedAt = new Map<string, Millis>()
+    private readonly requestedAt = new Map<string, Millis>()
 
     constructor({ fs, serverDistDir }: Any = {}) {
       this.build = serverDistDir === undefined ? '' : buildOf(fs, serverDistDir)
@@ -131,7 +131,7 @@ export function nextIncrementalCacheHandler(
 
     async get(key: string, context: Any) {
       const storedKey = this.keyOf(key, context.kind === 'FETCH')
-      if (!this.askedAt.has(storedKey)) this.askedAt.set(storedKey, nextTime())
+      if (!this.requestedAt.has(storedKey)) this.requestedAt.set(storedKey, nextTime())
       try {
         return await read(storedKey, key, context)
       } catch (error) {
@@ -145,7 +145,7 @@ export function nextIncrementalCacheHandler(
       const header = data?.headers?.['x-next-cache-tags']
       const entry = {
         lastModified: nextTime(),
-        begunAt: this.askedAt.get(storedKey) ?? this.createdAt,
+        begunAt: this.requestedAt.get(storedKey) ?? this.createdAt,
         cacheControl,
         tags: [...tags, ...(data?.tags ?? []), ...(typeof header === 'string' ? header.split(',') : [])],
         // A bucket cannot store a Map.

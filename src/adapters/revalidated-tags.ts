@@ -62,12 +62,12 @@ export class RevalidatedTags {
     await Promise.all(tags.map(write))
   }
 
-  async stateOf(tags: readonly string[], madeAt: Millis): Promise<'fresh' | 'stale' | 'expired'> {
-    if (madeAt <= this.forgottenAt) return 'expired'
+  async stateOf(tags: readonly string[], createdAt: Millis): Promise<'fresh' | 'stale' | 'expired'> {
+    if (createdAt <= this.forgottenAt) return 'expired'
     const stored = await this.bucket.getMany(tags.map(keyOf))
     const own = tags.flatMap((tag) => this.own.get(tag) ?? [])
     const marks = [...own, ...stored.flatMap(({ value }) => marksOf(value))].filter(
-      ({ before }) => before > madeAt,
+      ({ before }) => before > createdAt,
     )
     const now = nextTime()
     if (marks.some(({ expiresAt }) => expiresAt <= now)) return 'expired'

@@ -145,10 +145,10 @@ export class Front {
     this.isOutdated = false
     this.picks = 0
     takenMeanwhile.clear()
-    const asksBoth = this.isPrioritized || (this.isWhole && this.keys.length === 0)
+    const readsBoth = this.isPrioritized || (this.isWhole && this.keys.length === 0)
     const [all, first] = await Promise.all([
       lists.first('wait', most),
-      asksBoth ? lists.first('prioritized', most) : undefined,
+      readsBoth ? lists.first('prioritized', most) : undefined,
     ])
     const isExhausted = all.length < most && !all.some(isFree)
     const prioritized = first ?? (isExhausted ? await lists.first('prioritized', most) : undefined)

@@ -7,9 +7,9 @@ import { RingspunError, withRemedy } from '../../base/errors.js'
 import type { Cluster } from '../../client/api/api.js'
 import { inChunks, JobStore } from './store.js'
 
-type Opener = Pick<Cluster, 'bucket' | 'options'> & Partial<Pick<Cluster, 'buckets'>>
+type QueueCluster = Pick<Cluster, 'bucket' | 'options'> & Partial<Pick<Cluster, 'buckets'>>
 
-export async function openStore(cluster: Opener, name: string): Promise<JobStore> {
+export async function openStore(cluster: QueueCluster, name: string): Promise<JobStore> {
   await checkUnused(cluster, name)
   const store = new JobStore(cluster, name)
   if (store.bucket.properties.ttl > 0) {
@@ -22,7 +22,7 @@ export async function openStore(cluster: Opener, name: string): Promise<JobStore
 }
 
 /** The queues take over a bucket that was only read, but not one that holds the application's data. */
-async function checkUnused(cluster: Opener, name: string): Promise<void> {
+async function checkUnused(cluster: QueueCluster, name: string): Promise<void> {
   const isOrdinary = () => cluster.buckets?.().some((each) => each.name === name && !each.properties.exact)
   // Another thread may take the bucket over, and add jobs, during the count.
   if (!isOrdinary() || (await cluster.bucket(name).count()) === 0 || !isOrdinary()) return

@@ -10,7 +10,7 @@ const removedMax = 1_000
 
 export type KeepOption = boolean | number | KeepJobs | undefined
 
-export interface Kept {
+export interface RetentionLimits {
   /** The number of jobs to keep, or undefined for all. */
   readonly count?: number | undefined
   /** In seconds. */
@@ -19,10 +19,10 @@ export interface Kept {
   readonly limit?: number
 }
 
-export function keptJobs(option: KeepOption): Kept {
+export function keptJobs(option: KeepOption): RetentionLimits {
   if (typeof option === 'number') return keptJobs({ count: option })
   if (typeof option !== 'object' || option === null) return { count: option ? 0 : undefined }
-  const given = option as Kept
+  const given = option as RetentionLimits
   const [count, age] = [numberOf(given.count, -1), numberOf(given.age, -1)]
   const limit = numberOf(given.limit, removedMax)
   return { count: count < 0 ? undefined : Math.floor(count), age: age < 0 ? undefined : age, limit }
@@ -34,7 +34,7 @@ export class Retention {
   private readonly queued = new Map<string, Promise<void>>()
   private readonly callsSinceRun = new Map<string, number>()
 
-  async keep(queue: JobQueue, list: Finished, kept: Kept): Promise<void> {
+  async keep(queue: JobQueue, list: Finished, kept: RetentionLimits): Promise<void> {
     const { count, age } = kept
     if (count === 0 || (count === undefined && age === undefined)) return
     const name = `${list} ${count} ${age}`
@@ -59,7 +59,7 @@ export class Retention {
 async function trim(
   queue: JobQueue,
   list: Finished,
-  { count, age, limit = removedMax }: Kept,
+  { count, age, limit = removedMax }: RetentionLimits,
 ): Promise<void> {
   const { lists } = queue
   const drop = (keys: readonly string[]) =>

@@ -10,7 +10,7 @@ import { isDue } from './clock.js'
 
 const announcements = 'bullmq'
 /** A channel without subscribers is tried again after this time, because an announcement may be lost. */
-const unheardMs: Millis = 5_000
+const mutedMs: Millis = 5_000
 const fragmentBytesMax = 256 * 1024
 /** A fragment starts with the line `#sender index count`. A whole message is JSON. */
 const fragmentMark = '#'.charCodeAt(0)
@@ -25,7 +25,7 @@ interface Message {
 
 export class Wire {
   private readonly outbox = new Map<string, unknown[]>()
-  private readonly unheardUntil = new Map<string, Millis>()
+  private readonly mutedUntil = new Map<string, Millis>()
   private readonly subscribed = new Set<string>()
   /** By channel, the fragments that later messages must wait for. */
   private readonly sending = new Map<string, Promise<void>>()
@@ -41,7 +41,7 @@ export class Wire {
   async open(): Promise<void> {
     await this.follow(announcements, (channel) => {
       this.changes++
-      this.unheardUntil.delete(channel as string)
+      this.mutedUntil.delete(channel as string)
     })
   }
 
@@ -80,8 +80,8 @@ export class Wire {
     return () => ending.abort()
   }
 
-  isUnheard(channel: string): boolean {
-    return !isDue(this.unheardUntil.get(channel) ?? 0, unheardMs)
+  isMuted(channel: string): boolean {
+    return !isDue(this.mutedUntil.get(channel) ?? 0, mutedMs)
   }
 
   /** Sends an item to the other subscribers, in one message with the other items of this turn. */
@@ -105,8 +105,7 @@ export class Wire {
     const all = [...this.outbox]
     this.outbox.clear()
     // Checked only now, so that an announcement that arrived in this turn counts.
-    for (const [channel, items] of all)
-      if (!this.isUnheard(channel)) this.transmit(channel, this.encode(items))
+    for (const [channel, items] of all) if (!this.isMuted(channel)) this.transmit(channel, this.encode(items))
   }
 
   private encode(items: readonly unknown[]): Buffer {
@@ -125,7 +124,7 @@ export class Wire {
     const send = async () => {
       await earlier
       const count = Math.ceil(message.length / size)
-      for (let index = 0; index < count && !this.isUnheard(channel); index++) {
+      for (let index = 0; index < count && !this.isMuted(channel); index++) {
         const header = Buffer.from(`#${this.tag} ${index} ${count}\n`)
         await this.publish(
           channel,
@@ -143,7 +142,7 @@ export class Wire {
     const subscribers = await this.cluster.publish(channel, message).catch(() => Number.POSITIVE_INFINITY)
     // The count says nothing about a subscriber that has joined since.
     if (changes === this.changes && subscribers <= (this.subscribed.has(channel) ? 1 : 0))
-      this.unheardUntil.set(channel, Date.now() + unheardMs)
+      this.mutedUntil.set(channel, Date.now() + mutedMs)
   }
 }
 

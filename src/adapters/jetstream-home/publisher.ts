@@ -31,7 +31,7 @@ interface Put {
   readonly subject: string
   /** The value of the timeout tick counter when the put was sent. */
   readonly tick: number
-  resolve(answer: Revision | 'changed'): void
+  resolve(result: Revision | 'changed'): void
   reject(error: unknown): void
 }
 

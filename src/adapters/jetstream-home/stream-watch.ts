@@ -191,12 +191,12 @@ export class StreamWatch {
     // Flow control: the server sends only a limited amount before it needs a reply to this subject.
     const flowControlSubject = reply || headers.get('Nats-Consumer-Stalled')
     if (flowControlSubject === '') return
-    const answer = () => {
+    const respond = () => {
       if (consumer === this.consumer && !consumer.session.connection.isClosed())
         consumer.session.connection.publish(flowControlSubject)
     }
-    if (this.lastDelivery === undefined) answer()
-    else this.lastDelivery.then(answer, answer)
+    if (this.lastDelivery === undefined) respond()
+    else this.lastDelivery.then(respond, respond)
   }
 }
 

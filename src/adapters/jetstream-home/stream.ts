@@ -74,8 +74,8 @@ async function create(
   } catch (error) {
     if (replicas === undefined && codeOf(error) === noCluster) return create(manager, name, subject, 1)
     // Another host may have created the stream in the meantime.
-    const made = await find(manager, name)
-    if (made !== undefined) return made
+    const existing = await find(manager, name)
+    if (existing !== undefined) return existing
     const reason = `JetStream could not create the stream ${name} with ${num_replicas} replicas: ${(error as Error).message}`
     throw new Error(reason, { cause: error })
   }

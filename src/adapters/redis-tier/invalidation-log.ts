@@ -15,7 +15,7 @@ export interface Invalidation {
   readonly how: How
 }
 
-interface Entry extends Invalidation {
+interface StreamEntry extends Invalidation {
   readonly id: bigint
   readonly writer: Buffer
 }
@@ -63,7 +63,7 @@ export class InvalidationLog {
     this.position ??= 0n
   }
 
-  private apply(entry: Entry, isFirstReading: boolean): void {
+  private apply(entry: StreamEntry, isFirstReading: boolean): void {
     this.note(entry)
     if (this.position === undefined || entry.id > this.position) this.position = entry.id
     if (entry.id <= this.epoch) return
@@ -72,7 +72,7 @@ export class InvalidationLog {
     this.epoch = entry.id
   }
 
-  private note({ id, tags }: Pick<Entry, 'id' | 'tags'>): void {
+  private note({ id, tags }: Pick<StreamEntry, 'id' | 'tags'>): void {
     if (tags === undefined) {
       if (id > this.floor) this.floor = id
       return
@@ -99,7 +99,7 @@ export class InvalidationLog {
   }
 }
 
-function entryOf(reply: unknown): Entry {
+function entryOf(reply: unknown): StreamEntry {
   const [id, fields] = reply as [Buffer, readonly Buffer[]]
   const [, writer, , how, , tags] = fields
   if (writer === undefined || how === undefined || tags === undefined)
