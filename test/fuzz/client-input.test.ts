@@ -40,7 +40,7 @@ async function list(cursor: string | undefined, next?: string) {
     asked.push(message)
     return { rows: [], next: asked.length === 1 ? next : undefined }
   }
-  const core = { partitions, requests: { send } } as unknown as ClusterCore
+  const core = { current: { partitions, requests: { send } } } as unknown as ClusterCore
   const options = cursor === undefined ? { limit: 1 } : { limit: 1, cursor }
   try {
     await scanPage(bucket as never, core, options, () => [])
