@@ -306,7 +306,7 @@ describe('message types, interfaces and handlers share their names', () => {
       const answers = files.find(({ path }) => path.endsWith('/responses.ts'))?.text ?? ''
       for (const name of names) {
         const type = messages.get(name)?.type ?? ''
-        const wanted = camel(type)
+        const wanted = name.charAt(0).toLowerCase() + name.slice(1)
         if (!handlers.has(wanted) && !new RegExp(`[{\\n] +'?${type}'?[:(]`).test(answers))
           faults.push(
             `src/actors/${actor}/${actor}.ts:1 '${type}' has no handler: write the function ${wanted}`,
@@ -362,10 +362,6 @@ function unionsOf(source: Source): Map<string, string[]> {
 
 function pascal(kebab: string): string {
   return kebab.replace(/(^|-)([a-z0-9])/g, (_all, _dash, letter: string) => letter.toUpperCase())
-}
-
-function camel(kebab: string): string {
-  return kebab.replace(/-([a-z0-9])/g, (_all, letter: string) => letter.toUpperCase())
 }
 
 describe('single sources of truth', () => {

@@ -14,7 +14,13 @@ import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
 import { addReports, emptyReport, type Synced, type WritesMissed } from '../../core/protocol/sync.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { type Actor, type AntiEntropyTurn, firstRequest, nextRequest } from '../actor.js'
-import { copiesChanged, newRaiseScan, raiseCopiesDue, restartRaiseScan, rowsRead } from './raise-copies.js'
+import {
+  newRaiseScan,
+  raiseReplicaCountDue,
+  replicaCountsChanged,
+  restartRaiseScan,
+  rowsRead,
+} from './raise-copies.js'
 import type { AntiEntropyState, Pair } from './state.js'
 
 /**
@@ -66,9 +72,9 @@ export const antiEntropyActor: Actor<AntiEntropyState, AntiEntropyMessage, AntiE
       case 'ring-changed':
         return ringChanged(state, message, turn)
       case 'copies-changed':
-        return copiesChanged(state, message, turn)
+        return replicaCountsChanged(state, message, turn)
       case 'raise-copies-due':
-        return raiseCopiesDue(state, turn)
+        return raiseReplicaCountDue(state, turn)
       case 'rows-read':
         return rowsRead(state, envelope, message, turn)
     }

@@ -37,7 +37,7 @@ export function newRaiseScan(): RaiseScan {
   }
 }
 
-export function copiesChanged(
+export function replicaCountsChanged(
   state: AntiEntropyState,
   { defaultN, nByBucket }: ReplicaCountsChanged,
   turn: AntiEntropyTurn,
@@ -67,7 +67,7 @@ function armRaiseScan({ raising, self }: AntiEntropyState, pause: Millis, turn: 
   turn.after(pause, self, { type: 'raise-copies-due' })
 }
 
-export function raiseCopiesDue(state: AntiEntropyState, turn: AntiEntropyTurn): void {
+export function raiseReplicaCountDue(state: AntiEntropyState, turn: AntiEntropyTurn): void {
   const { ring, raising } = state
   const { roundDue, timerAt } = raising
   // Ignore a timer that was superseded by an earlier one.

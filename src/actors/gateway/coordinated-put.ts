@@ -258,7 +258,7 @@ function closeAttempts(state: GatewayState, { requests }: CoordinatedPut): void 
   requests.length = 0
 }
 
-export function putAnswered(
+export function putResponse(
   state: GatewayState,
   envelope: Envelope,
   message: PutResponse,

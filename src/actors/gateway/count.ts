@@ -28,7 +28,7 @@ const comparedNumbers = [1, 4, 5] as const
 /** The offset of the empty account in `NodeAccounts`, which stands for any partition without keys. */
 const noAccount = 0
 
-export function tally(state: GatewayState, envelope: Envelope<CountRequest>, turn: GatewayTurn): void {
+export function countRequest(state: GatewayState, envelope: Envelope<CountRequest>, turn: GatewayTurn): void {
   const { ring } = state
   const { prefix, partitions, conflicts, n } = envelope.message
   if (ring === undefined || (partitions.at(-1) ?? 0) >= ring.partitions)
@@ -80,7 +80,7 @@ export function hintedReplicas(
   return hinted
 }
 
-export function accountsFetched(
+export function keyStatsFetched(
   state: GatewayState,
   envelope: Envelope,
   { accounts }: KeyStatsFetched,
@@ -92,7 +92,7 @@ export function accountsFetched(
   noteResponse(state, envelope, { numbers, next: keyStatsFields, at: noAccount }, turn)
 }
 
-export function accountsFailed(state: GatewayState, envelope: Envelope, turn: GatewayTurn): void {
+export function keyStatsFailed(state: GatewayState, envelope: Envelope, turn: GatewayTurn): void {
   noteResponse(state, envelope, undefined, turn)
 }
 

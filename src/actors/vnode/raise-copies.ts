@@ -12,7 +12,7 @@ import type { VnodeState } from './state.js'
  * Updates one object's replica count. Skipping an object is safe, because anti-entropy sends `raise-copies`
  * until none is left.
  */
-export function raiseCopies(
+export function raiseReplicaCount(
   state: VnodeState,
   { key, hash, copies }: RaiseReplicaCount,
   turn: VnodeTurn,
