@@ -24,7 +24,7 @@ export function audit(state: GatewayState, envelope: Envelope<Audit>, turn: Gate
     type: 'audit',
     envelope,
     replicas: up.slice(0, 1),
-    generations: up.slice(0, 1).map((node) => startCountOf(state, node)),
+    startCounts: up.slice(0, 1).map((node) => startCountOf(state, node)),
     peers: up.slice(1),
     missing: replicas.filter((node) => !up.includes(node)),
     report: emptyReport,
@@ -65,7 +65,7 @@ export const auditKind: RequestKind<PendingAudit> = {
   /** Fails the request if the replica that runs the comparisons has died. The client may retry. */
   nodesChanged(state, request, pending, turn) {
     const [leader = 0] = pending.replicas
-    if (!hasDiedOrRestarted(state, leader, pending.generations[0] ?? 0)) return
+    if (!hasDiedOrRestarted(state, leader, pending.startCounts[0] ?? 0)) return
     state.pending.delete(request)
     fail(pending, 'unavailable', {}, turn)
   },

@@ -1,4 +1,4 @@
-// Counts the keys of a bucket from its replicas' accounts (per-partition key statistics). A partition is
+// Counts the keys of a bucket from its replicas' key statistics. A partition is
 // counted if r complete replicas hold equal live objects and no replica holds more keys. The second condition
 // matters after n has been raised, when the new replicas agree merely because they are all empty.
 //
@@ -21,12 +21,12 @@ import type { Ring } from '../../core/ring/ring.js'
 import { isReadable } from '../active-preference.js'
 import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
 import { addPending, fail, type RequestKind } from './pending-requests.js'
-import type { GatewayState, NodeAccounts, PendingTally } from './state.js'
+import type { GatewayState, PendingCount, ReportedStats } from './state.js'
 
-/** The offsets of the account fields that are compared: the key count and the two signature words. */
+/** The offsets of the fields that are compared: the key count and the two signature words. */
 const comparedNumbers = [1, 4, 5] as const
-/** The offset of the empty account in `NodeAccounts`, which stands for any partition without keys. */
-const noAccount = 0
+/** The offset of the empty record in `ReportedStats`, which stands for any partition without keys. */
+const noStats = 0
 
 export function countRequest(state: GatewayState, envelope: Envelope<CountRequest>, turn: GatewayTurn): void {
   const { ring } = state
@@ -34,20 +34,20 @@ export function countRequest(state: GatewayState, envelope: Envelope<CountReques
   if (ring === undefined || (partitions.at(-1) ?? 0) >= ring.partitions)
     return fail({ envelope }, 'unavailable', {}, turn)
   const hinted = hintedReplicas(ring, envelope.message, turn)
-  const pending: PendingTally = { type: 'tally', envelope, ring, hinted, waiting: new Map(), responses: [] }
+  const pending: PendingCount = { type: 'count', envelope, ring, hinted, waiting: new Map(), responses: [] }
   const request = nextRequest(state)
-  runsByNode(ring, partitions, n).forEach((runs, node) => {
+  rangesByNode(ring, partitions, n).forEach((runs, node) => {
     if (!isReadable(state, node)) return
     pending.waiting.set(node, startCountOf(state, node))
     const query = { type: 'fetch-accounts', prefix, runs, conflicts, n, asOf: turn.wall } as const
     turn.send(singleAddress('host', node), query, request, envelope.deadline)
   })
   addPending(state, request, pending, turn)
-  settleTally(state, request, pending, turn)
+  settleCount(state, request, pending, turn)
 }
 
 /** Returns, for each node, the partitions that it replicates, as the runs that `fetch-accounts` expects. */
-function runsByNode(ring: Ring, partitions: readonly Partition[], n: number): readonly number[][] {
+function rangesByNode(ring: Ring, partitions: readonly Partition[], n: number): readonly number[][] {
   const runs: number[][] = []
   for (const partition of partitions) {
     const list = preferenceList(ring, partition)
@@ -62,14 +62,14 @@ function runsByNode(ring: Ring, partitions: readonly Partition[], n: number): re
   return runs
 }
 
-const noHints: PendingTally['hinted'] = new Map()
+const noHints: PendingCount['hinted'] = new Map()
 
 /** Returns each partition's replicas that may be missing writes because other nodes store hints for them. */
 export function hintedReplicas(
   ring: Ring,
   { partitions, n }: Pick<CountRequest, 'partitions' | 'n'>,
   turn: GatewayTurn,
-): PendingTally['hinted'] {
+): PendingCount['hinted'] {
   if (!ring.nodes.some((node) => turn.hasHintsBeside(node, []))) return noHints
   const hinted = new Map<Partition, readonly NodeId[]>()
   for (const partition of partitions) {
@@ -89,7 +89,7 @@ export function keyStatsFetched(
   const numbers = new Float64Array(keyStatsFields + accounts.length / Float64Array.BYTES_PER_ELEMENT + 1)
   new Uint8Array(numbers.buffer).set(accounts, keyStatsFields * Float64Array.BYTES_PER_ELEMENT)
   numbers[numbers.length - 1] = Number.POSITIVE_INFINITY
-  noteResponse(state, envelope, { numbers, next: keyStatsFields, at: noAccount }, turn)
+  noteResponse(state, envelope, { numbers, next: keyStatsFields, at: noStats }, turn)
 }
 
 export function keyStatsFailed(state: GatewayState, envelope: Envelope, turn: GatewayTurn): void {
@@ -99,29 +99,29 @@ export function keyStatsFailed(state: GatewayState, envelope: Envelope, turn: Ga
 function noteResponse(
   state: GatewayState,
   { request, from }: Envelope,
-  response: NodeAccounts | undefined,
+  response: ReportedStats | undefined,
   turn: GatewayTurn,
 ): void {
   const pending = state.pending.get(request)
-  if (pending?.type !== 'tally' || !pending.waiting.delete(from.node)) return
+  if (pending?.type !== 'count' || !pending.waiting.delete(from.node)) return
   pending.responses[from.node] = response
-  settleTally(state, request, pending, turn)
+  settleCount(state, request, pending, turn)
 }
 
-export const tallyKind: RequestKind<PendingTally> = {
+export const countKind: RequestKind<PendingCount> = {
   /** Stops waiting for nodes that are unresponsive or have restarted. */
   nodesChanged(state, request, pending, turn) {
     for (const [node, startCount] of pending.waiting)
       if (!isReadable(state, node) || startCountOf(state, node) !== startCount) pending.waiting.delete(node)
-    settleTally(state, request, pending, turn)
+    settleCount(state, request, pending, turn)
   },
 }
 
-/** Responds to the client once all nodes have reported their accounts. */
-function settleTally(
+/** Responds to the client once all nodes have reported their statistics. */
+function settleCount(
   state: GatewayState,
   request: RequestId,
-  pending: PendingTally,
+  pending: PendingCount,
   turn: GatewayTurn,
 ): void {
   const { ring, envelope, waiting } = pending
@@ -129,15 +129,15 @@ function settleTally(
   const { partitions, r } = envelope.message
   const unknown: Partition[] = []
   const live: Partition[] = []
-  const reported: NodeAccounts[] = []
+  const reported: ReportedStats[] = []
   let keys = 0
   let expires = 0
   let expirySum = 0
   for (const partition of partitions) {
-    collectAccounts(pending, preferenceList(ring, partition), partition, reported)
+    collectStats(pending, preferenceList(ring, partition), partition, reported)
     const agreed = agreedOf(reported, r)
     if (agreed === undefined) unknown.push(partition)
-    else if (agreed.at !== noAccount) {
+    else if (agreed.at !== noStats) {
       const { numbers, at } = agreed
       live.push(partition)
       keys += numbers[at + 1] as number
@@ -152,13 +152,13 @@ function settleTally(
 
 /**
  * Fills the output array with the responses of all replicas that know the partition's count, each positioned
- * at the partition's account.
+ * at the partition's record.
  */
-function collectAccounts(
-  { envelope, hinted, responses }: PendingTally,
+function collectStats(
+  { envelope, hinted, responses }: PendingCount,
   list: readonly NodeId[],
   partition: Partition,
-  reported: NodeAccounts[],
+  reported: ReportedStats[],
 ): void {
   const { n } = envelope.message
   const lacking = hinted.get(partition)
@@ -169,13 +169,13 @@ function collectAccounts(
     if (response === undefined || lacking?.includes(node) === true) continue
     const { numbers } = response
     while ((numbers[response.next] as number) < partition) response.next += keyStatsFields
-    response.at = numbers[response.next] === partition ? response.next : noAccount
+    response.at = numbers[response.next] === partition ? response.next : noStats
     if (numbers[response.at + 1] !== unknownKeys) reported.push(response)
   }
 }
 
 /** Returns one of r replicas that agree, or undefined if fewer agree or another replica has more keys. */
-function agreedOf(reported: readonly NodeAccounts[], r: number): NodeAccounts | undefined {
+function agreedOf(reported: readonly ReportedStats[], r: number): ReportedStats | undefined {
   for (const one of reported) {
     let equal = 0
     for (const other of reported) if (areEqual(one, other)) equal++
@@ -186,11 +186,11 @@ function agreedOf(reported: readonly NodeAccounts[], r: number): NodeAccounts | 
   return undefined
 }
 
-function keysOf({ numbers, at }: NodeAccounts): number {
+function keysOf({ numbers, at }: ReportedStats): number {
   return numbers[at + 1] as number
 }
 
-function areEqual(a: NodeAccounts, b: NodeAccounts): boolean {
+function areEqual(a: ReportedStats, b: ReportedStats): boolean {
   for (const offset of comparedNumbers)
     if (a.numbers[a.at + offset] !== b.numbers[b.at + offset]) return false
   return true

@@ -5,6 +5,7 @@
 
 import type { NodeId, RequestId } from '../../base/units.js'
 import { singleAddress } from '../../core/protocol/address.js'
+import { hasSlot } from '../../core/quorum/tally.js'
 import { acceptsWrites, nextFallback } from '../active-preference.js'
 import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
 import { addPending, type RequestKind } from './pending-requests.js'
@@ -17,11 +18,11 @@ export function sendHint(
   turn: GatewayTurn,
   tried: readonly NodeId[] = [],
 ): void {
-  const { list, tally, object, travelEnd, envelope } = pending
+  const { list, tally, object, transitDeadline, envelope } = pending
   const { key, hash } = envelope.message
-  if (((tally.stored >>> slot) & 1) === 1) return
+  if (hasSlot(tally.stored, slot)) return
   const owner = list[slot] as NodeId
-  const keeper = turn.now > travelEnd ? undefined : keeperFor(state, pending, slot, tried)
+  const keeper = turn.now > transitDeadline ? undefined : keeperFor(state, pending, slot, tried)
   if (keeper === undefined) return requestSync(state, pending, owner, turn)
   const request = nextRequest(state)
   const startCount = startCountOf(state, keeper)
@@ -35,7 +36,7 @@ export function sendHint(
     level: 'memory',
     neededForQuorum: false,
   } as const
-  turn.send(singleAddress('hinted-handoff', keeper), hint, request, travelEnd)
+  turn.send(singleAddress('hinted-handoff', keeper), hint, request, transitDeadline)
 }
 
 /** Picks the node to store the hint: the next fallback, or else another primary, ideally with the version. */
@@ -82,7 +83,7 @@ export const hintKind: RequestKind<PendingHint> = {
 
   /** The client already has its response, so the client's deadline does not apply. */
   due(state, request, hint, turn) {
-    if (turn.now > hint.put.travelEnd) hintFailed(state, request, hint, turn)
+    if (turn.now > hint.put.transitDeadline) hintFailed(state, request, hint, turn)
     return true
   },
 }

@@ -23,7 +23,7 @@ export function readMemory(message: Get | Put, turn: GatewayTurn): ReplicaRead |
   const { key, hash, conflicts, n, w = n } = message
   const copies = turn.rarely('read-by-messages') ? undefined : turn.primaryCopies(key, hash, n)
   if (copies === undefined) return undefined
-  const { travelEnd } = turn
+  const travelEnd = turn.transitDeadline
   const [first] = copies
   // Equal copies verify each other. A single copy needs its checksum, which decoding verifies.
   const isVerified = n > 1 || first === undefined

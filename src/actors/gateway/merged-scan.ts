@@ -69,7 +69,7 @@ function readPages(
     envelope,
     tally: readTally(replicas.length, message.r, 0, slotsWithHints(replicas, turn)),
     replicas,
-    generations: replicas.map((node) => startCountOf(state, node)),
+    startCounts: replicas.map((node) => startCountOf(state, node)),
     pages,
     hintsDue: turn.now + hintedWaitMs,
     hintsCome: !hasAllHints && slotsWithHints(replicas, turn, [...replicas, ...down]) !== 0,
@@ -156,9 +156,9 @@ function hasAllWrites(state: GatewayState, { tally, hintsCome, replicas }: Pendi
 
 export const scanKind: RequestKind<PendingScan> = {
   nodesChanged(state, request, pending, turn) {
-    const { replicas, generations, tally } = pending
+    const { replicas, startCounts, tally } = pending
     for (let slot = 0; slot < replicas.length; slot++)
-      if (hasDiedOrRestarted(state, replicas[slot] as NodeId, generations[slot] as number))
+      if (hasDiedOrRestarted(state, replicas[slot] as NodeId, startCounts[slot] as number))
         noteReadFailed(tally, slot)
     settleScan(state, request, pending, turn)
   },

@@ -6,6 +6,7 @@
 
 import type { Millis, NodeId, RequestId } from '../../base/units.js'
 import { vnodeAddress } from '../../core/protocol/address.js'
+import { hasSlot } from '../../core/quorum/tally.js'
 import { partitionOf } from '../../core/ring/ring.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
 import { acceptsWrites } from '../active-preference.js'
@@ -47,10 +48,10 @@ export function endRead(
   const reached = tally.complete | tally.incomplete | corruptSlots
   for (let slot = 0; slot < replicas.length; slot++) {
     const node = replicas[slot] as NodeId
-    if (((reached >>> slot) & 1) === 0 || !acceptsWrites(state, node)) continue
-    const response = ((corruptSlots >>> slot) & 1) === 1 ? undefined : responses[slot]
+    if (!hasSlot(reached, slot) || !acceptsWrites(state, node)) continue
+    const response = hasSlot(corruptSlots, slot) ? undefined : responses[slot]
     if (response !== undefined && Buffer.compare(response, encoded) === 0) continue
     const copy = { type: 'replicate', key, hash, object: encoded, level: 'memory' } as const
-    turn.send(vnodeAddress(node, partition), copy, 0, pending.travelEnd)
+    turn.send(vnodeAddress(node, partition), copy, 0, pending.transitDeadline)
   }
 }

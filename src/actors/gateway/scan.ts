@@ -55,7 +55,7 @@ function readPage(state: GatewayState, envelope: Envelope<Scan>, attempt: number
     type: 'vouched-scan',
     envelope,
     replicas,
-    generations: replicas.map((node) => startCountOf(state, node)),
+    startCounts: replicas.map((node) => startCountOf(state, node)),
     sums: replicas.map(() => undefined),
     page: undefined,
     attempt,
@@ -154,8 +154,8 @@ function readAgain(
 
 export const vouchedScanKind: RequestKind<PendingVouchedScan> = {
   nodesChanged(state, request, pending, turn) {
-    const { replicas, generations } = pending
-    if (replicas.some((node, place) => hasDiedOrRestarted(state, node, generations[place] as number)))
+    const { replicas, startCounts } = pending
+    if (replicas.some((node, place) => hasDiedOrRestarted(state, node, startCounts[place] as number)))
       readAgain(state, request, pending, turn)
   },
 

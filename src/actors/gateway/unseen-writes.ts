@@ -26,7 +26,7 @@ export class UnseenWrites {
 
   constructor(
     /** How long a copy may be in flight. */
-    private readonly travelMs: Millis,
+    private readonly transitMs: Millis,
   ) {}
 
   get isEmpty(): boolean {
@@ -36,7 +36,7 @@ export class UnseenWrites {
   note(hash: number, counter: number, now: Millis): void {
     this.age(now)
     if (this.young.size < keysMax) this.young.set(hash | 0, counter)
-    else this.overflowUntil = now + 2 * this.travelMs
+    else this.overflowUntil = now + 2 * this.transitMs
   }
 
   has(hash: number, now: Millis): boolean {
@@ -52,7 +52,7 @@ export class UnseenWrites {
 
   private age(now: Millis): void {
     if (now < this.agesAt) return
-    this.agesAt = now + this.travelMs
+    this.agesAt = now + this.transitMs
     this.old = this.young
     this.young = new Map()
     if (now >= this.overflowUntil) this.overflowUntil = 0

@@ -165,7 +165,12 @@ export function fetchHint(
     return
   }
   const object = found === undefined ? undefined : copyBytes(found)
-  turn.send(gateway, { type: 'hint-fetched', owner: message.owner, object }, envelope.request, turn.travelEnd)
+  turn.send(
+    gateway,
+    { type: 'hint-fetched', owner: message.owner, object },
+    envelope.request,
+    turn.transitDeadline,
+  )
 }
 
 /**

@@ -38,7 +38,7 @@ export interface PendingPut {
   hintsDeferred: number
   /** The new version, and the deadline for messages that carry it. */
   readonly encoded: Uint8Array
-  readonly travelEnd: Millis
+  readonly transitDeadline: Millis
   readonly level: Level
   /** This field and the next three go into the response. */
   readonly context: Context

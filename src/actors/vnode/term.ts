@@ -80,7 +80,7 @@ function takeWord(state: VnodeState, { priorRead }: Put, word: DeciderWord, turn
     )
   term.word = taken
   term.since = stamp
-  term.strayUntil = holder === noneYet ? 0 : turn.travelEnd
+  term.strayUntil = holder === noneYet ? 0 : turn.transitDeadline
   term.leavesSince = 0
   term.open.clear()
   term.doubted.clear()

@@ -76,7 +76,8 @@ export function startUnwritableGet(
     askedAt: turn.now,
   })
   const query = { type: 'fetch-logged', key, hash, n, epoch: ring.epoch } as const
-  for (const node of primaries) turn.send(vnodeAddress(node, self.partition), query, request, turn.travelEnd)
+  for (const node of primaries)
+    turn.send(vnodeAddress(node, self.partition), query, request, turn.transitDeadline)
 }
 
 export function abandonUnwritableGet(

@@ -2,6 +2,10 @@
 // one slot, its position in the preference list. The tallies are bitmasks of slots, so a duplicate response
 // counts once. A slot is filled either by its primary or by a fallback that stores a hint for it.
 
+export function hasSlot(slots: number, slot: number): boolean {
+  return ((slots >>> slot) & 1) === 1
+}
+
 export class WriteTally {
   /** Slots with a copy, at the primary or as a hint. */
   stored = 0

@@ -80,7 +80,7 @@ export function forwardToReceivers(
     transfer.outstanding++
     const request = addPending(state, { type: 'forwarded-write', transfer })
     const message = { type: 'replicate', key, hash, object, level } as const
-    turn.send(vnodeAddress(transfer.receiver, state.self.partition), message, request, turn.travelEnd)
+    turn.send(vnodeAddress(transfer.receiver, state.self.partition), message, request, turn.transitDeadline)
   }
 }
 

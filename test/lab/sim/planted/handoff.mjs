@@ -63,7 +63,7 @@ export const placeBugs = [
       () =>
       (_state, envelope, { owner }, turn) => {
         const nothing = { type: 'hint-fetched', owner, object: undefined }
-        turn.send(envelope.from, nothing, envelope.request, turn.travelEnd)
+        turn.send(envelope.from, nothing, envelope.request, turn.transitDeadline)
       },
     found: ['a keeper denies its hint', ...lost],
   },

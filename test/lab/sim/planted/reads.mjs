@@ -38,7 +38,7 @@ export const readBugs = [
       const absent = { type: 'fetched', object: undefined, complete: true }
       const say = (send, to, said, request, deadline) =>
         said.type === 'fetch-failed' && said.code === 'unreadable'
-          ? send(to, absent, request, turn.travelEnd)
+          ? send(to, absent, request, turn.transitDeadline)
           : send(to, said, request, deadline)
       withInterceptedSend(turn, say, () => fetch(state, envelope, message, turn))
     },
