@@ -111,6 +111,6 @@ export class Vnodes {
     if (this.unsettled.size === 0) return false
     // A complete node may still find a corrupt replica, and repair that partition.
     if (catchUp === undefined) return this.states.some((state) => state?.catchingUp !== undefined)
-    return this.states.some((state) => state !== undefined && isCatchingUp(state, catchUp.copies))
+    return this.states.some((state) => state !== undefined && isCatchingUp(state, catchUp.replicaCount))
   }
 }

@@ -20,7 +20,7 @@ import {
   replicaCountsChanged,
   restartRaiseScan,
   rowsRead,
-} from './raise-copies.js'
+} from './replica-count.js'
 import type { AntiEntropyState, Pair } from './state.js'
 
 /**

@@ -16,9 +16,9 @@ import { noteComplete, type VnodeState, walkOf } from './state.js'
 export function startCatchUp(state: VnodeState, turn: VnodeTurn): void {
   if (state.complete || state.catchingUp !== undefined || state.receiving !== undefined) return
   const { ring, self, preference } = state
-  const copies = turn.catchUp?.copies ?? ring?.change?.copies ?? ring?.copies ?? 0
+  const replicaCount = turn.catchUp?.replicaCount ?? ring?.change?.copies ?? ring?.copies ?? 0
   const place = preference.indexOf(self.node)
-  const primaries = preference.slice(0, copies)
+  const primaries = preference.slice(0, replicaCount)
   const peers = []
   if (ring !== undefined && primaries.includes(self.node)) {
     for (const node of primaries) {
@@ -27,7 +27,7 @@ export function startCatchUp(state: VnodeState, turn: VnodeTurn): void {
     // If the next ring was lost in the crash, its replicas may already have taken over and acknowledged
     // writes.
     preferenceAfter(ring, self.partition)
-      .slice(0, copies)
+      .slice(0, replicaCount)
       .forEach((node, index) => {
         if (primaries.includes(node)) return
         peers.push({ node, replicasMin: Math.max(place, index) + 1, isOptional: true })

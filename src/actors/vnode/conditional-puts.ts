@@ -24,7 +24,7 @@ import { nextWriteTimestamp } from '../../core/versions/write.js'
 import type { VnodeTurn } from '../actor.js'
 import { unreadable } from '../storage.js'
 import { coordinate } from './coordinate.js'
-import { forwardToReceivers } from './handoff/giver.js'
+import { forwardToReceivers } from './handoff/source.js'
 import type { VnodeState } from './state.js'
 import { publishIfSettled, raiseWord, refuseAsNonDecider } from './term.js'
 

@@ -6,7 +6,7 @@ import type { Address } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import { type FetchPage, type RowsRead, unknownSum } from '../../core/protocol/pages.js'
 import type { VnodeTurn } from '../actor.js'
-import { isFromSuccessor, relay, successorFor } from './handoff/giver.js'
+import { isFromSuccessor, relay, successorFor } from './handoff/source.js'
 import { addPending } from './pending.js'
 import type { VnodeState } from './state.js'
 

@@ -14,9 +14,9 @@ import type { WriteTally } from '../../core/quorum/tally.js'
 import type { Context, StoredObject, Timestamp } from '../../core/versions/object.js'
 import { nextRequest } from '../actor.js'
 import type { PageWalk } from '../page-walk.js'
-import type { LeftoverRun, Transfer } from './handoff/state.js'
+import type { Handback, Transfer } from './handoff/state.js'
 import type { PeerWalk } from './peer-walk-state.js'
-import type { SyncObject, SyncRun } from './sync/state.js'
+import type { ActiveSync, SyncObject } from './sync/state.js'
 
 /**
  * A put that this vnode coordinates. It ends when all slots are filled or lost, or at its deadline. Slots are
@@ -73,7 +73,7 @@ interface PendingWalk {
 /** A leftover sent to a replica. Its signature later shows whether it is still the stored version. */
 export interface PendingLeftover extends Signature {
   readonly type: 'leftover'
-  readonly run: LeftoverRun
+  readonly handback: Handback
   readonly key: Key
   readonly hash: number
 }
@@ -98,13 +98,13 @@ export interface RelayedRequest {
  */
 type PendingRows =
   | { readonly type: 'page'; readonly envelope: Envelope<FetchPage> }
-  | { readonly type: 'leftover-page'; readonly run: LeftoverRun }
+  | { readonly type: 'leftover-page'; readonly handback: Handback }
   | { readonly type: 'cleared-page'; readonly walk: PageWalk }
 
 /** A listing that the dispatcher is reading, either to serve `fetch-listing` or for this vnode's own sync. */
 type PendingListing =
   | { readonly type: 'listing'; readonly envelope: Envelope<FetchListing> }
-  | { readonly type: 'own-listing'; readonly run: SyncRun }
+  | { readonly type: 'own-listing'; readonly sync: ActiveSync }
 
 /** One primary's `logged-fetched`, decoded. */
 interface LoggedCopy {

@@ -11,9 +11,9 @@ import { noteLateResponse } from './adaptive-timeout.js'
 import { endWalk } from './catch-up.js'
 import { versionRefused, versionStored } from './coordinate.js'
 import { respondWithPage } from './fetch-page.js'
-import { forwardEnded, relayResponse } from './handoff/giver.js'
 import { leftoverEnded, returnPage } from './handoff/leftovers.js'
 import { clearPage, reportProgress } from './handoff/receiver.js'
+import { forwardEnded, relayResponse } from './handoff/source.js'
 import { peerSynced, retryPeer, rowRefused, rowStored, storePage } from './peer-walk.js'
 import type { Pending, RelayedRequest } from './pending.js'
 import type { VnodeState } from './state.js'
@@ -24,7 +24,7 @@ import {
   objectStored,
   ownListingRead,
 } from './sync/compare-listings.js'
-import { respondWithListing } from './sync/run.js'
+import { respondWithListing } from './sync/requests.js'
 import { abandonUnwritableGet, loggedFetched } from './unwritable-get.js'
 
 type VnodeResponse =
@@ -98,7 +98,7 @@ const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
     'rows-read': (state, _envelope, { envelope }, rows, turn) => respondWithPage(state, envelope, rows, turn),
   },
   'leftover-page': {
-    'rows-read': (state, _envelope, { run }, rows, turn) => returnPage(state, run, rows, turn),
+    'rows-read': (state, _envelope, { handback }, rows, turn) => returnPage(state, handback, rows, turn),
   },
   'cleared-page': {
     'rows-read': (state, _envelope, { walk }, rows, turn) => clearPage(state, walk, rows, turn),
@@ -107,7 +107,7 @@ const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
     'listing-read': (_state, _envelope, { envelope }, read, turn) => respondWithListing(envelope, read, turn),
   },
   'own-listing': {
-    'listing-read': (state, _envelope, { run }, read, turn) => ownListingRead(state, run, read, turn),
+    'listing-read': (state, _envelope, { sync }, read, turn) => ownListingRead(state, sync, read, turn),
   },
 }
 

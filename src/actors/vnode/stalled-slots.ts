@@ -6,6 +6,7 @@
 // Invariant: a node counts for at most one slot.
 
 import type { NodeId } from '../../base/units.js'
+import { hasSlot } from '../../core/quorum/tally.js'
 import { isHealthy, type KnownNodes } from '../active-preference.js'
 import type { Asked, PendingPut } from './pending.js'
 
@@ -19,7 +20,7 @@ export function reassign(known: KnownNodes, pending: PendingPut): Pick<Asked, 'n
   if (stalled < 0) return undefined
   for (const [slot, node] of primaries.entries()) {
     const wasSkipped = isHealthy(known, node) && !asked.some((each) => each.node === node)
-    const canHelp = ((tally.stored >>> slot) & 1) === 1 || isStalled(known, pending, slot)
+    const canHelp = hasSlot(tally.stored, slot) || isStalled(known, pending, slot)
     if (wasSkipped && canHelp) return { node, slot }
   }
   const node = releaseFallback(known, pending)
@@ -27,7 +28,7 @@ export function reassign(known: KnownNodes, pending: PendingPut): Pick<Asked, 'n
 }
 
 function isStalled(known: KnownNodes, { tally, asked }: PendingPut, slot: number): boolean {
-  if ((((tally.stored | tally.failed) >>> slot) & 1) === 1) return false
+  if (hasSlot(tally.stored | tally.failed, slot)) return false
   const last = asked.findLast((each) => each.slot === slot)
   return last !== undefined && !isHealthy(known, last.node)
 }

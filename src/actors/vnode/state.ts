@@ -13,10 +13,10 @@ import type { LineEnds } from '../../core/versions/lines.js'
 import type { Dot, Timestamp } from '../../core/versions/object.js'
 import type { DeciderWord } from '../deciders.js'
 import type { AdaptiveTimeout } from './adaptive-timeout.js'
-import type { LeftoverRun, Receiving, Transfer } from './handoff/state.js'
+import type { Handback, Receiving, Transfer } from './handoff/state.js'
 import type { PeerWalk } from './peer-walk-state.js'
 import type { Pending, PendingPut } from './pending.js'
-import type { SyncRequest, SyncRun } from './sync/state.js'
+import type { ActiveSync, SyncRequest } from './sync/state.js'
 
 export interface VnodeState {
   readonly self: Address<'vnode'>
@@ -54,7 +54,7 @@ export interface VnodeState {
   /** Whether the timer that drops unanswered relayed requests is set. */
   sweepsRelayed: boolean
   /** The running sync, and the syncs queued behind it. */
-  run: SyncRun | undefined
+  sync: ActiveSync | undefined
   readonly syncsWaiting: SyncRequest[]
   /** How long this vnode waits for a page or a listing. */
   readonly readTimeout: AdaptiveTimeout
@@ -69,7 +69,7 @@ export interface VnodeState {
    */
   isUnsure: boolean
   mayHoldMore: boolean
-  leftovers: LeftoverRun | undefined
+  leftovers: Handback | undefined
   /** The request ID for the next page to delete, or 0 if the partition is not being cleared. */
   clearing: RequestId
   /**
@@ -130,9 +130,9 @@ export function newActor(state: VnodeState): Incarnation {
  * Whether this node is missing objects that it should hold. That is never the case for a node that is not a
  * replica of the partition.
  */
-export function isCatchingUp(state: VnodeState, copies: number): boolean {
+export function isCatchingUp(state: VnodeState, replicaCount: number): boolean {
   if (state.complete) return false
-  return state.receiving !== undefined || state.preference.slice(0, copies).includes(state.self.node)
+  return state.receiving !== undefined || state.preference.slice(0, replicaCount).includes(state.self.node)
 }
 
 // The state of a vnode's term as the partition's decider (term.ts).

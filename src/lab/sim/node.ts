@@ -213,7 +213,7 @@ export class SimNode {
         memory,
         adopted: isLeft ? adoptMemory(memory) : undefined,
         ring: world.ring,
-        copies: world.copies,
+        replicaCount: world.copies,
         newborn: this.newborn,
         meta: this.meta,
         highWater: this.highWater,

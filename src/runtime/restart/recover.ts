@@ -38,7 +38,7 @@ export interface RecoverySources {
   readonly adopted: Adopted | undefined
   readonly ring: Ring
   /** The largest n of any bucket. */
-  readonly copies: number
+  readonly replicaCount: number
   /** True if the cluster is being created, so the node has acknowledged nothing. */
   readonly newborn: boolean
   readonly meta: Meta | undefined
@@ -225,14 +225,14 @@ function readAccounts(
 }
 
 function recoveredOf(
-  { copies }: RecoverySources,
+  { replicaCount }: RecoverySources,
   verdict: Verdict,
   { incarnation, stampFloor, sequence, purgedUntil = 0 }: Meta,
   summaries: Summaries,
   accounts: StoredAccounts | undefined,
 ): Recovered {
   const { lacksSince } = verdict
-  const catchUp = lacksSince === undefined ? undefined : { since: lacksSince, copies }
+  const catchUp = lacksSince === undefined ? undefined : { since: lacksSince, replicaCount }
   return {
     verdict,
     incarnationInfo: { incarnation, stampFloor, catchUp },

@@ -278,7 +278,11 @@ export class NodeData {
           full,
           newborn,
         }
-        const incarnationInfo = { wall: wall(), incarnation: newIncarnation(), copies: task.copies }
+        const incarnationInfo = {
+          wall: wall(),
+          incarnation: newIncarnation(),
+          replicaCount: task.replicaCount,
+        }
         const begun = (incarnation: Incarnation, sequence: number) => {
           this.highWater.note(incarnation, sequence, true)
           setOwner(this.objects, { node: task.node, incarnation })

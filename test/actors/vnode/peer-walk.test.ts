@@ -52,7 +52,7 @@ function catchingUp(copiesPages: boolean) {
     incarnation: 1,
     stampFloor: 0,
     objects: { objectBytesMax: 1e6 },
-    catchUp: { since: 0, copies: 3 },
+    catchUp: { since: 0, replicaCount: 3 },
     after: () => {},
     note: () => {},
     send: (to: Address, message: VnodeMessage, request = 0) => void sent.push({ to, message, request }),

@@ -68,7 +68,7 @@ function recorded(Host, ports, dir) {
     node: task.node,
     generation: task.generation,
     ring: task.ring,
-    copies: task.copies,
+    copies: task.replicaCount,
     peersSaw,
     metaSequence: meta?.sequence ?? 0,
     highWater: highWater?.sequence ?? 0,

@@ -17,35 +17,37 @@ import { isWalkDone, newWalk, requestPage, takePage } from '../../page-walk.js'
 import { addPending, type PendingLeftover } from '../pending.js'
 import { isAmong, type VnodeState } from '../state.js'
 import { releaseWord } from '../term.js'
-import type { LeftoverRun } from './state.js'
+import type { Handback } from './state.js'
 
-/** A run that has not finished within this time has lost a message, and the next run starts over. */
-const answerMs: Millis = 20_000
+/**
+ * A handback that has not finished within this time has lost a message, and the next handback starts over.
+ */
+const responseMs: Millis = 20_000
 
 export function returnLeftovers(state: VnodeState, turn: VnodeTurn): void {
   const { ring, receiving, clearing, leftovers } = state
   if (ring === undefined || ring.change !== undefined || receiving !== undefined || clearing !== 0) return
   if (leftovers !== undefined) {
     if (turn.now < leftovers.endsAt) return
-    dropRun(state, leftovers)
+    dropHandback(state, leftovers)
   }
   if (!isAmong(state.preference, ring.copies, state.self.node)) releaseWord(state, turn)
   const walk = newWalk('objects', [state.self.partition], turn.now)
-  state.leftovers = { walk, endsAt: turn.now + answerMs, epoch: ring.epoch, inFlight: 0 }
-  continueRun(state, state.leftovers, turn)
+  state.leftovers = { walk, endsAt: turn.now + responseMs, epoch: ring.epoch, inFlight: 0 }
+  continueHandback(state, state.leftovers, turn)
 }
 
-function dropRun(state: VnodeState, run: LeftoverRun): void {
-  state.pending.delete(run.walk.request)
-  if (run.inFlight === 0) return
+function dropHandback(state: VnodeState, handback: Handback): void {
+  state.pending.delete(handback.walk.request)
+  if (handback.inFlight === 0) return
   for (const [request, { type }] of state.pending) if (type === 'leftover') state.pending.delete(request)
 }
 
-export function returnPage(state: VnodeState, run: LeftoverRun, message: RowsRead, turn: VnodeTurn): void {
+export function returnPage(state: VnodeState, handback: Handback, message: RowsRead, turn: VnodeTurn): void {
   const { ring, preference, self } = state
-  takePage(run.walk, message)
+  takePage(handback.walk, message)
   const place = preference.indexOf(self.node)
-  const isStale = ring === undefined || ring.epoch !== run.epoch || message.failed
+  const isStale = ring === undefined || ring.epoch !== handback.epoch || message.failed
   const target = isStale ? undefined : preference.slice(0, ring.copies).find((node) => isHealthy(state, node))
   if (target === undefined || target === self.node) {
     state.leftovers = undefined
@@ -57,33 +59,33 @@ export function returnPage(state: VnodeState, run: LeftoverRun, message: RowsRea
     const hash = hashOf(ring as NonNullable<typeof ring>, key)
     const signature: Signature = { high: 0, low: 0 }
     sign(object, hash, signature)
-    sendLeftover(state, run, target, { key, hash, object, ...signature }, turn)
+    sendLeftover(state, handback, target, { key, hash, object, ...signature }, turn)
   }
-  continueRun(state, run, turn)
+  continueHandback(state, handback, turn)
 }
 
 function sendLeftover(
   state: VnodeState,
-  run: LeftoverRun,
+  handback: Handback,
   target: NodeId,
   row: { readonly key: Key; readonly hash: number; readonly object: Uint8Array } & Signature,
   turn: VnodeTurn,
 ): void {
   const { key, hash, object, high, low } = row
-  const request = addPending(state, { type: 'leftover', run, key, hash, high, low })
-  run.inFlight++
+  const request = addPending(state, { type: 'leftover', handback, key, hash, high, low })
+  handback.inFlight++
   const copy = { type: 'replicate', key, hash, object, level: 'disk' } as const
-  turn.send(vnodeAddress(target, state.self.partition), copy, request, run.endsAt)
+  turn.send(vnodeAddress(target, state.self.partition), copy, request, handback.endsAt)
 }
 
-function continueRun(state: VnodeState, run: LeftoverRun, turn: VnodeTurn): void {
-  if (run.inFlight > 0) return
-  if (isWalkDone(run.walk)) state.leftovers = undefined
+function continueHandback(state: VnodeState, handback: Handback, turn: VnodeTurn): void {
+  if (handback.inFlight > 0) return
+  if (isWalkDone(handback.walk)) state.leftovers = undefined
   else
     requestPage(
-      run.walk,
+      handback.walk,
       state.self,
-      addPending(state, { type: 'leftover-page', run }),
+      addPending(state, { type: 'leftover-page', handback }),
       turn,
       limits.hintsInFlightMax,
     )
@@ -93,13 +95,13 @@ function continueRun(state: VnodeState, run: LeftoverRun, turn: VnodeTurn): void
 export function leftoverEnded(
   state: VnodeState,
   { request }: Envelope,
-  { run, key, hash, high, low }: PendingLeftover,
+  { handback, key, hash, high, low }: PendingLeftover,
   response: Replicated | ReplicateFailed,
   turn: VnodeTurn,
 ): void {
   state.pending.delete(request)
-  run.inFlight--
+  handback.inFlight--
   // `reap` deletes it only if it is still the version that was sent.
   if (response.type === 'replicated') turn.send(state.self, { type: 'reap', key, hash, high, low })
-  continueRun(state, run, turn)
+  continueHandback(state, handback, turn)
 }

@@ -1,5 +1,5 @@
 // The receiver side of a partition transfer (Dynamo 4.9). This node takes over one position in the
-// partition's preference list from the source (giver). protocol/handoff shows the messages. If either node
+// partition's preference list from the source. protocol/handoff shows the messages. If either node
 // dies, the transfer restarts from the beginning.
 //
 // Objects left over from an earlier period as a replica are kept and merged, because one of them may be the
@@ -44,7 +44,7 @@ export function startTransfer(
   turn: VnodeTurn,
 ): void {
   const { ring } = state
-  const { place, giver } = message
+  const { place, giver: source } = message
   // A partition that is being cleared would lose the new objects along with the old ones.
   const isBusy = state.catchingUp !== undefined || state.clearing !== 0
   if (ring?.change === undefined || isBusy) return reportFailure(state, place, 'recovering', turn)
@@ -52,8 +52,8 @@ export function startTransfer(
   const { copies } = ring.change
   const receiving: Receiving = {
     place,
-    giver,
-    startCount: startCountOf(state, giver),
+    source,
+    startCount: startCountOf(state, source),
     isHolder: state.hasReceived || state.preference.slice(0, copies).includes(state.self.node),
     stage: 'starting',
     walk: undefined,
@@ -70,22 +70,22 @@ export function startTransfer(
     state.lacksLogged = true
     state.unsyncedPeers = []
   }
-  if (giver === 0) return copyObjects(state, receiving, !receiving.isHolder, turn)
-  if (!acceptsWrites(state, giver)) return abandon(state, receiving, 'unavailable', turn)
-  askGiver(state, receiving, turn)
+  if (source === 0) return copyObjects(state, receiving, !receiving.isHolder, turn)
+  if (!acceptsWrites(state, source)) return abandon(state, receiving, 'unavailable', turn)
+  askSource(state, receiving, turn)
 }
 
 /**
  * Sends the request for the current stage. A retry reuses the request ID, because a late response to the
  * first request is just as good.
  */
-function askGiver(state: VnodeState, receiving: Receiving, turn: VnodeTurn): void {
-  const { giver, place, stage, pause } = receiving
+function askSource(state: VnodeState, receiving: Receiving, turn: VnodeTurn): void {
+  const { source, place, stage, pause } = receiving
   if (receiving.request === 0) receiving.request = nextRequest(state)
   receiving.askedAt = turn.now
   const message =
     stage === 'starting' ? ({ type: 'forward-writes', place } as const) : ({ type: 'take-over' } as const)
-  turn.send(vnodeAddress(giver, state.self.partition), message, receiving.request)
+  turn.send(vnodeAddress(source, state.self.partition), message, receiving.request)
   turn.after(pause, state.self, { type: 'transfer-retry-due' })
 }
 
@@ -99,7 +99,7 @@ export function transferRetryDue(state: VnodeState, turn: VnodeTurn): void {
   if (turn.now < receiving.askedAt + receiving.pause) return
   if (turn.now > receiving.since + giveUpMs) return abandon(state, receiving, 'recovering', turn)
   receiving.pause = Math.min(retryMsMax, receiving.pause * 2)
-  askGiver(state, receiving, turn)
+  askSource(state, receiving, turn)
 }
 
 export function forwardingStarted(state: VnodeState, envelope: Envelope, turn: VnodeTurn): void {
@@ -110,10 +110,10 @@ export function forwardingStarted(state: VnodeState, envelope: Envelope, turn: V
 
 /** Copies from the source, or from all other replicas if there is no source. */
 function copyObjects(state: VnodeState, receiving: Receiving, copiesPages: boolean, turn: VnodeTurn): void {
-  const { giver, place } = receiving
+  const { source, place } = receiving
   const others = otherReplicas(state)
-  const sources: NodeId[] = giver === 0 ? others.filter((node) => acceptsWrites(state, node)) : [giver]
-  if (giver === 0)
+  const sources: NodeId[] = source === 0 ? others.filter((node) => acceptsWrites(state, node)) : [source]
+  if (source === 0)
     noteUnsynced(
       state,
       others.filter((node) => !sources.includes(node)),
@@ -134,12 +134,12 @@ function otherReplicas({ preference, ring, self }: VnodeState): NodeId[] {
 /** Called when this node has everything that its peers had. It then asks the source to stop serving. */
 export function allCopied(state: VnodeState, receiving: Receiving, turn: VnodeTurn): void {
   dropWalk(state, receiving)
-  if (receiving.giver === 0) return finish(state, receiving, turn)
+  if (receiving.source === 0) return finish(state, receiving, turn)
   receiving.stage = 'taking-over'
   receiving.request = 0
   receiving.since = turn.now
   receiving.pause = retryMs
-  askGiver(state, receiving, turn)
+  askSource(state, receiving, turn)
 }
 
 export function takenOver(
@@ -209,11 +209,11 @@ export function reportProgress(state: VnodeState, turn: VnodeTurn): void {
 }
 
 /** Abandons the transfer if the source no longer accepts writes, or has restarted and so forgotten it. */
-export function giverChanged(state: VnodeState, turn: VnodeTurn): void {
+export function sourceChanged(state: VnodeState, turn: VnodeTurn): void {
   const { receiving } = state
-  if (receiving === undefined || receiving.giver === 0) return
-  const { giver, startCount } = receiving
-  if (acceptsWrites(state, giver) && startCountOf(state, giver) === startCount) return
+  if (receiving === undefined || receiving.source === 0) return
+  const { source, startCount } = receiving
+  if (acceptsWrites(state, source) && startCountOf(state, source) === startCount) return
   abandon(state, receiving, 'unavailable', turn)
 }
 

@@ -10,7 +10,7 @@ export interface Receiving {
   /** Index in the preference list. */
   readonly place: number
   /** The source node, or 0 if it is permanently gone and all other replicas are used instead. */
-  readonly giver: NodeId
+  readonly source: NodeId
   readonly startCount: number
   /** Whether this node already holds the partition for another position and needs only the differences. */
   readonly isHolder: boolean
@@ -28,7 +28,7 @@ export interface Receiving {
 }
 
 /**
- * A transfer in which this node is the source (giver.ts). It covers objects whose replica count is greater
+ * A transfer in which this node is the source (source.ts). It covers objects whose replica count is greater
  * than `place` and at most `until`.
  */
 export interface Transfer {
@@ -49,11 +49,11 @@ export interface Transfer {
   refused: RequestId
 }
 
-/** A run that hands back this node's objects of a partition that it no longer replicates (leftovers.ts). */
-export interface LeftoverRun {
+/** The return of this node's objects of a partition that it no longer replicates (leftovers.ts). */
+export interface Handback {
   readonly walk: PageWalk
   readonly endsAt: Millis
-  /** The epoch of the ring. The run ends if the ring changes. */
+  /** The epoch of the ring. The handback ends if the ring changes. */
   readonly epoch: number
   /** The number of objects sent to a replica that are awaiting a response. */
   inFlight: number

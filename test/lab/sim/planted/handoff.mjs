@@ -71,7 +71,7 @@ export const placeBugs = [
   {
     name: 'the old owner does not forward writes during a transfer',
     breaks: 'durability',
-    file: 'actors/vnode/handoff/giver.js',
+    file: 'actors/vnode/handoff/source.js',
     of: 'forwardToReceivers',
     plant: () => () => {},
     found: differ,
@@ -80,7 +80,7 @@ export const placeBugs = [
   {
     name: 'an owner that has handed over still answers for the partition',
     breaks: 'durability',
-    file: 'actors/vnode/handoff/giver.js',
+    file: 'actors/vnode/handoff/source.js',
     of: 'successorFor',
     plant: () => () => undefined,
     found: lost,
@@ -115,7 +115,7 @@ export const placeBugs = [
   {
     name: 'an answer of any actor on the receiver’s node counts as the receiver’s',
     breaks: 'quorum',
-    file: 'actors/vnode/handoff/giver.js',
+    file: 'actors/vnode/handoff/source.js',
     of: 'isFromSuccessor',
     plant:
       () =>

@@ -11,54 +11,59 @@ import { noteTimeout, responseMs } from '../adaptive-timeout.js'
 import type { PeerWalk } from '../peer-walk-state.js'
 import { addPending } from '../pending.js'
 import type { VnodeState } from '../state.js'
-import type { SyncRequest, SyncRun } from './state.js'
+import type { ActiveSync, SyncRequest } from './state.js'
 
 /** Within this time a write has normally reached all replicas, or has failed. */
 const pauseMs: Millis = 200
 
 /** When the sync gives up waiting. */
-export function deadlineOf(state: VnodeState, run: SyncRun): Millis {
-  return run.askedAt + (needsDisk(run) ? state.readTimeout.timeoutMs : responseMs)
+export function deadlineOf(state: VnodeState, sync: ActiveSync): Millis {
+  return sync.askedAt + (needsDisk(sync) ? state.readTimeout.timeoutMs : responseMs)
 }
 
-function needsDisk({ stage }: SyncRun): boolean {
+function needsDisk({ stage }: ActiveSync): boolean {
   return stage === 'listing' || stage === 'exchanging'
 }
 
-export function askSyncPeer(state: VnodeState, run: SyncRun, message: VnodeMessage, turn: VnodeTurn): void {
-  run.request = nextRequest(state)
-  run.askedAt = turn.now
-  run.counts.messages++
-  if (run.timerAt === 0) setTimer(state, run, turn)
-  turn.send(vnodeAddress(run.peer, state.self.partition), message, run.request, deadlineOf(state, run))
+export function askSyncPeer(
+  state: VnodeState,
+  sync: ActiveSync,
+  message: VnodeMessage,
+  turn: VnodeTurn,
+): void {
+  sync.request = nextRequest(state)
+  sync.askedAt = turn.now
+  sync.counts.messages++
+  if (sync.timerAt === 0) setTimer(state, sync, turn)
+  turn.send(vnodeAddress(sync.peer, state.self.partition), message, sync.request, deadlineOf(state, sync))
 }
 
 /** Asks the local dispatcher for the next page of the listing, or for just the given keys. */
 export function listOwn(
   state: VnodeState,
-  run: SyncRun,
+  sync: ActiveSync,
   keys: readonly Key[] | undefined,
   turn: VnodeTurn,
 ): void {
-  run.ownRequest = addPending(state, { type: 'own-listing', run })
+  sync.ownRequest = addPending(state, { type: 'own-listing', sync })
   turn.partitions.list({
     asker: state.self,
-    request: run.ownRequest,
-    replicasMin: run.replicasMin,
-    leaves: run.leaves.length === 0 ? undefined : new Set(run.leaves),
+    request: sync.ownRequest,
+    replicasMin: sync.replicasMin,
+    leaves: sync.leaves.length === 0 ? undefined : new Set(sync.leaves),
     keys,
-    after: run.after,
+    after: sync.after,
     limit: limits.walkRowsMax,
-    deep: run.wanted.sync.deep,
-    begunAt: run.listedSince,
-    deadline: deadlineOf(state, run),
+    deep: sync.wanted.message.deep,
+    begunAt: sync.listedSince,
+    deadline: deadlineOf(state, sync),
   })
 }
 
 /** Gives writes in flight time to arrive. */
-export function pause(state: VnodeState, run: SyncRun, turn: VnodeTurn): void {
-  run.stage = 'pausing'
-  run.resumesAt = turn.now + pauseMs
+export function pause(state: VnodeState, sync: ActiveSync, turn: VnodeTurn): void {
+  sync.stage = 'pausing'
+  sync.resumesAt = turn.now + pauseMs
   turn.after(pauseMs, state.self, { type: 'sync-due' })
 }
 
@@ -69,42 +74,42 @@ export function walkBehind(state: VnodeState, { requester, request }: SyncReques
 }
 
 /** Lets the walk's next sync resume after the keys that this one has exchanged. */
-function saveProgress(state: VnodeState, run: SyncRun): void {
-  const walk = walkBehind(state, run.wanted)
-  const { peer, startCount, leaves, doneUpTo: after } = run
+function saveProgress(state: VnodeState, sync: ActiveSync): void {
+  const walk = walkBehind(state, sync.wanted)
+  const { peer, startCount, leaves, doneUpTo: after } = sync
   // Objects that the peer could not read must be tried again.
-  if (walk !== undefined && after !== '' && run.counts.unread === 0)
+  if (walk !== undefined && after !== '' && sync.counts.unread === 0)
     walk.interrupted = { peer, startCount, leaves, after }
 }
 
 /** Sets the sync's single timer. If another request has been sent by the time it fires, it is set again. */
-export function setTimer(state: VnodeState, run: SyncRun, turn: VnodeTurn): void {
-  run.timerAt = deadlineOf(state, run)
-  turn.after(run.timerAt - turn.now, state.self, { type: 'sync-due' })
+export function setTimer(state: VnodeState, sync: ActiveSync, turn: VnodeTurn): void {
+  sync.timerAt = deadlineOf(state, sync)
+  turn.after(sync.timerAt - turn.now, state.self, { type: 'sync-due' })
 }
 
 /** Ends a sync whose deadline has passed. Responses that arrive later show that the timeout was too short. */
-export function giveUp(state: VnodeState, run: SyncRun, turn: VnodeTurn): void {
-  const requests = needsDisk(run) ? [run.request, run.ownRequest] : []
+export function giveUp(state: VnodeState, sync: ActiveSync, turn: VnodeTurn): void {
+  const requests = needsDisk(sync) ? [sync.request, sync.ownRequest] : []
   for (const [request, { type }] of state.pending) if (type === 'sync-object') requests.push(request)
-  for (const request of requests) noteTimeout(state.readTimeout, request, run.askedAt)
-  endSync(state, run, 'deadline', turn)
+  for (const request of requests) noteTimeout(state.readTimeout, request, sync.askedAt)
+  endSync(state, sync, 'deadline', turn)
 }
 
 export function endSync(
   state: VnodeState,
-  run: SyncRun,
+  sync: ActiveSync,
   failure: ErrorCode | undefined,
   turn: VnodeTurn,
 ): void {
-  state.run = undefined
-  if (failure !== undefined) saveProgress(state, run)
-  state.pending.delete(run.ownRequest)
-  // They all belong to this run, because a vnode runs only one sync at a time.
-  if (run.inFlight > 0) {
+  state.sync = undefined
+  if (failure !== undefined) saveProgress(state, sync)
+  state.pending.delete(sync.ownRequest)
+  // They all belong to this sync, because a vnode runs only one sync at a time.
+  if (sync.inFlight > 0) {
     for (const [request, { type }] of state.pending) if (type === 'sync-object') state.pending.delete(request)
   }
-  respondToSync(run.wanted, { ...run.counts, keys: run.keys }, failure, turn)
+  respondToSync(sync.wanted, { ...sync.counts, keys: sync.keys }, failure, turn)
   if (state.syncsWaiting.length > 0) turn.after(0, state.self, { type: 'sync-due' })
 }
 
@@ -114,10 +119,10 @@ export function respondToSync(
   failure: ErrorCode | undefined,
   turn: VnodeTurn,
 ): void {
-  const { requester, request, sync } = wanted
+  const { requester, request, message } = wanted
   turn.send(
     requester as Address<'gateway'> | Address<'anti-entropy'> | Address<'vnode'>,
-    { type: 'synced', peer: sync.peer, report, failure },
+    { type: 'synced', peer: message.peer, report, failure },
     request,
   )
 }

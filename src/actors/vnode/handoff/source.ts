@@ -1,4 +1,4 @@
-// The source (giver) side of a partition transfer (Dynamo 4.9). protocol/handoff shows the messages.
+// The source side of a partition transfer (Dynamo 4.9). protocol/handoff shows the messages.
 //
 // Until the receiver takes over, the source serves requests as before and forwards every write to the
 // receiver. Afterwards, nodes with the new ring contact only the receiver. The source therefore still stores
@@ -130,13 +130,13 @@ function respondToTakeOver({ lacksLogged }: VnodeState, transfer: Transfer, turn
   turn.send(receiver, { type: 'taken-over', intact: !lacksLogged }, asked.request)
 }
 
-function isFor({ place, until }: Transfer, copies: number): boolean {
-  return copies > place && copies <= until
+function isFor({ place, until }: Transfer, replicaCount: number): boolean {
+  return replicaCount > place && replicaCount <= until
 }
 
 /** Returns the node, if any, that has taken over from this one for objects with this replica count. */
-export function successorFor(state: VnodeState, copies: number): NodeId | undefined {
-  const transfer = state.transfers.find((each) => each.stage === 'taken-over' && isFor(each, copies))
+export function successorFor(state: VnodeState, replicaCount: number): NodeId | undefined {
+  const transfer = state.transfers.find((each) => each.stage === 'taken-over' && isFor(each, replicaCount))
   return transfer !== undefined && acceptsWrites(state, transfer.receiver) ? transfer.receiver : undefined
 }
 
