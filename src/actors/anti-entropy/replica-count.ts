@@ -117,13 +117,13 @@ export function rowsRead(
   raising.timerAt = undefined
   if (message.failed) raising.repeatUntil = turn.now + oldPutMsMax
   for (const { key, object } of message.rows) {
-    const copies = replicaCountOf(raising, key)
-    if (modeOf(object).replicaCount >= copies || turn.objects.isCleared(key)) continue
+    const replicaCount = replicaCountOf(raising, key)
+    if (modeOf(object).replicaCount >= replicaCount || turn.objects.isCleared(key)) continue
     const hash = hashOf(ring, key)
     // Anti-entropy replaces a corrupt copy with a good one, whose n is then raised if necessary.
     if (!hasValidChecksum(object, hash)) continue
     raising.hasFound = true
-    turn.send(vnodeAddress(self.node, partition), { type: 'raise-copies', key, hash, copies })
+    turn.send(vnodeAddress(self.node, partition), { type: 'raise-copies', key, hash, copies: replicaCount })
   }
   // The replicas are about to differ, so reset the anti-entropy backoff.
   if (raising.hasFound) state.equalRounds = -1

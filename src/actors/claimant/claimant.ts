@@ -28,7 +28,7 @@ export interface TransferState {
   stage: 'waiting' | 'running' | 'done'
   /** The start counts of both nodes when the transfer started. A restarted node knows nothing about it. */
   receiverStartCount: number
-  giverStartCount: number
+  sourceStartCount: number
   begunAt: Millis
   endedAt: Millis
   /** When the receiver last reported progress. */
@@ -45,7 +45,7 @@ export interface TransferState {
 export interface PendingDrop {
   readonly node: NodeId
   readonly partition: Partition
-  readonly copies: number
+  readonly replicaCount: number
   /** The start count of the incarnation that transferred the partition. */
   readonly startCount: number
   readonly due: Millis
@@ -210,7 +210,7 @@ function resumeChange(state: ClaimantState, turn: Turn): void {
         transfer,
         stage: 'waiting',
         receiverStartCount: 0,
-        giverStartCount: 0,
+        sourceStartCount: 0,
         begunAt: 0,
         endedAt: 0,
         progressAt: 0,
@@ -233,12 +233,12 @@ function persistArrived(state: ClaimantState, turn: Turn): void {
   persistRing(state, withMoved(ring, arrived), turn)
 }
 
-function endChange(state: ClaimantState, copies: number, turn: Turn): void {
+function endChange(state: ClaimantState, replicaCount: number, turn: Turn): void {
   if (state.transfers.size > 0)
     turn.note(`the ring has changed: ${state.transfers.size} partition replicas have moved`)
-  for (const { transfer, giverStartCount: startCount } of state.transfers.values()) {
+  for (const { transfer, sourceStartCount: startCount } of state.transfers.values()) {
     const { source: node, partition } = transfer
-    state.drops.push({ node, partition, copies, startCount, due: turn.now + oldRingMsMax })
+    state.drops.push({ node, partition, replicaCount, startCount, due: turn.now + oldRingMsMax })
   }
   state.transfers.clear()
   state.arrived = []
@@ -274,8 +274,8 @@ function recheckDone(state: ClaimantState, each: TransferState): void {
   const ring = state.persisting ?? state.ring
   if (ring?.change === undefined || ring.change.moved[partition] === 1) return
   const isSameIncarnation = (node: NodeId, startCount: number) => state.nodes[node]?.generation === startCount
-  const isGiverSame = isLost(state, source) || isSameIncarnation(source, each.giverStartCount)
-  if (isGiverSame && isSameIncarnation(receiver, each.receiverStartCount)) return
+  const isSourceSame = isLost(state, source) || isSameIncarnation(source, each.sourceStartCount)
+  if (isSourceSame && isSameIncarnation(receiver, each.receiverStartCount)) return
   each.stage = 'waiting'
   state.arrived = state.arrived.filter((arrived) => arrived !== partition)
 }
@@ -311,8 +311,8 @@ function reasonToWait(
   if (!isLost(state, source) && state.nodes[source]?.state !== 'up')
     return `node ${source}, the source, is not up`
   // A former source still relays requests to its own receiver, which may be the source of this transfer.
-  const isFormerGiver = state.drops.some((drop) => drop.node === receiver && drop.partition === partition)
-  if (isFormerGiver) return `node ${receiver} has not dropped its former copy of the partition yet`
+  const isFormerSource = state.drops.some((drop) => drop.node === receiver && drop.partition === partition)
+  if (isFormerSource) return `node ${receiver} has not dropped its former copy of the partition yet`
   for (const node of [receiver, source]) {
     if ((running.get(node) ?? 0) >= transfersPerNodeMax)
       return `node ${node} is busy with ${transfersPerNodeMax} other transfers`
@@ -330,7 +330,7 @@ function startTransfer(state: ClaimantState, each: TransferState, turn: Turn): v
   const { partition, place, source, receiver } = each.transfer
   each.stage = 'running'
   each.receiverStartCount = startCountOf(state, receiver)
-  each.giverStartCount = startCountOf(state, source)
+  each.sourceStartCount = startCountOf(state, source)
   each.begunAt = turn.now
   each.progressAt = turn.now
   each.tries++
@@ -380,12 +380,12 @@ function dropTransferred(state: ClaimantState, turn: Turn): void {
   const due = state.drops.filter((drop) => drop.due <= turn.now)
   if (due.length === 0) return
   state.drops = state.drops.filter((drop) => drop.due > turn.now)
-  for (const { node, partition, copies, startCount } of due) {
+  for (const { node, partition, replicaCount, startCount } of due) {
     const view = state.nodes[node]
     const isReachable = view?.state === 'up' || view?.state === 'slow' || view?.state === 'starting'
     // A later incarnation may hold writes that no receiver got, so it hands back its data itself
     // (vnode/handoff/leftovers.ts).
     if (isReachable && view.generation === startCount)
-      turn.send(vnodeAddress(node, partition), { type: 'drop-partition', copies })
+      turn.send(vnodeAddress(node, partition), { type: 'drop-partition', copies: replicaCount })
   }
 }

@@ -15,7 +15,7 @@ import type { Actor, Turn } from '../actor.js'
 
 interface NodeRecord {
   state: NodeState
-  generation: number
+  startCount: number
   /** Times of the failures within limits.restartWindowMs, oldest first. */
   readonly failures: Millis[]
 }
@@ -60,17 +60,17 @@ export const supervisorActor: Actor<SupervisorState, SupervisorMessage> = {
 function recordOf(state: SupervisorState, node: NodeId): NodeRecord {
   let record = state.nodes.get(node)
   if (record === undefined) {
-    record = { state: 'starting', generation: 0, failures: [] }
+    record = { state: 'starting', startCount: 0, failures: [] }
     state.nodes.set(node, record)
   }
   return record
 }
 
-function nodeReady(state: SupervisorState, node: NodeId, generation: number, turn: Turn): void {
+function nodeReady(state: SupervisorState, node: NodeId, startCount: number, turn: Turn): void {
   const record = recordOf(state, node)
   record.state = 'up'
-  record.generation = generation
-  turn.note(`node ${node} is up, start ${generation}`)
+  record.startCount = startCount
+  turn.note(`node ${node} is up, start ${startCount}`)
   publishNodes(state, turn)
 }
 
@@ -81,7 +81,7 @@ function nodeRemoved(state: SupervisorState, node: NodeId, turn: Turn): void {
 
 function nodeExited(state: SupervisorState, message: NodeExited, turn: Turn): void {
   const record = recordOf(state, message.node)
-  record.generation = Math.max(record.generation, message.generation)
+  record.startCount = Math.max(record.startCount, message.generation)
   if (!message.failure) {
     record.state = 'draining'
     turn.note(`node ${message.node} shuts down: ${message.reason}`)
@@ -150,7 +150,7 @@ function changeState(state: SupervisorState, node: NodeId, from: NodeState, to: 
 function publishNodes(state: SupervisorState, turn: Turn): void {
   const nodes: NodeView[] = []
   for (const [node, record] of state.nodes)
-    nodes.push({ node, state: record.state, generation: record.generation })
+    nodes.push({ node, state: record.state, generation: record.startCount })
   const message = { type: 'nodes-changed', version: ++state.version, nodes } as const
   turn.send(singleAddress('host', supervisorThread), message)
   for (const [node, record] of state.nodes) {
