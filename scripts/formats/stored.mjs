@@ -120,7 +120,7 @@ export async function derivedRows() {
   const derived = await load('storage/derived-rows')
   const lists = await load('storage/list-rows')
   const trees = await load('storage/tree-rows')
-  const { accountsRow, encodeAccounts, encodeTotals } = await load('runtime/accounts/account-codec')
+  const { keyStatsRow, encodeKeyStats, encodeTotals } = await load('runtime/key-stats/stats-codec')
   const prefix = bucketPrefix('orders')
   const account = { objects: 9, keys: 8, expires: 7, expirySum: 6, high: 5, low: 4, knownUntil: time }
   const accounts = { asOf: time - 1, buckets: [{ prefix, byPartition: [undefined, account] }] }
@@ -129,7 +129,7 @@ export async function derivedRows() {
   const pair = (row, value) => `${hex(row)} ${hex(value)}`
   const write = ({ row, value }) => pair(row, value)
   return {
-    accounts: pair(accountsRow, encodeAccounts({ incarnation: 11, sequence: 12 }, 16, accounts, time)),
+    accounts: pair(keyStatsRow, encodeKeyStats({ incarnation: 11, sequence: 12 }, 16, accounts, time)),
     totals: pair(derived.totalsRow(300, prefix), encodeTotals({ ...account, allHigh: 3, allLow: 2 })),
     expiry: pair(derived.expiryRow(300, time, key), derived.encodeSize(70_000)),
     'recent keys': pair(derived.recentRow(300), derived.encodeKeys([{ key, hash }])),

@@ -105,10 +105,10 @@ export class NodeDispatcher implements Dispatcher {
   }
 
   nextDue(): Millis | undefined {
-    const { journal, admission, accounts, backpressure, tasks } = this.engine
+    const { journal, admission, keyStats, backpressure, tasks } = this.engine
     let due = earlier(this.router.nextDue(), journal.nextDue())
     due = earlier(due, admission.nextDue())
-    due = earlier(due, accounts.nextDue())
+    due = earlier(due, keyStats.nextDue())
     due = earlier(due, backpressure.nextDue())
     if (this.cluster.ring !== undefined) for (const task of tasks) due = earlier(due, task.nextDue())
     return due
@@ -155,10 +155,10 @@ export class NodeDispatcher implements Dispatcher {
 
   /** Runs background work. Watchers are notified last, because that work finds expired keys. */
   private maintain(): void {
-    const { tasks, accounts, admission, walks, changes } = this.engine
+    const { tasks, keyStats, admission, walks, changes } = this.engine
     const { now, wall } = this.turn
     if (this.cluster.ring !== undefined) for (const task of tasks) task.pump(now, this.queued)
-    accounts.pump(now, wall)
+    keyStats.pump(now, wall)
     admission.pump(now)
     walks.pump(now)
     if (!changes.isWatched) return

@@ -8,7 +8,7 @@ import type { FetchHintEntries, FetchHintPage } from '../core/protocol/hint.js'
 import type { FetchEntries } from '../core/protocol/range.js'
 import { preferenceList } from '../core/ring/preference.js'
 import type { Ring } from '../core/ring/ring.js'
-import { reportAccounts } from './accounts/accounts.js'
+import { reportKeyStats } from './key-stats/key-stats.js'
 import type { NodePorts } from './ports.js'
 import type { Router } from './router.js'
 import type { StorageEngine } from './storage-engine.js'
@@ -45,6 +45,6 @@ export class NodeQueries {
       isAmong(preferenceList(ring, partition), wanted.n, this.ports.thread) &&
       this.vnodes.isServing(partition) &&
       !this.turn.lost?.hasPrefix(partition, wanted.prefix)
-    return reportAccounts(this.engine.accounts, wanted, isServing)
+    return reportKeyStats(this.engine.keyStats, wanted, isServing)
   }
 }

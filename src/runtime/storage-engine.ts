@@ -8,8 +8,6 @@ import type { Key, Millis, Partition } from '../base/units.js'
 import type { Envelope } from '../core/protocol/envelope.js'
 import { hashOf as hashInRing, partitionOf } from '../core/ring/ring.js'
 import { objectRow } from '../storage/row-keys.js'
-import { Accounts } from './accounts/accounts.js'
-import { Census } from './accounts/census.js'
 import { Admission } from './background/admission.js'
 import { DeadObjects } from './background/dead-objects.js'
 import { Drops } from './background/drops.js'
@@ -24,6 +22,8 @@ import { LoggedCopies } from './commit/logged-copies.js'
 import { DerivedData } from './derived/derived-data.js'
 import { RowCensus } from './derived/row-census.js'
 import { StoredKeys } from './derived/stored-keys.js'
+import { Census } from './key-stats/census.js'
+import { KeyStats } from './key-stats/key-stats.js'
 import { ListMaker } from './lists/list-maker.js'
 import { ListMemory } from './lists/list-memory.js'
 import { ListReader } from './lists/list-reader.js'
@@ -58,7 +58,7 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
   const { store, derived } = storage
   const { router, cluster } = node
   const parts = openWritePath(ports, storage, node)
-  const { journal, admission, accounts, walks, lists, objects, hashOf } = parts
+  const { journal, admission, keyStats, walks, lists, objects, hashOf } = parts
   const reader = new ListReader(ports, storage, lists, () => ({
     ring: cluster.knownRing,
     lacking: node.lacking(),
@@ -69,7 +69,7 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
   const tasks: readonly Task[] = [
     warming,
     new Drops(ports, storage, { ...parts, generations: ports.generations }),
-    new Census(ports, accounts, walks, hashOf, warming),
+    new Census(ports, keyStats, walks, hashOf, warming),
     new RowCensus(ports, { store, derived, admission, hashOf, mayRun }),
     lists,
     parts.listMaker,
@@ -101,21 +101,21 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
     partitionOf: (hash) => partitionOf(cluster.knownRing, hash),
     lacksSince: () => (node.isCatchingUp() ? (catchUp?.since ?? lostCopy) : undefined),
     followers: () => followers,
-    lastRows: (sequence) => accounts.rowsAtEnd({ incarnation, sequence }, walks.volatileKeys),
+    lastRows: (sequence) => keyStats.rowsAtEnd({ incarnation, sequence }, walks.volatileKeys),
   })
-  const saved = storage.accounts ?? storage.rowAccounts
-  const accounts: Accounts = new Accounts(memory, trees.partitions, ports.wall(), saved, {
+  const saved = storage.keyStats ?? storage.rowStats
+  const keyStats: KeyStats = new KeyStats(memory, trees.partitions, ports.wall(), saved, {
     vanished: (entry) => lists.evicted(entry),
     expired: (entry) => {
       if (changes.isWatched) changes.expired(entry)
     },
   })
-  const walks = new Walks(ports, storage, journal, hashOf, deliver, admission, accounts)
-  const lists = new Lists(ports, storage, journal, accounts)
+  const walks = new Walks(ports, storage, journal, hashOf, deliver, admission, keyStats)
+  const lists = new Lists(ports, storage, journal, keyStats)
   const storedKeys = new StoredKeys(ports, storage, journal, hashOf)
   const listMaker = new ListMaker(ports, storage, { lists, journal, admission, hashOf })
   const followers = [storedKeys, listMaker]
-  const derived = new DerivedData(storage, accounts, lists)
+  const derived = new DerivedData(storage, keyStats, lists)
   const logged = new LoggedCopies(store, journal, (key) => objectRow(trees.partitionOf(hashOf(key)), key))
   const { volatileKeys } = walks
   const objects = new NodeObjects(
@@ -129,7 +129,7 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
     changes,
   )
   const helpers = { hashOf, deliver, isDeleted: (key: Key) => journal.isDeleted(key) }
-  return { ...helpers, objects, journal, admission, changes, accounts, walks, lists, storedKeys, listMaker }
+  return { ...helpers, objects, journal, admission, changes, keyStats, walks, lists, storedKeys, listMaker }
 }
 
 function openPartitions(
@@ -149,7 +149,7 @@ function openPartitions(
       trees.isEmpty(partition) ? Number.POSITIVE_INFINITY : derived.expiries.earliest(partition),
     tree: (partition, replicasMin) => trees.tree(partition, replicasMin),
     holds: (partition, replicasMin, replicasMax) => trees.holds(partition, replicasMin, replicasMax),
-    sum: (partition, prefix, n, asOf) => replicaSum(storage, parts.accounts, partition, prefix, n, asOf),
+    sum: (partition, prefix, n, asOf) => replicaSum(storage, parts.keyStats, partition, prefix, n, asOf),
     correctLeaves: ({ partition, replicasMin, leaves, sums, since }) =>
       trees.correct(partition, replicasMin, leaves, sums, since),
   }

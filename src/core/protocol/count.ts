@@ -1,5 +1,5 @@
 // The messages for counting a bucket without reading it. Each node reports the key statistics of its
-// partitions, from runtime/accounts. A partition's count is the one on which r replicas agree.
+// partitions, from runtime/key-stats. A partition's count is the one on which r replicas agree.
 //
 //     client --tally--> gateway --fetch-accounts--> dispatchers of the nodes
 //            <--tally-answered | tally-failed--     <--accounts-fetched | accounts-failed--
@@ -11,7 +11,7 @@ import type { Conflicts } from '../versions/object.js'
 /** Client to gateway: count a bucket's live keys. The response is `tally-answered` or `tally-failed`. */
 export interface CountRequest {
   readonly type: 'tally'
-  /** The bucket's mode, which decides whether older siblings count (runtime/accounts/shadowed-values.ts). */
+  /** The bucket's mode, which decides whether older siblings count (runtime/key-stats/shadowed-values.ts). */
   readonly conflicts?: Conflicts | undefined
   /** The prefix of all keys in the bucket. */
   readonly prefix: string

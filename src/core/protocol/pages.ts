@@ -83,7 +83,7 @@ export interface FetchPage {
   readonly since: Timestamp
   /** The form 'sum' requests only the sum, without a page. */
   readonly form: ListedForm | 'sum'
-  /** The bucket's mode, which decides whether older siblings count (runtime/accounts/shadowed-values.ts). */
+  /** The bucket's mode, which decides whether older siblings count (runtime/key-stats/shadowed-values.ts). */
   readonly conflicts?: Conflicts | undefined
   /** The parameters of the sum: the bucket's n, and the time at which expiry is evaluated. */
   readonly n: number

@@ -22,7 +22,7 @@ export interface EntriesQuery {
   /** Whether to return the entries in descending order. */
   readonly isReverse: boolean
   readonly n: number
-  /** The bucket's mode, which decides whether older siblings count (runtime/accounts/shadowed-values.ts). */
+  /** The bucket's mode, which decides whether older siblings count (runtime/key-stats/shadowed-values.ts). */
   readonly conflicts?: Conflicts | undefined
 }
 

@@ -1,17 +1,17 @@
 // Recounts a node's objects from its memory and its disk, and compares the result with the node's key
-// statistics (runtime/accounts).
+// statistics (runtime/key-stats).
 
 import type { Key, Millis } from '../../base/units.js'
 import { sign } from '../../core/merkle/signature.js'
 import { isHintKey } from '../../core/protocol/hint.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
-import { Account, BucketAccounts } from '../../runtime/accounts/account.js'
+import { BucketStats, PartitionStats } from '../../runtime/key-stats/partition-stats.js'
 import { keyOfRow, partitionBounds } from '../../storage/row-keys.js'
 import { wrongDerivedRow } from './derived-check.js'
 import type { SimNode } from './node.js'
 
-const accountFields = Object.keys(new Account()) as (keyof Account)[]
+const accountFields = Object.keys(new PartitionStats()) as (keyof PartitionStats)[]
 
 /**
  * Returns all objects of a node, from memory if they are there and otherwise from disk. The bytes are valid
@@ -54,24 +54,24 @@ export function heldBy(node: SimNode, ring: Ring): readonly Held[] {
 
 /** Describes the node's first incorrect key statistics, in memory or on disk. */
 export function wrongAccount(node: SimNode, ring: Ring, held = heldBy(node, ring)): string | undefined {
-  const accounts = node.dispatcher?.engine.accounts
-  if (accounts === undefined) return undefined
-  accounts.advance(accounts.asOf)
-  const counted = new Map<string, BucketAccounts>()
+  const keyStats = node.dispatcher?.engine.keyStats
+  if (keyStats === undefined) return undefined
+  keyStats.advance(keyStats.asOf)
+  const counted = new Map<string, BucketStats>()
   const signature = { high: 0, low: 0 }
   for (const { key, hash, object, ends } of held) {
     const prefix = key.slice(0, key.indexOf('\0') + 1)
     const partition = partitionOf(ring, hash)
-    const bucket = counted.get(prefix) ?? new BucketAccounts(prefix, ring.partitions)
+    const bucket = counted.get(prefix) ?? new BucketStats(prefix, ring.partitions)
     counted.set(prefix, bucket)
     sign(object, hash, signature)
-    bucket.at(partition).change(1, ends, accounts.asOf, signature)
+    bucket.at(partition).change(1, ends, keyStats.asOf, signature)
   }
-  for (const prefix of new Set([...counted.keys(), ...(accounts.prefixes() ?? [])])) {
+  for (const prefix of new Set([...counted.keys(), ...(keyStats.prefixes() ?? [])])) {
     for (let partition = 0; partition < ring.partitions; partition++) {
-      const kept = accounts.of(prefix, partition)
+      const kept = keyStats.of(prefix, partition)
       if (kept === undefined) continue
-      const right = counted.get(prefix)?.at(partition) ?? new Account()
+      const right = counted.get(prefix)?.at(partition) ?? new PartitionStats()
       right.knownUntil = kept.knownUntil
       // A floating-point sum depends on the order of its terms.
       if (Math.abs(right.expirySum - kept.expirySum) < 1) right.expirySum = kept.expirySum

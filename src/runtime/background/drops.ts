@@ -11,8 +11,8 @@ import { bucketPrefix } from '../../base/internal-key.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import { keyOfRow, objectRow } from '../../storage/row-keys.js'
 import type { Row } from '../../storage/store.js'
-import type { Accounts } from '../accounts/accounts.js'
 import type { Journal } from '../commit/journal.js'
+import type { KeyStats } from '../key-stats/key-stats.js'
 import type { NodeStorage, StoragePorts } from '../ports.js'
 import { ClearedKeys, type Generations } from '../shared/generations.js'
 import type { Admission } from './admission.js'
@@ -51,7 +51,7 @@ export interface DropsParts {
   readonly journal: Journal
   readonly objects: Pick<Objects, 'delete'>
   readonly admission: Admission
-  readonly accounts: Accounts
+  readonly keyStats: KeyStats
   readonly hashOf: (key: Key) => number
   readonly generations: Generations
 }
@@ -139,7 +139,7 @@ export class Drops {
 
   /** True if the node definitely holds no cleared key. False is inconclusive. */
   private holdsNone(): boolean {
-    const prefixes = this.parts.accounts.prefixes()
+    const prefixes = this.parts.keyStats.prefixes()
     if (prefixes === undefined) return false
     for (const prefix of prefixes) if (this.cleared.has(prefix as Key)) return false
     return true

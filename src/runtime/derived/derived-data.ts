@@ -1,19 +1,20 @@
 // The one place through which a change to an object reaches everything that a node derives from its objects:
-// the hash trees, the accounts, the sorted lists, the shadowed values and the derived rows. Hints have none.
+// the hash trees, the statistics, the sorted lists, the shadowed values and the derived rows. Hints have
+// none.
 //
 // Invariant: each method is called before the object buffer changes, because `before` points into it.
 
 import type { Key, Millis, Partition } from '../../base/units.js'
 import type { RowSignature } from '../../core/merkle/signature.js'
 import type { Located } from '../../core/versions/encoded-object.js'
-import type { Accounts } from '../accounts/accounts.js'
+import type { KeyStats } from '../key-stats/key-stats.js'
 import type { Lists } from '../lists/lists.js'
 import type { NodeStorage } from '../ports.js'
 
 export class DerivedData {
   constructor(
     private readonly storage: NodeStorage,
-    private readonly accounts: Accounts,
+    private readonly keyStats: KeyStats,
     private readonly lists: Lists,
   ) {}
 
@@ -28,7 +29,7 @@ export class DerivedData {
   ): RowSignature {
     const { trees, derived, shadowed } = this.storage
     const stored = trees.update(hash, before, after, now)
-    this.accounts.update(partition, key, hash, before, after, stored, trees.signatureAfter)
+    this.keyStats.update(partition, key, hash, before, after, stored, trees.signatureAfter)
     this.lists.update(key, hash, before, after)
     if (before !== undefined) derived.replacing(key, hash, before)
     if (after === undefined) return stored
@@ -49,7 +50,7 @@ export class DerivedData {
     derived.markUnknown(partition)
     if (!isUnreadable) return
     trees.markUnsound(partition)
-    this.accounts.markUnknown(partition)
+    this.keyStats.markUnknown(partition)
     this.lists.replacesCorrupt(key)
   }
 }

@@ -1,6 +1,6 @@
-// The accounts of a node's rows, by partition and bucket. The live accounts (accounts/accounts.ts) also cover
-// unflushed and volatile objects and follow the clock. These totals change only when a batch changes a row,
-// and are stored in that batch, so a node that has crashed can count without reading its objects.
+// The statistics of a node's rows, by partition and bucket. The live statistics (key-stats/key-stats.ts) also
+// cover unflushed and volatile objects and follow the clock. These totals change only when a batch changes a
+// row, and are stored in that batch, so a node that has crashed can count without reading its objects.
 //
 // Invariant: the signatures of a partition's totals add up to the roots of its stored hash trees. Every
 // release maintains those trees, so a start detects totals that an earlier release has left behind.
@@ -10,8 +10,8 @@ import type { Signature } from '../../core/merkle/signature.js'
 import { prefixOfTotalsRow, totalsRow } from '../../storage/derived-rows.js'
 import { partitionOfRow } from '../../storage/row-keys.js'
 import type { RowKey, Write } from '../../storage/store.js'
-import { Totals } from '../accounts/account.js'
-import { decodeTotals, encodeTotals } from '../accounts/account-codec.js'
+import { Totals } from '../key-stats/partition-stats.js'
+import { decodeTotals, encodeTotals } from '../key-stats/stats-codec.js'
 
 export class RowTotals {
   /** Keyed by partition, then by bucket prefix. */

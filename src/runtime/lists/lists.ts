@@ -15,8 +15,8 @@ import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import type { EntryPlace } from '../../storage/buffer/live-entries.js'
 import { headerWrite, listRow, ownerWrite } from '../../storage/list-rows.js'
 import type { Write } from '../../storage/store.js'
-import type { Accounts } from '../accounts/accounts.js'
 import type { Journal } from '../commit/journal.js'
+import type { KeyStats } from '../key-stats/key-stats.js'
 import type { NodeStorage, StoragePorts } from '../ports.js'
 import { ClearedKeys } from '../shared/generations.js'
 import { List, locate, nameOf } from './list.js'
@@ -65,7 +65,7 @@ export class Lists {
     private readonly ports: StoragePorts,
     private readonly storage: NodeStorage,
     private readonly journal: Journal,
-    private readonly accounts: Accounts,
+    private readonly keyStats: KeyStats,
   ) {
     this.cleared = new ClearedKeys(ports.generations)
     for (const list of storage.lists ?? none) this.add(list)
@@ -113,7 +113,7 @@ export class Lists {
     if (this.ports.now() < (this.tooLargeUntil.get(prefix + name) ?? 0)) return undefined
     this.tooLargeUntil.delete(prefix + name)
     const isStored = this.storage.lists !== undefined && this.journal.failed === undefined
-    const isEmpty = this.accounts.isEmpty(prefix)
+    const isEmpty = this.keyStats.isEmpty(prefix)
     const built = isEmpty ? this.storage.trees.partitions : 0
     const list = new List({ id: this.lastId + 1, prefix, fields, built }, isStored)
     list.isReady = isEmpty

@@ -17,11 +17,11 @@ import { type Adopted, assess, stampFloorOf, type Verdict } from '../../storage/
 import { redoBounds } from '../../storage/redo-log/redo-record.js'
 import { objectRow } from '../../storage/row-keys.js'
 import type { Done, Store, Write } from '../../storage/store.js'
-import type { RowAccounts } from '../accounts/account.js'
-import { accountsRow, decodeAccounts, type StoredAccounts } from '../accounts/account-codec.js'
-import { ShadowedValues } from '../accounts/shadowed-values.js'
 import { Trees } from '../commit/trees.js'
 import { DerivedRows } from '../derived/derived-rows.js'
+import type { RowStats } from '../key-stats/partition-stats.js'
+import { ShadowedValues } from '../key-stats/shadowed-values.js'
+import { decodeKeyStats, keyStatsRow, type StoredKeyStats } from '../key-stats/stats-codec.js'
 import type { IncarnationInfo, NodeStorage } from '../ports.js'
 import type { RowCopy } from '../repair/copy-rows.js'
 import { batchRows, restoreRedo } from './replay-log.js'
@@ -70,7 +70,7 @@ interface Summaries {
   readonly trees: Trees
   readonly derived: DerivedRows
   readonly shadowed: ShadowedValues
-  readonly rowAccounts: RowAccounts | undefined
+  readonly rowStats: RowStats | undefined
 }
 
 export interface Recovered extends Summaries {
@@ -78,7 +78,7 @@ export interface Recovered extends Summaries {
   readonly incarnationInfo: IncarnationInfo
   readonly sequence: number
   readonly purgedUntil: Timestamp
-  readonly accounts: StoredAccounts | undefined
+  readonly keyStats: StoredKeyStats | undefined
   readonly lists?: NodeStorage['lists']
 }
 
@@ -136,8 +136,8 @@ function startIncarnation(sources: RecoverySources, done: Recovery): void {
     summariesOf(sources, verdict.amnesia ? 'all' : 'unsound', (found) => {
       if (found instanceof Error) fail('to read', found)
       else
-        readAccounts(sources, verdict, (accounts) =>
-          done(recoveredOf(sources, verdict, meta, found, accounts)),
+        readKeyStats(sources, verdict, (keyStats) =>
+          done(recoveredOf(sources, verdict, meta, found, keyStats)),
         )
     })
   }
@@ -189,9 +189,9 @@ function summariesOf(
   const shadowed = new ShadowedValues()
   const restored: Done = (error) => {
     if (error === undefined) {
-      const rowAccounts = restore.verify(trees, rescan !== 'none')
+      const rowStats = restore.verify(trees, rescan !== 'none')
       shadowed.noteAll(memory)
-      return done({ trees, derived, shadowed, rowAccounts: adopted === undefined ? rowAccounts : undefined })
+      return done({ trees, derived, shadowed, rowStats: adopted === undefined ? rowStats : undefined })
     }
     // Some objects cannot be read. The node serves the others until a walk meets the corruption, and the
     // machine has the store repaired.
@@ -209,18 +209,18 @@ function summariesOf(
 }
 
 /**
- * Reads the accounts that the previous incarnation saved. There are none if it did not shut down gracefully,
- * or ran a version without accounts.
+ * Reads the statistics that the previous incarnation saved. There are none if it did not shut down
+ * gracefully, or ran a version without statistics.
  */
-function readAccounts(
+function readKeyStats(
   { store, meta, ring, adopted }: RecoverySources,
   { amnesia }: Verdict,
-  done: (accounts: StoredAccounts | undefined) => void,
+  done: (keyStats: StoredKeyStats | undefined) => void,
 ): void {
   if (meta?.clean !== true || adopted !== undefined || amnesia) return done(undefined)
-  store.read([accountsRow], (error, [row]) => {
+  store.read([keyStatsRow], (error, [row]) => {
     const isThere = error === undefined && isBytes(row)
-    done(isThere ? decodeAccounts(row, meta, ring.partitions) : undefined)
+    done(isThere ? decodeKeyStats(row, meta, ring.partitions) : undefined)
   })
 }
 
@@ -229,7 +229,7 @@ function recoveredOf(
   verdict: Verdict,
   { incarnation, stampFloor, sequence, purgedUntil = 0 }: Meta,
   summaries: Summaries,
-  accounts: StoredAccounts | undefined,
+  keyStats: StoredKeyStats | undefined,
 ): Recovered {
   const { lacksSince } = verdict
   const catchUp = lacksSince === undefined ? undefined : { since: lacksSince, replicaCount }
@@ -239,7 +239,7 @@ function recoveredOf(
     ...summaries,
     sequence,
     purgedUntil,
-    accounts,
+    keyStats,
   }
 }
 

@@ -1,5 +1,5 @@
 // Restores the derived rows of a node at its start (runtime/derived/), and computes from their totals the
-// accounts of the objects that are not in memory.
+// statistics of the objects that are not in memory.
 //
 // Invariant: totals are used only if they match the stored hash trees. So it does not matter which release
 // wrote to the store last, or whether the store has lost rows.
@@ -10,10 +10,10 @@ import { endOf } from '../../core/versions/lifetime.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import { recentBounds, totalsBounds } from '../../storage/derived-rows.js'
 import type { Row, Store } from '../../storage/store.js'
-import { BucketAccounts, gone, type RowAccounts } from '../accounts/account.js'
 import type { Trees } from '../commit/trees.js'
 import type { DerivedRows } from '../derived/derived-rows.js'
 import { RowTotals } from '../derived/row-totals.js'
+import { BucketStats, gone, type RowStats } from '../key-stats/partition-stats.js'
 import { walkAll } from './restore-trees.js'
 
 export class DerivedRestore {
@@ -50,9 +50,9 @@ export class DerivedRestore {
   }
 
   /** Call it once the trees are restored. `areSound` is false if they could not be checked against rows. */
-  verify(trees: Trees, areSound: boolean): RowAccounts {
+  verify(trees: Trees, areSound: boolean): RowStats {
     const { derived } = this
-    const buckets = new Map<string, BucketAccounts>()
+    const buckets = new Map<string, BucketStats>()
     const unknown: Partition[] = []
     for (let partition = 0; partition < trees.partitions; partition++) {
       const root = areSound && !this.corrupt.has(partition) ? trees.storedRoot(partition) : undefined
@@ -63,9 +63,9 @@ export class DerivedRestore {
       }
       for (const [prefix, totals] of this.remaining.of(partition)) {
         if (totals.objects === 0) continue
-        const bucket = buckets.get(prefix) ?? new BucketAccounts(prefix, trees.partitions)
+        const bucket = buckets.get(prefix) ?? new BucketStats(prefix, trees.partitions)
         buckets.set(prefix, bucket)
-        bucket.byPartition[partition] = totals.toAccount()
+        bucket.byPartition[partition] = totals.toStats()
         bucket.objects += totals.objects
       }
     }

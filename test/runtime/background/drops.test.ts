@@ -5,10 +5,10 @@ import { describe, expect, it } from 'vitest'
 import { bucketPrefix } from '../../../dist/base/internal-key.js'
 import type { Key, Millis } from '../../../dist/base/units.js'
 import { hashKey } from '../../../dist/core/ring/hash.js'
-import type { Accounts } from '../../../dist/runtime/accounts/accounts.js'
 import { Admission } from '../../../dist/runtime/background/admission.js'
 import { Drops } from '../../../dist/runtime/background/drops.js'
 import type { Journal } from '../../../dist/runtime/commit/journal.js'
+import type { KeyStats } from '../../../dist/runtime/key-stats/key-stats.js'
 import { createGenerations, Generations } from '../../../dist/runtime/shared/generations.js'
 import type { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
 import { handDriven } from '../hand-driven.js'
@@ -31,7 +31,7 @@ function begin(memoryBytes = 4 * 1024 * 1024, keys = 5_000) {
     journal: { isEnding: false, deletionsQueued: 0 } as Journal,
     objects: { delete: (_partition, key, hash) => memory.remove(key, hash) },
     admission,
-    accounts: { prefixes: () => undefined } as unknown as Accounts,
+    keyStats: { prefixes: () => undefined } as unknown as KeyStats,
     hashOf,
     generations,
   })

@@ -57,7 +57,7 @@ function withSlowWalks(store: Store, world: () => World): Store {
 }
 
 const isCounted = (world: World) => () =>
-  [...world.nodes.values()].every(({ dispatcher: host }) => host?.engine.accounts.prefixes() !== undefined)
+  [...world.nodes.values()].every(({ dispatcher: host }) => host?.engine.keyStats.prefixes() !== undefined)
 
 describe('the key count of a bucket', () => {
   it('is correct while a node is down, and after it returns', () => {

@@ -11,16 +11,16 @@ export const countBugs = [
     found,
   },
   {
-    name: 'expired keys stay in the accounts',
-    file: 'runtime/accounts/expiry-wheel.js',
+    name: 'expired keys stay in the key statistics',
+    file: 'runtime/key-stats/expiry-wheel.js',
     of: 'ExpiryWheel.take',
     plant: () => () => new Uint32Array(0),
     found,
   },
   {
-    name: 'a deleted key stays in the accounts',
-    file: 'runtime/accounts/account.js',
-    of: 'Account.change',
+    name: 'a deleted key stays in the key statistics',
+    file: 'runtime/key-stats/partition-stats.js',
+    of: 'PartitionStats.change',
     plant: (change) =>
       function (by, ends, ...rest) {
         // The end time of a tombstone is negative infinity.

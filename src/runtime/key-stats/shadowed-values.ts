@@ -1,6 +1,7 @@
 // Tracks the buckets in which this node has seen an object with a shadowed value: a sibling that outlives the
-// latest one. Accounts, lists and key pages count such a key while any sibling is live. If the bucket has
-// since become last-write-wins, a get sees only the latest sibling, so clients must read the objects instead.
+// latest one. Key statistics, lists and key pages count such a key while any sibling is live. If the bucket
+// has since become last-write-wins, a get sees only the latest sibling, so clients must read the objects
+// instead.
 //
 // Invariant: a bucket is recorded no later than in the batch that logs such an object. Objects that an
 // earlier release wrote are noticed when they are loaded into memory at a start.

@@ -1,8 +1,8 @@
-// An account holds the key statistics of one bucket in one partition on one node, as sums over its objects.
+// The key statistics of one bucket in one partition on one node, as sums over its objects.
 // Two replicas with equal sums hold the same live objects.
 //
-// Invariant: an account counts an object as live if its last value expires after `asOf`, the point in time
-// that all of the node's accounts share. The same objects therefore have the same sums at the same time,
+// Invariant: the statistics count an object as live if its last value expires after `asOf`, the point in time
+// that all of the node's statistics share. The same objects therefore have the same sums at the same time,
 // regardless of the order of their changes.
 
 import type { Millis, Partition } from '../../base/units.js'
@@ -12,7 +12,7 @@ export const never: Millis = Number.POSITIVE_INFINITY
 /** The expiry time of a nonexistent object. Passing it to `endOf` makes tombstones count as expired. */
 export const gone: Millis = Number.NEGATIVE_INFINITY
 
-export class Account {
+export class PartitionStats {
   /** The number of keys with a live value. */
   keys = 0
   /** How many of the live keys have an expiry time, and the sum of those times. */
@@ -25,7 +25,7 @@ export class Account {
   objects = 0
   /**
    * The earliest expiry of an object that exists only in the store, where it cannot be looked up by hash. The
-   * account is valid until then.
+   * statistics are valid until then.
    */
   knownUntil = never
 
@@ -54,10 +54,10 @@ export class Account {
 }
 
 /**
- * The account of a bucket's rows in one partition (derived/row-totals.ts). It does not follow the clock:
+ * The statistics of a bucket's rows in one partition (derived/row-totals.ts). They do not follow the clock:
  * every row that expires counts as live, and `knownUntil` says how long that is certain.
  */
-export class Totals extends Account {
+export class Totals extends PartitionStats {
   /** The XOR of the signatures of all rows, including tombstones. */
   allHigh = 0
   allLow = 0
@@ -70,21 +70,21 @@ export class Totals extends Account {
     else if (by === 1 && ends > 0) this.limit(ends)
   }
 
-  toAccount(): Account {
+  toStats(): PartitionStats {
     const { allHigh: _high, allLow: _low, ...fields } = this
-    return Object.assign(new Account(), fields)
+    return Object.assign(new PartitionStats(), fields)
   }
 }
 
-/** The accounts a node can recover after a crash: those of its rows, except in the `unknown` partitions. */
-export interface RowAccounts {
-  readonly buckets: readonly BucketAccounts[]
+/** The statistics a node can recover after a crash: those of its rows, except in the `unknown` partitions. */
+export interface RowStats {
+  readonly buckets: readonly BucketStats[]
   readonly unknown: readonly Partition[]
 }
 
-/** The accounts of one bucket. */
-export class BucketAccounts {
-  readonly byPartition: (Account | undefined)[]
+/** The statistics of one bucket. */
+export class BucketStats {
+  readonly byPartition: (PartitionStats | undefined)[]
   /** The number of objects in the bucket. */
   objects = 0
 
@@ -96,12 +96,12 @@ export class BucketAccounts {
     this.byPartition = new Array(partitions)
   }
 
-  at(partition: Partition): Account {
+  at(partition: Partition): PartitionStats {
     const known = this.byPartition[partition]
     if (known !== undefined) return known
-    const account = new Account()
-    this.byPartition[partition] = account
-    return account
+    const stats = new PartitionStats()
+    this.byPartition[partition] = stats
+    return stats
   }
 
   drop(partition: Partition): void {

@@ -1,4 +1,4 @@
-// Counts the objects that a node's accounts do not cover: those that existed when the incarnation started,
+// Counts the objects that a node's statistics do not cover: those that existed when the incarnation started,
 // and those in a partition where an unreadable object was replaced. It reads one partition at a time, page by
 // page, when requests leave time.
 //
@@ -12,7 +12,7 @@ import type { RowsRead } from '../../core/protocol/pages.js'
 import type { Walks } from '../background/walks.js'
 import type { Warming } from '../background/warming.js'
 import type { StoragePorts } from '../ports.js'
-import type { Accounts } from './accounts.js'
+import type { KeyStats } from './key-stats.js'
 
 /** The delay after a page could not be read. */
 const retryMs: Millis = 10_000
@@ -23,7 +23,7 @@ export class Census {
 
   constructor(
     private readonly ports: StoragePorts,
-    private readonly accounts: Accounts,
+    private readonly keyStats: KeyStats,
     private readonly walks: Walks,
     private readonly hashOf: (key: Key) => number,
     private readonly warming: Pick<Warming, 'isOver'>,
@@ -31,16 +31,16 @@ export class Census {
 
   /** Returns when `pump` next has work. Returns undefined if there is none, or while a page is being read. */
   nextDue(): Millis | undefined {
-    return !this.warming.isOver || this.isReading || this.accounts.coverage.next === undefined
+    return !this.warming.isOver || this.isReading || this.keyStats.coverage.next === undefined
       ? undefined
       : this.due
   }
 
   pump(now: Millis): void {
-    if (this.warming.isOver) this.accounts.warmed()
-    const partition = this.accounts.coverage.next
+    if (this.warming.isOver) this.keyStats.warmed()
+    const partition = this.keyStats.coverage.next
     if (partition === undefined || !this.warming.isOver || this.isReading || now < this.due) return
-    this.accounts.begin(partition)
+    this.keyStats.begin(partition)
     // Use the current time, not the turn's. A walk in this turn may have listed the unflushed objects before
     // the turn's last writes.
     this.read(partition, '', this.ports.now())
@@ -63,18 +63,18 @@ export class Census {
     this.walks.readPage(wanted, (page) => {
       this.isReading = false
       // The partition may have become unknown again in the meantime.
-      if (!this.accounts.coverage.isAt(partition)) return
+      if (!this.keyStats.coverage.isAt(partition)) return
       if (!page.failed) return this.take(partition, page, begunAt)
       this.due = this.ports.now() + retryMs
-      this.accounts.markUnknown(partition)
+      this.keyStats.markUnknown(partition)
     })
   }
 
   private take(partition: Partition, { rows, next }: RowsRead, begunAt: Millis): void {
-    const { accounts } = this
-    for (const { key, object } of rows) accounts.countObject(key, this.hashOf(key), object)
-    if (next === undefined) return accounts.complete()
-    accounts.coverage.moveTo(next)
+    const { keyStats } = this
+    for (const { key, object } of rows) keyStats.countObject(key, this.hashOf(key), object)
+    if (next === undefined) return keyStats.complete()
+    keyStats.coverage.moveTo(next)
     this.read(partition, next, begunAt)
   }
 }

@@ -1,15 +1,15 @@
-// Tracks which objects a node's accounts have counted. An incarnation that starts with existing rows counts
+// Tracks which objects a node's statistics have counted. An incarnation that starts with existing rows counts
 // them in the background (census.ts), one partition at a time, in key order.
 //
 //     partition:  counted | counted | key ... position ... key | not counted | not counted
 //
-// Invariant: a change to a counted object updates its account. A change further along in the current
-// partition is recorded, and counted when that partition is finished. All other changes are left to the
-// census.
+// Invariant: a change to a counted object updates its partition's statistics. A change further along in the
+// current partition is recorded, and counted when that partition is finished. All other changes are left to
+// the census.
 
 import type { Key, Millis, Partition } from '../../base/units.js'
 
-/** The properties of an object that an account needs. */
+/** The properties of an object that the statistics need. */
 export interface Counted {
   readonly hash: number
   readonly ends: Millis

@@ -1,6 +1,6 @@
 // A timing wheel that holds the hashes of expiring keys in time slots. The sooner a slot starts, the shorter
-// it is. Once a slot has started, the accounts take it and look up each object. An object that expires later
-// is added again.
+// it is. Once a slot has started, the statistics take it and look up each object. An object that expires
+// later is added again.
 //
 // Invariant: every expiring key has its hash in a slot that starts no later than its expiry. A write that
 // postpones the expiry therefore adds nothing, and renewed sessions use no extra memory. The hash of a

@@ -2,8 +2,8 @@
 // the XOR of their signatures. They allow a bucket to be counted without reading it, and replicas to be
 // compared without listing them.
 //
-// Invariant: each account is either unknown or the sum over all objects in its bucket and partition
-// (account.ts). `DerivedData` reports every change to an object, and the object buffer reports every
+// Invariant: each statistic is either unknown or the sum over all objects in its bucket and partition
+// (partition-stats.ts). `DerivedData` reports every change to an object, and the object buffer reports every
 // eviction. Hints are not counted.
 
 import { latin1Slice } from '../../base/bytes.js'
@@ -18,16 +18,16 @@ import type { EntryPlace } from '../../storage/buffer/live-entries.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import type { Write } from '../../storage/store.js'
 import type { VolatileKeys } from '../background/volatile-keys.js'
-import { Account, BucketAccounts, gone, never, type RowAccounts } from './account.js'
-import { accountsRow, type Batch, encodeAccounts, type StoredAccounts } from './account-codec.js'
 import { type Counted, Coverage } from './coverage.js'
 import { ExpiryWheel } from './expiry-wheel.js'
+import { BucketStats, gone, never, PartitionStats, type RowStats } from './partition-stats.js'
+import { type BatchId, encodeKeyStats, keyStatsRow, type StoredKeyStats } from './stats-codec.js'
 
 /** The interval between two checks for expired keys. */
 const advanceEveryMs: Millis = 100
 /** The interval while no key expires soon. */
 const advanceEveryMsMax: Millis = 1_000
-/** The accounts lag the clock by this much, so that no count request asks for a time they have passed. */
+/** The statistics lag the clock by this much, so that no count request asks for a time they have passed. */
 const lagMs: Millis = 50
 /** Long slots of the expiry wheel are split this far in advance. */
 const divideAheadMs: Millis = 1_000
@@ -44,7 +44,7 @@ const recountAfterMs: Millis = 600_000
 /** The most memory-only objects that are subtracted at shutdown, which takes about a tenth of a second. */
 const volatileMax = 262_144
 
-const empty: Readonly<Account> = new Account()
+const empty: Readonly<PartitionStats> = new PartitionStats()
 
 export interface RemovalListener {
   /** Called for each object in memory whose last value has expired. */
@@ -53,20 +53,20 @@ export interface RemovalListener {
   vanished(entry: EntryPlace): void
 }
 
-export class Accounts {
-  private readonly buckets = new Map<string, BucketAccounts>()
+export class KeyStats {
+  private readonly buckets = new Map<string, BucketStats>()
   /** Caches the bucket of the last change, because consecutive changes usually go to the same bucket. */
-  private last: BucketAccounts
+  private last: BucketStats
   readonly coverage = new Coverage()
   /** A copy of `coverage.isWhole` for the hot path. */
   private isWhole = true
-  /** The point in time that all accounts describe. Objects that expire later are live. */
+  /** The point in time that all statistics describe. Objects that expire later are live. */
   asOf: Millis
-  /** The latest expiry up to `asOf`. The accounts are not valid for any earlier time. */
+  /** The latest expiry up to `asOf`. The statistics are not valid for any earlier time. */
   private lastExpiry: Millis = 0
   private readonly wheel = new ExpiryWheel()
   /**
-   * The time to which the accounts are advancing. Objects with hashes below `passed` have been advanced
+   * The time to which the statistics are advancing. Objects with hashes below `passed` have been advanced
    * already. `passed` is 0 when no advance is in progress.
    */
   private until: Millis = 0
@@ -80,19 +80,19 @@ export class Accounts {
   /** The cursor of the wheel's rebuild, or 0 if none is in progress. */
   private refillAt = 0
   private readonly signature: Signature = { high: 0, low: 0 }
-  /** True if the accounts were restored from row totals, so the wheel is missing the rows that expire. */
+  /** True if the statistics were restored from row totals, so the wheel is missing the rows that expire. */
   private lacksExpiries = false
 
-  /** `stored` holds the accounts saved by a graceful shutdown, or else the accounts of the rows. */
+  /** `stored` holds the statistics saved by a graceful shutdown, or else the statistics of the rows. */
   constructor(
     private readonly memory: ObjectBuffer,
     private readonly partitions: number,
     wall: Millis,
-    stored: StoredAccounts | RowAccounts | undefined,
+    stored: StoredKeyStats | RowStats | undefined,
     private readonly listener: RemovalListener,
   ) {
     this.asOf = wall - lagMs
-    this.last = new BucketAccounts('\0', partitions)
+    this.last = new BucketStats('\0', partitions)
     if (stored !== undefined && 'asOf' in stored) {
       this.asOf = stored.asOf
       this.lastExpiry = stored.asOf
@@ -103,8 +103,8 @@ export class Accounts {
     memory.onEvict = (entry, hasRow) => this.evicted(entry, hasRow)
   }
 
-  /** Adds the objects that were restored from the redo log to the accounts of the remaining rows. */
-  private restoreRows({ buckets, unknown }: RowAccounts): void {
+  /** Adds the objects that were restored from the redo log to the statistics of the remaining rows. */
+  private restoreRows({ buckets, unknown }: RowStats): void {
     for (const bucket of buckets) this.buckets.set(bucket.prefix, bucket)
     this.memory.eachEntry((entry) => this.add(entry))
     for (const partition of unknown) this.markUnknown(partition)
@@ -120,20 +120,20 @@ export class Accounts {
     this.lacksExpiries = false
     if (!this.memory.hasAllRows) return
     for (const { byPartition } of this.buckets.values()) {
-      byPartition.forEach((account, partition) => {
-        if (account !== undefined && account.knownUntil !== never) this.coverage.markStale(partition)
+      byPartition.forEach((stats, partition) => {
+        if (stats !== undefined && stats.knownUntil !== never) this.coverage.markStale(partition)
       })
     }
   }
 
-  /** Returns a bucket's account in a partition, valid until the turn ends, or undefined if it is unknown. */
-  of(prefix: string, partition: Partition): Readonly<Account> | undefined {
+  /** Returns a bucket's statistics in a partition, valid until the turn ends, or undefined if unknown. */
+  of(prefix: string, partition: Partition): Readonly<PartitionStats> | undefined {
     if (!this.isWhole && !this.coverage.hasPartition(partition)) return undefined
     this.continueAdvance()
-    const account = this.buckets.get(prefix)?.byPartition[partition] ?? empty
-    if (account.knownUntil > this.asOf) return account
+    const stats = this.buckets.get(prefix)?.byPartition[partition] ?? empty
+    if (stats.knownUntil > this.asOf) return stats
     // By now, the expiring objects may have been loaded into memory or removed.
-    const isOld = this.asOf - account.knownUntil > recountAfterMs
+    const isOld = this.asOf - stats.knownUntil > recountAfterMs
     if (this.memory.hasAllRows || isOld) this.coverage.markStale(partition)
     return undefined
   }
@@ -182,13 +182,13 @@ export class Accounts {
       return this.coverage.note(partition, key, after && { hash, ends, high, low })
     }
     const bucket = startsWith(key, last.prefix) ? last : this.bucketOf(key.slice(0, key.indexOf('\0') + 1))
-    const account = bucket.at(partition)
+    const stats = bucket.at(partition)
     if (before !== undefined) {
-      account.change(-1, was, asOf, old)
+      stats.change(-1, was, asOf, old)
       bucket.objects--
     }
     if (after !== undefined) {
-      account.change(1, ends, asOf, fresh)
+      stats.change(1, ends, asOf, fresh)
       bucket.objects++
     }
     if (bucket.objects === 0) this.forget(bucket)
@@ -209,7 +209,7 @@ export class Accounts {
     if (bytes[keyAt] === hintByte) return
     const ends = endOf(bytes, valueAt, end, gone)
     if (hasRow) {
-      if (ends !== never && ends > this.asOf) this.accountOf(entry).limit(ends)
+      if (ends !== never && ends > this.asOf) this.statsOf(entry).limit(ends)
       return
     }
     this.listener.vanished(entry)
@@ -230,15 +230,15 @@ export class Accounts {
     const ends = endOf(bytes, valueAt, end, gone)
     if (ends !== never) this.noteExpiry(hash, ends)
     signAt(bytes, valueAt, end, hash, this.signature)
-    this.accountOf(entry).change(1, ends, this.asOf, this.signature)
+    this.statsOf(entry).change(1, ends, this.asOf, this.signature)
     this.last.objects++
   }
 
   /**
-   * Returns the accounts row that this incarnation's last batch saves for the next one. Returns nothing if
-   * the accounts are incomplete, or if preparing them would take too long.
+   * Returns the statistics row that this incarnation's last batch saves for the next one. Returns nothing if
+   * the statistics are incomplete, or if preparing them would take too long.
    */
-  rowsAtEnd(batch: Batch, volatileKeys: Pick<VolatileKeys, 'objects'>): readonly Write[] {
+  rowsAtEnd(batch: BatchId, volatileKeys: Pick<VolatileKeys, 'objects'>): readonly Write[] {
     const volatile = volatileKeys.objects(volatileMax)
     if (!this.isWhole || volatile === undefined) return []
     this.continueAdvance()
@@ -250,38 +250,40 @@ export class Accounts {
       })
     }
     const buckets = [...this.buckets.values()]
-    const accounts = { asOf: this.asOf, buckets }
+    const keyStats = { asOf: this.asOf, buckets }
     return [
-      { row: accountsRow, value: encodeAccounts(batch, this.partitions, accounts, this.wheel.earliest) },
+      { row: keyStatsRow, value: encodeKeyStats(batch, this.partitions, keyStats, this.wheel.earliest) },
     ]
   }
 
   // -- buckets ------------------------------------------------------------------------------------------
 
-  private accountOf(entry: EntryPlace): Account {
+  private statsOf(entry: EntryPlace): PartitionStats {
     return this.bucketAt(entry).at(this.partitionOf(entry.hash))
   }
 
-  private bucketAt({ bytes, keyAt }: EntryPlace): BucketAccounts {
+  private bucketAt({ bytes, keyAt }: EntryPlace): BucketStats {
     const { last } = this
     if (startsAt(bytes, keyAt, last.prefix)) return last
     return this.bucketOf(latin1Slice(bytes, keyAt, bytes.indexOf(0, keyAt) + 1))
   }
 
-  private bucketOf(prefix: string): BucketAccounts {
+  private bucketOf(prefix: string): BucketStats {
     let found = this.buckets.get(prefix)
     if (found === undefined) {
-      found = new BucketAccounts(prefix, this.partitions)
+      found = new BucketStats(prefix, this.partitions)
       this.buckets.set(prefix, found)
     }
     this.last = found
     return found
   }
 
-  /** Removes an empty bucket. A cleared bucket gets a new prefix, so it never needs these accounts again. */
-  private forget(bucket: BucketAccounts): void {
+  /**
+   * Removes an empty bucket. A cleared bucket gets a new prefix, so it never needs these statistics again.
+   */
+  private forget(bucket: BucketStats): void {
     this.buckets.delete(bucket.prefix)
-    this.last = new BucketAccounts('\0', this.partitions)
+    this.last = new BucketStats('\0', this.partitions)
   }
 
   private partitionOf(hash: number): Partition {
@@ -290,7 +292,7 @@ export class Accounts {
 
   // -- unknown partitions -------------------------------------------------------------------------------
 
-  /** Marks a partition's accounts as possibly wrong, so that the census recounts it. */
+  /** Marks a partition's statistics as possibly wrong, so that the census recounts it. */
   markUnknown(partition: Partition): void {
     this.coverage.remove(partition)
     this.isWhole = false
@@ -315,12 +317,12 @@ export class Accounts {
     const { hash, ends } = object
     const asOf = this.timeOf(hash, ends)
     const bucket = this.bucketOf(key.slice(0, key.indexOf('\0') + 1))
-    const account = bucket.at(this.partitionOf(hash))
-    account.change(1, ends, asOf, object)
+    const stats = bucket.at(this.partitionOf(hash))
+    stats.change(1, ends, asOf, object)
     bucket.objects++
     if (ends === never) return
     this.noteExpiry(hash, ends)
-    if (ends > asOf && !this.memory.has(key, hash)) account.limit(ends)
+    if (ends > asOf && !this.memory.has(key, hash)) stats.limit(ends)
   }
 
   /** Called when the census has read all of the current partition. */
@@ -333,8 +335,9 @@ export class Accounts {
 
   // -- expiry -------------------------------------------------------------------------------------------
 
-  // The accounts advance from `asOf` to `until` over several turns, in hash order. In the meantime, an object
-  // is counted as of the time for its side of `passed`, and a write must subtract it as of that same time:
+  // The statistics advance from `asOf` to `until` over several turns, in hash order. In the meantime, an
+  // object is counted as of the time for its side of `passed`, and a write must subtract it as of that same
+  // time:
   //
   //     hashes:   0 ........................ passed ........................ 2^32
   //               counted as of `until`      counted as of `asOf`
@@ -352,7 +355,7 @@ export class Accounts {
   }
 
   /**
-   * Advances all accounts to `to`. Returns false if a key has already expired after that time, because the
+   * Advances all statistics to `to`. Returns false if a key has already expired after that time, because the
    * clock moved backwards.
    */
   advance(to: Millis): boolean {
@@ -363,7 +366,7 @@ export class Accounts {
     return true
   }
 
-  /** Starts advancing the accounts to `to`. */
+  /** Starts advancing the statistics to `to`. */
   private startAdvance(to: Millis): void {
     this.expiring = this.wheel.take(to)
     this.nextExpiring = 0
@@ -407,9 +410,9 @@ export class Accounts {
     const partition = this.partitionOf(hash)
     if (!this.isWhole && !this.coverage.has(partition, latin1Slice(bytes, keyAt, valueAt) as Key)) return
     signAt(bytes, valueAt, end, hash, this.signature)
-    const account = this.accountOf(entry)
-    account.change(-1, ends, asOf, this.signature)
-    account.change(1, ends, until, this.signature)
+    const stats = this.statsOf(entry)
+    stats.change(-1, ends, asOf, this.signature)
+    stats.change(1, ends, until, this.signature)
   }
 
   /** Returns when `pump` next has work, or undefined if it has none. */
@@ -417,7 +420,7 @@ export class Accounts {
     return this.due === never ? undefined : this.due
   }
 
-  /** Keeps the accounts up with the clock, a little work at a time. */
+  /** Keeps the statistics up with the clock, a little work at a time. */
   pump(now: Millis, wall: Millis): void {
     if (now < this.due) return
     if (this.passed !== 0) return this.continueAdvance(visitedMax)
@@ -444,7 +447,7 @@ export class Accounts {
   private countExpiring(): number {
     let count = 0
     for (const { byPartition } of this.buckets.values())
-      for (const account of byPartition) count += account?.expires ?? 0
+      for (const stats of byPartition) count += stats?.expires ?? 0
     return count
   }
 
@@ -474,20 +477,20 @@ function startsAt(bytes: Uint8Array, start: number, prefix: string): boolean {
 // Responds to a gateway that is counting a bucket (core/protocol/key-list.ts).
 
 /** `isServing` returns true if the node is not missing any write in the partition. */
-export function reportAccounts(
-  accounts: Accounts,
+export function reportKeyStats(
+  keyStats: KeyStats,
   { prefix, runs, asOf }: FetchKeyStats,
   isServing: (partition: Partition) => boolean,
 ): KeyStatsFetched {
-  const isPast = !accounts.advance(asOf)
+  const isPast = !keyStats.advance(asOf)
   const values: number[] = []
   for (let run = 0; run < runs.length; run += 2) {
     const end = runs[run + 1] as Partition
     for (let partition = runs[run] as Partition; partition < end; partition++) {
-      const account = isPast || !isServing(partition) ? undefined : accounts.of(prefix, partition)
-      if (account === undefined) values.push(partition, unknownKeys, 0, 0, 0, 0)
-      else if (account.keys > 0) {
-        const { keys, expires, expirySum, high, low } = account
+      const stats = isPast || !isServing(partition) ? undefined : keyStats.of(prefix, partition)
+      if (stats === undefined) values.push(partition, unknownKeys, 0, 0, 0, 0)
+      else if (stats.keys > 0) {
+        const { keys, expires, expirySum, high, low } = stats
         values.push(partition, keys, expires, expirySum, high, low)
       }
     }

@@ -1,5 +1,5 @@
-// Encodes a node's accounts as a row in its store, so that the next incarnation does not have to recount. The
-// last batch of a graceful shutdown writes this row.
+// Encodes a node's statistics as a row in its store, so that the next incarnation does not have to recount.
+// The last batch of a graceful shutdown writes this row.
 //
 // Invariant: the row is valid only for the batch that wrote it. Any later write invalidates it, even a write
 // by an older version of ringspun that does not know the row.
@@ -8,28 +8,28 @@ import { crc32 } from 'node:zlib'
 import { Reader, Writer } from '../../base/bytes.js'
 import type { Incarnation, Millis } from '../../base/units.js'
 import type { RowKey } from '../../storage/store.js'
-import { type Account, BucketAccounts, never, Totals } from './account.js'
+import { BucketStats, never, type PartitionStats, Totals } from './partition-stats.js'
 
-export const accountsRow: RowKey = 'm:accounts'
+export const keyStatsRow: RowKey = 'm:accounts'
 
 const format = 1
 
 /** Identifies the batch that wrote the row, in the same way as the meta row does. */
-export interface Batch {
+export interface BatchId {
   readonly incarnation: Incarnation
   readonly sequence: number
 }
 
-export interface StoredAccounts {
+export interface StoredKeyStats {
   readonly asOf: Millis
-  readonly buckets: readonly BucketAccounts[]
+  readonly buckets: readonly BucketStats[]
 }
 
 /** `expiresFrom` is a lower bound on the expiry times of all keys. */
-export function encodeAccounts(
-  { incarnation, sequence }: Batch,
+export function encodeKeyStats(
+  { incarnation, sequence }: BatchId,
   partitions: number,
-  { asOf, buckets }: StoredAccounts,
+  { asOf, buckets }: StoredKeyStats,
   expiresFrom: Millis,
 ): Uint8Array {
   const writer = new Writer()
@@ -43,20 +43,20 @@ export function encodeAccounts(
     writer.varint(prefix.length)
     writer.latin1(prefix)
     let count = 0
-    for (const account of byPartition) if (account !== undefined) count++
+    for (const stats of byPartition) if (stats !== undefined) count++
     writer.varint(count)
-    byPartition.forEach((account, partition) => {
-      if (account === undefined) return
+    byPartition.forEach((stats, partition) => {
+      if (stats === undefined) return
       writer.varint(partition)
-      writeAccount(writer, account, expiresFrom)
+      writeStats(writer, stats, expiresFrom)
     })
   }
   writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
   return writer.copy()
 }
 
-function writeAccount(writer: Writer, account: Account, expiresFrom: Millis): void {
-  const { objects, keys, expires, expirySum, high, low, knownUntil } = account
+function writeStats(writer: Writer, stats: PartitionStats, expiresFrom: Millis): void {
+  const { objects, keys, expires, expirySum, high, low, knownUntil } = stats
   writer.varint(objects)
   writer.varint(keys)
   writer.varint(expires)
@@ -69,37 +69,37 @@ function writeAccount(writer: Writer, account: Account, expiresFrom: Millis): vo
 }
 
 /** Returns undefined if the row was written by a different batch, or is corrupt. */
-export function decodeAccounts(
+export function decodeKeyStats(
   row: Uint8Array,
-  batch: Batch,
+  batch: BatchId,
   partitions: number,
-): StoredAccounts | undefined {
+): StoredKeyStats | undefined {
   const reader = readerOf(row)
   if (reader === undefined) return undefined
   if (reader.f64() !== batch.incarnation || reader.f64() !== batch.sequence) return undefined
   if (reader.u32() !== partitions) return undefined
   const asOf = reader.f64()
-  const buckets: BucketAccounts[] = []
+  const buckets: BucketStats[] = []
   for (let left = reader.varint(); left > 0; left--) {
-    const bucket = new BucketAccounts(reader.latin1(reader.varint()), partitions)
+    const bucket = new BucketStats(reader.latin1(reader.varint()), partitions)
     const count = reader.varint()
     for (let read = 0; read < count; read++)
-      bucket.objects += readAccount(reader, bucket.at(reader.varint())).objects
+      bucket.objects += readStats(reader, bucket.at(reader.varint())).objects
     buckets.push(bucket)
   }
   return { asOf, buckets }
 }
 
-function readAccount(reader: Reader, account: Account): Account {
-  account.objects = reader.varint()
-  account.keys = reader.varint()
-  account.expires = reader.varint()
-  account.expirySum = reader.f64()
+function readStats(reader: Reader, stats: PartitionStats): PartitionStats {
+  stats.objects = reader.varint()
+  stats.keys = reader.varint()
+  stats.expires = reader.varint()
+  stats.expirySum = reader.f64()
   reader.f64()
-  account.high = reader.f64()
-  account.low = reader.f64()
-  account.knownUntil = reader.f64()
-  return account
+  stats.high = reader.f64()
+  stats.low = reader.f64()
+  stats.knownUntil = reader.f64()
+  return stats
 }
 
 const totalsWriter = new Writer(128)
@@ -108,7 +108,7 @@ export function encodeTotals(totals: Totals): Uint8Array {
   const writer = totalsWriter
   writer.reset()
   writer.u8(format)
-  writeAccount(writer, totals, never)
+  writeStats(writer, totals, never)
   writer.u32(totals.allHigh >>> 0)
   writer.u32(totals.allLow >>> 0)
   writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
@@ -120,7 +120,7 @@ export function decodeTotals(row: Uint8Array): Totals | undefined {
   const reader = readerOf(row)
   if (reader === undefined) return undefined
   const totals = new Totals()
-  readAccount(reader, totals)
+  readStats(reader, totals)
   totals.allHigh = reader.u32()
   totals.allLow = reader.u32()
   return totals

@@ -3,7 +3,7 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { ExpiryWheel } from '../../../dist/runtime/accounts/expiry-wheel.js'
+import { ExpiryWheel } from '../../../dist/runtime/key-stats/expiry-wheel.js'
 import { runs } from '../../support/runs.js'
 
 const start = 1_700_000_000_000
