@@ -35,7 +35,7 @@ export class NodeQueries {
     else if (wanted.type === 'fetch-hint-page') engine.hintPages.fetchPage(wanted, respond)
     else if (wanted.type === 'fetch-hint-entries') engine.hintPages.fetchEntries(wanted, respond)
     else if (this.turn.lost?.hasPrefixAnywhere(wanted.prefix)) router.refuse(envelope, 'data-lost')
-    else engine.listReader.fetch({ wanted, deadline, respond })
+    else engine.indexReader.fetch({ wanted, deadline, respond })
   }
 
   private count(wanted: FetchKeyStats, ring: Ring): Message {

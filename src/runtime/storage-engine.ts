@@ -22,12 +22,12 @@ import { LoggedCopies } from './commit/logged-copies.js'
 import { DerivedData } from './derived/derived-data.js'
 import { RowCensus } from './derived/row-census.js'
 import { StoredKeys } from './derived/stored-keys.js'
+import { IndexBuilder } from './indexes/index-builder.js'
+import { IndexMemory } from './indexes/index-memory.js'
+import { IndexReader } from './indexes/index-reader.js'
+import { Indexes } from './indexes/indexes.js'
 import { Census } from './key-stats/census.js'
 import { KeyStats } from './key-stats/key-stats.js'
-import { ListMaker } from './lists/list-maker.js'
-import { ListMemory } from './lists/list-memory.js'
-import { ListReader } from './lists/list-reader.js'
-import { Lists } from './lists/lists.js'
 import { NodeObjects } from './node-objects.js'
 import { PendingReads } from './pending-reads.js'
 import type { NodeStorage, StoragePorts } from './ports.js'
@@ -58,8 +58,8 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
   const { store, derived } = storage
   const { router, cluster } = node
   const parts = openWritePath(ports, storage, node)
-  const { journal, admission, keyStats, walks, lists, objects, hashOf } = parts
-  const reader = new ListReader(ports, storage, lists, () => ({
+  const { journal, admission, keyStats, walks, indexes, objects, hashOf } = parts
+  const reader = new IndexReader(ports, storage, indexes, () => ({
     ring: cluster.knownRing,
     lacking: node.lacking(),
   }))
@@ -71,14 +71,14 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
     new Drops(ports, storage, { ...parts, generations: ports.generations }),
     new Census(ports, keyStats, walks, hashOf, warming),
     new RowCensus(ports, { store, derived, admission, hashOf, mayRun }),
-    lists,
-    parts.listMaker,
-    new ListMemory(ports, storage, { lists, journal, reader }),
+    indexes,
+    parts.indexBuilder,
+    new IndexMemory(ports, storage, { indexes, journal, reader }),
   ]
   return {
     ...parts,
     tasks,
-    listReader: reader,
+    indexReader: reader,
     partitions: openPartitions(ports, storage, parts),
     hintPages: new HintPages(ports, storage, { ...parts, volatileKeys: walks.volatileKeys }),
     prefetch: new TurnPrefetch(storage),
@@ -105,17 +105,17 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
   })
   const saved = storage.keyStats ?? storage.rowStats
   const keyStats: KeyStats = new KeyStats(memory, trees.partitions, ports.wall(), saved, {
-    vanished: (entry) => lists.evicted(entry),
+    vanished: (entry) => indexes.evicted(entry),
     expired: (entry) => {
       if (changes.isWatched) changes.expired(entry)
     },
   })
   const walks = new Walks(ports, storage, journal, hashOf, deliver, admission, keyStats)
-  const lists = new Lists(ports, storage, journal, keyStats)
+  const indexes = new Indexes(ports, storage, journal, keyStats)
   const storedKeys = new StoredKeys(ports, storage, journal, hashOf)
-  const listMaker = new ListMaker(ports, storage, { lists, journal, admission, hashOf })
-  const followers = [storedKeys, listMaker]
-  const derived = new DerivedData(storage, keyStats, lists)
+  const indexBuilder = new IndexBuilder(ports, storage, { indexes, journal, admission, hashOf })
+  const followers = [storedKeys, indexBuilder]
+  const derived = new DerivedData(storage, keyStats, indexes)
   const logged = new LoggedCopies(store, journal, (key) => objectRow(trees.partitionOf(hashOf(key)), key))
   const { volatileKeys } = walks
   const objects = new NodeObjects(
@@ -129,7 +129,18 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
     changes,
   )
   const helpers = { hashOf, deliver, isDeleted: (key: Key) => journal.isDeleted(key) }
-  return { ...helpers, objects, journal, admission, changes, keyStats, walks, lists, storedKeys, listMaker }
+  return {
+    ...helpers,
+    objects,
+    journal,
+    admission,
+    changes,
+    keyStats,
+    walks,
+    indexes,
+    storedKeys,
+    indexBuilder,
+  }
 }
 
 function openPartitions(

@@ -1,4 +1,4 @@
-// The rows of a node's sorted lists (runtime/lists). Each list has a number, and all of its rows form one
+// The rows of a node's sorted lists (runtime/indexes). Each list has a number, and all of its rows form one
 // range, so a single range deletion removes the list. It removes the header first, and a restart deletes any
 // entries that have no header.
 //

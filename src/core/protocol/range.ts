@@ -1,4 +1,4 @@
-// The messages for range queries. The nodes propose keys from their sorted lists (runtime/lists), and the
+// The messages for range queries. The nodes propose keys from their sorted lists (runtime/indexes), and the
 // client then reads those keys.
 //
 //     client --range--> gateway --fetch-entries--> dispatchers of the nodes

@@ -1,5 +1,5 @@
-// Checks a node's sorted lists (runtime/lists) against its objects in two ways. The stored rows of each list
-// must match the object rows on disk, and the entries that the list would return must match the current
+// Checks a node's sorted lists (runtime/indexes) against its objects in two ways. The stored rows of each
+// list must match the object rows on disk, and the entries that the list would return must match the current
 // objects.
 
 import { countEntry, emptyCounts } from '../../core/indexing/counts.js'
@@ -8,7 +8,7 @@ import type { IndexEntry, Piece } from '../../core/indexing/sorted-list.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
-import { List, locate } from '../../runtime/lists/list.js'
+import { Index, locate } from '../../runtime/indexes/sorted-index.js'
 import { decodeHeader, entryBounds, entryOfRow, listsAfter } from '../../storage/list-rows.js'
 import type { MemoryStore } from '../../storage/memory-store.js'
 import { keyOfRow, partitionBounds } from '../../storage/row-keys.js'
@@ -22,7 +22,7 @@ export function wrongList(node: SimNode, ring: Ring, held = heldBy(node, ring)):
   const { dispatcher, disk } = node
   if (dispatcher === undefined) return undefined
   let wrong = wrongOnDisk(disk, ring)
-  for (const list of dispatcher.engine.lists.all)
+  for (const list of dispatcher.engine.indexes.all)
     if (list.isReady) wrong ??= wrongInMemory(list, disk, ring, held)
   return wrong && `node ${node.node}, ${wrong}`
 }
@@ -33,7 +33,7 @@ function wrongOnDisk(disk: MemoryStore, ring: Ring): string | undefined {
     const { after, before } = listsAfter(id)
     const [header] = disk.rowsWithin(after, before)
     if (header === undefined) return undefined
-    const list = new List(decodeHeader(header), true)
+    const list = new Index(decodeHeader(header), true)
     id = list.id
     if (list.built < ring.partitions) continue
     const rows = disk.rowsWithin(partitionBounds(0).after, partitionBounds(0xffff).before)
@@ -44,7 +44,7 @@ function wrongOnDisk(disk: MemoryStore, ring: Ring): string | undefined {
   }
 }
 
-function wrongInMemory(list: List, disk: MemoryStore, ring: Ring, held: Objects): string | undefined {
+function wrongInMemory(list: Index, disk: MemoryStore, ring: Ring, held: Objects): string | undefined {
   const expected = entriesOf(list, held, ring)
   if (expected === undefined) return undefined
   const stored = storedEntries(list, disk).filter(({ entry }) => !list.hasChange(list.keyOf(entry)))
@@ -61,7 +61,7 @@ function wrongInMemory(list: List, disk: MemoryStore, ring: Ring, held: Objects)
   return undefined
 }
 
-function wrongSummary({ sorted: { slots } }: List, { counts, lastEnd }: Piece, own: readonly IndexEntry[]) {
+function wrongSummary({ sorted: { slots } }: Index, { counts, lastEnd }: Piece, own: readonly IndexEntry[]) {
   if (own.some(({ ends }) => ends > lastEnd)) return 'an entry outlives its piece'
   if (counts === undefined || slots === undefined) return undefined
   const counted = emptyCounts(slots)
@@ -72,7 +72,7 @@ function wrongSummary({ sorted: { slots } }: List, { counts, lastEnd }: Piece, o
 }
 
 /** Returns undefined if an object of the bucket is corrupt, so that its entry is unknown. */
-function entriesOf(list: List, objects: Objects, ring: Ring): IndexEntry[] | undefined {
+function entriesOf(list: Index, objects: Objects, ring: Ring): IndexEntry[] | undefined {
   const entries: IndexEntry[] = []
   for (const { key, object } of objects) {
     if (!key.startsWith(list.prefix)) continue
@@ -84,7 +84,7 @@ function entriesOf(list: List, objects: Objects, ring: Ring): IndexEntry[] | und
   return entries
 }
 
-function storedEntries({ id }: List, disk: MemoryStore): IndexEntry[] {
+function storedEntries({ id }: Index, disk: MemoryStore): IndexEntry[] {
   const { after, before } = entryBounds(id, { from: '', to: end })
   return disk.rowsWithin(after, before).map(entryOfRow)
 }

@@ -1,5 +1,5 @@
 // The one place through which a change to an object reaches everything that a node derives from its objects:
-// the hash trees, the statistics, the sorted lists, the shadowed values and the derived rows. Hints have
+// the hash trees, the statistics, the indexes, the shadowed values and the derived rows. Hints have
 // none.
 //
 // Invariant: each method is called before the object buffer changes, because `before` points into it.
@@ -7,15 +7,15 @@
 import type { Key, Millis, Partition } from '../../base/units.js'
 import type { RowSignature } from '../../core/merkle/signature.js'
 import type { Located } from '../../core/versions/encoded-object.js'
+import type { Indexes } from '../indexes/indexes.js'
 import type { KeyStats } from '../key-stats/key-stats.js'
-import type { Lists } from '../lists/lists.js'
 import type { NodeStorage } from '../ports.js'
 
 export class DerivedData {
   constructor(
     private readonly storage: NodeStorage,
     private readonly keyStats: KeyStats,
-    private readonly lists: Lists,
+    private readonly indexes: Indexes,
   ) {}
 
   /** Undefined means that there is no object. Returns the signature of `before`, until the next call. */
@@ -30,7 +30,7 @@ export class DerivedData {
     const { trees, derived, shadowed } = this.storage
     const stored = trees.update(hash, before, after, now)
     this.keyStats.update(partition, key, hash, before, after, stored, trees.signatureAfter)
-    this.lists.update(key, hash, before, after)
+    this.indexes.update(key, hash, before, after)
     if (before !== undefined) derived.replacing(key, hash, before)
     if (after === undefined) return stored
     shadowed.note(key, after)
@@ -51,6 +51,6 @@ export class DerivedData {
     if (!isUnreadable) return
     trees.markUnsound(partition)
     this.keyStats.markUnknown(partition)
-    this.lists.replacesCorrupt(key)
+    this.indexes.replacesCorrupt(key)
   }
 }

@@ -26,7 +26,7 @@ import type { IncarnationInfo, NodeStorage } from '../ports.js'
 import type { RowCopy } from '../repair/copy-rows.js'
 import { batchRows, restoreRedo } from './replay-log.js'
 import { DerivedRestore } from './restore-derived.js'
-import { restoreLists } from './restore-lists.js'
+import { restoreIndexes } from './restore-indexes.js'
 import { restoreTrees, type TreeSources } from './restore-trees.js'
 
 export interface RecoverySources {
@@ -79,7 +79,7 @@ export interface Recovered extends Summaries {
   readonly sequence: number
   readonly purgedUntil: Timestamp
   readonly keyStats: StoredKeyStats | undefined
-  readonly lists?: NodeStorage['lists']
+  readonly indexes?: NodeStorage['indexes']
 }
 
 /** The store could not be read or written. `corruption` describes the data loss found so far. */
@@ -97,16 +97,16 @@ export function recover(sources: RecoverySources, done: Recovery): void {
   restoreRedo({ store, memory, partitionOf: (hash) => partitionOf(ring, hash) }, (error, lost) => {
     const corruption = sources.corruption ?? lost
     if (error !== undefined) done({ failed: 'to read', error, corruption })
-    else withLists({ ...sources, corruption }, done)
+    else withIndexes({ ...sources, corruption }, done)
   })
 }
 
-function withLists(sources: RecoverySources, done: Recovery): void {
-  restoreLists(sources, lossesOf(sources).amnesia, (error, lists) => {
+function withIndexes(sources: RecoverySources, done: Recovery): void {
+  restoreIndexes(sources, lossesOf(sources).amnesia, (error, indexes) => {
     if (error !== undefined) done({ failed: 'to write', error, corruption: sources.corruption })
     else
       startIncarnation(sources, (outcome) =>
-        done('incarnationInfo' in outcome ? { ...outcome, lists } : outcome),
+        done('incarnationInfo' in outcome ? { ...outcome, indexes } : outcome),
       )
   })
 }

@@ -67,7 +67,7 @@ export function startReporting(
     memory.isNodeComplete = !dispatcher.catchingUp
     status.setComplete(node, memory.isNodeComplete)
     const { counters } = dispatcher
-    const { journal, admission, lists } = dispatcher.engine
+    const { journal, admission, indexes } = dispatcher.engine
     status.setCounter(node, 'loopDelayMs', Math.round(delayMax))
     status.setCounter(node, 'ringEpoch', dispatcher.cluster.ringEpoch)
     status.setCounter(node, 'stampFloor', journal.stampFloor)
@@ -89,7 +89,7 @@ export function startReporting(
     status.setCounter(node, 'bufferBytes', memory.liveBytes)
     status.setCounter(node, 'dirtyBytes', memory.unflushedBytes)
     status.setCounter(node, 'evictions', memory.evictions)
-    for (const [name, value] of Object.entries(lists.report()))
+    for (const [name, value] of Object.entries(indexes.report()))
       status.setCounter(node, name as CounterName, value)
     reportHints(status, node, dispatcher)
     if (at > syncDue) {

@@ -230,11 +230,11 @@ class Trace {
 
   wrap(host) {
     const { receive, step } = host
-    const { journal, lists } = host.engine
+    const { journal, indexes } = host.engine
     const { drain, flushAll } = journal
-    const { declare } = lists
-    lists.declare = (declared, wall) =>
-      this.enter({ t: 'declare', declared, wall }, () => declare.call(lists, declared, wall))
+    const { declare } = indexes
+    indexes.declare = (declared, wall) =>
+      this.enter({ t: 'declare', declared, wall }, () => declare.call(indexes, declared, wall))
     host.receive = (envelope) => {
       if (this.inside) return receive.call(host, envelope)
       this.enter({ t: 'receive', bytes: encode(envelope) }, () => receive.call(host, envelope))

@@ -250,7 +250,7 @@ export class Replay implements SimNodeWorld {
       this.counts.turns++
       host.step()
     } else if (line.t === 'answer') this.store?.answer(line)
-    else if (line.t === 'declare') host.engine.lists.declare(line.declared, line.wall)
+    else if (line.t === 'declare') host.engine.indexes.declare(line.declared, line.wall)
     else if (line.t === 'flush') host.engine.journal.flushAll(() => {})
     else if (line.t === 'drain') host.engine.journal.drain(() => {})
     else throw this.fault(`the thread did more: ${JSON.stringify(line)}`)

@@ -9,7 +9,7 @@ import { internalKey, keyIn, type SimWrite, simBucket } from '../../../dist/lab/
 import { wrongList } from '../../../dist/lab/sim/list-check.js'
 import { placeField } from '../../../dist/lab/sim/oracle.js'
 import type { World } from '../../../dist/lab/sim/world.js'
-import { ListMemory } from '../../../dist/runtime/lists/list-memory.js'
+import { IndexMemory } from '../../../dist/runtime/indexes/index-memory.js'
 import { answerOf, mustPut } from '../../lab/sim/helpers.js'
 
 export const latest: SimWrite = { conflicts: 'last-write-wins' }
@@ -45,5 +45,5 @@ export function expectRight(world: World): void {
 /** Overrides the memory limits of the lists on all running nodes. */
 export function limitLists(world: World, limits: { pinnedBytesMax?: number; changeBytesMax?: number }): void {
   for (const { dispatcher: host } of world.nodes.values())
-    Object.assign(host?.engine.tasks.find((task) => task instanceof ListMemory) as object, limits)
+    Object.assign(host?.engine.tasks.find((task) => task instanceof IndexMemory) as object, limits)
 }

@@ -101,7 +101,7 @@ describe('a range', () => {
     expect(keys(world, byPlace)).toEqual(['key-7'])
     world.pass(1_000)
     for (const { dispatcher: host } of world.nodes.values())
-      expect(host?.engine.lists.all.length).toBeLessThanOrEqual(1)
+      expect(host?.engine.indexes.all.length).toBeLessThanOrEqual(1)
   })
 })
 
@@ -139,7 +139,7 @@ describe('a list', () => {
     expect(keys(world, byPlace)).toEqual(['a'])
     const lists = () =>
       [...world.nodes.values()].reduce(
-        (sum, { dispatcher: host }) => sum + (host?.engine.lists.all.length ?? 0),
+        (sum, { dispatcher: host }) => sum + (host?.engine.indexes.all.length ?? 0),
         0,
       )
     world.pass(590_000)

@@ -16,7 +16,7 @@ import { seeds } from '../../support/runs.js'
 import { ask, byPlace, expectRight, keys, latest, limitLists, place, valueAt } from './helpers.js'
 
 const listsOf = (world: World) =>
-  [...world.nodes.values()].flatMap(({ dispatcher: host }) => host?.engine.lists ?? [])
+  [...world.nodes.values()].flatMap(({ dispatcher: host }) => host?.engine.indexes ?? [])
 const listRowsOf = (world: World) => nodeOf(world, 1).disk.rowsWithin('x', 'y')
 
 function declare(world: World): void {

@@ -1,4 +1,4 @@
-// Planted bugs: the sorted lists that ranges read (see bugs.mjs).
+// Planted bugs: the indexes that ranges read (see bugs.mjs).
 
 const found = ['a list is wrong', 'a range is wrong']
 const focus = { style: 'ranging' }
@@ -6,8 +6,8 @@ const focus = { style: 'ranging' }
 export const listBugs = [
   {
     name: 'a flush leaves the old entry of a key in the store',
-    file: 'runtime/lists/list.js',
-    of: 'List.writeRow',
+    file: 'runtime/indexes/sorted-index.js',
+    of: 'Index.writeRow',
     plant: (writeRow) =>
       function (key, writes) {
         const own = []
@@ -19,16 +19,16 @@ export const listBugs = [
   },
   {
     name: 'a start does not apply the redo log to the lists',
-    file: 'runtime/restart/restore-lists.js',
+    file: 'runtime/restart/restore-indexes.js',
     of: 'restoreChanges',
-    plant: () => (_sources, lists, done) => done(lists),
+    plant: () => (_sources, indexes, done) => done(indexes),
     found,
     focus: { ...focus, kinds: ['process', 'process', 'kill'] },
   },
   {
     name: 'a load takes the rows of keys that have changed since',
-    file: 'runtime/lists/list.js',
-    of: 'List.endLoad',
+    file: 'runtime/indexes/sorted-index.js',
+    of: 'Index.endLoad',
     plant: (endLoad) =>
       function (bounds, rows) {
         this.hasChange = () => false
@@ -40,8 +40,8 @@ export const listBugs = [
   },
   {
     name: 'a build overlooks the objects that have no rows yet',
-    file: 'runtime/lists/list-maker.js',
-    of: 'ListMaker.visitMemory',
+    file: 'runtime/indexes/index-builder.js',
+    of: 'IndexBuilder.visitMemory',
     plant: () => (pass) => {
       pass.cursor = undefined
     },
@@ -54,20 +54,20 @@ export const listBugs = [
     of: 'NodeObjects.putEncoded',
     plant: (putEncoded) =>
       function (...args) {
-        const { lists } = this.derivedData
-        this.derivedData.lists = { update() {}, replacesCorrupt() {} }
+        const { indexes } = this.derivedData
+        this.derivedData.indexes = { update() {}, replacesCorrupt() {} }
         putEncoded.apply(this, args)
-        this.derivedData.lists = lists
+        this.derivedData.indexes = indexes
       },
     found,
     focus,
   },
   {
     name: 'a clear leaves the lists as they are',
-    file: 'runtime/lists/lists.js',
-    of: 'Lists',
-    plant: (Lists) =>
-      class extends Lists {
+    file: 'runtime/indexes/indexes.js',
+    of: 'Indexes',
+    plant: (Indexes) =>
+      class extends Indexes {
         isCleared() {
           return false
         }
@@ -81,8 +81,8 @@ export const listBugs = [
   {
     name: 'a list is ready before all rows were read',
     near: 11,
-    file: 'runtime/lists/list-maker.js',
-    of: 'ListMaker.readPage',
+    file: 'runtime/indexes/index-builder.js',
+    of: 'IndexBuilder.readPage',
     plant: () =>
       function (pass) {
         this.complete(pass)

@@ -1,7 +1,7 @@
 // Responds to a gateway that asks for a page or a count of a range (core/protocol/range.ts). A request that
-// reaches a part of a list that is not in memory waits until those rows are loaded, and then starts over.
+// reaches a part of an index that is not in memory waits until those rows are loaded, and then starts over.
 //
-// Invariant: a response is computed from memory in one step, so it shows the list as it was at one instant.
+// Invariant: a response is computed from memory in one step, so it shows the index as it was at one instant.
 
 import { limits } from '../../base/limits.js'
 import type { Millis, Partition } from '../../base/units.js'
@@ -15,8 +15,8 @@ import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { entryBounds, entryOfRow } from '../../storage/list-rows.js'
 import { isCorruption, type Row } from '../../storage/store.js'
 import type { NodeStorage, StoragePorts } from '../ports.js'
-import type { List } from './list.js'
-import { type Lists, percentBuilt } from './lists.js'
+import { type Indexes, percentBuilt } from './indexes.js'
+import type { Index } from './sorted-index.js'
 
 /** The most pieces that one call counts, which takes a few milliseconds. Fewer if keys must be hashed. */
 const piecesMax = 256
@@ -40,7 +40,7 @@ export interface Replica {
 
 interface Load {
   readonly waiting: Waiting[]
-  /** The first read of the list that waits for this load. */
+  /** The first read of the index that waits for this load. */
   readonly firstRead: number
 }
 
@@ -54,38 +54,38 @@ type Found = Pick<EntriesFetched, 'entries' | 'isCut' | 'tally'>
 
 const nothing: Found = { entries: listOf([]), isCut: false, tally: [] }
 
-export class ListReader {
-  private readonly loads = new Map<List, Load>()
-  /** The longest row of the last load of each list. */
-  private readonly rowBytes = new WeakMap<List, number>()
+export class IndexReader {
+  private readonly loads = new Map<Index, Load>()
+  /** The longest row of the last load of each index. */
+  private readonly rowBytes = new WeakMap<Index, number>()
 
   constructor(
     private readonly ports: StoragePorts,
     private readonly storage: NodeStorage,
-    private readonly lists: Lists,
+    private readonly indexes: Indexes,
     private readonly replica: () => Replica,
   ) {}
 
-  /** The first read of a list that is still waiting. The pieces that it has used must stay loaded. */
-  firstWaiting(list: List): number {
-    return this.loads.get(list)?.firstRead ?? Number.POSITIVE_INFINITY
+  /** The first read of an index that is still waiting. The pieces that it has used must stay loaded. */
+  firstWaiting(index: Index): number {
+    return this.loads.get(index)?.firstRead ?? Number.POSITIVE_INFINITY
   }
 
   fetch(request: EntriesRequest, rows = 0): void {
     const { wanted, respond, deadline } = request
     const now = this.ports.now()
     if (deadline !== 0 && now > deadline) return respond({ type: 'entries-failed', code: 'expired' })
-    if (this.lists.isCleared(wanted.prefix)) return this.respond(request, nothing)
-    const list = this.lists.open(wanted.prefix, wanted.fields)
-    if (list === undefined) return respond({ type: 'entries-failed', code: 'index-too-large' })
-    this.lists.noteUse(list, now)
-    if (!list.isReady) {
-      const percent = percentBuilt([list], this.storage.trees.partitions)
+    if (this.indexes.isCleared(wanted.prefix)) return this.respond(request, nothing)
+    const index = this.indexes.open(wanted.prefix, wanted.fields)
+    if (index === undefined) return respond({ type: 'entries-failed', code: 'index-too-large' })
+    this.indexes.noteUse(index, now)
+    if (!index.isReady) {
+      const percent = percentBuilt([index], this.storage.trees.partitions)
       return respond({ type: 'entries-failed', code: 'recovering', percent })
     }
-    const found = wanted.limit === 0 ? this.count(list, wanted) : this.page(list, wanted)
+    const found = wanted.limit === 0 ? this.count(index, wanted) : this.page(index, wanted)
     if (found === undefined) respond({ type: 'entries-failed', code: 'recovering' })
-    else if ('gap' in found) this.load(list, found.gap, { request, rows })
+    else if ('gap' in found) this.load(index, found.gap, { request, rows })
     else this.respond(request, found)
   }
 
@@ -100,59 +100,60 @@ export class ListReader {
     return preferenceList(ring, partition).slice(0, n).indexOf(this.ports.thread)
   }
 
-  private page({ sorted }: List, wanted: EntriesQuery): Found | Gap {
+  private page({ sorted }: Index, wanted: EntriesQuery): Found | Gap {
     const page = sorted.page(wanted, limits.walkBytesMax, this.ports.wall())
     return 'gap' in page ? page : { entries: listOf(page.entries), isCut: page.isCut, tally: [] }
   }
 
   /** Returns undefined if the count needs further calls. */
-  private count(list: List, wanted: EntriesQuery): Found | Gap | undefined {
+  private count(index: Index, wanted: EntriesQuery): Found | Gap | undefined {
     const { ring } = this.replica()
     const { n } = wanted
     const name = `${ring.epoch} ${n}`
-    const slotOf = (entry: string) => this.slotAt(ring, partitionOf(ring, hashOf(ring, list.keyOf(entry))), n)
+    const slotOf = (entry: string) =>
+      this.slotAt(ring, partitionOf(ring, hashOf(ring, index.keyOf(entry))), n)
     const slots: Slots =
       ring.nodes.length <= n ? { name, slots: 1, slotOf: () => 0 } : { name, slots: n, slotOf }
-    const sum = list.sorted.countWithin(wanted, slots, slots.slots === 1 ? piecesMax : piecesMaxHashed)
+    const sum = index.sorted.countWithin(wanted, slots, slots.slots === 1 ? piecesMax : piecesMaxHashed)
     if (sum === undefined || 'gap' in sum) return sum
     // The counts include expired entries, so the client has to count for itself if any entry can expire.
     return sum.at(-1) === 0 ? { ...nothing, tally: [...sum.subarray(0, -1)] } : nothing
   }
 
-  private load(list: List, gap: Bounds, { request, rows: rowsBefore }: Waiting): void {
-    const running = this.loads.get(list)
+  private load(index: Index, gap: Bounds, { request, rows: rowsBefore }: Waiting): void {
+    const running = this.loads.get(index)
     if (running !== undefined) return void running.waiting.push({ request, rows: rowsBefore })
     const { limit, isReverse } = request.wanted
-    const fitting = Math.ceil(limits.walkBytesMax / (this.rowBytes.get(list) ?? 4096))
+    const fitting = Math.ceil(limits.walkBytesMax / (this.rowBytes.get(index) ?? 4096))
     // A request that needs several loads gets larger ones.
     const wanted = Math.min(loadRowsMax, fitting, Math.max(loadRowsMin, limit + 1, 4 * rowsBefore))
     const count = this.ports.rarely?.('page-of-one') ? 1 : wanted
     const isBackwards = isReverse && limit > 0
     const waiting: Waiting[] = []
-    this.loads.set(list, { waiting, firstRead: list.sorted.reads })
-    const { after, before } = entryBounds(list.id, gap)
-    list.beginLoad()
+    this.loads.set(index, { waiting, firstRead: index.sorted.reads })
+    const { after, before } = entryBounds(index.id, gap)
+    index.beginLoad()
     const loaded = (error: Error | undefined, rows: readonly Row[]) => {
-      this.loads.delete(list)
+      this.loads.delete(index)
       // The request that caused this load comes last, so that a long one does not hold up the others.
       waiting.push({ request, rows: count })
       if (error === undefined) {
-        this.rowBytes.set(list, Math.max(1, ...rows.map(({ row }) => row.length)))
-        list.endLoad(covered(gap, rows, count, isBackwards), isBackwards ? rows.toReversed() : rows)
-        this.lists.changes += 1 + rows.length
+        this.rowBytes.set(index, Math.max(1, ...rows.map(({ row }) => row.length)))
+        index.endLoad(covered(gap, rows, count, isBackwards), isBackwards ? rows.toReversed() : rows)
+        this.indexes.changes += 1 + rows.length
         for (const each of waiting) this.fetch(each.request, each.rows)
-      } else this.failLoad(list, error, waiting)
+      } else this.failLoad(index, error, waiting)
       this.ports.wake()
     }
     this.storage.store.walk(after, before, count, loaded, isBackwards)
   }
 
-  private failLoad(list: List, error: Error, waiting: readonly Waiting[]): void {
-    list.endLoad(undefined, [])
+  private failLoad(index: Index, error: Error, waiting: readonly Waiting[]): void {
+    index.endLoad(undefined, [])
     for (const { request } of waiting) request.respond({ type: 'entries-failed', code: 'storage-failed' })
-    if (!isCorruption(error) || !this.lists.has(list)) return
+    if (!isCorruption(error) || !this.indexes.has(index)) return
     this.ports.corruptionFound(error)
-    this.lists.rebuild(list, 'its rows are corrupt')
+    this.indexes.rebuild(index, 'its rows are corrupt')
   }
 }
 

@@ -1,5 +1,5 @@
-// Builds the lists that are not ready, one bucket at a time and in the background. A build first records the
-// objects in memory that have no row yet as unsaved changes. It then reads the object rows, partition by
+// Builds the indexes that are not ready, one bucket at a time and in the background. A build first records
+// the objects in memory that have no row yet as unsaved changes. It then reads the object rows, partition by
 // partition, and has the journal write their entries. After a restart it resumes at the same partition.
 //
 // Invariant: a step starts only while no batch is in flight, and a page is applied without the keys that a
@@ -16,22 +16,22 @@ import type { Admission } from '../background/admission.js'
 import { RowScan } from '../background/row-scan.js'
 import type { Journal, JournalFollower } from '../commit/journal.js'
 import type { NodeStorage, StoragePorts } from '../ports.js'
-import { type List, locate } from './list.js'
-import type { Lists } from './lists.js'
+import type { Indexes } from './indexes.js'
+import { type Index, locate } from './sorted-index.js'
 
 /** The number of slots in the object buffer's index that one step visits. */
 const placesMax = 4096
 const pageRowsMax = 1024
 /** The pause after an unreadable object. Meanwhile other nodes serve ranges, and repair the object. */
 const retryMs: Millis = 10_000
-/** A build does not yield to requests for this long after a range has asked for its list. */
+/** A build does not yield to requests for this long after a range has asked for its index. */
 const awaitedMs: Millis = 1_000
 
-/** One pass over a bucket, for all of its lists that have reached the same partition. */
+/** One pass over a bucket, for all of its indexes that have reached the same partition. */
 interface Pass {
   readonly prefix: string
   readonly isStored: boolean
-  lists: readonly List[]
+  indexes: readonly Index[]
   /** The position in memory; undefined once rows are read. */
   cursor: number | undefined
   partition: number
@@ -42,14 +42,14 @@ interface Pass {
   page: readonly Row[] | undefined
 }
 
-export interface ListMakerParts {
-  readonly lists: Lists
+export interface IndexBuilderParts {
+  readonly indexes: Indexes
   readonly journal: Journal
   readonly admission: Admission
   readonly hashOf: (key: Key) => number
 }
 
-export class ListMaker implements JournalFollower {
+export class IndexBuilder implements JournalFollower {
   private pass: Pass | undefined
   /** Whether admission control has allowed the next step. */
   private slice: 'none' | 'requested' | 'granted' = 'none'
@@ -58,7 +58,7 @@ export class ListMaker implements JournalFollower {
   constructor(
     private readonly ports: StoragePorts,
     private readonly storage: NodeStorage,
-    private readonly parts: ListMakerParts,
+    private readonly parts: IndexBuilderParts,
   ) {}
 
   /** True if the node is shutting down. A failed journal also reports `isEnding`, but reads may continue. */
@@ -68,10 +68,10 @@ export class ListMaker implements JournalFollower {
   }
 
   nextDue(): Millis | undefined {
-    const { lists, journal } = this.parts
+    const { indexes, journal } = this.parts
     if (this.wantsBatch && !journal.isBusy && !journal.isEnding) return 0
     const isWaiting = this.pass?.rewritten !== undefined || (this.slice === 'requested' && !this.isAwaited())
-    return lists.building.size === 0 || isWaiting || journal.isBusy || this.isClosing ? undefined : this.due
+    return indexes.building.size === 0 || isWaiting || journal.isBusy || this.isClosing ? undefined : this.due
   }
 
   pump(): void {
@@ -81,7 +81,7 @@ export class ListMaker implements JournalFollower {
   // -- the journal ----------------------------------------------------------------------------------------
 
   get wantsBatch(): boolean {
-    return this.pass?.page !== undefined || this.parts.lists.hasUnsaved
+    return this.pass?.page !== undefined || this.parts.indexes.hasUnsaved
   }
 
   addWrites(
@@ -91,25 +91,25 @@ export class ListMaker implements JournalFollower {
   ): void {
     const { pass } = this
     if (pass?.page !== undefined) this.applyPage(pass, pass.page, writes)
-    this.parts.lists.addWrites(deleted.keys(), written, writes)
+    this.parts.indexes.addWrites(deleted.keys(), written, writes)
     if (pass?.rewritten === undefined) return
     for (const key of deleted.keys()) pass.rewritten.add(key)
     for (const { key } of written) pass.rewritten.add(key)
   }
 
   committed(): void {
-    const { lists, journal } = this.parts
-    if (journal.failed === undefined) lists.commit()
-    if (lists.building.size === 0 || this.isClosing) return
+    const { indexes, journal } = this.parts
+    if (journal.failed === undefined) indexes.commit()
+    if (indexes.building.size === 0 || this.isClosing) return
     if (journal.failed !== undefined) this.buildInMemory()
     if (this.pass?.rewritten === undefined && this.ports.now() >= this.due && this.mayStep()) this.step()
   }
 
   /** A node with a full disk still serves ranges. */
   private buildInMemory(): void {
-    const { lists } = this.parts
-    for (const list of [...lists.building])
-      if (list.isStored) lists.rebuild(list, 'the disk accepts no writes')
+    const { indexes } = this.parts
+    for (const index of [...indexes.building])
+      if (index.isStored) indexes.rebuild(index, 'the disk accepts no writes')
     if (this.pass?.isStored) this.pass = undefined
   }
 
@@ -117,7 +117,7 @@ export class ListMaker implements JournalFollower {
 
   private isAwaited(): boolean {
     const since = this.ports.now() - awaitedMs
-    for (const { usedAt } of this.parts.lists.building) if (usedAt > since) return true
+    for (const { usedAt } of this.parts.indexes.building) if (usedAt > since) return true
     return false
   }
 
@@ -143,42 +143,44 @@ export class ListMaker implements JournalFollower {
     this.ports.wake()
   }
 
-  /** Continues the current pass, unless a range is waiting for a list in another pass. */
+  /** Continues the current pass, unless a range is waiting for an index in another pass. */
   private choosePass(): Pass | undefined {
-    const building = [...this.parts.lists.building]
+    const building = [...this.parts.indexes.building]
     const since = this.ports.now() - awaitedMs
     const awaited = building.filter(({ usedAt }) => usedAt > since)
     const candidates = awaited.length > 0 ? awaited : building
     const { pass } = this
     if (pass !== undefined) {
-      pass.lists = pass.lists.filter((list) => building.includes(list))
-      if (pass.lists.some((list) => candidates.includes(list))) return pass
+      pass.indexes = pass.indexes.filter((index) => building.includes(index))
+      if (pass.indexes.some((index) => candidates.includes(index))) return pass
     }
     const [first] = candidates
     if (first === undefined) return undefined
     const { prefix, isStored, built } = first
-    const lists = building.filter(
-      (list) => list.prefix === prefix && list.isStored === isStored && list.built === built,
+    const indexes = building.filter(
+      (index) => index.prefix === prefix && index.isStored === isStored && index.built === built,
     )
     const start = { cursor: 0, scan: new RowScan(this.storage.store), rewritten: undefined, page: undefined }
-    this.pass = { prefix, isStored, lists, partition: built, ...start }
+    this.pass = { prefix, isStored, indexes, partition: built, ...start }
     return this.pass
   }
 
-  private complete({ lists }: Pass): void {
-    for (const list of lists) {
-      list.isReady = true
-      list.built = this.storage.trees.partitions
-      this.parts.lists.building.delete(list)
-      this.parts.lists.save(list)
+  private complete({ indexes }: Pass): void {
+    for (const index of indexes) {
+      index.isReady = true
+      index.built = this.storage.trees.partitions
+      this.parts.indexes.building.delete(index)
+      this.parts.indexes.save(index)
     }
     this.pass = undefined
   }
 
-  /** Moves the lists behind other buckets' lists when an object that may belong to them cannot be read. */
-  private postpone({ lists }: Pass): void {
-    const { building } = this.parts.lists
-    for (const list of lists) if (building.delete(list)) building.add(list)
+  /**
+   * Moves the indexes behind other buckets' indexes when an object that may belong to them cannot be read.
+   */
+  private postpone({ indexes }: Pass): void {
+    const { building } = this.parts.indexes
+    for (const index of indexes) if (building.delete(index)) building.add(index)
     this.pass = undefined
     this.due = this.ports.now() + retryMs
   }
@@ -193,8 +195,8 @@ export class ListMaker implements JournalFollower {
       isCorrupt ||= !hasValidChecksum(viewOf(bytes, valueAt, end), hash)
       if (isCorrupt) return
       const key = latin1Slice(bytes, keyAt, valueAt) as Key
-      for (const list of pass.lists) list.change(key, undefined, { bytes, start: valueAt, end })
-      this.parts.lists.changes++
+      for (const index of pass.indexes) index.change(key, undefined, { bytes, start: valueAt, end })
+      this.parts.indexes.changes++
     }
     pass.cursor = memory.eachEntry(visit, from, placesMax) || undefined
     if (isCorrupt) this.postpone(pass)
@@ -220,29 +222,30 @@ export class ListMaker implements JournalFollower {
   }
 
   private applyPage(pass: Pass, rows: readonly Row[], writes: Write[]): void {
-    const lists = pass.lists.filter((list) => this.parts.lists.has(list))
+    const indexes = pass.indexes.filter((index) => this.parts.indexes.has(index))
     for (const { row, value } of rows) {
       const key = keyOfRow(row)
-      if (!pass.isStored) this.addToMemory(lists, key, value)
-      else if (!pass.rewritten?.has(key)) for (const list of lists) list.addRow(key, locate(value), writes)
+      if (!pass.isStored) this.addToMemory(indexes, key, value)
+      else if (!pass.rewritten?.has(key))
+        for (const index of indexes) index.addRow(key, locate(value), writes)
     }
-    pass.lists = lists
+    pass.indexes = indexes
     pass.page = undefined
     pass.rewritten = undefined
     if (!pass.scan.advance(rows)) this.nextPartition(pass)
-    if (writes.length > 0) for (const list of lists) this.parts.lists.save(list)
+    if (writes.length > 0) for (const index of indexes) this.parts.indexes.save(index)
   }
 
-  private addToMemory(lists: readonly List[], key: Key, row: Uint8Array): void {
+  private addToMemory(indexes: readonly Index[], key: Key, row: Uint8Array): void {
     const newer = this.storage.memory.peek(key, this.parts.hashOf(key))
     if (newer === undefined && this.parts.journal.isDeleted(key)) return
-    for (const list of lists) list.change(key, undefined, locate(newer ?? row))
-    this.parts.lists.changes++
+    for (const index of indexes) index.change(key, undefined, locate(newer ?? row))
+    this.parts.indexes.changes++
   }
 
   private nextPartition(pass: Pass): void {
     pass.partition++
     pass.scan.reset()
-    for (const list of pass.lists) list.built = pass.partition
+    for (const index of pass.indexes) index.built = pass.partition
   }
 }

@@ -1,11 +1,11 @@
-// One sorted list of a node: the keys of a bucket, or one index of it. Its rows are written in the same batch
-// as the rows of its objects. Until then, a change is unsaved: it is visible in memory, and the list
-// remembers which row it replaces.
+// One index of a node: a bucket's keys in key order, or sorted by some fields. Its rows are written in the
+// same batch as the rows of its objects. Until then, a change is unsaved: it is visible in memory, and the
+// index remembers which row it replaces.
 //
 //     write --> dirty --batch composed--> written --batch committed--> committed --no load running-->
 //     forgotten
 //
-// Invariants: after every batch, the rows of a list are exactly the entries of the object rows, in all
+// Invariants: after every batch, the rows of an index are exactly the entries of the object rows, in all
 // partitions that were built. For a key with an unsaved change, memory holds its entry and its row is
 // ignored.
 
@@ -36,17 +36,17 @@ interface Change {
   phase: 'dirty' | 'written' | 'committed'
 }
 
-export class List implements ListHeader {
+export class Index implements ListHeader {
   readonly id: number
   readonly prefix: string
   readonly fields: readonly string[]
-  /** Identifies the list within its bucket. */
+  /** Identifies the index within its bucket. */
   readonly name: string
   readonly sorted: SortedList
   built: number
   unusedSince: Millis | undefined
   isReady = false
-  /** When a range last asked for the list. */
+  /** When a range last asked for the index. */
   usedAt: Millis = Number.NEGATIVE_INFINITY
   private readonly paths: readonly Field[]
   private readonly firstRow: RowKey
@@ -59,7 +59,7 @@ export class List implements ListHeader {
 
   constructor(
     { id, prefix, fields, built, unusedSince }: ListHeader,
-    /** False if the list exists only in memory, because the node has no disk or cannot write to it. */
+    /** False if the index exists only in memory, because the node has no disk or cannot write to it. */
     readonly isStored: boolean,
   ) {
     this.id = id
@@ -91,7 +91,7 @@ export class List implements ListHeader {
     return this.changes.has(key)
   }
 
-  /** Returns undefined for an object that is not in the list. Expired objects stay in it until reaped. */
+  /** Returns undefined for an object that is not in the index. Expired objects stay in it until reaped. */
   entryOf(key: Key, object: Located | undefined): string | undefined {
     if (object === undefined || endsOf(object) === gone) return undefined
     const { paths, prefix } = this
@@ -205,7 +205,7 @@ export class List implements ListHeader {
 
   // -- loads ----------------------------------------------------------------------------------------------
 
-  /** Call this before reading rows of the list. Only one load may be in flight. */
+  /** Call this before reading rows of the index. Only one load may be in flight. */
   beginLoad(): void {
     assert(!this.isLoading, 'a list has one load in flight at a time')
     this.isLoading = true

@@ -1,7 +1,7 @@
-// Restores the sorted lists of a node at its start. It reads their headers, and turns the objects in memory
+// Restores the indexes of a node at its start. It reads their headers, and turns the objects in memory
 // that differ from their rows into unsaved changes. The cost depends on what was unflushed, not on the data.
 //
-// Invariant: lists are kept only if every write of an object row since they were built has maintained them.
+// Invariant: indexes are kept only if every write of an object row since they were built has maintained them.
 // Otherwise all of them are deleted before the node writes its meta row, and are rebuilt later. That happens
 // after an earlier release has used the store, after the store has lost data, and if a partition is marked
 // unsound, which means that its rows were written outside the journal or could not be read.
@@ -28,9 +28,9 @@ import type { Meta } from '../../storage/meta.js'
 import { objectRow } from '../../storage/row-keys.js'
 import type { Row, Store } from '../../storage/store.js'
 import { unsoundBounds } from '../../storage/tree-rows.js'
-import { List, locate } from '../lists/list.js'
+import { Index, locate } from '../indexes/sorted-index.js'
 
-export interface ListSources {
+export interface IndexSources {
   readonly store: Store
   readonly memory: Pick<ObjectBuffer, 'eachEntry'>
   readonly ring: Ring
@@ -44,23 +44,25 @@ export interface ListSources {
 
 const pageRows = 1024
 
-/** Receives undefined if the lists cannot be trusted. */
-type Found = (lists: readonly List[] | undefined) => void
+/** Receives undefined if the indexes cannot be trusted. */
+type Found = (indexes: readonly Index[] | undefined) => void
 
-/** `lists` is undefined for a node without a disk. An error means that the store rejected a write. */
-export function restoreLists(
-  sources: ListSources,
+/** `indexes` is undefined for a node without a disk. An error means that the store rejected a write. */
+export function restoreIndexes(
+  sources: IndexSources,
   hasLostData: boolean,
-  done: (error: Error | undefined, lists: readonly List[] | undefined) => void,
+  done: (error: Error | undefined, indexes: readonly Index[] | undefined) => void,
 ): void {
   const { store, meta, incarnation, full } = sources
   if (sources.isMemoryAlone) return done(undefined, undefined)
-  const found: Found = (lists) => {
-    if (full !== undefined) done(undefined, lists ?? [])
-    else if (lists === undefined)
+  const found: Found = (indexes) => {
+    if (full !== undefined) done(undefined, indexes ?? [])
+    else if (indexes === undefined)
       store.deleteRange(allListRows.from, allListRows.to, (error) => done(error, []))
     else
-      store.commit([ownerWrite((meta as Meta).incarnation, incarnation)], 'os', (error) => done(error, lists))
+      store.commit([ownerWrite((meta as Meta).incarnation, incarnation)], 'os', (error) =>
+        done(error, indexes),
+      )
   }
   store.walk(allListRows.from, allListRows.to, 1, (error, [first]) => {
     if (error === undefined && first === undefined) return done(undefined, [])
@@ -81,41 +83,42 @@ function isMaintained(first: Row | undefined, meta: Meta | undefined): boolean {
   }
 }
 
-/** `dropped` collects the numbers of the lists whose deletion was interrupted. */
+/** `dropped` collects the numbers of the indexes whose deletion was interrupted. */
 function readHeaders(
-  sources: ListSources,
+  sources: IndexSources,
   lastId: number,
-  lists: List[],
+  indexes: Index[],
   dropped: number[],
   done: Found,
 ): void {
   const { after, before } = listsAfter(lastId)
   sources.store.walk(after, before, 1, (error, [row]) => {
-    if (error !== undefined || (row === undefined && lists.length === 0)) return done(undefined)
+    if (error !== undefined || (row === undefined && indexes.length === 0)) return done(undefined)
     if (row === undefined)
-      return resumeDeletions(sources, dropped, (lists.at(-1) as List).id, () =>
-        restoreChanges(sources, lists, done),
+      return resumeDeletions(sources, dropped, (indexes.at(-1) as Index).id, () =>
+        restoreChanges(sources, indexes, done),
       )
     const id = listIdOfRow(row.row)
-    if (!isHeaderRow(row.row)) return readHeaders(sources, id, lists, [...dropped, id], done)
+    if (!isHeaderRow(row.row)) return readHeaders(sources, id, indexes, [...dropped, id], done)
     try {
-      const list = new List(decodeHeader(row), true)
-      list.isReady = list.built === sources.ring.partitions
-      lists.push(list)
+      const index = new Index(decodeHeader(row), true)
+      index.isReady = index.built === sources.ring.partitions
+      indexes.push(index)
     } catch (failure) {
       onlyMalformed(failure)
       return done(undefined)
     }
-    readHeaders(sources, id, lists, dropped, done)
+    readHeaders(sources, id, indexes, dropped, done)
   })
 }
 
 /**
- * Deletes the rest of the dropped lists in the background. The start waits only for the lists after the last
- * one in use, because new lists will reuse their numbers. If a deletion fails, so does the next commit.
+ * Deletes the rest of the dropped indexes in the background. The start waits only for the indexes after the
+ * last one in use, because new indexes will reuse their numbers. If a deletion fails, so does the next
+ * commit.
  */
 function resumeDeletions(
-  { store, full }: ListSources,
+  { store, full }: IndexSources,
   dropped: readonly number[],
   lastUsed: number,
   done: () => void,
@@ -130,19 +133,19 @@ interface Unflushed {
   readonly key: Key
   readonly hash: number
   readonly value: Uint8Array
-  readonly lists: readonly List[]
+  readonly indexes: readonly Index[]
 }
 
-function restoreChanges({ store, memory, ring }: ListSources, all: readonly List[], done: Found): void {
-  const byPrefix = new Map<string, List[]>()
-  for (const list of all) byPrefix.set(list.prefix, [...(byPrefix.get(list.prefix) ?? []), list])
+function restoreChanges({ store, memory, ring }: IndexSources, all: readonly Index[], done: Found): void {
+  const byPrefix = new Map<string, Index[]>()
+  for (const index of all) byPrefix.set(index.prefix, [...(byPrefix.get(index.prefix) ?? []), index])
   const readPage = (from: number): void => {
     const page: Unflushed[] = []
     const visit: VisitEntry = ({ bytes, hash, keyAt, valueAt, end }, isUnflushed) => {
       if (!isUnflushed && !modeAt(bytes, valueAt, end).volatile) return
       const key = latin1Slice(bytes, keyAt, valueAt) as Key
-      const lists = byPrefix.get(key.slice(0, key.indexOf('\0') + 1))
-      if (lists !== undefined) page.push({ key, hash, value: viewOf(bytes, valueAt, end), lists })
+      const indexes = byPrefix.get(key.slice(0, key.indexOf('\0') + 1))
+      if (indexes !== undefined) page.push({ key, hash, value: viewOf(bytes, valueAt, end), indexes })
     }
     let cursor = from
     do cursor = memory.eachEntry(visit, cursor, pageRows)
@@ -150,11 +153,11 @@ function restoreChanges({ store, memory, ring }: ListSources, all: readonly List
     const names = page.map(({ key, hash }) => objectRow(partitionOf(ring, hash), key))
     store.read(names, (error, rows) => {
       if (error !== undefined) return done(undefined)
-      for (const [at, { key, hash, value, lists }] of page.entries()) {
+      for (const [at, { key, hash, value, indexes }] of page.entries()) {
         const row = rows[at]
         if (row instanceof Error || (row !== undefined && !hasValidChecksum(row, hash)))
           return done(undefined)
-        for (const list of lists) list.change(key, row && locate(row), locate(value))
+        for (const index of indexes) index.change(key, row && locate(row), locate(value))
       }
       if (cursor === 0) done(all)
       else readPage(cursor)

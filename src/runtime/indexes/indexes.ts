@@ -1,9 +1,9 @@
-// The sorted lists of a node, which serve ranges. There is one list per declared index, and one for the keys
-// of each bucket that a range has read in key order. This file decides which lists exist, and passes each
+// The indexes of a node, which serve ranges. There is one per declaration, and one for the keys
+// of each bucket that a range has read in key order. This file decides which indexes exist, and passes each
 // change of an object and each batch of the journal on to them.
 //
-// Invariant: a list that is ready holds exactly the entries of the node's objects. If the old entry of an
-// object cannot be determined, because the object is corrupt, the lists of its bucket are rebuilt.
+// Invariant: an index that is ready holds exactly the entries of the node's objects. If the old entry of an
+// object cannot be determined, because the object is corrupt, the indexes of its bucket are rebuilt.
 
 import { latin1Slice, viewOf } from '../../base/bytes.js'
 import { bucketPrefix } from '../../base/internal-key.js'
@@ -19,47 +19,47 @@ import type { Journal } from '../commit/journal.js'
 import type { KeyStats } from '../key-stats/key-stats.js'
 import type { NodeStorage, StoragePorts } from '../ports.js'
 import { ClearedKeys } from '../shared/generations.js'
-import { List, locate, nameOf } from './list.js'
+import { Index, locate, nameOf } from './sorted-index.js'
 
 const never = Number.POSITIVE_INFINITY
 /** An index that is not declared is dropped when no range has used it for this long. */
 const undeclaredMs: Millis = 600_000
 /** The last use of such an index is stored with this precision, so that few ranges cause a write. */
 const usePrecisionMs: Millis = 10_000
-/** A list that did not fit into memory is not built again for this long. */
+/** An index that did not fit into memory is not built again for this long. */
 const tooLargeMs: Millis = 60_000
-const none: readonly List[] = []
+const none: readonly Index[] = []
 
-export interface ListsReport {
+export interface IndexesReport {
   readonly listEntries: number
   readonly listBytes: number
   readonly listsBuilding: number
   readonly listsBuiltPercent: number
 }
 
-export class Lists {
-  /** Counts the changes of lists and of their entries. */
+export class Indexes {
+  /** Counts the changes of indexes and of their entries. */
   changes = 0
-  /** The lists that are not ready. */
-  readonly building = new Set<List>()
+  /** The indexes that are not ready. */
+  readonly building = new Set<Index>()
   private readonly cleared: ClearedKeys
-  private readonly byPrefix = new Map<string, readonly List[]>()
+  private readonly byPrefix = new Map<string, readonly Index[]>()
   /** The last lookup by key. Consecutive keys usually belong to the same bucket. */
   private lastPrefix = '\0'
-  private lastLists = none
+  private lastIndexes = none
   private lastId = 0
   /** Undefined until the owning thread has sent the declarations, shortly after the start. */
   private declared: DeclaredIndexes | undefined
   /** The application's clock minus this thread's. They differ if the application has replaced `Date`. */
   private clockOffset: Millis = 0
-  /** Until when each list is refused, keyed by prefix and name. */
+  /** Until when each index is refused, keyed by prefix and name. */
   private readonly tooLargeUntil = new Map<string, Millis>()
   private clears = 0
   private reviewAt: Millis = never
-  /** Lists whose header the next batch writes. */
-  private readonly unsaved = new Set<List>()
-  /** Lists with unsaved changes that are discarded after the next commit. */
-  private readonly settling = new Set<List>()
+  /** Indexes whose header the next batch writes. */
+  private readonly unsaved = new Set<Index>()
+  /** Indexes with unsaved changes that are discarded after the next commit. */
+  private readonly settling = new Set<Index>()
 
   constructor(
     private readonly ports: StoragePorts,
@@ -68,30 +68,30 @@ export class Lists {
     private readonly keyStats: KeyStats,
   ) {
     this.cleared = new ClearedKeys(ports.generations)
-    for (const list of storage.lists ?? none) this.add(list)
+    for (const index of storage.indexes ?? none) this.add(index)
   }
 
-  get all(): List[] {
+  get all(): Index[] {
     return [...this.byPrefix.values()].flat()
   }
 
   /** The counters of `status()`. */
-  report(): ListsReport {
+  report(): IndexesReport {
     const { all, building } = this
     return {
       listEntries: all.reduce((sum, { sorted }) => sum + sorted.count, 0),
-      listBytes: all.reduce((sum, list) => sum + list.pinnedBytes + list.cachedBytes, 0),
+      listBytes: all.reduce((sum, index) => sum + index.pinnedBytes + index.cachedBytes, 0),
       listsBuilding: building.size,
       listsBuiltPercent: percentBuilt(building, this.storage.trees.partitions),
     }
   }
 
-  /** False after the list was dropped. */
-  has(list: List): boolean {
-    return this.byPrefix.get(list.prefix)?.includes(list) === true
+  /** False after the index was dropped. */
+  has(index: Index): boolean {
+    return this.byPrefix.get(index.prefix)?.includes(index) === true
   }
 
-  // -- which lists exist ----------------------------------------------------------------------------------
+  // -- which indexes exist ----------------------------------------------------------------------------------
 
   /** Replaces the declared indexes of all buckets. `wall` is the time on the application's clock. */
   declare(declared: DeclaredIndexes, wall: Millis = this.ports.wall()): void {
@@ -105,67 +105,67 @@ export class Lists {
     return this.cleared.has(prefix as Key)
   }
 
-  /** Returns the list, and creates it if necessary. Returns undefined if it does not fit into memory. */
-  open(prefix: string, fields: readonly string[]): List | undefined {
+  /** Returns the index, and creates it if necessary. Returns undefined if it does not fit into memory. */
+  open(prefix: string, fields: readonly string[]): Index | undefined {
     const name = nameOf(fields)
-    const known = this.byPrefix.get(prefix)?.find((list) => list.name === name)
+    const known = this.byPrefix.get(prefix)?.find((index) => index.name === name)
     if (known !== undefined) return known
     if (this.ports.now() < (this.tooLargeUntil.get(prefix + name) ?? 0)) return undefined
     this.tooLargeUntil.delete(prefix + name)
-    const isStored = this.storage.lists !== undefined && this.journal.failed === undefined
+    const isStored = this.storage.indexes !== undefined && this.journal.failed === undefined
     const isEmpty = this.keyStats.isEmpty(prefix)
     const built = isEmpty ? this.storage.trees.partitions : 0
-    const list = new List({ id: this.lastId + 1, prefix, fields, built }, isStored)
-    list.isReady = isEmpty
-    if (isEmpty) list.sorted.fill({ from: '', to: end }, [])
-    this.add(list)
-    this.save(list)
-    return list
+    const index = new Index({ id: this.lastId + 1, prefix, fields, built }, isStored)
+    index.isReady = isEmpty
+    if (isEmpty) index.sorted.fill({ from: '', to: end }, [])
+    this.add(index)
+    this.save(index)
+    return index
   }
 
-  private add(list: List): void {
-    this.lastId = Math.max(this.lastId, list.id)
-    this.setLists(list.prefix, [...(this.byPrefix.get(list.prefix) ?? none), list])
-    if (!list.isReady) this.building.add(list)
+  private add(index: Index): void {
+    this.lastId = Math.max(this.lastId, index.id)
+    this.setIndexes(index.prefix, [...(this.byPrefix.get(index.prefix) ?? none), index])
+    if (!index.isReady) this.building.add(index)
     this.reviewAt = 0
   }
 
-  private setLists(prefix: string, lists: readonly List[]): void {
-    if (lists.length === 0) this.byPrefix.delete(prefix)
-    else this.byPrefix.set(prefix, lists)
+  private setIndexes(prefix: string, indexes: readonly Index[]): void {
+    if (indexes.length === 0) this.byPrefix.delete(prefix)
+    else this.byPrefix.set(prefix, indexes)
     this.lastPrefix = '\0'
-    this.lastLists = none
+    this.lastIndexes = none
     this.changes++
   }
 
-  /** Writes a list's header in the next batch. */
-  save(list: List): void {
-    if (list.isStored) this.unsaved.add(list)
+  /** Writes an index's header in the next batch. */
+  save(index: Index): void {
+    if (index.isStored) this.unsaved.add(index)
   }
 
-  private drop(list: List): void {
-    this.setLists(
-      list.prefix,
-      (this.byPrefix.get(list.prefix) ?? none).filter((each) => each !== list),
+  private drop(index: Index): void {
+    this.setIndexes(
+      index.prefix,
+      (this.byPrefix.get(index.prefix) ?? none).filter((each) => each !== index),
     )
-    this.building.delete(list)
-    this.unsaved.delete(list)
+    this.building.delete(index)
+    this.unsaved.delete(index)
     // The store applies writes in order and accepts none after a failure. So no later batch can change an
-    // object while the rows of this list remain, and the journal reports the failure.
-    if (list.isStored) this.storage.store.deleteRange(listRow(list.id), listRow(list.id + 1), () => {})
+    // object while the rows of this index remain, and the journal reports the failure.
+    if (index.isStored) this.storage.store.deleteRange(listRow(index.id), listRow(index.id + 1), () => {})
   }
 
-  rebuild(list: List, reason: string): void {
+  rebuild(index: Index, reason: string): void {
     this.ports.note?.(`rebuilds an index: ${reason}`)
-    this.drop(list)
-    const fresh = this.open(list.prefix, list.fields)
-    if (fresh !== undefined) fresh.usedAt = list.usedAt
+    this.drop(index)
+    const fresh = this.open(index.prefix, index.fields)
+    if (fresh !== undefined) fresh.usedAt = index.usedAt
   }
 
-  /** Drops a list that does not fit into memory. */
-  refuse(list: List): void {
-    this.drop(list)
-    this.tooLargeUntil.set(list.prefix + list.name, this.ports.now() + tooLargeMs)
+  /** Drops an index that does not fit into memory. */
+  refuse(index: Index): void {
+    this.drop(index)
+    this.tooLargeUntil.set(index.prefix + index.name, this.ports.now() + tooLargeMs)
   }
 
   nextDue(): Millis | undefined {
@@ -176,66 +176,67 @@ export class Lists {
     const clears = this.ports.generations.changes
     if ((now < this.reviewAt && clears === this.clears) || this.journal.isEnding) return
     this.clears = clears
-    const declared = new Set<List | undefined>()
+    const declared = new Set<Index | undefined>()
     for (const [bucket, fields] of this.declared ?? [])
       declared.add(this.open(bucketPrefix(bucket, this.ports.generations.of(bucket)), fields))
     this.reviewAt = never
-    for (const list of this.all) {
-      const dropAt = this.dropTime(list, declared.has(list), now)
-      if (dropAt <= now) this.drop(list)
+    for (const index of this.all) {
+      const dropAt = this.dropTime(index, declared.has(index), now)
+      if (dropAt <= now) this.drop(index)
       else this.reviewAt = Math.min(this.reviewAt, dropAt)
     }
   }
 
-  private dropTime(list: List, isDeclared: boolean, now: Millis): Millis {
-    if (this.isCleared(list.prefix)) return now
-    if (list.fields.length === 0) return never
+  private dropTime(index: Index, isDeclared: boolean, now: Millis): Millis {
+    if (this.isCleared(index.prefix)) return now
+    if (index.fields.length === 0) return never
     // The stored time does not count yet, because the index may be declared again.
-    if (this.declared === undefined) return (Number.isFinite(list.usedAt) ? list.usedAt : now) + undeclaredMs
+    if (this.declared === undefined)
+      return (Number.isFinite(index.usedAt) ? index.usedAt : now) + undeclaredMs
     const wall = this.ports.wall() + this.clockOffset
     // The stored time lies in the future if the clock has moved backwards.
-    const since = isDeclared ? undefined : Math.min(list.unusedSince ?? wall, wall)
-    if (since !== list.unusedSince) this.save(list)
-    list.unusedSince = since
-    return since === undefined ? never : Math.max(now - Math.ceil(wall - since), list.usedAt) + undeclaredMs
+    const since = isDeclared ? undefined : Math.min(index.unusedSince ?? wall, wall)
+    if (since !== index.unusedSince) this.save(index)
+    index.unusedSince = since
+    return since === undefined ? never : Math.max(now - Math.ceil(wall - since), index.usedAt) + undeclaredMs
   }
 
-  /** Records that a range has asked for the list. */
-  noteUse(list: List, now: Millis): void {
-    list.usedAt = now
-    if (list.unusedSince === undefined) return
+  /** Records that a range has asked for the index. */
+  noteUse(index: Index, now: Millis): void {
+    index.usedAt = now
+    if (index.unusedSince === undefined) return
     const wall = this.ports.wall() + this.clockOffset
-    if (wall < list.unusedSince + usePrecisionMs) return
-    list.unusedSince = wall
-    this.save(list)
+    if (wall < index.unusedSince + usePrecisionMs) return
+    index.unusedSince = wall
+    this.save(index)
   }
 
   // -- changes of objects ---------------------------------------------------------------------------------
 
-  private listsOf(key: Key): readonly List[] {
+  private indexesOf(key: Key): readonly Index[] {
     if (this.byPrefix.size === 0) return none
     if (!key.startsWith(this.lastPrefix)) {
       this.lastPrefix = key.slice(0, key.indexOf('\0') + 1) || '\0'
-      this.lastLists = this.byPrefix.get(this.lastPrefix) ?? none
+      this.lastIndexes = this.byPrefix.get(this.lastPrefix) ?? none
     }
-    return this.lastLists
+    return this.lastIndexes
   }
 
   /** Records a change to a key's object before the write is acknowledged. Undefined means no object. */
   update(key: Key, hash: number, before: Located | undefined, after: Uint8Array | undefined): void {
-    if (this.listsOf(key).length === 0) return
+    if (this.indexesOf(key).length === 0) return
     const isIntact =
       before === undefined || hasValidChecksum(viewOf(before.bytes, before.start, before.end), hash)
     if (!isIntact) this.replacesCorrupt(key)
     const object = after && locate(after)
-    for (const list of this.listsOf(key)) list.change(key, isIntact ? before : undefined, object)
+    for (const index of this.indexesOf(key)) index.change(key, isIntact ? before : undefined, object)
     this.changes++
   }
 
   /** Called before an object whose old value cannot be read is replaced or deleted. */
   replacesCorrupt(key: Key): void {
-    for (const list of this.listsOf(key))
-      if (!list.hasChange(key)) this.rebuild(list, 'a corrupt object was replaced')
+    for (const index of this.indexesOf(key))
+      if (!index.hasChange(key)) this.rebuild(index, 'a corrupt object was replaced')
   }
 
   /** Handles the eviction of a volatile object. */
@@ -243,9 +244,9 @@ export class Lists {
     if (this.byPrefix.size === 0) return
     const { bytes, keyAt, valueAt } = place
     const key = latin1Slice(bytes, keyAt, valueAt) as Key
-    for (const list of this.listsOf(key)) {
-      if (list.evict(key, { bytes, start: valueAt, end: place.end })) this.settling.add(list)
-      else if (!this.journal.isDeleted(key)) this.rebuild(list, 'an evicted object has left an older row')
+    for (const index of this.indexesOf(key)) {
+      if (index.evict(key, { bytes, start: valueAt, end: place.end })) this.settling.add(index)
+      else if (!this.journal.isDeleted(key)) this.rebuild(index, 'an evicted object has left an older row')
     }
   }
 
@@ -255,23 +256,23 @@ export class Lists {
     return this.unsaved.size > 0
   }
 
-  /** Adds the rows of lists to a batch that deletes and writes the rows of these keys, in that order. */
+  /** Adds the rows of indexes to a batch that deletes and writes the rows of these keys, in that order. */
   addWrites(deleted: Iterable<Key>, written: readonly { readonly key: Key }[], writes: Write[]): void {
     if (this.byPrefix.size === 0) return
     const { incarnation } = this.ports.incarnationInfo
     if (this.hasUnsaved) writes.push(ownerWrite(incarnation, incarnation))
-    for (const list of this.unsaved) writes.push(headerWrite(list))
+    for (const index of this.unsaved) writes.push(headerWrite(index))
     this.unsaved.clear()
     for (const key of deleted) {
-      for (const list of this.listsOf(key)) {
-        list.deleteRow(key, writes)
-        this.settling.add(list)
+      for (const index of this.indexesOf(key)) {
+        index.deleteRow(key, writes)
+        this.settling.add(index)
       }
     }
     for (const { key } of written) {
-      for (const list of this.listsOf(key)) {
-        list.writeRow(key, writes)
-        this.settling.add(list)
+      for (const index of this.indexesOf(key)) {
+        index.writeRow(key, writes)
+        this.settling.add(index)
       }
     }
   }
@@ -279,13 +280,13 @@ export class Lists {
   /** Settles the committed changes. Call it only while no batch is in flight. */
   commit(): void {
     if (this.settling.size === 0) return
-    for (const list of this.settling) list.commit()
+    for (const index of this.settling) index.commit()
     this.settling.clear()
   }
 }
 
-/** How far these lists are built, from 0 to 100. */
-export function percentBuilt(lists: Iterable<List>, partitions: number): number {
-  const built = Array.from(lists, (list) => list.built / partitions)
+/** How far these indexes are built, from 0 to 100. */
+export function percentBuilt(indexes: Iterable<Index>, partitions: number): number {
+  const built = Array.from(indexes, (index) => index.built / partitions)
   return built.length === 0 ? 100 : Math.floor((100 * built.reduce((sum, part) => sum + part)) / built.length)
 }

@@ -1,15 +1,15 @@
-// Limits the heap that the lists of a node take. Entries that have rows are only a cache: when they exceed
+// Limits the heap that the indexes of a node take. Entries that have rows are only a cache: when they exceed
 // their share, a sweep unloads the pieces that no read has used since the previous sweep (the CLOCK
 // algorithm). Entries without rows cannot be unloaded. Many of them cause a flush, and if they still exceed
-// their limit, the largest list is dropped.
+// their limit, the largest index is dropped.
 
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import type { Journal } from '../commit/journal.js'
 import type { NodeStorage, StoragePorts } from '../ports.js'
-import type { List } from './list.js'
-import type { ListReader } from './list-reader.js'
-import type { Lists } from './lists.js'
+import type { IndexReader } from './index-reader.js'
+import type { Indexes } from './indexes.js'
+import type { Index } from './sorted-index.js'
 
 /** The cache may take this share of the node's `memory`, in addition to it. */
 const cacheShare = 1 / 4
@@ -22,15 +22,15 @@ const pauseMs: Millis = 20
 /** After this many sweeps in a row that freed too little, a sweep also merges pieces with cached counts. */
 const gentleSweeps = 3
 
-export interface ListMemoryParts {
-  readonly lists: Lists
-  readonly reader: ListReader
+export interface IndexMemoryParts {
+  readonly indexes: Indexes
+  readonly reader: IndexReader
   readonly journal: Journal
 }
 
-export class ListMemory {
-  private readonly lists: Lists
-  private readonly reader: ListReader
+export class IndexMemory {
+  private readonly indexes: Indexes
+  private readonly reader: IndexReader
   private readonly journal: Journal
   private readonly cacheBytesMax: number
   private readonly pinnedBytesMax: number = limits.sortedBytesMax
@@ -40,20 +40,20 @@ export class ListMemory {
   private lastingBytes = 0
   private isFlushing = false
   private measuredAt = 0
-  /** The lists that the current sweep has yet to finish, and the position in the last of them. */
-  private left: List[] = []
+  /** The indexes that the current sweep has yet to finish, and the position in the last of them. */
+  private left: Index[] = []
   private position = 0
-  /** The last read of each list when a sweep last finished it. */
-  private readonly sweptAt = new WeakMap<List, number>()
+  /** The last read of each index when a sweep last finished it. */
+  private readonly sweptAt = new WeakMap<Index, number>()
   private sweeps = 0
   private due: Millis | undefined
 
   constructor(
     private readonly ports: StoragePorts,
     { memory }: NodeStorage,
-    { lists, reader, journal }: ListMemoryParts,
+    { indexes, reader, journal }: IndexMemoryParts,
   ) {
-    this.lists = lists
+    this.indexes = indexes
     this.reader = reader
     this.cacheBytesMax = Math.min(limits.listCacheBytesMax, memory.capacityBytes * cacheShare)
     this.journal = journal
@@ -64,14 +64,14 @@ export class ListMemory {
   }
 
   pump(now: Millis): void {
-    const { lists } = this
+    const { indexes } = this
     if (this.due !== undefined && now < this.due) return
     if (this.left.length > 0) return this.sweep(now)
-    const changes = lists.changes - this.measuredAt
+    const changes = indexes.changes - this.measuredAt
     const isForced = changes > 0 && this.ports.rarely?.('lists-unloaded') === true
     if (this.due === undefined && changes < measuredEvery && !isForced) return
-    this.measuredAt = lists.changes
-    const { all } = lists
+    this.measuredAt = indexes.changes
+    const { all } = indexes
     this.limitPinned(all, now)
     const isOver = sumOf(all, ({ cachedBytes }) => cachedBytes) > this.cacheBytesMax
     // An idle node does not keep sweeping if even a forced sweep has freed too little.
@@ -81,39 +81,39 @@ export class ListMemory {
     this.due = this.left.length > 0 ? now : undefined
   }
 
-  private limitPinned(all: readonly List[], now: Millis): void {
+  private limitPinned(all: readonly Index[], now: Millis): void {
     if (sumOf(all, ({ pinnedBytes }) => pinnedBytes) > this.pinnedBytesMax)
-      this.lists.refuse(all.reduce((most, list) => (list.pinnedBytes > most.pinnedBytes ? list : most)))
+      this.indexes.refuse(all.reduce((most, index) => (index.pinnedBytes > most.pinnedBytes ? index : most)))
     const unsaved = changeBytesOf(all)
     this.lastingBytes = Math.min(this.lastingBytes, unsaved)
     if (this.isFlushing || unsaved - this.lastingBytes < this.changeBytesMax) return
     this.isFlushing = true
     const flushed = () => {
       this.isFlushing = false
-      this.lastingBytes = changeBytesOf(this.lists.all)
+      this.lastingBytes = changeBytesOf(this.indexes.all)
     }
     this.journal.barrier(now, flushed, true)
   }
 
   private sweep(now: Millis): void {
-    const list = this.left.at(-1) as List
-    this.position = list.sorted.unload(this.position, sweptMax, {
-      isPinned: (entry) => list.hasChange(list.keyOf(entry)),
-      keptFrom: Math.min((this.sweptAt.get(list) ?? 0) + 1, this.reader.firstWaiting(list)),
+    const index = this.left.at(-1) as Index
+    this.position = index.sorted.unload(this.position, sweptMax, {
+      isPinned: (entry) => index.hasChange(index.keyOf(entry)),
+      keptFrom: Math.min((this.sweptAt.get(index) ?? 0) + 1, this.reader.firstWaiting(index)),
       isForced: this.sweeps > gentleSweeps,
       wall: this.ports.wall(),
     })
     if (this.position > 0) return
-    this.sweptAt.set(list, list.sorted.reads)
+    this.sweptAt.set(index, index.sorted.reads)
     this.left.pop()
     if (this.left.length === 0) this.due = now + pauseMs
   }
 }
 
-function changeBytesOf(lists: readonly List[]): number {
-  return sumOf(lists, ({ isStored, pinnedBytes }) => (isStored ? pinnedBytes : 0))
+function changeBytesOf(indexes: readonly Index[]): number {
+  return sumOf(indexes, ({ isStored, pinnedBytes }) => (isStored ? pinnedBytes : 0))
 }
 
-function sumOf(lists: readonly List[], sizeOf: (list: List) => number): number {
-  return lists.reduce((sum, list) => sum + sizeOf(list), 0)
+function sumOf(indexes: readonly Index[], sizeOf: (index: Index) => number): number {
+  return indexes.reduce((sum, index) => sum + sizeOf(index), 0)
 }
