@@ -64,7 +64,12 @@ export const stages = [
   at('after a message is handled', 'runtime/shared/serving-table.js', 'ServingEntries.serve', next),
   at('an object is half written to memory', buffer, 'ObjectBuffer.writeKeyAndValue', next),
   at('an object is in memory, not yet acknowledged', buffer, 'ObjectBuffer.writeKeyAndValue', done),
-  at('a run is stored, not yet acknowledged', 'runtime/runs/run-store.js', 'RunStore.acknowledge', next),
+  at(
+    'a replication batch is stored, not yet acknowledged',
+    'runtime/batches/batch-receiver.js',
+    'BatchReceiver.acknowledge',
+    next,
+  ),
   at('all messages are handled, none is sent', router, 'Router.releaseAll', next),
   at('some messages are sent', router, 'Router.release', next),
   at('all messages are sent, none is visible', router, 'Router.releaseAll', done),

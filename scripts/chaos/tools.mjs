@@ -159,7 +159,9 @@ export class Place {
     this.tally.written += this.count()
   }
 
-  /** Waits until a node has stored copies in runs (src/runtime/runs/), so that the fault hits that path. */
+  /**
+   * Waits until a node has stored copies in batches (src/runtime/batches/), so that the fault hits that path.
+   */
   async reachRuns() {
     const until = performance.now() + 60_000
     while (!existsSync(`${this.notes}.runs`) && performance.now() < until) await sleep(5)
@@ -170,7 +172,7 @@ export class Place {
     if (!existsSync(file)) return void this.tally.strange.push('no copy was stored in a run')
     const counts = readFileSync(file, 'latin1').split('\n')
     this.tally.words.push(
-      `node 1 stored ${counts.reduce((sum, count) => sum + Number(count), 0)} copies in runs`,
+      `node 1 stored ${counts.reduce((sum, count) => sum + Number(count), 0)} copies in batches`,
     )
   }
 

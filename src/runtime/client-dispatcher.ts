@@ -12,11 +12,11 @@ import type { Millis } from '../base/units.js'
 import { singleAddress } from '../core/protocol/address.js'
 import type { Broadcast, DispatcherMessage, Envelope } from '../core/protocol/envelope.js'
 import type { NodesChanged } from '../core/protocol/nodes.js'
+import { splitBatch } from './batches/split-batch.js'
 import { ClusterView } from './cluster-view.js'
 import type { Dispatcher } from './dispatcher.js'
 import type { ClientPorts } from './ports.js'
 import { Router } from './router.js'
-import { splitRun } from './runs/split-run.js'
 import { ThreadActors } from './thread-actors.js'
 import { ThreadTurn } from './turn.js'
 
@@ -86,7 +86,7 @@ export class ClientDispatcher implements Dispatcher {
     for (const envelope of this.router.inbox.take(limits.turnMessagesMax)) {
       if (this.router.refuseIfExpired(envelope)) continue
       const { type } = envelope.message
-      if (type === 'run-stored' || type === 'run-failed') splitRun(envelope, (part) => this.deliver(part))
+      if (type === 'run-stored' || type === 'run-failed') splitBatch(envelope, (part) => this.deliver(part))
       else this.deliver(envelope)
     }
     this.cluster.checkSuspicions()

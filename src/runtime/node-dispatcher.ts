@@ -25,6 +25,8 @@ import type { PersistMembership } from '../core/protocol/gossip.js'
 import type { ReplicationBatch } from '../core/protocol/replication-batch.js'
 import { partitionOf } from '../core/ring/ring.js'
 import { membershipRow } from '../storage/meta.js'
+import { BatchReceiver } from './batches/batch-receiver.js'
+import { splitBatch } from './batches/split-batch.js'
 import { ClusterView } from './cluster-view.js'
 import type { Dispatcher } from './dispatcher.js'
 import { NodeActors } from './node-actors.js'
@@ -32,8 +34,6 @@ import type { FetchedRows } from './node-objects.js'
 import { NodeQueries, type NodeQuery } from './node-queries.js'
 import type { DispatcherCounters, NodePorts } from './ports.js'
 import { Router } from './router.js'
-import { RunStore } from './runs/run-store.js'
-import { splitRun } from './runs/split-run.js'
 import { openStorageEngine, type StorageEngine } from './storage-engine.js'
 import { earlier } from './timers.js'
 import { NodeTurn } from './turn.js'
@@ -55,7 +55,7 @@ export class NodeDispatcher implements Dispatcher {
   readonly actors: NodeActors
   private readonly router: Router
   private readonly turn: NodeTurn
-  private readonly runStore: RunStore
+  private readonly batchReceiver: BatchReceiver
   private readonly queries: NodeQueries
   private readonly watch: WatchService
 
@@ -73,7 +73,14 @@ export class NodeDispatcher implements Dispatcher {
     const { engine, turn, vnodes } = this
     const { reads, backpressure } = engine
     this.actors = new NodeActors(ports, turn)
-    this.runStore = new RunStore(ports.storage, { turn, vnodes, reads, backpressure, counters, dispatch })
+    this.batchReceiver = new BatchReceiver(ports.storage, {
+      turn,
+      vnodes,
+      reads,
+      backpressure,
+      counters,
+      dispatch,
+    })
     this.queries = new NodeQueries(ports, router, engine, vnodes, turn)
     this.watch = new WatchService(ports.thread, turn, router.outbox, engine.changes)
   }
@@ -173,7 +180,7 @@ export class NodeDispatcher implements Dispatcher {
     const { message, to } = envelope
     const { reads, backpressure } = this.engine
     if (message.type === 'run-stored' || message.type === 'run-failed')
-      return splitRun(envelope, (part) => this.deliver(part))
+      return splitBatch(envelope, (part) => this.deliver(part))
     if (to.kind === 'vnode') {
       if (backpressure.holds(envelope)) return
       const key = vnodeActor.reads(message as VnodeMessage)
@@ -222,7 +229,7 @@ export class NodeDispatcher implements Dispatcher {
     const { message } = envelope
     switch (message.type) {
       case 'replicate-run':
-        return this.runStore.receive(envelope as Envelope<ReplicationBatch>)
+        return this.batchReceiver.receive(envelope as Envelope<ReplicationBatch>)
       case 'nodes-changed':
       case 'ring-changed':
         return this.clusterChanged(envelope as Envelope<Broadcast>)

@@ -10,9 +10,9 @@ import { Suspicion } from '../core/membership/suspicion.js'
 import { singleAddress } from '../core/protocol/address.js'
 import type { Envelope, Message } from '../core/protocol/envelope.js'
 import { promptRequests, refusalOf, responseTypes } from '../core/protocol/roles.js'
+import { BatchSender } from './batches/batch-sender.js'
 import { Inbox } from './inbox.js'
 import type { DispatcherPorts } from './ports.js'
-import { RunSender } from './runs/run-sender.js'
 import { earlier, Timers } from './timers.js'
 
 /** The time at which the current turn started. */
@@ -26,9 +26,9 @@ export class Router {
   readonly timers = new Timers()
   readonly suspicion = new Suspicion()
   private hasNewSuspicions = false
-  private readonly runSender = new RunSender(
+  private readonly batchSender = new BatchSender(
     (envelope) => this.release(envelope),
-    () => this.ports.rarely?.('run-of-one') ?? false,
+    () => this.ports.rarely?.('batch-of-one') ?? false,
   )
 
   constructor(private readonly ports: DispatcherPorts) {
@@ -90,7 +90,7 @@ export class Router {
   releaseAll(): void {
     const { outbox } = this
     if (outbox.length === 0) return
-    this.runSender.sendAll(outbox)
+    this.batchSender.sendAll(outbox)
     outbox.length = 0
   }
 

@@ -1,5 +1,5 @@
 // A replication batch carries the copies that one turn sends to one node, and one response acknowledges them.
-// Dispatchers pack and unpack batches (runtime/runs/), so actors still send `replicate` and receive
+// Dispatchers pack and unpack batches (runtime/batches/), so actors still send `replicate` and receive
 // `replicated`.
 //
 //     a copy:              u16 partition, u32 request, u32 hash, varint length, key, varint length, object

@@ -166,7 +166,7 @@ function rareBranches(
     }
     count.seen++
     // Simulated clients seldom write at once, and have few keys. Odd seeds always take these paths.
-    const isBySeed = branch === 'run-of-one' || branch === 'keys-filtered'
+    const isBySeed = branch === 'batch-of-one' || branch === 'keys-filtered'
     if (isBySeed ? plan.seed % 2 === 0 : plan.rare === 0 || isOver() || random() >= plan.rare) return false
     count.taken++
     return true

@@ -13,10 +13,10 @@ import { transitMsOf } from '../../core/protocol/reap.js'
 import type { ReplicaCountsChanged } from '../../core/protocol/replica-count.js'
 import { refusalOf } from '../../core/protocol/roles.js'
 import { createRing, type Ring } from '../../core/ring/ring.js'
+import { splitBatch } from '../../runtime/batches/split-batch.js'
 import { ClientDispatcher } from '../../runtime/client-dispatcher.js'
 import type { Dispatcher } from '../../runtime/dispatcher.js'
 import type { ClientPorts, Posted } from '../../runtime/ports.js'
-import { splitRun } from '../../runtime/runs/split-run.js'
 import { createDeciderTable, DeciderTable } from '../../runtime/shared/decider-table.js'
 import { createGenerations, Generations } from '../../runtime/shared/generations.js'
 import { createHomes, Homes } from '../../runtime/shared/homes.js'
@@ -384,7 +384,7 @@ export class World implements SimNodeWorld {
 
   private notifySent(envelope: Envelope): void {
     if (this.observers.length === 0) return
-    splitRun(envelope, (part) => {
+    splitBatch(envelope, (part) => {
       for (const each of this.observers) each.sent?.(part)
     })
   }
@@ -412,7 +412,7 @@ export class World implements SimNodeWorld {
     const receiver = this.nodes.get(envelope.to.node)
     if (receiver !== undefined && (receiver.startCount !== toStartCount || receiver.dispatcher === undefined))
       return
-    splitRun(envelope, (part) => {
+    splitBatch(envelope, (part) => {
       this.transcript.envelope(this.now(), part)
       this.watch?.(part)
       if (part.to.kind !== 'client') for (const each of this.observers) each.arrived?.(part)

@@ -1,10 +1,10 @@
-// Turns a run, or the response to one, back into the envelopes that the actors exchange.
+// Turns a replication batch, or the response to one, back into the envelopes that the actors exchange.
 
 import type { Partition, RequestId } from '../../base/units.js'
 import { type Envelope, type Message, PlainEnvelope } from '../../core/protocol/envelope.js'
 import { actorAt, eachCopy, eachResponse } from '../../core/protocol/replication-batch.js'
 
-export function partOfRun(
+export function partOfBatch(
   { to, from, deadline }: Envelope,
   partition: Partition,
   request: RequestId,
@@ -14,10 +14,10 @@ export function partOfRun(
 }
 
 /** Any other envelope is passed on as it is. */
-export function splitRun(envelope: Envelope, receive: (part: Envelope) => void): void {
+export function splitBatch(envelope: Envelope, receive: (part: Envelope) => void): void {
   const { message } = envelope
   const visit = (partition: Partition, request: RequestId, part: Message) =>
-    receive(partOfRun(envelope, partition, request, part))
+    receive(partOfBatch(envelope, partition, request, part))
   if (message.type === 'replicate-run') eachCopy(message, visit)
   else if (message.type === 'run-stored' || message.type === 'run-failed') eachResponse(message, visit)
   else receive(envelope)

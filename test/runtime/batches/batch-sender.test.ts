@@ -4,8 +4,8 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { singleAddress, vnodeAddress } from '../../../dist/core/protocol/address.js'
 import { refusalOfBatch } from '../../../dist/core/protocol/replication-batch.js'
-import { RunSender, runCopiesMax } from '../../../dist/runtime/runs/run-sender.js'
-import { splitRun } from '../../../dist/runtime/runs/split-run.js'
+import { BatchSender, batchCopiesMax } from '../../../dist/runtime/batches/batch-sender.js'
+import { splitBatch } from '../../../dist/runtime/batches/split-batch.js'
 import { runs } from '../../support/runs.js'
 
 const objects = [10, 11, 3_000].map((bytes) => Buffer.alloc(bytes, bytes))
@@ -27,7 +27,7 @@ function envelopeOf({
 
 function send(envelopes) {
   const sent = []
-  new RunSender(
+  new BatchSender(
     (envelope) => sent.push(envelope),
     () => false,
   ).sendAll(envelopes)
@@ -36,7 +36,7 @@ function send(envelopes) {
 
 function split(envelopes) {
   const parts = []
-  for (const envelope of envelopes) splitRun(envelope, (part) => parts.push(part))
+  for (const envelope of envelopes) splitBatch(envelope, (part) => parts.push(part))
   return parts
 }
 
@@ -63,11 +63,11 @@ test('each node receives the same messages in the same order', () => {
 })
 
 test('runs are bounded, and replicas share their encoded copies', () => {
-  const envelopes = Array.from({ length: runCopiesMax + 2 }, (_, at) =>
+  const envelopes = Array.from({ length: batchCopiesMax + 2 }, (_, at) =>
     [2, 3].map((node) => envelopeOf({ node, request: at + 1 })),
   )
   const sent = send(envelopes.flat()).map(({ message }) => message)
-  expect(sent.map(({ levels }) => levels.length)).toEqual([runCopiesMax, runCopiesMax, 2, 2])
+  expect(sent.map(({ levels }) => levels.length)).toEqual([batchCopiesMax, batchCopiesMax, 2, 2])
   expect(sent[0].copies).toBe(sent[1].copies)
 })
 

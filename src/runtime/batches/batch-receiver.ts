@@ -1,5 +1,6 @@
-// Stores the copies of a run in one loop, and acknowledges them together. It takes only the copies that
-// simply replace the stored object. Each other copy is split off, and goes to its vnode like any message.
+// Stores the copies of a replication batch in one loop, and acknowledges them together. It takes only the
+// copies that simply replace the stored object. Each other copy is split off, and goes to its vnode like any
+// message.
 //
 // Invariant: every copy gets the response that it would have got alone.
 
@@ -21,10 +22,10 @@ import type { PendingReads } from '../pending-reads.js'
 import type { DispatcherCounters, NodeStorage } from '../ports.js'
 import type { NodeTurn } from '../turn.js'
 import type { Vnodes } from '../vnodes.js'
-import { runCopiesMax } from './run-sender.js'
-import { partOfRun } from './split-run.js'
+import { batchCopiesMax } from './batch-sender.js'
+import { partOfBatch } from './split-batch.js'
 
-export interface RunStoreParts {
+export interface BatchReceiverParts {
   readonly turn: NodeTurn
   readonly vnodes: Vnodes
   readonly reads: PendingReads
@@ -33,27 +34,27 @@ export interface RunStoreParts {
   readonly dispatch: (envelope: Envelope) => void
 }
 
-export class RunStore {
-  private readonly hashes = new Uint32Array(runCopiesMax)
+export class BatchReceiver {
+  private readonly hashes = new Uint32Array(batchCopiesMax)
   /** In the order of `levels`. */
   private readonly acknowledgements = levels.map(() => new Writer())
 
   constructor(
     private readonly storage: NodeStorage,
-    private readonly parts: RunStoreParts,
+    private readonly parts: BatchReceiverParts,
   ) {}
 
   receive(envelope: Envelope<ReplicationBatch>): void {
     const { turn, counters, dispatch } = this.parts
-    const { message: run, from } = envelope
-    readHashes(run, this.hashes)
-    this.storage.memory.prefetch(this.hashes, run.levels.length)
-    this.storage.trees.touch(this.hashes, run.levels.length)
-    eachCopy(run, (partition, request, copy) => {
+    const { message: batch, from } = envelope
+    readHashes(batch, this.hashes)
+    this.storage.memory.prefetch(this.hashes, batch.levels.length)
+    this.storage.trees.touch(this.hashes, batch.levels.length)
+    eachCopy(batch, (partition, request, copy) => {
       const stored = this.mayStore(partition, copy)
         ? replaceLatest(partition, copy.key, copy, from.kind === 'gateway', false, turn)
         : undefined
-      if (stored === undefined) return dispatch(partOfRun(envelope, partition, request, copy))
+      if (stored === undefined) return dispatch(partOfBatch(envelope, partition, request, copy))
       counters.replications++
       counters.runCopies++
       writeAcknowledgement(this.acknowledgementsAt(stored.level), partition, request, stored)
@@ -64,7 +65,7 @@ export class RunStore {
 
   private mayStore(partition: Partition, copy: Copy): boolean {
     const { turn, vnodes, reads, backpressure } = this.parts
-    if (backpressure.messages > 0 || turn.objects.overloaded || turn.rarely('run-split')) return false
+    if (backpressure.messages > 0 || turn.objects.overloaded || turn.rarely('batch-split')) return false
     const vnode = vnodes.get(partition)
     return !vnode.isUnsure && isSettled(vnode, copy) && !reads.mustWait(copy.key, copy.hash, partition)
   }

@@ -1,4 +1,4 @@
-// Sends a turn's messages, and combines the consecutive copies for each node into a run
+// Sends a turn's messages, and combines the consecutive copies for each node into a replication batch
 // (core/protocol/replication-batch.ts). If several nodes get the same copies, these are encoded once.
 //
 // Invariant: each node receives the messages in the order in which they were sent. Only `replicated`, whose
@@ -13,14 +13,14 @@ import { levelNumber } from '../../core/protocol/replicated-codec.js'
 import { writeCopy } from '../../core/protocol/replication-batch.js'
 import type { Replicate } from '../../core/protocol/write.js'
 
-/** A larger object gains little from a run, which copies it once more. */
+/** A larger object gains little from a replication batch, which copies it once more. */
 const objectBytesMax = 2048
 const keyBytesMax = 1024
-export const runCopiesMax = limits.turnMessagesMax
+export const batchCopiesMax = limits.turnMessagesMax
 
 type Copies = readonly Envelope<Replicate>[]
 
-export class RunSender {
+export class BatchSender {
   /** Indexed by node. */
   private readonly open: (Envelope<Replicate>[] | undefined)[] = []
   private readonly writer = new Writer()
@@ -28,14 +28,14 @@ export class RunSender {
 
   constructor(
     private readonly release: (envelope: Envelope) => void,
-    private readonly wantsRunOfOne: () => boolean,
+    private readonly wantsBatchOfOne: () => boolean,
   ) {}
 
   sendAll(envelopes: readonly Envelope[]): void {
     const { open } = this
     for (const envelope of envelopes) {
       const { node } = envelope.to
-      if (fitsRun(envelope)) this.add(node, envelope as Envelope<Replicate>)
+      if (fitsBatch(envelope)) this.add(node, envelope as Envelope<Replicate>)
       else {
         if (node < open.length && envelope.message.type !== 'replicated') this.send(node)
         this.release(envelope)
@@ -46,28 +46,28 @@ export class RunSender {
   }
 
   private add(node: NodeId, copy: Envelope<Replicate>): void {
-    const run = this.open[node]
-    if (run !== undefined) {
-      const { from, deadline } = run[0] as Envelope
+    const batch = this.open[node]
+    if (batch !== undefined) {
+      const { from, deadline } = batch[0] as Envelope
       const isAlike =
         from.kind === copy.from.kind && from.node === copy.from.node && deadline === copy.deadline
-      if (isAlike && run.length < runCopiesMax) return void run.push(copy)
+      if (isAlike && batch.length < batchCopiesMax) return void batch.push(copy)
       this.send(node)
     }
     this.open[node] = [copy]
   }
 
   private send(node: NodeId): void {
-    const run = this.open[node]
-    if (run === undefined) return
+    const batch = this.open[node]
+    if (batch === undefined) return
     this.open[node] = undefined
-    const first = run[0] as Envelope
-    if (run.length === 1 && !this.wantsRunOfOne()) return this.release(first)
-    const levels = freshBytes(run.length)
-    for (let at = 0; at < run.length; at++)
-      levels[at] = levelNumber[(run[at] as Envelope<Replicate>).message.level]
+    const first = batch[0] as Envelope
+    if (batch.length === 1 && !this.wantsBatchOfOne()) return this.release(first)
+    const levels = freshBytes(batch.length)
+    for (let at = 0; at < batch.length; at++)
+      levels[at] = levelNumber[(batch[at] as Envelope<Replicate>).message.level]
     const from = first.from.kind === 'gateway' ? first.from : singleAddress('host', first.from.node)
-    const message = { type: 'replicate-run', levels, copies: this.encode(run) } as const
+    const message = { type: 'replicate-run', levels, copies: this.encode(batch) } as const
     this.release(new PlainEnvelope(singleAddress('host', node), from, 0, first.deadline, message))
   }
 
@@ -81,7 +81,7 @@ export class RunSender {
   }
 }
 
-function fitsRun({ message, from, to, request }: Envelope): boolean {
+function fitsBatch({ message, from, to, request }: Envelope): boolean {
   if (message.type !== 'replicate' || request === 0 || to.node === from.node) return false
   if (message.object.length > objectBytesMax || message.key.length > keyBytesMax) return false
   return from.kind === 'gateway' || (from.kind === 'vnode' && from.partition === to.partition)
