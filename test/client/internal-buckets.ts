@@ -31,10 +31,10 @@ export function untilQuorums(cluster: LocalCluster, names: string[], ...wanted: 
 }
 
 export async function wipe(cluster: LocalCluster, node: number): Promise<void> {
-  const generation = cluster.machine.status.generation(node)
+  const generation = cluster.machine.status.startCount(node)
   await cluster.faults.wipe(node)
   const isBack = () =>
-    cluster.machine.status.generation(node) > generation &&
+    cluster.machine.status.startCount(node) > generation &&
     cluster.status().nodes.every(({ state, complete }) => state === 'up' && complete)
   await until('the wiped node has caught up', isBack, 120_000)
 }

@@ -193,7 +193,7 @@ export class ClientThread {
   private gateway(): NodeId {
     const { settings, thread } = this.options
     if (settings.routing === 'client') return thread
-    const isAlive = (node: NodeId) => this.status.isAlive(node, this.status.generation(node))
+    const isAlive = (node: NodeId) => this.status.isAlive(node, this.status.startCount(node))
     return this.gateways.next(this.dispatcher.gateway, now(), isAlive) ?? thread
   }
 

@@ -220,7 +220,7 @@ export class LocalNodes {
     await pollUntil(() => !hasHints() || this.ports.isClosing(), hintsMsMax)
     if (hasHints())
       this.settings.log('warn', `node ${node} leaves the cluster with hints that could not be delivered`)
-    const generation = this.machine.status.generation(node)
+    const generation = this.machine.status.startCount(node)
     const reason = 'left the cluster'
     this.notify('supervisor', { type: 'node-exited', node, generation, reason, failure: false })
     await this.machine.remove(node).catch((error: Error) => {

@@ -74,7 +74,7 @@ function nodeStatuses(status: StatusTable, ring: Ring, n: number, at: Millis): N
     return {
       node,
       state: stateOf(status, node, at),
-      generation: status.generation(node),
+      generation: status.startCount(node),
       partitions: partitions.get(node) ?? 0,
       complete: status.isComplete(node),
       puts: counter('puts'),

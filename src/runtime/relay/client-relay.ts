@@ -125,13 +125,13 @@ export class ClientRelay {
     this.options.post(requests)
   }
 
-  transport(generation: number, messageBytesMax: number): Transport {
+  transport(startCount: number, messageBytesMax: number): Transport {
     const { shared, options } = this
     if (!options.start.isPortable)
-      return new RelayedTransport(shared, options.thread, generation, messageBytesMax, () =>
+      return new RelayedTransport(shared, options.thread, startCount, messageBytesMax, () =>
         this.passFrames(),
       )
-    this.portable = new PortableTransport(shared, options.thread, generation, (each) =>
+    this.portable = new PortableTransport(shared, options.thread, startCount, (each) =>
       this.postRequests(each),
     )
     return this.portable
@@ -171,7 +171,7 @@ export class ClientRelay {
   private take(news: TableChanges): void {
     const { status, generations = [], lastInvalidation, invalidations = [], cacheOptions = [] } = news
     if (status !== undefined) this.status.adopt(status)
-    for (const [bucket, generation] of generations) this.generations.set(bucket, generation)
+    for (const [bucket, startCount] of generations) this.generations.set(bucket, startCount)
     this.activity.adopt(news)
     for (const [slot, row] of invalidations) this.invalidations.restore(slot, row)
     if (lastInvalidation !== undefined) this.invalidations.adoptLast(lastInvalidation)
@@ -249,11 +249,11 @@ class RelayedTransport extends Transport {
   constructor(
     shared: SharedState,
     thread: NodeId,
-    generation: number,
+    startCount: number,
     messageBytesMax: number,
     private readonly published: () => void,
   ) {
-    super(shared, thread, generation, messageBytesMax)
+    super(shared, thread, startCount, messageBytesMax)
   }
 
   override publish(): boolean {

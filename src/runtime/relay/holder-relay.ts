@@ -189,7 +189,7 @@ export class HolderRelay {
         this.portable?.receive(message.envelopes, message.readBytes)
         return this.rung()
       case 'relay-ask':
-        this.answer(message.ask, message.call)
+        this.respond(message.ask, message.call)
         return
       case 'relay-confirmed':
         this.confirms.get(message.call)?.()
@@ -223,7 +223,7 @@ export class HolderRelay {
     }
   }
 
-  private answer(ask: Ask, call: number): void {
+  private respond(ask: Ask, call: number): void {
     const reply = (answer?: Lease | boolean) => {
       if (this.isClosed) return
       this.sendChanges()

@@ -41,7 +41,7 @@ export class PortableTransport extends Transport {
 
   override post(envelope: Envelope): Posted {
     const { node } = envelope.to
-    const generation = this.status.generation(node)
+    const generation = this.status.startCount(node)
     if (envelope.from.kind !== 'client' || !this.status.isAlive(node, generation)) return 'dead'
     this.outbox.push(pack(envelope, { generation }))
     return 'sent'

@@ -164,7 +164,7 @@ export class TableWatch {
     const parts: CountersPart[] = []
     for (let thread = 0; thread < threadsMax; thread++) {
       const last = knownCounters[thread]
-      if (status.generation(thread) === 0 || (thread === client && last !== undefined)) continue
+      if (status.startCount(thread) === 0 || (thread === client && last !== undefined)) continue
       const row = status.counters.rowOf(thread)
       const known = last ?? new Float64Array(row.length)
       knownCounters[thread] = known

@@ -90,10 +90,10 @@ export class RepairLedger {
   private reconsidered(repair: Repair, before: readonly Repair[], after: readonly Repair[]): Repair {
     if (repair.stage !== 'syncing' || repair.discardedCopies === 0) return repair
     const ring = this.ports.ring()
-    for (let copies = repair.discardedCopies; copies <= ring.nodes.length; copies++) {
-      const uncovered = uncoveredRows({ ring, repairs: after }, copies)
+    for (let replicaCount = repair.discardedCopies; replicaCount <= ring.nodes.length; replicaCount++) {
+      const uncovered = uncoveredRows({ ring, repairs: after }, replicaCount)
       if (uncovered.length === 0) break
-      if (!includesAll(uncoveredRows({ ring, repairs: before }, copies), uncovered))
+      if (!includesAll(uncoveredRows({ ring, repairs: before }, replicaCount), uncovered))
         return { ...repair, stage: 'merging' }
     }
     return repair
@@ -103,16 +103,16 @@ export class RepairLedger {
     const ring = this.ports.ring()
     const buckets = this.ports.buckets().map(({ prefix, n }) => ({
       prefix,
-      copies: Math.min(n, ...damages.map(({ fewestCopies }) => fewestCopies.get(prefix) ?? n)),
+      replicaCount: Math.min(n, ...damages.map(({ fewestCopies }) => fewestCopies.get(prefix) ?? n)),
     }))
     const losses = [...this.record.losses]
-    for (const copies of new Set(buckets.map((bucket) => bucket.copies))) {
-      const ranges = uncoveredRows({ ring, repairs }, copies)
+    for (const replicaCount of new Set(buckets.map((bucket) => bucket.replicaCount))) {
+      const ranges = uncoveredRows({ ring, repairs }, replicaCount)
       const isNew = (prefix: string) =>
         new LostKeys([{ prefixes: [prefix], ranges }], ring.partitions).partitions.size > 0 &&
         !losses.some((loss) => loss.prefixes.includes(prefix) && includesAll(loss.ranges, ranges))
       const prefixes = buckets
-        .flatMap((bucket) => (bucket.copies === copies ? bucket.prefix : []))
+        .flatMap((bucket) => (bucket.replicaCount === replicaCount ? bucket.prefix : []))
         .filter(isNew)
       if (prefixes.length > 0) losses.push({ prefixes, ranges })
     }

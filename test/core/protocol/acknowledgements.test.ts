@@ -135,7 +135,7 @@ test('when a node restarts between two acknowledgements of a turn, each incarnat
   one.publish()
   expect(heard(early)).toEqual([1, 2])
   one.post(acknowledged(0, 3, 'disk'))
-  status.fence(2, status.generation(2))
+  status.fence(2, status.startCount(2))
   expect(one.post(acknowledged(0, 4, 'disk'))).toBe('dead')
   const late = new Transport(shared, 2, status.startIncarnation(2), 1024 * 1024)
   one.post(acknowledged(1, 5, 'memory'))

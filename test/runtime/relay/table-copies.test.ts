@@ -59,7 +59,7 @@ function apply({ generations, invalidations, options, status }: Tables, { kind, 
   else if (kind === 'clear') generations.set(name, generations.of(name) + 1)
   else if (kind === 'option') options.set(options.entryOf(name), 'ttl', number)
   else if (kind === 'life') status.startIncarnation(number)
-  else if (kind === 'fence') status.fence(number, status.generation(number))
+  else if (kind === 'fence') status.fence(number, status.startCount(number))
 }
 
 interface Step {
@@ -75,8 +75,8 @@ const seenIn = ({ generations, invalidations, options, status }: Omit<Tables, 'l
   generations: names.map((name) => generations.of(name)),
   options: names.map((name) => options.get(options.entryOf(name), 'ttl')),
   lives: [1, 2, 3].map((node) => [
-    status.generation(node),
-    status.isAlive(node, status.generation(node)),
+    status.startCount(node),
+    status.isAlive(node, status.startCount(node)),
     status.fences(),
   ]),
 })

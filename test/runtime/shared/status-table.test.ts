@@ -21,7 +21,7 @@ describe('incarnations', () => {
     const status = table()
     for (let thread = 0; thread < threadsMax; thread++) {
       expect(status.state(thread)).toBe('none')
-      expect(status.generation(thread)).toBe(0)
+      expect(status.startCount(thread)).toBe(0)
       expect(status.isAlive(thread, 0)).toBe(false)
     }
   })
@@ -32,7 +32,7 @@ describe('incarnations', () => {
     expect(status.isAlive(3, first)).toBe(true)
     status.fence(3, first)
     expect(status.isAlive(3, first)).toBe(false)
-    expect(status.generation(3)).toBe(first)
+    expect(status.startCount(3)).toBe(first)
     const second = status.startIncarnation(3)
     expect(second).toBe(first + 1)
     expect(status.isAlive(3, second)).toBe(true)

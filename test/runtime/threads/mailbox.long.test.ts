@@ -71,7 +71,7 @@ test('when fifty producers are terminated mid-write, only intact messages of liv
   // The steps of a node's turn: check the mailbox, check that the writer is alive, receive.
   const gather = () => {
     if (reader.isEmpty()) return
-    const life = status.generation(1)
+    const life = status.startCount(1)
     const heard = status.isAlive(1, life) ? life : -1
     reader.drain(1000, 100_000, 1, heard, (bytes, from, to) => {
       if (!isWhole(bytes, from, to)) faults.push(`damaged after ${expected} of life ${life}`)

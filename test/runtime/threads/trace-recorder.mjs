@@ -66,7 +66,7 @@ function recorded(Host, ports, dir) {
   trace.note({
     t: 'life',
     node: task.node,
-    generation: task.generation,
+    generation: task.startCount,
     ring: task.ring,
     copies: task.replicaCount,
     peersSaw,

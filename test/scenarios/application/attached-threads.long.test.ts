@@ -12,7 +12,7 @@ import { attachedWorkers, CommandWorker, url } from './attached-workers.js'
 /** The numbers of the threads that are attached. */
 function attached({ machine: { status } }: LocalCluster): number[] {
   const numbers = Array.from({ length: limits.clientsMax }, (_, i) => 1 + limits.nodesMax + i)
-  return numbers.filter((thread) => status.isAlive(thread, status.generation(thread)))
+  return numbers.filter((thread) => status.isAlive(thread, status.startCount(thread)))
 }
 
 test('three threads read their own writes while nodes are killed and wiped', async () => {
