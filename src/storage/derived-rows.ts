@@ -1,7 +1,7 @@
 // The names and formats of the rows that a node derives from its object rows, so that restarts, syncs and the
 // reaper need not read the objects (runtime/derived/). They are written in the same batch as the object rows.
 //
-//     'a' partition (2 bytes) bucket NUL         the totals of a bucket's rows (runtime/key-stats/partition-stats.ts)
+//     'a' partition (2 bytes) bucket NUL         the totals of a bucket's rows (runtime/key-stats)
 //     'e' partition (2 bytes) time (7) key       the object dies at this time; the value is its size
 //     'k' sequence (7 bytes)                     the keys of one batch: u32 hash, length and key each, crc32
 //
