@@ -34,7 +34,7 @@ import { Inspector } from './promises/inspector.js'
 import { ReadQuorumChecker } from './promises/read-quorums.js'
 import { RelayChecker } from './promises/relays.js'
 import { ReplicaReadChecker } from './promises/replica-reads.js'
-import { heldBy, wrongAccount } from './recount.js'
+import { heldBy, wrongKeyStats } from './recount.js'
 import type { World } from './world.js'
 
 export interface Violation {
@@ -232,7 +232,7 @@ export class Checks {
     for (const simNode of world.nodes.values()) {
       const { node, dispatcher, storage, alive } = simNode
       const held = heldBy(simNode, world.ring)
-      const wrong = wrongAccount(simNode, world.ring, held)
+      const wrong = wrongKeyStats(simNode, world.ring, held)
       if (wrong !== undefined) this.fail('an account is wrong', wrong)
       const list = wrongList(simNode, world.ring, held)
       if (list !== undefined) this.fail('a list is wrong', list)

@@ -53,7 +53,7 @@ export function heldBy(node: SimNode, ring: Ring): readonly Held[] {
 }
 
 /** Describes the node's first incorrect key statistics, in memory or on disk. */
-export function wrongAccount(node: SimNode, ring: Ring, held = heldBy(node, ring)): string | undefined {
+export function wrongKeyStats(node: SimNode, ring: Ring, held = heldBy(node, ring)): string | undefined {
   const keyStats = node.dispatcher?.engine.keyStats
   if (keyStats === undefined) return undefined
   keyStats.advance(keyStats.asOf)

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../dist/base/random.js'
 import type { NodeId } from '../../../dist/base/units.js'
 import { internalKey } from '../../../dist/lab/sim/client.js'
-import { wrongAccount } from '../../../dist/lab/sim/recount.js'
+import { wrongKeyStats } from '../../../dist/lab/sim/recount.js'
 import { World } from '../../../dist/lab/sim/world.js'
 import type { Store } from '../../../dist/storage/store.js'
 import {
@@ -26,7 +26,7 @@ import { dropDerivedRows } from '../../lab/sim/store-meter.js'
 import { runs } from '../../support/runs.js'
 
 function expectRight(world: World): void {
-  for (const node of world.nodes.values()) expect(wrongAccount(node, world.ring)).toBeUndefined()
+  for (const node of world.nodes.values()) expect(wrongKeyStats(node, world.ring)).toBeUndefined()
 }
 
 function count(world: World): { readonly keys: number; readonly unknown: readonly number[] } {
