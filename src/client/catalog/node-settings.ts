@@ -38,7 +38,7 @@ export class NodeSettings {
       return n === defaultN || name.startsWith(cacheBucketPrefix) ? [] : [[name, n] as const]
     })
     const wanted = { type: 'copies-changed', defaultN, nByBucket } as const
-    this.callNodes(nodes, (control) => control.wantReplicas(wanted))
+    this.callNodes(nodes, (control) => control.setReplicaCounts(wanted))
   }
 
   private sendIndexes(nodes: readonly NodeId[] = this.nodes()): void {

@@ -148,7 +148,7 @@ export class LocalNodes {
     const stores = settings.diskless === undefined ? directory : undefined
     const options = {
       ring: () => this.ring,
-      copies: () => this.catalog.replicasMax(),
+      replicaCount: () => this.catalog.replicasMax(),
       findsBuckets: () => missingFrom(this.catalog),
       nodeDirectory: stores && ((node: NodeId) => stores.nodeDirectory(node)),
       repair: stores && repairOptionsOf(stores, this.catalog),

@@ -92,7 +92,7 @@ export interface NodeControl {
   /** Pauses or resumes the delivery of hints to `owner`, or drops them. */
   operateHints(owner: NodeId, what: 'pause' | 'resume' | 'drop'): Promise<void>
   /** Announces each bucket's n, so that anti-entropy adds replicas for objects written with a smaller n. */
-  wantReplicas(wanted: ReplicaCountsChanged): Promise<void>
+  setReplicaCounts(wanted: ReplicaCountsChanged): Promise<void>
   /** Replaces the declared indexes of all buckets, which the node builds and maintains. */
   declareIndexes(declared: DeclaredIndexes, wall: Millis): Promise<void>
   /** Sets this node's memory limit, in bytes, for the given buckets, and removes the limits of all others. */
