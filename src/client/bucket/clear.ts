@@ -1,6 +1,6 @@
 // Clears a whole bucket by incrementing one number. The owning thread starts the bucket's next generation
-// (client/catalog/buckets.ts), after which no request in any thread reads an earlier one. The nodes drop the
-// old keys later (runtime/background/drops.ts).
+// (client/catalog/bucket-generations.ts), after which no request in any thread reads an earlier one. The
+// nodes drop the old keys later (runtime/background/drops.ts).
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'

@@ -23,7 +23,7 @@ import type { ClusterCore } from '../cluster/core.js'
 
 const byCore = new WeakMap<ClusterCore, Transactions>()
 
-/** Creates the protocol's state at its first use. It holds only `core`, whose parts may be replaced. */
+/** Creates the protocol's state at its first use. It holds `core`, but never `core.current`. */
 export function transactionsOf(core: ClusterCore): Transactions {
   let transactions = byCore.get(core)
   if (transactions === undefined) {
