@@ -1,5 +1,5 @@
 // Creates and removes directories durably. A file's name survives a power failure only once its directory has
-// been fsynced. The calls are synchronous, because they happen only when opening, or once per new log file.
+// been fsynced.
 
 import {
   closeSync,
@@ -16,6 +16,7 @@ import {
 } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
+import { type FileIo, poolIo, syncFile } from './file-io.js'
 import { guarded } from './native-guard.js'
 
 /**
@@ -23,6 +24,15 @@ import { guarded } from './native-guard.js'
  * time, because Node's recursive mkdir loops forever where no names can be created, such as under /proc.
  */
 export function makeDirectory(path: string): void {
+  for (const parent of makeMissing(path)) syncDirectory(parent)
+}
+
+export async function makeDirectoryAsync(path: string): Promise<void> {
+  for (const parent of makeMissing(path)) await syncDirectoryAsync(parent)
+}
+
+/** Yields the parent of each directory that it has created. */
+function* makeMissing(path: string): Generator<string> {
   const missing: string[] = []
   // On Windows even the root may be missing, and it is its own parent.
   for (let at = resolve(path); !existsSync(at) && dirname(at) !== at; at = dirname(at)) missing.push(at)
@@ -30,7 +40,7 @@ export function makeDirectory(path: string): void {
   if (missing.length === 0 && !existsSync(path)) makeOne(path)
   for (const directory of missing.reverse()) {
     makeOne(directory)
-    syncDirectory(dirname(directory))
+    yield dirname(directory)
   }
 }
 
@@ -53,6 +63,12 @@ export function syncDirectory(path: string): void {
   } finally {
     closeSync(file)
   }
+}
+
+export async function syncDirectoryAsync(path: string, io: FileIo = poolIo): Promise<void> {
+  if (process.platform === 'win32') return
+  const file = openSync(path, 'r')
+  await syncFile(io, file, 'fsync').finally(() => closeSync(file))
 }
 
 /** Removes the directory with its contents, if it exists. */

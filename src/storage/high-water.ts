@@ -19,23 +19,24 @@ import {
   constants,
   existsSync,
   fdatasync,
-  fdatasyncSync,
   fstatSync,
   openSync,
   readSync,
   writeSync,
 } from 'node:fs'
-import { dirname } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { RingspunError } from '../base/errors.js'
 import type { Incarnation } from '../base/units.js'
-import { stillHasName, syncDirectory } from './directories.js'
+import { stillHasName } from './directories.js'
+import { poolIo, syncFile } from './file-io.js'
 import type { Meta } from './meta.js'
 import { isDiskFull } from './store.js'
 
 export interface HighWaterFile {
   /** The last valid update from earlier incarnations, if there is one. */
   readonly last: Slot | undefined
+  /** True if the file did not exist. The caller must then fsync the directory. */
+  readonly wasMissing: boolean
   /** True if the file was created with the cluster, and no incarnation has written to it. */
   readonly isUnused: boolean
   /**
@@ -43,8 +44,8 @@ export interface HighWaterFile {
    * the current fsync. `isOnDisk` is true if the batch and all earlier ones are fsynced.
    */
   note(incarnation: Incarnation, sequence: number, isOnDisk?: boolean): void
-  /** Fsyncs the file synchronously. Used for graceful shutdown. */
-  sync(): void
+  /** Fsyncs the file. Used for graceful shutdown. */
+  sync(): Promise<void>
   /**
    * Fsyncs the file in the background, right after the next update for a batch that is on disk. This fsync
    * therefore never persists the number of a batch that a power failure can still lose. Has no effect while
@@ -131,7 +132,6 @@ function open(path: string): HighWaterFile {
     // The file may have been lost along with the store. Later incarnations must not mistake it for unused.
     slot.writeUInt32LE(crc32(body), 16)
     writeSync(file, slot, 0, slotBytes, secondSlotAt)
-    syncDirectory(dirname(path))
   }
   let isSyncWanted = false
   let isSyncing = false
@@ -160,6 +160,7 @@ function open(path: string): HighWaterFile {
   }
   return {
     last,
+    wasMissing: isMissing,
     isUnused,
     note(incarnation, sequence, isOnDisk = false) {
       slot.writeDoubleLE(incarnation, 0)
@@ -171,7 +172,7 @@ function open(path: string): HighWaterFile {
       else write()
       if (isOnDisk && isSyncWanted && !isSyncing) syncNow()
     },
-    sync: () => fdatasyncSync(file),
+    sync: () => syncFile(poolIo, file),
     syncBehind() {
       if (failure !== undefined) throw failure
       isSyncWanted = true

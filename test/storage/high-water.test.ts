@@ -22,7 +22,6 @@ const incarnation = 2 ** 53 - 1
 function note(...sequences: number[]): void {
   const file = openHighWater(path)
   for (const sequence of sequences) file.note(incarnation, sequence)
-  file.sync()
   file.close()
 }
 

@@ -54,6 +54,7 @@ export type SharedMemoryName =
   | 'object buffer'
   | 'rows'
   | 'native gate'
+  | 'I/O request'
   | 'put times'
   | 'acknowledged writes'
   | 'word of one thread'
@@ -62,6 +63,7 @@ export type SharedMemoryName =
 const privateNames: ReadonlySet<SharedMemoryName> = new Set([
   'rows',
   'native gate',
+  'I/O request',
   'put times',
   'acknowledged writes',
   'word of one thread',

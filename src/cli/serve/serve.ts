@@ -11,6 +11,7 @@ import { ClusterSource } from '../../monitor/cluster-source.js'
 import type { ServerCounts } from '../../monitor/reading.js'
 import { serveDirectory } from '../../processes/serve-directory.js'
 import { threadClock } from '../../runtime/threads/clock.js'
+import { declarePoolOwned } from '../../runtime/threads/libuv-pool.js'
 import { tryToListen } from '../../server/listen.js'
 import { connectionsDefault, type RedisServer, startRedisServer } from '../../server/redis-server.js'
 import { storeKinds } from '../../storage/store.js'
@@ -219,6 +220,7 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
   // The handlers are installed before the nodes start, so that an early signal also shuts them down
   // gracefully.
   const signal = new Promise<string>((resolve) => onStopSignal(resolve))
+  declarePoolOwned()
   const served = await serveDirectory(settings)
   const { cluster } = served
   const lost = cluster.directoryLost

@@ -14,6 +14,7 @@ import { type Ring, ringFromJson } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { ownerOf, setOwner } from '../../storage/buffer/layout.js'
 import { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
+import { syncDirectoryAsync } from '../../storage/directories.js'
 import { createFaultyStore, type Fault } from '../../storage/faulty-store.js'
 import {
   type HighWaterFile,
@@ -38,6 +39,8 @@ import type { OpenReport, StartFacts } from './control.js'
 import { DamagedRows } from './damaged-rows.js'
 import { newIncarnation } from './incarnation.js'
 import { inspectStore, type StoreFault } from './inspect-store.js'
+import { ioThreads } from './io-threads.js'
+import { isPoolShared } from './libuv-pool.js'
 import type { NodeTask } from './node-task.js'
 import {
   closeStore,
@@ -51,13 +54,14 @@ import {
   type StoreOptions,
   smallFootprint,
   storeOptions,
+  withStaggeredSizes,
 } from './open-store.js'
 import { type LentRows, openLentRows } from './retained-rows.js'
 
-type HighWater = Omit<HighWaterFile, 'last' | 'isUnused'>
+type HighWater = Omit<HighWaterFile, 'last' | 'wasMissing' | 'isUnused'>
 const noHighWater: HighWater = {
   note() {},
-  sync() {},
+  async sync() {},
   syncBehind() {},
   isInPlace: async () => true,
   close() {},
@@ -135,6 +139,11 @@ export class NodeData {
     }
   }
 
+  /** Nodes in the application's own thread start no thread, and the holder process needs none. */
+  get usesIoThread(): boolean {
+    return this.task.dir !== undefined && this.task.gate !== undefined && isPoolShared()
+  }
+
   get onlyReads(): boolean {
     return this.full !== undefined
   }
@@ -154,6 +163,7 @@ export class NodeData {
   async open(): Promise<OpenReport> {
     const { dir, newborn, hasNewStore } = this.task
     const mayBeEmpty = newborn || hasNewStore
+    const ioStarted = this.usesIoThread ? ioThreads.serve(this.task.node) : undefined
     this.history = decodeHistory(this.task.history)
     if (dir === undefined) await this.useStore(openLentRows(this.task.rows as LentRows))
     else {
@@ -161,6 +171,7 @@ export class NodeData {
       this.highWaterFound = highWater.last
       this.isUnused = highWater.isUnused
       this.highWater = highWater
+      if (highWater.wasMissing) await syncDirectoryAsync(dir)
       if (!mayBeEmpty && !this.isUnused)
         this.fault = await inspectStore(dir, this.storeOptions, highWater.last, this.ring)
       try {
@@ -170,6 +181,7 @@ export class NodeData {
         this.fault = { reason: (error as Error).message, isOutdated: false }
       }
     }
+    await ioStarted
     const needsMemory = this.task.isLeft && !this.takeOver()
     const latestStamp = this.adopted?.latestStamp ?? 0
     const { meta, onlyReads, isUnused, fault } = this
@@ -186,7 +198,11 @@ export class NodeData {
   }
 
   private async openIn(dir: string): Promise<void> {
-    const opened = await openStore(dir, this.storeOptions).catch((error) => this.openToRead(dir, error))
+    const options = {
+      ...withStaggeredSizes(this.storeOptions, this.task.node),
+      ...(this.usesIoThread && { io: ioThreads }),
+    }
+    const opened = await openStore(dir, options).catch((error) => this.openToRead(dir, error))
     this.corruption = opened.corruption
     await this.useStore(opened.store)
     await refuseHintsForHosts(opened.store, dir)
@@ -354,7 +370,7 @@ export class NodeData {
     this.highWater = noHighWater
     try {
       if (store !== undefined) await closeStore(store)
-      highWater.sync()
+      await highWater.sync()
     } finally {
       highWater.close()
     }

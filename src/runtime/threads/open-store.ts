@@ -3,19 +3,27 @@
 
 import { isBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
+import type { NodeId } from '../../base/units.js'
 import { decodeHistory, emptyHistory, type History } from '../../core/membership/history.js'
 import { hostsOwner } from '../../core/protocol/hint.js'
 import { decodeMeta, type Meta, membershipRow, metaRow } from '../../storage/meta.js'
 import { objectsFolder } from '../../storage/missing-store.js'
+import { fileBytesDefault } from '../../storage/redo-log/entry-log.js'
 import {
   openRocksStore,
   openRocksStoreToRead,
   type RocksOptions,
 } from '../../storage/rocksdb/rocksdb-store.js'
 import { hintBounds } from '../../storage/row-keys.js'
-import { openSqliteStore, openSqliteStoreToRead } from '../../storage/sqlite/sqlite-store.js'
+import {
+  checkpointBytesDefault,
+  openSqliteStore,
+  openSqliteStoreToRead,
+  type SqliteOptions,
+} from '../../storage/sqlite/sqlite-store.js'
 import type { Store, StoreKind } from '../../storage/store.js'
 import { type BucketMode, findModes, type ModeSources } from '../background/bucket-modes.js'
+import { staggered } from '../stagger.js'
 
 export interface OpenedStore {
   readonly store: Store
@@ -23,7 +31,7 @@ export interface OpenedStore {
   readonly corruption: Error | undefined
 }
 
-export interface StoreOptions extends RocksOptions {
+export interface StoreOptions extends RocksOptions, SqliteOptions {
   readonly kind: StoreKind
 }
 
@@ -37,6 +45,17 @@ export function storeOptions(nodes: number, cores: number): RocksOptions {
  * of deleted tables, and the redo log keeps at least two files, however little data is live.
  */
 export const smallFootprint = { blockCache: false, logFileBytes: 1024 * 1024 } as const
+
+/** Keeps the nodes from preparing log files, flushing memtables and checkpointing at the same moment. */
+export function withStaggeredSizes(options: StoreOptions, node: NodeId): StoreOptions {
+  const { logFileBytes = fileBytesDefault, writeBufferBytes } = options
+  return {
+    ...options,
+    logFileBytes: staggered(logFileBytes, node),
+    checkpointBytes: staggered(checkpointBytesDefault, node),
+    ...(writeBufferBytes !== undefined && { writeBufferBytes: staggered(writeBufferBytes, node) }),
+  }
+}
 
 /** Opens a store read-only. `refusal` is the error of its commits, and is thrown if its logs have a gap. */
 export function openReadOnly(dir: string, options: StoreOptions, refusal: Error): Promise<Store> {

@@ -9,15 +9,14 @@
 // WAL that is open here, in the one that RocksDB reports after the batch, or in one between them, so all of
 // those are synced. Only one call may run at a time.
 
-import { close, fdatasync, fstatSync, openSync, readdirSync } from 'node:fs'
+import { close, fstatSync, openSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { syncDirectory } from '../directories.js'
+import { syncDirectoryAsync } from '../directories.js'
+import { type FileIo, poolIo, syncFile } from '../file-io.js'
 import type { Database } from './binding.js'
 import { trimWal } from './preallocation.js'
 
-// These run in the thread pool, so that the node's thread is not blocked.
-const syncData = promisify(fdatasync)
 const closeFile = promisify(close)
 
 interface OpenWal {
@@ -31,18 +30,19 @@ export class WalSync {
   private constructor(
     private readonly database: Database,
     private readonly dir: string,
+    private readonly io: FileIo,
     /** Kept open between commits, because opening it would cost as much as a small fsync. */
     private wal: OpenWal,
   ) {}
 
   /** Call this right after opening the database, before the first batch. */
-  static async open(database: Database, dir: string): Promise<WalSync> {
+  static async open(database: Database, dir: string, io: FileIo = poolIo): Promise<WalSync> {
     const { number } = await database.currentWalFile()
+    // Unless the WAL's name is on disk, a power failure would lose its contents too.
+    await syncDirectoryAsync(dir, io)
     const file = openWal(dir, number)
     if (file === undefined) throw new Error(`the write-ahead log ${nameOf(number)} is missing`)
-    // Unless the WAL's name is on disk, a power failure would lose its contents too.
-    syncDirectory(dir)
-    return new WalSync(database, dir, { number, file })
+    return new WalSync(database, dir, io, { number, file })
   }
 
   /** Returns the bytes written to the open WAL. Space that RocksDB has preallocated does not count. */
@@ -59,11 +59,11 @@ export class WalSync {
 
   /** `isHere` is true if the last batch is in the open WAL, so no newer WAL holds anything. */
   async sync(isHere = false): Promise<void> {
-    if (isHere) return syncData(this.wal.file)
+    if (isHere) return syncFile(this.io, this.wal.file)
     for (;;) {
       const { wal } = this
       // Run both in parallel to save time. All that matters is that both start after the batch was written.
-      const [current] = await Promise.all([this.database.currentWalFile(), syncData(wal.file)])
+      const [current] = await Promise.all([this.database.currentWalFile(), syncFile(this.io, wal.file)])
       if (current.number === wal.number) return
       if (await this.catchUp(wal, current.number)) return
     }
@@ -80,7 +80,7 @@ export class WalSync {
       const file = openWal(this.dir, number)
       if (file === undefined) continue
       try {
-        await syncData(file)
+        await syncFile(this.io, file)
       } catch (error) {
         await closeFile(file)
         throw error
@@ -89,7 +89,7 @@ export class WalSync {
       this.wal = { number, file }
       this.isTrimmed = false
     }
-    syncDirectory(this.dir)
+    await syncDirectoryAsync(this.dir, this.io)
     return this.wal.number === to
   }
 

@@ -1,17 +1,17 @@
 // Opens SQLite as the store of a node, behind the same redo log as RocksDB (redo-log/logged-store.ts). A
 // batch is one transaction in SQLite's write-ahead log (WAL). `node:sqlite` is synchronous, so a transaction
-// yields to the event loop between slices, and the WAL is fsynced in the thread pool. Only a checkpoint,
+// yields to the event loop between slices, and the WAL is fsynced on another thread. Only a checkpoint,
 // which copies the WAL into the database file, makes the node's thread wait for an fsync.
 //
 // Invariants: no read sees an open transaction. This process opens the database file only through SQLite,
 // because closing any other descriptor of that file would release SQLite's POSIX lock.
 
-import { closeSync, existsSync, fdatasync, fstatSync, openSync, statfsSync, statSync } from 'node:fs'
+import { closeSync, existsSync, fstatSync, openSync, statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import { RingspunError } from '../../base/errors.js'
 import { setImmediate } from '../../base/system/real-time.js'
-import { makeDirectory, syncDirectory } from '../directories.js'
+import { makeDirectory, syncDirectoryAsync } from '../directories.js'
+import { type FileIo, poolIo, syncFile } from '../file-io.js'
 import { writeProbe } from '../free-space.js'
 import { guarded } from '../native-guard.js'
 import { logFolder, openLogFiles } from '../redo-log/log-files.js'
@@ -31,10 +31,12 @@ export interface SqliteOptions {
   readonly checkpointBytes?: number
   /** The size of a redo log file. */
   readonly logFileBytes?: number
+  /** Runs the redo log's writes and the fsyncs of commits. Default: libuv's pool. */
+  readonly io?: FileIo
 }
 
 /** A larger WAL writes frequently changed pages to the database less often, but checkpoints take longer. */
-const checkpointBytesDefault = 16 * 1024 * 1024
+export const checkpointBytesDefault = 16 * 1024 * 1024
 /** On a nearly full disk, the WAL may take only this share of the free space, which all nodes need. */
 const freeSpaceShare = 1 / 16
 const checkpointBytesMin = 512 * 1024
@@ -73,8 +75,8 @@ export async function openSqliteStore(dir: string, options: SqliteOptions): Prom
     rows = openRows(dir, options, true)
     // The redo log is created last, so its folder proves that the schema was on disk.
     await rows.sync()
-    syncDirectory(dir)
-    return await openLoggedStore(rows, openLogFiles(join(dir, logFolder)), options.logFileBytes)
+    await syncDirectoryAsync(dir)
+    return await openLoggedStore(rows, openLogFiles(join(dir, logFolder), options.io), options.logFileBytes)
   } catch (error) {
     await rows?.close()
     if (error instanceof RingspunError) throw error
@@ -143,12 +145,12 @@ function checkWriteVersion(connection: Connection): void {
 }
 
 const checkpoint = 'PRAGMA wal_checkpoint(TRUNCATE)'
-const syncData = promisify(fdatasync)
 const nextTurn = () => new Promise((resolve) => setImmediate(resolve))
 
 class SqliteRows implements Rows {
   private readonly table: RowTable
   private readonly checkpointBytes: number
+  private readonly io: FileIo
   /** A second descriptor of the WAL, which has no locks. It is writable because Windows fsyncs no other. */
   private readonly wal: number
   /** The reads that wait for the open transaction. Undefined if there is no transaction. */
@@ -161,6 +163,7 @@ class SqliteRows implements Rows {
   ) {
     this.table = new RowTable(connection)
     this.checkpointBytes = options.checkpointBytes ?? checkpointBytesDefault
+    this.io = options.io ?? poolIo
     this.wal = openSync(join(dir, `${databaseFile}-wal`), 'r+')
   }
 
@@ -193,7 +196,7 @@ class SqliteRows implements Rows {
   }
 
   sync(): Promise<void> {
-    return syncData(this.wal)
+    return syncFile(this.io, this.wal)
   }
 
   private async transact(writes: readonly Write[], range: Range | undefined): Promise<void> {

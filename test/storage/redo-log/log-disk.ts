@@ -98,6 +98,8 @@ export class LogDisk {
   readonly misuses: string[] = []
   readonly random: Random
   private readonly names = new Map<number, StoredFile>()
+  /** A crash may leave any of the files whose removal is in flight. */
+  private readonly removing = new Set<number>()
 
   constructor(schedule: Schedule, random: Random) {
     this.schedule = schedule
@@ -106,12 +108,12 @@ export class LogDisk {
 
   get files(): LogFiles {
     return {
-      numbers: () => [...this.names.keys()],
+      numbers: () => [...this.names.keys()].filter((number) => !this.removing.has(number)),
       length: (number) => (this.names.get(number) as StoredFile).cache.length,
       read: (number, at, into) => (this.names.get(number) as StoredFile).cache.copy(into, 0, at),
       open: (number) => this.open(number),
-      prepare: (number, length, done) => this.prepare(number, length, done),
-      remove: (numbers) => this.remove(numbers),
+      prepare: (number, length, _entryBytes, done) => this.prepare(number, length, done),
+      remove: (numbers, done) => this.remove(numbers, done),
     }
   }
 
@@ -158,14 +160,18 @@ export class LogDisk {
     })
   }
 
-  private remove(numbers: readonly number[]): void {
+  private remove(numbers: readonly number[], done: Done): void {
     for (const number of numbers) {
       const file = this.names.get(number)
       if (file === undefined) throw new Error(`ENOENT: no file ${number}`)
       const isInUse = file.handle?.isOpen === true && !file.handle.isClosing
       if (isInUse) this.misuses.push(`file ${number} was removed before it was closed`)
-      this.names.delete(number)
+      this.removing.add(number)
     }
+    this.schedule(() => {
+      for (const number of numbers) if (this.removing.delete(number)) this.names.delete(number)
+      done(undefined)
+    })
   }
 
   crash({ kind, kept }: Crash): void {
@@ -177,6 +183,8 @@ export class LogDisk {
       file.land(torn < 0 ? bytes : bytes.subarray(0, sectors[torn]?.[0]), at, false)
     }
     this.underWay.clear()
+    for (const number of this.removing) if (isKept()) this.names.delete(number)
+    this.removing.clear()
     this.isFull = false
     if (kind === 'power') this.cutPower(isKept)
     for (const file of this.names.values()) file.handle = undefined
