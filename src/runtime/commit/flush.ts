@@ -13,8 +13,9 @@
 // after the flush has finished.
 
 import { assert } from '../../base/assert.js'
-import type { Millis } from '../../base/units.js'
+import type { Millis, NodeId } from '../../base/units.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
+import { staggered } from '../stagger.js'
 
 /** The interval between flushes. A longer interval retains more of the log, but saves more row writes. */
 const flushEveryMs = 10_000
@@ -47,6 +48,8 @@ const objectMs = 0.1
 const batchObjects = 512
 /** A smaller portion does not get its own batch, unless it is the last. */
 const portionMin = 128
+/** A flush can be paused until this much has been logged since the last one started. */
+const pausedLogBytesMax = 8 * 1024 * 1024
 
 interface Barrier {
   readonly begunAt: Millis
@@ -70,6 +73,10 @@ export class Flush {
   private readonly unflushedBytesDue: number
   /** This many logged bytes trigger an early flush. */
   private readonly loggedBytesDue: number
+  private readonly everyMs: Millis
+  private pausedAt: Millis | undefined
+  /** The total of the current flush's pauses. They shift its schedule, so that no burst follows them. */
+  private pausedMs: Millis = 0
   private isRunning = false
   private begunAt: Millis = 0
   /** True if the current flush writes all objects that were unflushed when it started. */
@@ -93,14 +100,16 @@ export class Flush {
   constructor(
     private readonly memory: ObjectBuffer,
     now: Millis,
+    node: NodeId = 1,
   ) {
+    this.everyMs = staggered(flushEveryMs, node)
     const quarter = memory.capacityBytes / 4
     this.unflushedBytesDue = Math.min(flushBytesMax, quarter)
     this.loggedBytesDue = Math.max(redoBytesMin, Math.min(redoBytesMax, quarter))
     const isEmpty = memory.unflushedObjects === 0
     // Flush the previous incarnation's objects soon. Otherwise, their log would grow with each short-lived
     // incarnation.
-    this.due = now + (isEmpty ? flushEveryMs : firstFlushMs)
+    this.due = now + (isEmpty ? this.everyMs : firstFlushMs)
     this.flushedTo = isEmpty ? now : 0
     this.lastBegin = { sequence: -1, puts: memory.puts }
   }
@@ -139,7 +148,7 @@ export class Flush {
       return this.memory.unflushedObjects > 0 && !this.isRunning ? this.due : Number.POSITIVE_INFINITY
     if (this.mustHurry()) return 0
     const next = this.total - this.left + Math.min(this.left, portionMin)
-    return this.begunAt + Math.ceil((this.durationMs * next) / this.total)
+    return this.begunAt + this.pausedMs + Math.ceil((this.durationMs * next) / this.total)
   }
 
   /** The planned duration of the current flush. */
@@ -150,12 +159,13 @@ export class Flush {
 
   /** How many objects the next batch should visit. */
   portion(now: Millis): number {
+    if (this.isPaused) return 0
     const { total, left } = this
     if (total <= batchObjects || this.mustHurry()) return Math.min(left, batchObjects)
     // A flush keeps pace with the writes. A faster flush would take CPU time from requests, and a slower one
     // would let memory fill up.
     const written = this.loggedBytes / Math.min(this.loggedBytesDue / 2, this.unflushedBytesDue)
-    const progress = Math.max((now - this.begunAt) / this.durationMs, written)
+    const progress = Math.max((now - this.begunAt - this.pausedMs) / this.durationMs, written)
     // The small constant compensates for rounding, so that a portion is complete at the moment it is due.
     const due = Math.floor(total * progress + 0.001)
     return Math.max(0, Math.min(left, batchObjects, due - (total - left)))
@@ -177,6 +187,33 @@ export class Flush {
     )
   }
 
+  /** True if no caller waits for rows, and both memory and the log have plenty of room. */
+  get canWait(): boolean {
+    return (
+      this.loggedBytes < pausedLogBytesMax && this.barriers.length === 0 && !this.isFull && !this.mustHurry()
+    )
+  }
+
+  /** True if it is time to write rows or to delete log records. `sequence` is the latest batch. */
+  needsStore(now: Millis, sequence: number): boolean {
+    if (this.isRunning) return this.wantsBatch(now)
+    return now >= this.due && (this.memory.unflushedObjects > 0 || this.loggedFrom <= sequence)
+  }
+
+  get isPaused(): boolean {
+    return this.pausedAt !== undefined
+  }
+
+  /** Until `resume`, no flush starts and no portion is due. */
+  pause(now: Millis): void {
+    this.pausedAt ??= now
+  }
+
+  resume(now: Millis): void {
+    this.pausedMs += now - (this.pausedAt ?? now)
+    this.pausedAt = undefined
+  }
+
   noteLogged(bytes: number): void {
     this.loggedBytes += bytes
   }
@@ -187,10 +224,11 @@ export class Flush {
    */
   begin(now: Millis, sequence: number): boolean {
     const { memory, lastBegin: last, isFull } = this
-    if (this.isRunning) return false
+    if (this.isRunning || this.isPaused) return false
     if (now < this.due && !isFull && this.loggedBytes < this.loggedBytesDue) return false
     this.isRunning = true
     this.begunAt = now
+    this.pausedMs = 0
     this.isThorough = isFull || this.barriers.length > 0 || this.mustHurry()
     this.skippedAfter = last.puts
     this.logCoveredTo = this.isThorough ? sequence : last.sequence
@@ -209,7 +247,7 @@ export class Flush {
     assert(this.isRunning, 'only a running flush ends')
     this.isRunning = false
     if (this.isThorough) this.flushedTo = this.begunAt
-    this.due = this.isFullSpeed ? 0 : now + flushEveryMs
+    this.due = this.isFullSpeed ? 0 : now + this.everyMs
     for (let i = this.barriers.length - 1; i >= 0; i--) {
       const waiting = this.barriers[i]
       if (waiting === undefined || waiting.begunAt > this.flushedTo) continue

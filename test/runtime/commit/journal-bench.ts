@@ -5,6 +5,7 @@ import { expect } from 'vitest'
 import { singleAddress } from '../../../dist/core/protocol/address.js'
 import type { Envelope } from '../../../dist/core/protocol/envelope.js'
 import { Journal } from '../../../dist/runtime/commit/journal.js'
+import type { StoragePorts } from '../../../dist/runtime/ports.js'
 import { decodeMeta, type Meta, metaRow } from '../../../dist/storage/meta.js'
 import { readRedo, redoBounds } from '../../../dist/storage/redo-log/redo-record.js'
 import { objectRow } from '../../../dist/storage/row-keys.js'
@@ -28,12 +29,12 @@ export interface Bench extends HandDriven {
   readonly goOn: () => void
 }
 
-export function bench(): Bench {
+export function bench(ports: Partial<StoragePorts> = {}): Bench {
   const driven = handDriven()
   const { memory, store, clock } = driven
   const released: string[] = []
   const names = new Map<Envelope, string>()
-  const journal = new Journal(driven.ports, driven.storage, {
+  const journal = new Journal({ ...driven.ports, ...ports }, driven.storage, {
     ...journalHooks,
     release: (envelope) => void released.push(names.get(envelope) ?? '?'),
     partitionOf: (hash) => hash % 16,

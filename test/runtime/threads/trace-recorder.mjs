@@ -167,6 +167,9 @@ class Trace {
       ...ports,
       // The waiting times of requests cannot be replayed, so admission control must not see them.
       lateness: undefined,
+      // Nor does a simulated node have a thread pool for its flushes to wait for.
+      pacesFlushes: false,
+      probePool: undefined,
       now: this.drawn('now', ports.now),
       wall: this.drawn('wall', ports.wall),
       random: this.drawn('random', ports.random),
