@@ -2,7 +2,7 @@
 // function, where scripts/copy-build.mjs injects the exit. Every node thread loads this module, and receives
 // its orders here.
 
-/** The current order for this thread: `{ node, stage, passes, generation }`. */
+/** The current order for this thread: `{ node, stage, passes, startCount }`. */
 let order = {}
 
 /** `process.exit` stops the thread immediately, as if it were terminated at this point. */
@@ -118,9 +118,9 @@ export function plants() {
 
 /** A starting thread gets its order from the environment, since it receives no messages yet. */
 const hearing = (live) => (task) => {
-  const { node, generation } = task
+  const { node, startCount } = task
   const born = JSON.parse(process.env[`RINGSPUN_CHAOS_${node}`] ?? '{}')
-  order = born.generation === generation ? born : {}
+  order = born.startCount === startCount ? born : {}
   const channel = new BroadcastChannel('chaos')
   channel.onmessage = ({ data }) => {
     if (data.node === node) order = data

@@ -14,7 +14,7 @@ import { commonOptions, folder, random, Tally } from './tools.mjs'
 async function endAt({ stage, passes }, { channel, cluster, victims, load }, isBirth) {
   const node = await victims.wait()
   const generation = victims.generation(node)
-  const order = { node, stage, passes: random(passes), generation: generation + 1 }
+  const order = { node, stage, passes: random(passes), startCount: generation + 1 }
   // A starting thread gets its order from the environment, since it receives no messages yet.
   if (isBirth) {
     process.env[`RINGSPUN_CHAOS_${node}`] = JSON.stringify(order)
