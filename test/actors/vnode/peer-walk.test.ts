@@ -2,7 +2,7 @@
 // others. The tests deliver responses through the table of pending requests, as in a running vnode.
 
 import { describe, expect, it } from 'vitest'
-import type { Turn } from '../../../dist/actors/actor.js'
+import type { VnodeTurn } from '../../../dist/actors/actor.js'
 import { catchUpDue } from '../../../dist/actors/vnode/catch-up.js'
 import { startWalk } from '../../../dist/actors/vnode/peer-walk.js'
 import type { VnodeState } from '../../../dist/actors/vnode/state.js'
@@ -56,7 +56,7 @@ function catchingUp(copiesPages: boolean) {
     after: () => {},
     note: () => {},
     send: (to: Address, message: VnodeMessage, request = 0) => void sent.push({ to, message, request }),
-  } as unknown as Turn
+  } as unknown as VnodeTurn
   const state = vnodeActor.start(self, turn) as VnodeState
   const up = (node: number) => ({ node, generation: 1, state: 'up' })
   Object.assign(state, { nodes: [undefined, up(1), up(2), up(3)], ring })

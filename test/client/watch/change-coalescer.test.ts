@@ -4,7 +4,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Key } from '../../../dist/base/units.js'
-import { type Change, ChangeCoalescer } from '../../../dist/client/watch/coalescer.js'
+import { ChangeCoalescer, type KeyChange } from '../../../dist/client/watch/coalescer.js'
 import type { ReportedChange } from '../../../dist/core/protocol/changes-codec.js'
 import { runs } from '../../support/runs.js'
 
@@ -16,7 +16,7 @@ function told(stamp: number, replica: number, more: Partial<ReportedChange> = {}
 }
 
 function watching() {
-  const events: Change[] = []
+  const events: KeyChange[] = []
   const changes = new ChangeCoalescer((change) => events.push(change))
   return {
     changes,

@@ -22,7 +22,7 @@ interface Relayed {
 async function attachRelayed(cluster: Cluster): Promise<Relayed> {
   const { attached } = cluster as unknown as { readonly attached: AttachedThreads }
   const { port1, port2 } = new MessageChannel()
-  attached.attach(port1, true)
+  attached.attach(port1, 'mirrored')
   const attachment = await attachOver(port2, {
     portRouter: noPortRouter,
     log: () => {},
