@@ -8,7 +8,7 @@
 // The copies of a batch come either from the gateway, which then is the sender of the batch, or each from the
 // vnode of its partition. In that case the sender is the dispatcher.
 //
-// Invariant: a batch means exactly the same as the envelopes that `splitRun` returns.
+// Invariant: a batch means exactly the same as the envelopes that `splitBatch` returns.
 
 import { Reader, Writer } from '../../base/bytes.js'
 import type { ErrorCode } from '../../base/errors.js'
