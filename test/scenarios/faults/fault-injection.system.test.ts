@@ -98,7 +98,8 @@ test('a stalled node is reported as slow, and recovers without a restart', async
 })
 
 test('an invalid node or duration is refused, and harms no node', async () => {
-  const { faults, ...cluster } = await openCluster()
+  const cluster = await openCluster()
+  const { faults } = cluster
   const bad = [0, -1, 4, 1.5, Number.NaN, '1', undefined, null] as number[]
   for (const node of bad) {
     expect(() => faults.kill(node)).toThrow(expect.objectContaining({ code: 'option-invalid' }))
