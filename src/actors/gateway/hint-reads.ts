@@ -95,7 +95,7 @@ export function hintFetched(
 }
 
 /** Fails all pending hint reads from the node, because its error does not say which hint it concerns. */
-export function hintReadsFailed(pending: PendingRead, node: NodeId, wasRefused = false): void {
+export function hintReadsFailed(pending: PendingRead, node: NodeId, wasRefused: boolean): void {
   for (const read of pending.hintReads) {
     if (read.node !== node || read.hasResponded) continue
     read.hasResponded = true
