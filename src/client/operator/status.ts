@@ -61,19 +61,20 @@ export function statusOf(
     requestsInFlight: client.core.current.requests.inFlight,
     readRepairs: client.status.counters.total('readRepairs'),
     lostPartitions: client.core.current.lostPartitions(),
-    nodes: nodeStatuses(client.status, ring, n, now() - lagMs),
+    nodes: nodeStatuses(client, ring, n, now() - lagMs),
     ...(home !== undefined && { home: home.status() }),
     ...(checkFlag('verbose', options.verbose) && { decisions: client.decisions.after() }),
   }
 }
 
-function nodeStatuses(status: StatusTable, ring: Ring, n: number, at: Millis): NodeStatus[] {
+function nodeStatuses(client: ClientThread, ring: Ring, n: number, at: Millis): NodeStatus[] {
+  const { status } = client
   const partitions = primaryPartitions(ring, n)
   return ring.nodes.map((node) => {
     const counter = (name: Parameters<StatusTable['counter']>[1]) => status.counter(node, name)
     return {
       node,
-      state: stateOf(status, node, at),
+      state: stateOf(client, node, at),
       generation: status.startCount(node),
       partitions: partitions.get(node) ?? 0,
       complete: status.isComplete(node),
@@ -105,10 +106,13 @@ function nodeStatuses(status: StatusTable, ring: Ring, n: number, at: Millis): N
   })
 }
 
-function stateOf(status: StatusTable, node: NodeId, at: number): NodeStatus['state'] {
+/** A late heartbeat alone makes no node slow, because the whole process may have been paused. */
+function stateOf({ status, dispatcher }: ClientThread, node: NodeId, at: number): NodeStatus['state'] {
   const state = status.state(node)
-  if (state === 'up' || state === 'slow')
-    return at - status.lastBeat(node) > silenceMax(status) ? 'slow' : 'up'
+  if (state === 'up' || state === 'slow') {
+    const isReported = dispatcher.gateway.nodes[node]?.state === 'slow'
+    return isReported && at - status.lastBeat(node) > silenceMax(status) ? 'slow' : 'up'
+  }
   if (state === 'dead' || state === 'none') return 'down'
   return state
 }

@@ -74,6 +74,33 @@ test('a stalled node is logged once, and so is its recovery', () => {
   watch.stop()
 })
 
+test.each([false, true])('a pause of the whole process makes no node slow (idle: %s)', (isIdle) => {
+  const { lines, told, heart, watch, status } = watchNode()
+  status.isIdle = isIdle
+  vi.advanceTimersByTime(2_000)
+  heart.stoodAt = Date.now()
+  vi.setSystemTime(Date.now() + 22_000)
+  // The watching thread resumes before the node does.
+  vi.advanceTimersByTime(100)
+  heart.stoodAt = Number.POSITIVE_INFINITY
+  vi.advanceTimersByTime(2_000)
+  expect([told, lines]).toEqual([[], []])
+  watch.stop()
+})
+
+test('a thread whose checks are all late detects a hung node at the third check', () => {
+  const { told, heart, watch } = watchNode()
+  vi.advanceTimersByTime(1_000)
+  heart.stoodAt = Date.now()
+  const check = () => {
+    vi.setSystemTime(Date.now() + 500)
+    vi.advanceTimersToNextTimer()
+    return told.length
+  }
+  expect([check(), check(), check()]).toEqual([0, 0, 1])
+  watch.stop()
+})
+
 test('a short pause is not logged, and neither is the recovery of a restarted node', () => {
   const { lines, told, heart, watch } = watchNode()
   heart.stoodAt = Date.now()
