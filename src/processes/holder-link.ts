@@ -155,6 +155,7 @@ export class HolderLink implements HandleOwner {
       activity: this.activity,
       log: (level, text) => this.opening.settings.log(level, text),
       routing: settings.routing,
+      timeout: settings.timeout,
       decodedBytesMax: settings.decodedBytesMax,
       closing: (attachment) => {
         attachment.hold()
@@ -168,10 +169,23 @@ export class HolderLink implements HandleOwner {
 
   /** Returns a new holder's options: those this process gave, with the rest from the previous holder. */
   private holderOptions(): HolderOptions {
-    const { dir, log: _log, routing: _routing, shared: _shared, ...given } = this.opening.given
+    const {
+      dir,
+      log: _log,
+      routing: _routing,
+      timeout: _timeout,
+      shared: _shared,
+      ...given
+    } = this.opening.given
     if (this.attachment === undefined) return given
     // The number of nodes may have changed since, and is read from the directory.
-    const { dir: _sameDir, routing: _ownRouting, nodes: _nodes, ...last } = this.attachment.options
+    const {
+      dir: _sameDir,
+      routing: _ownRouting,
+      timeout: _ownTimeout,
+      nodes: _nodes,
+      ...last
+    } = this.attachment.options
     const all = { ...last, ...given }
     try {
       checkClusterOptions({ ...all, dir })

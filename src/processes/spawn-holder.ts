@@ -17,7 +17,7 @@ import { holderProgram } from '../program.js'
 import { resolverFlags } from '../runtime/threads/thread-flags.js'
 
 /** The options that the holder receives as JSON. */
-export type HolderOptions = Omit<ClusterOptions, 'dir' | 'log' | 'routing'> & {
+export type HolderOptions = Omit<ClusterOptions, 'dir' | 'log' | 'routing' | 'timeout'> & {
   /** Set if a command starts the holder, with the flags that the directory should remember. */
   readonly command?: Overrides | undefined
 }

@@ -41,6 +41,15 @@ export async function openHandle(opening: Opening): Promise<SharedCluster> {
 /** Returns a shared link's key. The inode distinguishes a directory from a new one at the same path. */
 function keyOf({ folder, settings, lingerMs, memory, http }: Opening): string {
   const { ino } = statSync(folder, { bigint: true })
-  const { routing, decodedBytesMax } = settings
-  return JSON.stringify([realpathSync(folder), String(ino), routing, decodedBytesMax, lingerMs, memory, http])
+  const { routing, timeout, decodedBytesMax } = settings
+  return JSON.stringify([
+    realpathSync(folder),
+    String(ino),
+    routing,
+    timeout,
+    decodedBytesMax,
+    lingerMs,
+    memory,
+    http,
+  ])
 }

@@ -10,7 +10,6 @@
 import { RingspunError } from '../base/errors.js'
 import type { Cluster } from '../client/api/api.js'
 import { databaseBucket, databasesMax } from '../client/arguments/keys.js'
-import { timeoutOf } from '../client/arguments/option-checks.js'
 import type { PutResult } from '../client/bucket/results.js'
 import type { BucketWatch, KeyEvent } from '../client/watch/bucket-watches.js'
 import { eventsOf } from '../client/watch/messaging.js'
@@ -341,7 +340,7 @@ export class KeyspaceNotifications {
 async function startWatches(cluster: Cluster, watches: readonly BucketWatch[]): Promise<void> {
   const reason = 'a node is not responding, so its changes would be missed'
   await within(eventsOf(cluster).watch(watches), {
-    ms: timeoutOf({}),
+    ms: cluster.options.timeout,
     late: () => new RingspunError('unavailable', reason),
   })
 }

@@ -34,6 +34,8 @@ describe('Cluster.open refuses invalid options', () => {
     ['valueBytesMax 0', { valueBytesMax: 0 }, 'option-invalid'],
     ['valueBytesMax 64 MiB + 1', { valueBytesMax: 64 * MiB + 1 }, 'option-invalid'],
     ['decodedBytesMax -1', { decodedBytesMax: -1 }, 'option-invalid'],
+    ['timeout 0', { timeout: 0 }, 'option-invalid'],
+    ['timeout as a string', { timeout: '5s' }, 'option-invalid'],
     ['routing', { routing: 'both' }, 'option-invalid'],
     ['log not a function', { log: 'stderr' }, 'option-invalid'],
     ['durability', { durability: 'ram' }, 'option-invalid'],

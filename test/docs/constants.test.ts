@@ -75,6 +75,7 @@ test('every default in the API reference, other than 0, is the value in the code
     'ClusterOptions.decodedBytesMax': cluster.decodedBytesMax,
     'ClusterOptions.reapAfterMs': cluster.reapAfterMs,
     'ClusterOptions.gossipEveryMs': cluster.gossipEveryMs,
+    'ClusterOptions.timeout': cluster.timeout,
     'DataWaitOptions.timeout': timeout,
     'HomeSettings.forgetAfterMs': forgetAfterMsDefault,
     'HomeSettings.hostAwayMs': hostAwayMsDefault,

@@ -104,6 +104,7 @@ export function fakeCluster({ valueBytesMax = 1024 * 1024 }: FakeOptions = {}): 
       valueBytesMax,
       reapAfterMs: 0,
       gossipEveryMs: 1_000,
+      timeout: 5_000,
       routing: 'client',
       conflicts: 'siblings',
       ...defaults,

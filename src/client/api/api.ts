@@ -378,6 +378,12 @@ export interface ClusterOptions extends Partial<Omit<BucketProperties, 'exact' |
    */
   readonly routing?: 'client' | 'server'
   /**
+   * The default `timeout` of calls, and the timeout of a cache's `set` and `delete`, in milliseconds. It only
+   * raises the defaults of `count`, `clear`, `verify` and `repair`. Each process sets its own.
+   * @defaultValue 5000
+   */
+  readonly timeout?: Millis
+  /**
    * The upstream store through which this host shares buckets with other hosts: the result of `jetstream`
    * from `ringspun/jetstream`, or the path of a module that exports it as `home`. Requires `dir`.
    */

@@ -10,7 +10,8 @@ export type KeyInput = string | Uint8Array
 export interface RequestOptions {
   /**
    * How long to wait before failing with `deadline`, in milliseconds, from 1 to 3,600,000.
-   * @defaultValue 5000; 60000 for `count` and `clear`; 600000 for `verify` and `repair`
+   * @defaultValue 5000, or the cluster's `timeout`; 60000 for `count` and `clear`; 600000 for `verify` and
+   * `repair`
    */
   readonly timeout?: Millis | undefined
   /**

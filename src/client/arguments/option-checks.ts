@@ -182,10 +182,15 @@ export const requestShape: Shape<RequestOptions> = { timeout: onUse, signal: onU
 
 export const timeoutMsDefault: Millis = 5_000
 
-/** Validates a request's timeout and signal, and returns the timeout. */
-export function timeoutOf({ signal, timeout }: RequestOptions): Millis {
+/** Validates a request's timeout and signal, and returns the timeout if there is one. */
+export function checkWaitOptions({ signal, timeout }: RequestOptions): Millis | undefined {
   if (signal !== undefined) abortSignal('signal', signal)
-  return timeout === undefined ? timeoutMsDefault : checkInteger('timeout', timeout, 1, limits.timeoutMsMax)
+  return timeout === undefined ? undefined : checkInteger('timeout', timeout, 1, limits.timeoutMsMax)
+}
+
+/** Validates a request's timeout and signal, and returns the timeout, which defaults to the cluster's. */
+export function timeoutOf(options: RequestOptions, cluster: { readonly timeoutMs: Millis }): Millis {
+  return checkWaitOptions(options) ?? cluster.timeoutMs
 }
 
 /** Copies the options that later requests of the same call need, as the caller may change the original. */

@@ -20,6 +20,7 @@ import {
   checkInteger,
   checkOneOf,
   checkOptions,
+  checkWaitOptions,
   integer,
   nonEmptyString,
   noOptions,
@@ -28,7 +29,7 @@ import {
   orNull,
   requestShape,
   type Shape,
-  timeoutOf,
+  timeoutMsDefault,
   unsupported,
 } from './option-checks.js'
 
@@ -156,7 +157,7 @@ export function readQuorum(
 ): number {
   if (options === noOptions) return defaultR
   checkOptions(options, shape, 'get')
-  timeoutOf(options)
+  checkWaitOptions(options)
   const r = options.r === undefined ? defaultR : checkR(options.r, n)
   if (options.pr !== undefined) checkPr(options.pr, r)
   return r
@@ -211,6 +212,7 @@ const clusterShape: Shape<ClusterOptions & { readonly shared: unknown }> = {
   valueBytesMax: onUse,
   decodedBytesMax: integer(0, limits.decodedBytesCeiling),
   routing: orNull(oneOf('client', 'server')),
+  timeout: integer(1, limits.timeoutMsMax),
   log: callable(),
   reapAfterMs: orNull(integer(0, limits.reapAfterMsMax)),
   gossipEveryMs: orNull(integer(10, 3_600_000)),
@@ -234,6 +236,7 @@ export interface ClusterSettings {
   readonly reapAfterMs: Millis
   readonly gossipEveryMs: Millis
   readonly routing: 'client' | 'server'
+  readonly timeout: Millis
   /** Undefined without a home. `module` exports the home's settings, unless they were passed directly. */
   readonly home: { readonly module: string | undefined } | undefined
   readonly log: NonNullable<ClusterOptions['log']>
@@ -290,6 +293,7 @@ export function checkClusterOptions(options: ClusterOptions): ClusterSettings {
     reapAfterMs: options.reapAfterMs ?? limits.reapAfterMsDefault,
     gossipEveryMs: options.gossipEveryMs ?? 1_000,
     routing: options.routing ?? 'client',
+    timeout: options.timeout ?? timeoutMsDefault,
     home: homeOf(options),
     log: options.log ?? logToStandardError,
     defaults: checkProperties({}, base, nodes, diskless),
@@ -320,7 +324,7 @@ export function logToStandardError(level: 'info' | 'warn' | 'error', text: strin
 /** Returns the effective options, for `cluster.options`. */
 export function publicOptions(settings: ClusterSettings, ring: Ring): Cluster['options'] {
   const { dir, nodes, memory, valueBytesMax, decodedBytesMax } = settings
-  const { reapAfterMs, gossipEveryMs, routing, home, store, threads } = settings
+  const { reapAfterMs, gossipEveryMs, routing, timeout, home, store, threads } = settings
   const { partitions, hash } = ring
   return {
     dir,
@@ -333,6 +337,7 @@ export function publicOptions(settings: ClusterSettings, ring: Ring): Cluster['o
     reapAfterMs,
     gossipEveryMs,
     routing,
+    timeout,
     ...defaultsOf(settings.defaults),
     ...(threads !== undefined && { threads }),
     ...(store !== undefined && { store }),

@@ -4,7 +4,7 @@
 
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
 import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
-import type { Key } from '../../base/units.js'
+import type { Key, Millis } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
 import type { Envelope, Message } from '../../core/protocol/envelope.js'
 import type { NodesChanged } from '../../core/protocol/nodes.js'
@@ -21,6 +21,7 @@ import type { SharedState } from '../../runtime/threads/shared-state.js'
 import { within } from '../../runtime/threads/within.js'
 import type { Activity } from '../../transactions/activity.js'
 import type { AttachedCluster, BucketProperties } from '../api/api.js'
+import { timeoutMsDefault } from '../arguments/option-checks.js'
 import { type ClusterSettings, publicOptions } from '../arguments/options.js'
 import { Buckets } from '../catalog/buckets.js'
 import { type GatePorts, refusesWrite } from '../catalog/write-gate.js'
@@ -56,6 +57,8 @@ export interface AttachmentOptions {
   readonly routing?: 'client' | 'server' | undefined
   /** Defaults to the owning thread's setting. */
   readonly decodedBytesMax?: number
+  /** Defaults to the owning thread's setting, which a holder of version 0.1.0 does not have. */
+  readonly timeout?: Millis
   /** Set if the thread can outlive the owning one. Its locks and snapshots then move to this attachment. */
   readonly activity?: Activity
   /**
@@ -144,6 +147,7 @@ export class Attachment {
       ...welcome.settings,
       log,
       decodedBytesMax,
+      timeout: options.timeout ?? welcome.settings.timeout ?? timeoutMsDefault,
       routing: wanted ?? welcome.settings.routing,
     }
     this.settings = settings

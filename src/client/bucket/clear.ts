@@ -7,7 +7,7 @@ import type { Millis } from '../../base/units.js'
 import { within } from '../../runtime/threads/within.js'
 import type { PrefixOptions } from '../api/api.js'
 import { prefixText } from '../arguments/keys.js'
-import { checkOptions, timeoutOf } from '../arguments/option-checks.js'
+import { checkOptions, checkWaitOptions } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
 import type { BucketIdentity } from './bucket-identity.js'
 import { countReachable } from './count.js'
@@ -29,7 +29,7 @@ export async function clear(
   checkOptions(options, prefixShape, 'clear')
   const { prefix, signal } = options
   if (prefixText(prefix) !== '') return clearBucket(bucket, core, options)
-  const timeout = Math.min(timeoutOf(options), countMsMax)
+  const timeout = Math.min(checkWaitOptions(options) ?? countMsMax, countMsMax)
   const keys = await countReachable(bucket, core, { ...options, timeout })
   core.current.requests.check(signal)
   // A dropped bucket is empty, but its successor may belong to other code.

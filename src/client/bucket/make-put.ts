@@ -4,7 +4,7 @@ import { crc32 } from '../../base/crc.js'
 import type { Millis } from '../../base/units.js'
 import { ClientPut, type Put } from '../../core/protocol/write.js'
 import type { BucketProperties, KeyInput, WriteOptions } from '../api/api.js'
-import { noOptions, timeoutOf } from '../arguments/option-checks.js'
+import { timeoutMsDefault } from '../arguments/option-checks.js'
 import { checkDw, checkExactWrite, checkPw, checkW } from '../arguments/options.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { readContext } from '../home/homed-contexts.js'
@@ -71,7 +71,7 @@ export function mergeObject(
 ): Promise<void> {
   const put = mergingPut(key, value, { ...needs, pw: 0 })
   // Merges commute, so they bypass the key's write queue.
-  const timeoutMs = timeoutOf(noOptions)
+  const timeoutMs = Math.max(timeoutMsDefault, core.current.timeoutMs)
   const send = (leftMs: Millis) => core.current.requests.sendFor(put, leftMs, undefined, () => undefined)
   return value.length < countedBytes ? send(timeoutMs) : core.current.flow.pass(value.length, timeoutMs, send)
 }

@@ -32,7 +32,7 @@ export async function countPartitions(
   options: RequestOptions,
 ): Promise<PartitionCounts> {
   const counts: PartitionCounts = { keys: 0, expires: 0, expirySum: 0, live: [], unknown: [] }
-  const timeoutMs = Math.min(timeoutOf(options), countMsMax)
+  const timeoutMs = Math.min(timeoutOf(options, core.current), countMsMax)
   for (let from = 0; from < partitions.length; from += limits.countPartitionsMax) {
     const some = partitions.slice(from, from + limits.countPartitionsMax)
     try {

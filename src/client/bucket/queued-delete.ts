@@ -55,7 +55,8 @@ export class QueuedDelete<T> extends QueuedWrite<WriteResult<T>> {
     const { properties } = bucket
     const { key, hash } = this.writes.locate(this.userKey)
     const found = this.isExplained ? undefined : readShared(core, properties, keys.words)
-    const reader = { requests: this.requests.admitted, shared: core.current.shared }
+    const { shared, timeoutMs } = core.current
+    const reader = { requests: this.requests.admitted, shared, timeoutMs }
     return (
       found ?? readObject(reader, properties, hash, key, { timeout: timeLeftOf([this]), signal: this.signal })
     )

@@ -31,7 +31,7 @@ export function sendPut<R>(
   const isLarge = length >= countedBytes
   if ((isLarge && flow.wouldDelay(length)) || (isOrdered && writes.find(key, hash) !== undefined))
     return new QueuedPut(core, put, waits, reader).reserve(isOrdered).begin()
-  const timeoutMs = timeoutOf(waits)
+  const timeoutMs = timeoutOf(waits, core.current)
   const { signal } = waits
   const refusal = requests.admit(put, signal)
   if (refusal !== undefined) return refusal

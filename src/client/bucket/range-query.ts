@@ -15,10 +15,10 @@ import {
   checkFlag,
   checkInteger,
   checkOptions,
+  checkWaitOptions,
   copyWaitOptions,
   integer,
   onUse,
-  timeoutOf,
 } from '../arguments/option-checks.js'
 import { pageShape, prefixShape, type Scanned } from './scan.js'
 
@@ -123,7 +123,7 @@ export function queryOf({ name, properties, declared }: Indexed, options: RangeB
     if (first + end < to) to = first + end
   }
   const waits = copyWaitOptions(options, 'range')
-  timeoutOf(waits)
+  checkWaitOptions(waits)
   return { names, fields: names.map(fieldOf), terms, from, to, waits }
 }
 

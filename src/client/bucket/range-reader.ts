@@ -90,7 +90,7 @@ export class RangeReader<T, K extends keyof KeyTypes> {
   async nextPage(query = this.query): Promise<ScanPage<T, K>> {
     const { bucket, core, view } = this
     const { limit, isReverse, waits } = query
-    const until = now() + timeoutOf(waits)
+    const until = now() + timeoutOf(waits, core.current)
     const entries: ListedEntry<T, K>[] = []
     // A step does not fill the page if some of the proposed keys were deleted or have changed.
     for (;;) {
@@ -123,7 +123,7 @@ export class RangeReader<T, K extends keyof KeyTypes> {
 /** Fetches the next entries from r replicas. With a limit of 0, it counts them instead. */
 export async function fetchEntries(
   { prefix, properties }: Scanned,
-  { current: { requests } }: ClusterCore,
+  core: ClusterCore,
   { names, from, to, isSkipped = false }: Query & Pick<Range, 'isSkipped'>,
   limit: number,
   isReverse: boolean,
@@ -132,7 +132,7 @@ export async function fetchEntries(
   const { n, r, conflicts } = properties
   const wanted = { prefix, fields: names, from, to, limit, isReverse }
   const message = { type: 'range', ...wanted, isSkipped, conflicts, n, r } as const
-  const response = await requests.send(message, timeoutOf(waits), waits.signal)
+  const response = await core.current.requests.send(message, timeoutOf(waits, core.current), waits.signal)
   const { entries, isCut, count, isCertain = false } = response as RangeResponse
   return { entries: textsIn(entries), isCut, count, isCertain }
 }

@@ -26,15 +26,16 @@ export function valuesIn(object: StoredObject | undefined): number {
 
 /** Reads an object with messages. */
 export function readObject(
-  { requests, shared }: Pick<CoreParts, 'shared'> & { readonly requests: CoreParts['requests']['admitted'] },
+  parts: Pick<CoreParts, 'shared' | 'timeoutMs'> & { readonly requests: CoreParts['requests']['admitted'] },
   { n, r, w, conflicts, exact }: BucketProperties,
   hash: number,
   key: Key,
   options: RequestOptions,
 ): Promise<FoundObject> {
+  const { requests, shared } = parts
   const plain: Get = { type: 'get', key, hash, conflicts, n, r, pr: 0 }
   const message = exact === true ? { ...plain, w } : plain
-  return requests.sendFor(message, timeoutOf(options), options.signal, (response) => {
+  return requests.sendFor(message, timeoutOf(options, parts), options.signal, (response) => {
     const { object, fastest } = response as GetResponse
     return { object: shared?.withOwnWrites(message, w, object) ?? object, fastest }
   })

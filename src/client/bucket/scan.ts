@@ -241,7 +241,7 @@ export async function readPartition(
     view,
     { ...cursor, prefix, last: page.next },
     page.rows,
-    timeoutOf(waits),
+    timeoutOf(waits, core.current),
   )
   if (rows === page.rows && form === 'objects') return page
   // The snapshot may still have images of keys that were cleared since.
@@ -272,7 +272,7 @@ async function readStoredPage(
       n,
       r,
     },
-    timeoutOf(waits),
+    timeoutOf(waits, core.current),
     waits.signal,
   )
   return response as ScanResponse

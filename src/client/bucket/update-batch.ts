@@ -252,7 +252,8 @@ class UpdateBatch {
   private fetch(userKey: KeyInput): Promise<FoundObject> {
     const { writes, requests } = this.first
     const { key, hash } = writes.locate(userKey)
-    const reader = { requests: requests.admitted, shared: writes.core.current.shared }
+    const { shared, timeoutMs } = writes.core.current
+    const reader = { requests: requests.admitted, shared, timeoutMs }
     return readObject(reader, writes.bucket.properties, hash, key, { timeout: timeLeftOf(this.updates) })
   }
 }

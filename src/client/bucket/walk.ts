@@ -179,7 +179,8 @@ export function walkOf(
   where: string,
 ): Walk {
   checkOptions(options, prefixShape, where)
-  const { timeout = listingMsDefault, signal } = copyWaitOptions(options, where)
+  const defaultMs = Math.max(listingMsDefault, core.current.timeoutMs)
+  const { timeout = defaultMs, signal } = copyWaitOptions(options, where)
   return {
     bucket,
     core,

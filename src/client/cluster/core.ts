@@ -4,7 +4,7 @@
 // they held on to would retain the shared memory of the previous nodes.
 
 import type { GatewayState } from '../../actors/gateway/state.js'
-import type { Partition } from '../../base/units.js'
+import type { Millis, Partition } from '../../base/units.js'
 import type { KeyWords } from '../../core/ring/hash.js'
 import type { Decisions } from '../../runtime/shared/decisions.js'
 import type { Generations } from '../../runtime/shared/generations.js'
@@ -78,6 +78,8 @@ export interface CoreParts extends CatalogAccess {
   readonly flow: Flow
   readonly secret: Secret
   readonly valueBytesMax: number
+  /** The timeout of a call that specifies none. */
+  readonly timeoutMs: Millis
   /** Undefined if the cluster shares no buckets with other hosts. */
   readonly home: HomeLink | undefined
   /** Undefined if the nodes have stores on disk. */

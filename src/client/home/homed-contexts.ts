@@ -89,7 +89,7 @@ export class HomeWaits {
     }
     this.name = bucket
     this.keys = copyKeys(keys)
-    this.until = now() + timeoutOf(options)
+    this.until = now() + timeoutOf(options, core.current)
     this.signal = options.signal
   }
 

@@ -16,7 +16,7 @@ import { locksBucket } from '../catalog/internal-buckets.js'
 import type { ClusterCore, CoreParts } from '../cluster/core.js'
 import { type LockLease, pollMsMax } from './lease.js'
 
-/** However short the timeout is, the nodes have this long from the call to respond. */
+/** However short the timeout is, the nodes have at least this long from the call to respond. */
 const responseMsMin: Millis = 5_000
 /** The time that the nodes have for the last attempt of a longer wait. */
 const lastAttemptMs: Millis = 1_000
@@ -95,7 +95,8 @@ export class Acquisition {
   private async attempt(): Promise<boolean> {
     const { signal } = this.stopped
     signal.throwIfAborted()
-    const deadline = Math.max(Math.max(this.until, now()) + lastAttemptMs, this.calledAt + responseMsMin)
+    const responseMs = Math.max(responseMsMin, this.core.current.timeoutMs)
+    const deadline = Math.max(Math.max(this.until, now()) + lastAttemptMs, this.calledAt + responseMs)
     const policy = { deadline: this.until, signal, pauseMsMax: pollMsMax }
     try {
       const acquired = retry(threadClock, policy, () => this.lease.acquire(deadline, this.abandoned))

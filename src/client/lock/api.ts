@@ -13,7 +13,7 @@ export interface LockOptions {
   /**
    * How long to wait for another owner to release the lock, in milliseconds. With 0, the call tries once. It
    * does not limit the work.
-   * @defaultValue 5000
+   * @defaultValue 5000, or the cluster's `timeout`
    */
   readonly timeout?: Millis | undefined
   /** Ends the wait for the lock. Once the work has started, it aborts the work's signal instead. */

@@ -44,7 +44,7 @@ export class Locks {
     callable()('work', work)
     checkOptions(options, lockShape, 'lock')
     const { ttl = ttlDefault, signal } = options
-    const timeoutDefault = timeoutOf({ signal })
+    const timeoutDefault = timeoutOf({ signal }, core.current)
     const refusal = core.current.requests.admit(undefined, signal)
     if (refusal !== undefined) return refusal
     this.openBucket()

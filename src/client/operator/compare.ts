@@ -8,7 +8,7 @@ import { now, threadClock } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api/api.js'
 import type { Comparison } from '../api/reports.js'
 import { splitKey } from '../arguments/keys.js'
-import { checkFlag, checkOptions, onUse, requestShape, timeoutOf } from '../arguments/option-checks.js'
+import { checkFlag, checkOptions, checkWaitOptions, onUse, requestShape } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
 
 /** The number of partitions that are compared concurrently. */
@@ -46,8 +46,8 @@ async function compare(
   checkFlag('deep', deep)
   const { signal } = options
   const begun = now()
-  const asked = timeoutOf(options)
-  const until = begun + (options.timeout === undefined ? comparisonMsDefault : asked)
+  const asked = checkWaitOptions(options)
+  const until = begun + (asked ?? Math.max(comparisonMsDefault, core.current.timeoutMs))
   let sum = emptyReport
   let missing = 0
   let next = 0

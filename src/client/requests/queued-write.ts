@@ -39,16 +39,12 @@ export abstract class QueuedWrite<R> implements Waiter {
   private unsubscribe: (() => void) | undefined
   private settle: (result: R | Promise<R>) => void = ignore
 
-  constructor(
-    { current: { requests, flow } }: ClusterCore,
-    { key, hash }: Pick<Put, 'key' | 'hash'>,
-    waits: RequestOptions,
-  ) {
-    this.requests = requests
-    this.flow = flow
+  constructor({ current }: ClusterCore, { key, hash }: Pick<Put, 'key' | 'hash'>, waits: RequestOptions) {
+    this.requests = current.requests
+    this.flow = current.flow
     this.key = key
     this.hash = hash
-    this.timeoutMs = timeoutOf(waits)
+    this.timeoutMs = timeoutOf(waits, current)
     this.signal = waits.signal
   }
 

@@ -123,10 +123,13 @@ export async function openSnapshot(
   core.current.requests.check(waits.signal)
   const { snapshots, unlocking, running } = transactionsOf(core)
   if (running === 0 && unlocking.size > 0) await within(Promise.all(unlocking), { ms: unlockingMsMax })
-  const opening = snapshots.open(bucket, timeoutOf(waits))
+  const opening = snapshots.open(bucket, timeoutOf(waits, core.current))
   const late = () => new RingspunError('expired', 'the holder process did not open a snapshot in time')
   try {
-    const snapshot = await within(unlessAborted(opening, waits), { ms: timeoutOf(waits) + hungAfterMs, late })
+    const snapshot = await within(unlessAborted(opening, waits), {
+      ms: timeoutOf(waits, core.current) + hungAfterMs,
+      late,
+    })
     core.current.requests.check(waits.signal)
     const close = () => snapshot.close()
     const subscriptions = [onAbort(waits.signal, close), core.atClose(close)]
@@ -147,7 +150,7 @@ export function completeCommitted(
   waits: RequestOptions,
 ): Promise<unknown> {
   core.current.requests.check(waits.signal)
-  return transactionsOf(core).resolver.completeCommitted(prefix, now() + timeoutOf(waits))
+  return transactionsOf(core).resolver.completeCommitted(prefix, now() + timeoutOf(waits, core.current))
 }
 
 function unlessAborted<R>(read: Promise<R>, { signal }: RequestOptions): Promise<R> {

@@ -140,7 +140,7 @@ class Update {
     options: TransactionOptions,
   ) {
     this.id = options.id === undefined ? undefined : keyText(options.id)
-    this.timeoutMs = timeoutOf(options)
+    this.timeoutMs = timeoutOf(options, core.current)
     this.signal = options.signal
   }
 

@@ -9,7 +9,7 @@ export type DataName = string | Uint8Array
 export interface DataWaitOptions {
   /**
    * How long to wait before failing with `deadline`, in milliseconds.
-   * @defaultValue 5000
+   * @defaultValue 5000, or the cluster's `timeout`
    */
   readonly timeout?: Millis | undefined
   /** Cancels the wait. An operation that was already sent may still take effect. */

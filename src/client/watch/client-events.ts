@@ -25,6 +25,7 @@ export interface ClientEventsPorts {
   readonly thread: NodeId
   readonly send: (envelope: Envelope) => void
   readonly requests: Requests
+  readonly timeoutMs: Millis
   readonly generations: Generations
   /** Returns the default r of a bucket. */
   readonly rOf: (bucket: string) => number
@@ -167,7 +168,7 @@ export class ClientEvents {
     const sent = requests.sendTo(
       host,
       { type: 'publish', channel, message },
-      timeoutOf(options),
+      timeoutOf(options, this.ports),
       options.signal,
     )
     return ((await sent) as Published).receivers
@@ -177,7 +178,12 @@ export class ClientEvents {
   async countSubscribers(channels: readonly string[] | undefined): Promise<SubscribersCounted> {
     const { requests } = this.ports
     const message = { type: 'count-subscribers', channels } as const
-    return (await requests.sendTo(this.relayHost(), message, timeoutOf({}), undefined)) as SubscribersCounted
+    return (await requests.sendTo(
+      this.relayHost(),
+      message,
+      this.ports.timeoutMs,
+      undefined,
+    )) as SubscribersCounted
   }
 
   /** The first running node relays the messages of all channels, which keeps them in order. */

@@ -5,6 +5,7 @@ import type { ErrorCode, ErrorDetails } from '../../../base/errors.js'
 import type { Random } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
 import type { BucketProperties } from '../../../client/api/api.js'
+import { timeoutMsDefault } from '../../../client/arguments/option-checks.js'
 import type { ClusterCore, CoreParts } from '../../../client/cluster/core.js'
 import { ClusterCopies, type HostCluster } from '../../../client/home/local-copies.js'
 import { failureOf } from '../../../client/requests/failure.js'
@@ -253,6 +254,7 @@ function clusterOf(world: World, incarnation: HostIncarnation, timing: Timing): 
     // This is needed only for channel messages, which the simulation does not send.
     requests: undefined as never,
     generations,
+    timeoutMs: timeoutMsDefault,
     rOf: () => properties.r,
     timing,
   })
