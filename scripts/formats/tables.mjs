@@ -69,6 +69,7 @@ async function partitionTables() {
     take: () => deciders.replace(3, deciders.read(3), word),
     term: () => deciders.publishTerm(3, time + 2, 9),
     settled: () => deciders.publishSettled(3, word),
+    ended: () => deciders.publishEnded(3, word),
   })
 }
 

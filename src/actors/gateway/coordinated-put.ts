@@ -29,7 +29,7 @@ import { attemptsBefore, isFirstAttempt } from '../../core/versions/attempts.js'
 import type { Context, Timestamp } from '../../core/versions/object.js'
 import { join } from '../../core/versions/vector.js'
 import { nextWriteTimestamp } from '../../core/versions/write.js'
-import { coordinatorOf, hasDiedOrRestarted, isHealthy } from '../active-preference.js'
+import { coordinatorOf, hasDiedOrRestarted, isHealthy, primariesReached } from '../active-preference.js'
 import { fullAmong, type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
 import { addPending, fail, isPastDeadline, type RequestKind } from './pending-requests.js'
 import type { CoordinatedPut, GatewayState, Pending, PendingAttempt } from './state.js'
@@ -95,7 +95,18 @@ function nextCoordinator(state: GatewayState, put: CoordinatedPut): NodeId | und
   const { message } = put.envelope
   if (ring === undefined) return undefined
   const list = preferenceList(ring, partitionOf(ring, message.hash))
-  return coordinatorOf(state, list, message.n, message.coordinator, put.tried)
+  const candidates = needsEveryPrimary(state, list, message) ? list.slice(0, message.n) : list
+  return coordinatorOf(state, candidates, message.n, message.coordinator, put.tried)
+}
+
+/**
+ * Whether the put must wait for its primaries even if they are all slow. A fallback that coordinated it would
+ * take the slot of one of them, and then miss the quorum.
+ */
+function needsEveryPrimary(state: GatewayState, list: readonly NodeId[], { n, pw, dw }: Put): boolean {
+  if (pw === 0) return false
+  const reached = primariesReached(state, list, n)
+  return reached > 0 && Math.max(pw, dw) >= reached
 }
 
 function refuseUnavailable(state: GatewayState, put: CoordinatedPut, turn: GatewayTurn): void {
@@ -320,7 +331,11 @@ export function putFailed(
   const { put, coordinator } = pending
   closeAttempt(state, envelope.request, put)
   if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
+  if (errorTable[message.code].outcome === 'indeterminate') put.mayBeStored = true
   if (put.requests.length > 0) return
+  // The replicas were stalled for so long that the coordinator's copies expired in transit.
+  const haveCopiesExpired = message.code === 'quorum-lost' && turn.now > put.begunAt + turn.transitMsMax
+  if (haveCopiesExpired && mayTryAgain(put)) return tryNext(state, put, turn)
   const mayAskNext = !isDecided(put.envelope.message) && put.tried.length < coordinatorsMax
   const isLastOverloaded = message.code === 'overloaded' && nextCoordinator(state, put) === undefined
   if (mayAskNext && isLocalFailure(message) && !isLastOverloaded) tryNext(state, put, turn)
@@ -337,5 +352,6 @@ function isLocalFailure({ code, isUnseen }: PutFailed): boolean {
 
 function refuse(put: CoordinatedPut, code: ErrorCode, details: ErrorDetails, turn: GatewayTurn): void {
   const isWrong = put.mayBeStored && errorTable[code].outcome === 'refused'
-  fail(put, isWrong ? 'quorum-lost' : code, details, turn)
+  const indeterminate = code === 'expired' ? 'deadline' : 'quorum-lost'
+  fail(put, isWrong ? indeterminate : code, details, turn)
 }

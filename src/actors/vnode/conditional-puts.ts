@@ -10,7 +10,7 @@ import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { NodeId } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
-import type { Put, PutFailed, PutResponse } from '../../core/protocol/write.js'
+import { isInquiry, isRead, type Put, type PutFailed, type PutResponse } from '../../core/protocol/write.js'
 import { latestTimestamp } from '../../core/versions/encoded-object.js'
 import { isLocked } from '../../core/versions/lock-version.js'
 import { latestOf } from '../../core/versions/merge.js'
@@ -25,8 +25,9 @@ import type { VnodeTurn } from '../actor.js'
 import { unreadable } from '../storage.js'
 import { coordinate } from './coordinate.js'
 import { forwardToReceivers } from './handoff/source.js'
+import { inheritedVersion } from './inheritance.js'
 import type { VnodeState } from './state.js'
-import { publishIfSettled, raiseWord, refuseAsNonDecider } from './term.js'
+import { isOfEarlierTerm, publishIfSettled, raiseWord, refuseAsNonDecider } from './term.js'
 
 /**
  * Returns the response to a put that writes nothing, or undefined if the put does write. `local` is this
@@ -40,7 +41,9 @@ export function responseWithoutWrite(
 ): PutResponse | PutFailed | undefined {
   const failure = conditionFailure(state, message, local, turn)
   if (failure !== undefined || !isRead(message)) return failure
-  return getResponse(message, local, turn)
+  if (!isInquiry(message)) return getResponse(message, local, turn)
+  if (turn.objects.isCleared(message.key)) return failed('condition-failed', { cleared: true })
+  return { ...readResponse(message, local, turn), context: inheritedVersion(state, message.key, local) }
 }
 
 /** Builds the response to a get, which carries the object. */
@@ -62,10 +65,6 @@ export function readResponse(message: Put, local: StoredObject | undefined, turn
     existed: local !== undefined && liveSiblings(local, turn.wall).length > 0,
     previous: undefined,
   }
-}
-
-export function isRead({ change, value }: Put): boolean {
-  return change === 'operation' && value.length === 0
 }
 
 function failed(code: ErrorCode, details: ErrorDetails): PutFailed {
@@ -130,8 +129,8 @@ function isUnchanged({ context, conflicts }: Put, local: StoredObject | undefine
 }
 
 /**
- * Responds without creating a new version. For an exact bucket, it first ensures that w primaries have the
- * version behind the response on disk.
+ * Responds without creating a new version. For an exact bucket or an inquiry, it first ensures that a
+ * write quorum has the version behind the response.
  */
 export function respondFromStored(
   state: VnodeState,
@@ -147,7 +146,7 @@ export function respondFromStored(
     return turn.send(envelope.from as Address<'gateway'>, response, envelope.request)
   }
   if (local === undefined) return respondAbsent(state, envelope, message, list, response, turn)
-  const isFromEarlier = isOfEarlierTerm(state, local)
+  const isFromEarlier = message.exact && isOfEarlierTerm(state, local)
   const open = state.term.open.get(message.key)
   if (!isFromEarlier && open !== undefined) {
     open.followers.push({ envelope, response })
@@ -168,7 +167,7 @@ export function needsNoWrite(
   local: StoredObject | undefined,
   turn: VnodeTurn,
 ): boolean {
-  if (!message.exact) return true
+  if (!message.exact) return local === undefined || !isInquiry(message)
   if (local === undefined) return staysAbsent(state, message, turn)
   const { open, doubted } = state.term
   const isDoubted = isOfEarlierTerm(state, local) || open.has(message.key) || doubted.has(message.key)
@@ -198,7 +197,8 @@ function respondAbsent(
 ): void {
   const object = renewed(state, message, newTombstone(state), turn)
   if (!raiseWord(state, envelope, turn)) return refuseAsNonDecider(envelope, turn)
-  const ofRead = isRead(message) ? responseWithoutWrite(state, message, object, turn) : undefined
+  const ofRead =
+    isRead(message) && !isInquiry(message) ? responseWithoutWrite(state, message, object, turn) : undefined
   const context = contextOf(object)
   coordinate(
     state,
@@ -214,10 +214,6 @@ export function newTombstone(state: VnodeState): StoredObject {
   const dot = { actor: state.actor, counter: ++state.counter }
   const nothing = { dot, stamp: 0, expires: 0, deleted: true, encoding: 0, value: Buffer.alloc(0) }
   return { clock: [], siblings: [nothing] }
-}
-
-function isOfEarlierTerm({ term }: VnodeState, local: StoredObject): boolean {
-  return latestOf(local).stamp < term.since
 }
 
 /** Whether the gateway found this version on w primaries. */

@@ -11,7 +11,7 @@ import type { FetchPage } from '../../core/protocol/pages.js'
 import type { FetchListing } from '../../core/protocol/sync.js'
 import type { Level, Put, PutFailed, PutResponse } from '../../core/protocol/write.js'
 import type { WriteTally } from '../../core/quorum/tally.js'
-import type { Context, StoredObject, Timestamp } from '../../core/versions/object.js'
+import type { Context, Dot, StoredObject, Timestamp } from '../../core/versions/object.js'
 import { nextRequest } from '../actor.js'
 import type { PageWalk } from '../page-walk.js'
 import type { Handback, Transfer } from './handoff/state.js'
@@ -51,6 +51,8 @@ export interface PendingPut {
   readonly followers: { readonly envelope: Envelope; readonly response: PutResponse | PutFailed }[]
   /** The start of the term in which the put was decided (term.ts), or 0 for a put without a decider. */
   readonly term: Timestamp
+  /** The dot of the version that a decided put found, if there was one. */
+  readonly parent: Dot | undefined
   hasResponded: boolean
 }
 

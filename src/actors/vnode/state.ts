@@ -10,7 +10,7 @@ import type { Address } from '../../core/protocol/address.js'
 import type { NodeView } from '../../core/protocol/nodes.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { LineEnds } from '../../core/versions/lines.js'
-import type { Dot, Timestamp } from '../../core/versions/object.js'
+import type { Context, Dot, Timestamp } from '../../core/versions/object.js'
 import type { DeciderWord } from '../deciders.js'
 import type { AdaptiveTimeout } from './adaptive-timeout.js'
 import type { Handback, Receiving, Transfer } from './handoff/state.js'
@@ -150,8 +150,18 @@ export interface Term {
   readonly open: Map<Key, PendingPut>
   /** Keys whose latest version may be on too few disks, because its put failed. */
   readonly doubted: Set<Key>
+  /** For the first keys that this term has written, the versions that it found (inheritance.ts). */
+  readonly inherited: Map<Key, Context>
 }
 
 export function noTerm(): Term {
-  return { word: undefined, since: 0, strayUntil: 0, leavesSince: 0, open: new Map(), doubted: new Set() }
+  return {
+    word: undefined,
+    since: 0,
+    strayUntil: 0,
+    leavesSince: 0,
+    open: new Map(),
+    doubted: new Set(),
+    inherited: new Map(),
+  }
 }

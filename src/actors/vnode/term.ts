@@ -11,7 +11,8 @@ import type { Millis } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Put } from '../../core/protocol/write.js'
-import type { Timestamp } from '../../core/versions/object.js'
+import { latestOf } from '../../core/versions/merge.js'
+import type { StoredObject, Timestamp } from '../../core/versions/object.js'
 import { nextTimestamp } from '../../core/versions/timestamp.js'
 import type { VnodeTurn } from '../actor.js'
 import { type DeciderWord, deciderWord, nodeIn, noneYet, timestampIn } from '../deciders.js'
@@ -44,6 +45,10 @@ export function refuseAsNonDecider(envelope: Envelope, turn: VnodeTurn): void {
   turn.send(envelope.from as Address<'gateway'>, refusal, envelope.request)
 }
 
+export function isOfEarlierTerm({ term }: VnodeState, object: StoredObject): boolean {
+  return latestOf(object).stamp < term.since
+}
+
 function isOwnWord({ term }: VnodeState, word: DeciderWord): boolean {
   return word === term.word
 }
@@ -61,8 +66,8 @@ function isReadInTerm({ term }: VnodeState, { priorRead }: Put): boolean {
 
 /**
  * Takes the word from a node that the gateway has found to be inactive. If that node has made a decision
- * since then, it keeps the word. A wrong takeover costs only time: the other node's pending puts fail with
- * `coordinator-lost`.
+ * since then, it keeps the word. A wrong takeover costs only time: the other node's pending puts need an
+ * inquiry (gateway/inquiry.ts).
  */
 function takeWord(state: VnodeState, { priorRead }: Put, word: DeciderWord, turn: VnodeTurn): void {
   const { self, term } = state
@@ -72,6 +77,7 @@ function takeWord(state: VnodeState, { priorRead }: Put, word: DeciderWord, turn
   const stamp = nextTimestamp(Math.max(state.lastStamp, timestampIn(word)), turn.wall)
   const taken = deciderWord(stamp, self.node)
   if (!turn.deciders.replace(self.partition, word, taken)) return
+  turn.deciders.publishEnded(self.partition, word)
   state.lastStamp = stamp
   if (!isFree && holder !== self.node)
     turn.note(
@@ -84,6 +90,7 @@ function takeWord(state: VnodeState, { priorRead }: Put, word: DeciderWord, turn
   term.leavesSince = 0
   term.open.clear()
   term.doubted.clear()
+  term.inherited.clear()
   turn.deciders.publishTerm(self.partition, stamp, term.strayUntil)
 }
 
@@ -158,7 +165,7 @@ function leaveWhenIdle(state: VnodeState, turn: VnodeTurn): void {
 
 /**
  * Whether the node may release the word. It waits briefly for its pending decided puts, which would otherwise
- * fail with `coordinator-lost`.
+ * need an inquiry.
  */
 export function mayLeave(state: VnodeState, turn: VnodeTurn): boolean {
   const { term } = state

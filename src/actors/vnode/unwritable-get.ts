@@ -151,6 +151,8 @@ function pinVersion(
   if (!raiseWord(state, waiting.at(-1) as Envelope, turn)) return
   // The first request that can write makes the version durable on w primaries.
   state.term.doubted.add(key)
+  // The pinned version need not descend from the one that this term inherited.
+  state.term.inherited.delete(key)
   const copy = { type: 'pin', key, hash, object } as const
   for (const node of responses.keys())
     turn.send(vnodeAddress(node, state.self.partition), copy, 0, askedAt + turn.transitMsMax)

@@ -37,6 +37,14 @@ export class InterruptedDeciders implements Deciders {
     return this.table.quorumsOf(key)
   }
 
+  publishEnded(partition: Partition, word: DeciderWord): void {
+    this.table.publishEnded(partition, word)
+  }
+
+  hasEndedAt(partition: Partition, word: DeciderWord): boolean {
+    return this.table.hasEndedAt(partition, word)
+  }
+
   publishTerm(partition: Partition, since: Timestamp, strayUntil: Millis): void {
     this.table.publishTerm(partition, since, strayUntil)
   }

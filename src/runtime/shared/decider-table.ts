@@ -27,6 +27,7 @@ const wordsApart = wordBytes / 8
 const settledOffset = 1
 const sinceOffset = 2
 const strayUntilOffset = 3
+const endedOffset = 4
 
 const wordsAt = Math.ceil(tableBytes(limits.managedBucketsMax) / wordBytes) * wordBytes
 
@@ -72,6 +73,14 @@ export class DeciderTable implements Deciders {
 
   replace(partition: Partition, seen: DeciderWord, next: DeciderWord): boolean {
     return Atomics.compareExchange(this.words, partition * wordsApart, seen, next) === seen
+  }
+
+  publishEnded(partition: Partition, word: DeciderWord): void {
+    Atomics.store(this.words, partition * wordsApart + endedOffset, word)
+  }
+
+  hasEndedAt(partition: Partition, word: DeciderWord): boolean {
+    return Atomics.load(this.words, partition * wordsApart + endedOffset) === word
   }
 
   publishTerm(partition: Partition, since: Timestamp, strayUntil: Millis): void {
