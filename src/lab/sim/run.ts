@@ -55,6 +55,8 @@ export interface RunOptions {
   readonly application?: Application | undefined
   /** Ends the run early if it returns true for a violation found while the faults are still active. */
   readonly endsAt?: (violation: Violation) => boolean
+  /** Adds requests and checks to those of the plan, once the nodes are up. */
+  readonly extend?: (sessions: Sessions, checks: Checks) => void
 }
 
 /** Creates the world of a plan, and schedules its faults. The caller must start the world. */
@@ -102,6 +104,7 @@ export function runPlan(plan: SimPlan, options: RunOptions = {}): RunOutcome {
   if (plan.triggers) world.observers.push({ started: (node) => sessions.nodeStarted(node) })
   try {
     world.start()
+    options.extend?.(sessions, checks)
     for (const operation of plan.operations) {
       world.schedule(operation.at, () => perform(sessions, operation, plan.seed, applying, counting, ranging))
     }

@@ -7,6 +7,7 @@ import { pathToFileURL } from 'node:url'
 import { parentPort, workerData } from 'node:worker_threads'
 import { copyBuild, plant } from '../../../scripts/copy-build.mjs'
 import { bugs, switchOff, switchOn } from './planted/bugs.mjs'
+import { stallRunner } from './stalls.mjs'
 
 const { folder } = workerData
 
@@ -15,13 +16,15 @@ await plant(dist, new URL('./planted/bugs.mjs', import.meta.url).href)
 const load = (path) => import(pathToFileURL(join(dist, path)).href)
 const { planOf } = await load('lab/sim/plan.js')
 const { runPlan } = await load('lab/sim/run.js')
+const runStalls = await stallRunner(load)
 
 function hunt(bug, seeds) {
   const seen = {}
   const options = { triggers: bug.breaks !== undefined, ...bug.focus }
   for (const [tried, seed] of seeds.entries()) {
     const endsAt = ({ check }) => bug.found.includes(check)
-    for (const { check, text } of runPlan(planOf(seed, options), { endsAt }).violations) {
+    const outcome = bug.underStalls ? runStalls(seed, { endsAt }) : runPlan(planOf(seed, options), { endsAt })
+    for (const { check, text } of outcome.violations) {
       seen[check] ??= text
       if (bug.found.includes(check)) return { seeds: tried + 1, seed, check, text }
     }

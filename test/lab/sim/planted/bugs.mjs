@@ -5,6 +5,7 @@
 //
 // - `focus` restricts the runs to certain kinds of faults or a certain number of replicas, for bugs that the
 //   usual mix triggers too rarely.
+// - `underStalls` runs the simulation of stalls (../stalls.mjs) instead of the usual plans.
 // - `breaks` is 'durability' if a node acknowledges a copy that it does not store or keep, and 'quorum' if a
 //   request counts too few replicas, or ones that must not count. Any 20 consecutive seeds must find the bug.
 // - `near` is the seed at which the search for another bug starts. Earlier seeds are tried last.

@@ -12,6 +12,15 @@ const focus = {
 }
 const always = () => () => true
 const term = 'actors/vnode/term.js'
+const underStalls = { underStalls: true, found: [...found, 'a count is wrong'] }
+
+function mistakes(actual, assumed) {
+  const plant = (outcomeOf) => (write, inherited) => {
+    const outcome = outcomeOf(write, inherited)
+    return outcome === actual ? assumed : outcome
+  }
+  return { ...underStalls, file: 'core/versions/lineage.js', of: 'outcomeOf', plant }
+}
 
 export const decidingBugs = [
   {
@@ -38,7 +47,7 @@ export const decidingBugs = [
       },
     found: misreported,
   },
-  { name: 'a decider answers after its term', near: 128, file: term, of: 'isInTerm', plant: always },
+  { name: 'a decider answers after its term', underStalls: true, file: term, of: 'isInTerm', plant: always },
   {
     name: 'a put that may have been decided is sent again',
     file: 'actors/gateway/decided.js',
@@ -46,6 +55,16 @@ export const decidingBugs = [
     plant: (deciderLost) => (state, request, pending, turn) =>
       deciderLost(state, request, { ...pending, mayHaveEffect: false }, turn),
     focus: { ...focus, seconds: 15, triggers: true },
+  },
+  { name: 'an inquiry retries a write that was applied', ...mistakes('won', 'lost') },
+  { name: 'an inquiry retries a write whose outcome is hidden', ...mistakes('hidden', 'lost') },
+  { name: 'an inquiry acknowledges a write that has lost', ...mistakes('lost', 'won') },
+  {
+    name: 'a put is sent again as soon as its decider is slow',
+    ...underStalls,
+    file: 'actors/gateway/decided.js',
+    of: 'isFencedOff',
+    plant: always,
   },
   {
     name: 'a former replica keeps the word',
@@ -57,7 +76,7 @@ export const decidingBugs = [
   },
   {
     name: 'a decider says that a key is absent as soon as it finds nothing',
-    near: 196,
+    focus: { ...focus, kinds: ['kill', 'isolate'], nodes: 3, seconds: 15, triggers: true },
     file: 'actors/vnode/conditional-puts.js',
     of: 'staysAbsent',
     plant: always,

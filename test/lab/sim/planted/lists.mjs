@@ -80,7 +80,7 @@ export const listBugs = [
   },
   {
     name: 'a list is ready before all rows were read',
-    near: 11,
+    near: 13,
     file: 'runtime/indexes/index-builder.js',
     of: 'IndexBuilder.readPage',
     plant: () =>

@@ -22,7 +22,7 @@ export const recoveryBugs = [
   },
   {
     name: 'a sync sends no objects',
-    near: 19,
+    near: 20,
     file: 'actors/vnode/sync/compare-listings.js',
     of: 'pushObject',
     plant: (pushObject) => (state, envelope, message, turn) =>

@@ -89,7 +89,7 @@ export const transactionBugs = [
   },
   {
     name: 'an abort record is deleted within the commit window',
-    near: 8,
+    near: 19,
     faults: slow(15_000, 'write-record'),
     file: 'transactions/sweeper.js',
     of: 'Sweeper.isOld',
@@ -97,7 +97,7 @@ export const transactionBugs = [
   },
   {
     name: 'the decider lets a write replace a lock version unseen',
-    near: 16,
+    near: 18,
     faults: slow(1_000, 'write-record'),
     file: 'actors/vnode/conditional-puts.js',
     of: 'isLockedOut',
@@ -129,7 +129,7 @@ export const transactionBugs = [
   },
   {
     name: 'a transaction that locks first does not check that it still holds its locks',
-    near: 47,
+    near: 76,
     faults: slow(4_000, 'lock'),
     file: attempt,
     of: 'Attempt.holdsAll',

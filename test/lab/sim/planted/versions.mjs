@@ -211,7 +211,7 @@ export const versionBugs = [
       }
     },
     found: dots,
-    near: 50,
+    near: 51,
   },
   {
     name: 'all fallbacks of a partition count as one actor',
