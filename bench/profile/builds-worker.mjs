@@ -18,6 +18,7 @@ const keys = Array.from({ length: 10_000 }, (_, at) => `user${at}`)
 const keyOf = (at) => keys[(at * 7919) % keys.length]
 const value = Buffer.alloc(100, 'x')
 const large = Buffer.alloc(2_000, 'x')
+const page = Buffer.alloc(8_000, 'x')
 const patient = { timeout: 60_000 }
 const increment = (count = 0) => count + 1
 
@@ -25,11 +26,34 @@ async function listKeys() {
   for await (const _ of bucket.keys());
 }
 
-/** For each workload: operations per round, operations in flight, and the operation. */
+const coldKeys = 40_000
+const coldDirectory = temporaryDirectory()
+let coldCluster
+let cold
+
+/** Stores 40 MB, and reopens the cluster with 4 MiB of memory. That also empties the memtables. */
+async function fillCold() {
+  if (cold !== undefined) return
+  const sizes = { nodes: 3, valueBytesMax: 1_000 }
+  const options = { dir: coldDirectory.dir, ...sizes, conflicts: 'last-write-wins', log: () => {} }
+  const first = await Cluster.open(options)
+  for (let from = 0; from < coldKeys; from += 1_000) {
+    const entries = Array.from({ length: 1_000 }, (_, at) => [`cold${from + at}`, large.subarray(0, 950)])
+    await first.bucket('cold').putMany(entries, { ...patient, w: 3 })
+  }
+  await first.close()
+  coldCluster = await Cluster.open({ ...options, memory: 4 * 1024 * 1024 })
+  cold = coldCluster.bucket('cold')
+}
+
+const getCold = () => cold.get(`cold${Math.floor(Math.random() * coldKeys)}`, patient)
+
+/** For each workload: operations per round, operations in flight, the operation, and its preparation. */
 const workloads = {
   'get, 1 in flight': [100_000, 1, async (at) => (await bucket.get(keyOf(at))).value],
   'get, 64': [100_000, 64, async (at) => (await bucket.get(keyOf(at))).value],
   'get with options, 64': [100_000, 64, async (at) => (await bucket.get(keyOf(at), patient)).value],
+  'get beyond memory, 64': [5_000, 64, getCold, fillCold],
   'cache hit, decoded value': [500_000, 1, (at) => cache.getOrSet(keys[at % 1_000], loadText)],
   'cache hit, shared memory': [100_000, 1, (at) => objects.getOrSet(keys[at % 1_000], loadObject)],
   'cache get': [500_000, 1, (at) => cache.get(keys[at % 1_000])],
@@ -39,12 +63,14 @@ const workloads = {
   'put of 2 kB, 64': [5_000, 64, (at) => bucket.put(`large${at % 1_000}`, large)],
   'put, 64 on one key': [10_000, 64, () => bucket.put('hot', value)],
   'durable put, 64': [10_000, 64, (at) => durable.put(keyOf(at), value)],
+  'durable put of 8 kB, 64': [2_000, 64, (at) => durable.put(`page${at % 1_000}`, page)],
   'counter, 64 on one key': [2_000, 64, () => bucket.counter('sum').add(1, patient)],
   'exact update, 64 keys': [640, 64, (at) => exact.update(keys[at % 64], increment, patient)],
   'exact update, 64 on one key': [128, 64, () => exact.update('hot', increment, patient)],
 }
 
-async function measure([count, inFlight, operation]) {
+async function measure([count, inFlight, operation, prepare]) {
+  await prepare?.()
   let next = 0
   const before = process.cpuUsage()
   const startedAt = performance.now()
@@ -70,5 +96,7 @@ await bucket.putMany(
 process.on('message', async (name) =>
   process.send(await (name === tail ? measureTail() : measure(workloads[name]))),
 )
-process.once('disconnect', () => cluster.close().finally(remove))
+process.once('disconnect', () =>
+  Promise.all([cluster.close(), coldCluster?.close()]).finally(remove).finally(coldDirectory.remove),
+)
 process.send([...Object.keys(workloads), tail])
