@@ -93,7 +93,7 @@ export async function openCluster(
     const checked =
       identity === undefined ? requested : checkClusterOptions({ ...options, nodes: identity.nodes })
     const settings = directory === undefined ? checked : withStores(checked, directory)
-    warnOfSmallPool(settings)
+    if (options.nodes !== undefined) warnOfSmallPool(settings)
     const { n } = settings.defaults
     const nodes = Array.from({ length: settings.nodes }, (_, index) => index + 1)
     const found = readRing(directory)

@@ -98,13 +98,15 @@ test('the process survives the termination of a thread whose nodes are writing',
   expect(output).toBe('terminated\nterminated\n')
 })
 
-test('more than three nodes on disk cause a warning about the default thread pool', async () => {
+test('asking for more than three nodes on disk causes a warning about the default thread pool', async () => {
   const program = (nodes) => `import(${entry})
     .then(({ Cluster }) => Cluster.open({ ...${JSON.stringify({ ...quick, dir: temporary(), nodes })}, threads: 0, log: console.log }))
     .then((cluster) => cluster.close())`
   const unset = { UV_THREADPOOL_SIZE: undefined }
   expect(await run(program(4), unset)).toMatch(/^warn .*set UV_THREADPOOL_SIZE=16/m)
   expect(await run(program(3), unset)).not.toContain('UV_THREADPOOL_SIZE')
+  const manyCores = `os.availableParallelism = () => 6; require('node:module').syncBuiltinESMExports();`
+  expect(await run(manyCores + program(undefined), unset)).not.toMatch(/^warn/m)
 })
 
 test('a cache without threads loads neither the HTTP client of Node.js nor a thread pool', async () => {
