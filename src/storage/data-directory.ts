@@ -19,7 +19,7 @@ import { limits } from '../base/limits.js'
 import { fenceLastHolder } from '../base/system/fence-file.js'
 import type { NodeId } from '../base/units.js'
 import { damageFile } from './damage-record.js'
-import { hasName, makeDirectory, stillHasName } from './directories.js'
+import { hasName, makeDirectory, nameCheck } from './directories.js'
 import { lockFile, unlockFile } from './file-lock.js'
 import { createHighWater, highWaterFile } from './high-water.js'
 import {
@@ -316,6 +316,7 @@ function repairAll(dir: string, { nodes }: ClusterIdentity): string[] {
  */
 function placeOf(dir: string, lock: number) {
   const path = join(dir, lockFileName)
+  const stillHasName = nameCheck(lock, path)
   let isOpen = true
   return {
     get isOpen() {
@@ -326,7 +327,7 @@ function placeOf(dir: string, lock: number) {
       if (!isOpen) throw new RingspunError('closed', `${dir} is closed`)
       if (!hasName(lock, path)) throw lostDirectory(dir)
     },
-    loss: async () => ((await stillHasName(lock, path)) ? undefined : lostDirectory(dir)),
+    loss: async () => ((await stillHasName()) ? undefined : lostDirectory(dir)),
     close: () => {
       if (isOpen && hasName(lock, path)) removeSockets(processesDirectory(dir))
       if (isOpen) unlockFile(lock)

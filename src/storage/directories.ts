@@ -4,7 +4,6 @@
 import {
   closeSync,
   existsSync,
-  fstat,
   fstatSync,
   fsyncSync,
   mkdirSync,
@@ -15,7 +14,6 @@ import {
   statSync,
 } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { promisify } from 'node:util'
 import { type FileIo, poolIo, syncFile } from './file-io.js'
 import { guarded } from './native-guard.js'
 
@@ -93,10 +91,9 @@ export function hasName(file: number, path: string): boolean {
   }
 }
 
-/** An asynchronous `hasName`, for a disk that may not respond. */
-export function stillHasName(file: number, path: string): Promise<boolean> {
-  return Promise.all([promisify(fstat)(file), promisify(stat)(path)]).then(
-    ([own, named]) => isSame(own, named),
-    () => false,
-  )
+/** Returns an asynchronous `hasName`, for polling a disk that may not respond. */
+export function nameCheck(file: number, path: string): () => Promise<boolean> {
+  const own = fstatSync(file)
+  return () =>
+    new Promise((resolve) => stat(path, (error, named) => resolve(error === null && isSame(own, named))))
 }

@@ -27,7 +27,7 @@ import {
 import { crc32 } from 'node:zlib'
 import { RingspunError } from '../base/errors.js'
 import type { Incarnation } from '../base/units.js'
-import { stillHasName } from './directories.js'
+import { nameCheck } from './directories.js'
 import { poolIo, syncFile } from './file-io.js'
 import type { Meta } from './meta.js'
 import { isDiskFull } from './store.js'
@@ -133,6 +133,7 @@ function open(path: string): HighWaterFile {
     slot.writeUInt32LE(crc32(body), 16)
     writeSync(file, slot, 0, slotBytes, secondSlotAt)
   }
+  const stillHasName = nameCheck(file, path)
   let isSyncWanted = false
   let isSyncing = false
   /** True if an update is waiting for the current fsync, which must not include it. */
@@ -177,7 +178,7 @@ function open(path: string): HighWaterFile {
       if (failure !== undefined) throw failure
       isSyncWanted = true
     },
-    isInPlace: async () => isClosed || (await stillHasName(file, path)) || isClosed,
+    isInPlace: async () => isClosed || (await stillHasName()) || isClosed,
     close() {
       if (hasLateNote) write()
       isClosed = true
