@@ -3,14 +3,14 @@
 //
 // Only one sync runs at a time, followed by a pause, so that requests do not slow down. Two equal replicas
 // exchange just two short messages, but even these wake two threads, so the pause grows while no differences
-// are found.
+// are found. It is longest in an idle cluster that has no reason to expect any.
 
 import { unreachable } from '../../base/assert.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { type Address, vnodeAddress } from '../../core/protocol/address.js'
 import type { AntiEntropyMessage, Envelope } from '../../core/protocol/envelope.js'
-import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
+import type { NodesChanged, NodeView, RingChanged } from '../../core/protocol/nodes.js'
 import { addReports, emptyReport, type Synced, type WritesMissed } from '../../core/protocol/sync.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { type Actor, type AntiEntropyTurn, firstRequest, nextRequest } from '../actor.js'
@@ -31,10 +31,12 @@ const leftoversEveryMs: Millis = 60_000
 /** The longest pause while replicas match: about 3 minutes per round of 256 partitions on 3 nodes (n = 3). */
 const equalPauseMsMax: Millis = 1_000
 /**
- * The pause while the cluster is idle and a whole round has found no difference. No write can have been
- * missed since that round.
+ * The pause of an idle cluster, for each node in the ring. With 256 partitions and n = 3, a round thus takes
+ * 17 minutes on any number of nodes.
  */
-const idlePauseMs: Millis = 20_000
+const idlePausePerNodeMs: Millis = 2_000
+/** A busy machine causes many stalls of up to this length, in which writes wait in the node's mailboxes. */
+const shortStallMsMax: Millis = 2_000
 /** The pause before an urgent sync while the node is overloaded, for example because its disk is full. */
 const overloadedPauseMs: Millis = 1_000
 
@@ -47,9 +49,11 @@ export const antiEntropyActor: Actor<AntiEntropyState, AntiEntropyMessage, AntiE
       pairs: [],
       urgent: [],
       lacking: new Set(),
+      slowSince: new Map(),
       lastRequest: firstRequest(turn),
       syncRequest: 0,
-      isArmed: false,
+      timer: undefined,
+      expectsDifferences: false,
       equalRounds: -1,
       leftoversDue: 0,
       total: emptyReport,
@@ -90,12 +94,27 @@ function writesMissed(state: AntiEntropyState, message: WritesMissed, turn: Anti
 function nodesChanged(state: AntiEntropyState, message: NodesChanged, turn: AntiEntropyTurn): void {
   const nodes = []
   for (const view of message.nodes) nodes[view.node] = view
+  for (const view of message.nodes) noteView(state, view, turn.now)
   state.nodes = nodes
   state.equalRounds = -1
   syncLaggingNodes(state, turn)
+  if (state.timer?.isIdlePause) arm(state, turn)
+}
+
+/** Expects differences when a node is back after a restart or a long stall. */
+function noteView(state: AntiEntropyState, view: NodeView, now: Millis): void {
+  const before = state.nodes[view.node]
+  const slowSince = state.slowSince.get(view.node) ?? now
+  if (view.state === 'slow') state.slowSince.set(view.node, slowSince)
+  else state.slowSince.delete(view.node)
+  if (view.state !== 'up') return
+  const wasRunning =
+    before?.generation === view.generation && (before.state === 'up' || before.state === 'slow')
+  if (wasRunning ? now > slowSince + shortStallMsMax : view.generation > 1) state.expectsDifferences = true
 }
 
 function ringChanged(state: AntiEntropyState, message: RingChanged, turn: AntiEntropyTurn): void {
+  state.expectsDifferences ||= state.ring !== undefined && state.ring.epoch !== message.ring.epoch
   state.ring = message.ring
   state.pairs = []
   state.equalRounds = -1
@@ -105,22 +124,33 @@ function ringChanged(state: AntiEntropyState, message: RingChanged, turn: AntiEn
   arm(state, turn)
 }
 
-/** Sets the timer for the next sync, unless it is already set or a sync is in progress. */
+function isRoutine(state: AntiEntropyState): boolean {
+  return !state.expectsDifferences && state.urgent.length === 0
+}
+
+/**
+ * Sets the timer for the next sync, unless it is already set or a sync is in progress. An idle pause is cut
+ * short if replicas may differ.
+ */
 function arm(state: AntiEntropyState, turn: AntiEntropyTurn): void {
   const isDisabled = turn.antiEntropyEveryMs === 0 && state.urgent.length === 0
-  if (state.isArmed || state.syncRequest !== 0 || isDisabled) return
-  state.isArmed = true
+  const isArmed = state.timer !== undefined && (!state.timer.isIdlePause || isRoutine(state))
+  if (isArmed || state.syncRequest !== 0 || isDisabled) return
+  const isIdlePause = isRoutine(state) && turn.isIdle
   const equalPause = Math.min(turn.antiEntropyEveryMs * 4 ** Math.max(0, state.equalRounds), equalPauseMsMax)
-  const idlePause = turn.isIdle && state.equalRounds > 0 ? idlePauseMs : 0
+  const idlePause = isIdlePause ? idlePausePerNodeMs * (state.ring?.nodes.length ?? 1) : 0
   const mean = Math.max(turn.antiEntropyEveryMs, equalPause, idlePause)
   // Jitter keeps nodes that started together from running in lockstep.
   const urgentPause = turn.objects.overloaded ? overloadedPauseMs : 0
   const pause = state.urgent.length > 0 ? urgentPause : mean * (0.5 + turn.random())
+  state.timer = { due: turn.now + pause, isIdlePause }
   turn.after(pause, state.self, { type: 'anti-entropy-due' })
 }
 
 function antiEntropyDue(state: AntiEntropyState, turn: AntiEntropyTurn): void {
-  state.isArmed = false
+  const { timer } = state
+  if (timer === undefined || turn.now < timer.due) return
+  state.timer = undefined
   if (turn.now >= state.leftoversDue) returnLeftovers(state, turn)
   const pair = nextPair(state, turn)
   if (pair === undefined) return arm(state, turn)
@@ -140,6 +170,7 @@ function nextPair(state: AntiEntropyState, turn: AntiEntropyTurn): Pair | undefi
   }
   state.pairs = pairsOf(state, turn)
   if (state.pairs.length > 0) state.equalRounds++
+  if (state.equalRounds > 0 || state.pairs.length === 0) state.expectsDifferences = false
   return undefined
 }
 
@@ -198,6 +229,7 @@ function synced(state: AntiEntropyState, envelope: Envelope, message: Synced, tu
   // Equal replicas exchange only their roots, in two messages. Any longer sync may have left some differences
   // for the next round.
   if (message.failure !== undefined || message.report.messages > 2) state.equalRounds = -1
+  if (message.report.messages > 2) state.expectsDifferences = true
   state.total = addReports(state.total, { ...message.report, keys: [] })
   arm(state, turn)
 }

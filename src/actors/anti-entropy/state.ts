@@ -24,10 +24,15 @@ export interface AntiEntropyState {
   urgent: Pair[]
   /** Nodes that missed writes for which no hint was stored. They stay in the set until they are up again. */
   readonly lacking: Set<NodeId>
+  /** When each node that is slow now became slow. */
+  readonly slowSince: Map<NodeId, Millis>
   lastRequest: RequestId
   /** The request ID of the sync in progress, or 0 for none. */
   syncRequest: RequestId
-  isArmed: boolean
+  /** The timer for the next sync. Any other `anti-entropy-due` is from an abandoned idle pause. */
+  timer: { readonly due: Millis; readonly isIdlePause: boolean } | undefined
+  /** True after a difference, a node failure or a ring change, until a whole round finds no difference. */
+  expectsDifferences: boolean
   /**
    * The number of consecutive rounds without a difference, or -1 if this round has found one. The pause grows
    * with `4 ** equalRounds`.

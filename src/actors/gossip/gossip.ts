@@ -76,6 +76,8 @@ export interface GossipState {
   ring: Ring | undefined
   /** Nodes that are neither up nor slow. */
   avoided: ReadonlySet<NodeId>
+  /** True if the next round was postponed because the cluster was idle. */
+  isPostponed: boolean
   /** Counts the `persist-membership` messages sent to the dispatcher. */
   version: number
   /** Sorted by ascending version. */
@@ -96,6 +98,7 @@ function startGossip(self: Address<'gossip'>, options: GossipOptions, turn: Turn
     otherMembers: membersWithout(history, self.node),
     ring: undefined,
     avoided: new Set(),
+    isPostponed: false,
     version: 0,
     unpersisted: [],
   }
@@ -156,16 +159,17 @@ export function gossipActor(options: GossipOptions): Actor<GossipState, GossipMe
 // union. No node waits for a response, because a later round with any node makes up for a lost message.
 
 /**
- * The factor by which rounds slow down while the cluster is idle. A membership change is still sent to other
- * nodes immediately.
+ * The factor by which rounds slow down while the cluster is idle. A node that learns of a membership change
+ * then passes it on immediately.
  */
 const idleSlowdown = 20
 
 function gossipDue(state: GossipState, turn: Turn): void {
   const peer = choosePeer(state, turn)
   if (peer !== undefined) sendDigest(state, peer, turn)
+  state.isPostponed = turn.isIdle
   // Jitter keeps the nodes from running in lockstep.
-  const everyMs = turn.isIdle ? idleSlowdown * state.everyMs : state.everyMs
+  const everyMs = state.isPostponed ? idleSlowdown * state.everyMs : state.everyMs
   turn.after(everyMs * (0.75 + turn.random() / 2), state.self, { type: 'gossip-due' })
 }
 
@@ -183,13 +187,16 @@ export function gossip(state: GossipState, envelope: Envelope, message: Gossip, 
 
 function gossipHistory(state: GossipState, envelope: Envelope, message: GossipHistory, turn: Turn): void {
   const merged = mergeHistories(state.history, message.history)
-  if (merged !== state.history) adoptHistory(state, merged, turn)
+  if (merged !== state.history) {
+    adoptHistory(state, merged, turn)
+    if (state.isPostponed) spreadHistory(state, turn)
+  }
   // The peer's history is a subset of the merged one, so if it is shorter, it is missing entries.
   const isPeerBehind = message.history.entries.length < merged.entries.length
   if (isPeerBehind) sendHistory(state, envelope.from.node, turn)
 }
 
-/** Sends a change requested at this node to a few nodes immediately. The rest learn of it in later rounds. */
+/** Sends a change to a few nodes immediately. The rest learn of it in later rounds. */
 function spreadHistory(state: GossipState, turn: Turn): void {
   for (const peer of choosePeers(state, state.fanout, turn)) sendHistory(state, peer, turn)
   for (const observer of state.observers) sendHistory(state, observer, turn)

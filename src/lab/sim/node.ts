@@ -101,6 +101,7 @@ export interface SimNodeWorld {
   readonly replicaCounts: ReplicaCountsChanged | undefined
   /** The pause between two comparisons of replicas, or 0 to disable them. */
   readonly antiEntropyEveryMs: Millis
+  readonly isIdle: () => boolean
   readonly reapAfterMs: Millis
   readonly rarely: ((branch: RareBranch) => boolean) | undefined
   now(): Millis
@@ -285,6 +286,7 @@ export class SimNode {
       homes: world.homes,
       serving: new ServingEntries(world.serving, this.node, this.startCount),
       antiEntropyEveryMs: world.antiEntropyEveryMs,
+      isIdle: world.isIdle,
       ...(world.gossipEveryMs > 0 && world.members.gossip(this.node, this.history)),
       transitMsMax: transitMsOf(world.reapAfterMs),
       reapAfterMs: world.reapAfterMs,

@@ -17,6 +17,8 @@ export interface WorldOptions {
   readonly network?: Partial<NetworkOptions>
   /** The pause between two comparisons of replicas. By default, they are never compared. */
   readonly antiEntropyEveryMs?: Millis
+  /** Whether the nodes consider the cluster idle. By default, they never do. */
+  readonly isIdle?: () => boolean
   /** The minimum time for which dead objects are kept. By default, they are kept forever. */
   readonly reapAfterMs?: Millis
   /** The interval at which a node gossips. By default, it never does. */

@@ -60,6 +60,7 @@ export class World implements SimNodeWorld {
   readonly memoryBytes: number
   readonly draws: NodeDraws
   readonly antiEntropyEveryMs: Millis
+  readonly isIdle: () => boolean
   readonly reapAfterMs: Millis
   readonly gossipEveryMs: Millis
   readonly transcript: Transcript
@@ -109,6 +110,7 @@ export class World implements SimNodeWorld {
     this.memoryBytes = options.memoryBytes ?? 4 * 1024 * 1024
     this.draws = seededDraws(options.seed, options.sameIncarnation ?? false)
     this.antiEntropyEveryMs = options.antiEntropyEveryMs ?? 0
+    this.isIdle = options.isIdle ?? (() => false)
     this.reapAfterMs = options.reapAfterMs ?? 0
     this.gossipEveryMs = options.gossipEveryMs ?? 0
     this.rarely = options.rarely

@@ -173,6 +173,7 @@ class Trace {
       now: this.drawn('now', ports.now),
       wall: this.drawn('wall', ports.wall),
       random: this.drawn('random', ports.random),
+      isIdle: this.drawn('idle', ports.isIdle),
       peers: this.drawn('peers', ports.peers),
       post: (envelope) => {
         const bytes = encode(envelope)

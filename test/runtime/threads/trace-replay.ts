@@ -62,6 +62,7 @@ type Line =
   | ({ readonly t: 'call' } & Call)
   | { readonly t: 'now'; readonly value: number }
   | { readonly t: 'wall'; readonly value: number }
+  | { readonly t: 'idle'; readonly value: boolean }
   | { readonly t: 'random'; readonly value: number }
   | { readonly t: 'peers'; readonly value: readonly number[] }
   | { readonly t: 'post'; readonly bytes: string; readonly posted: Posted }
@@ -115,6 +116,7 @@ export class Replay implements SimNodeWorld {
   readonly antiEntropyEveryMs: number
   readonly reapAfterMs: number
   readonly gossipEveryMs: number
+  readonly isIdle = () => this.take('idle').value
   readonly rarely = undefined
   /** The load never changes the n of a bucket. */
   readonly replicaCounts = undefined

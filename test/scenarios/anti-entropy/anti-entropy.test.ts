@@ -11,6 +11,7 @@ import type { Conflicts, StoredObject } from '../../../dist/core/versions/object
 import { encodeObject } from '../../../dist/core/versions/object-codec.js'
 import { internalKey } from '../../../dist/lab/sim/client.js'
 import type { World } from '../../../dist/lab/sim/world.js'
+import type { WorldOptions } from '../../../dist/lab/sim/world-options.js'
 import { objectRow } from '../../../dist/storage/row-keys.js'
 import {
   copyAt,
@@ -33,7 +34,7 @@ const looking = { repairs: false, deep: false } as const
 const reading = { repairs: false, deep: true } as const
 const mending = { repairs: true, deep: false } as const
 
-function filled(seed: number, options: { nodes?: number; antiEntropyEveryMs?: number } = {}): World {
+function filled(seed: number, options: Partial<WorldOptions> = {}): World {
   const world = startWorld({ seed, nodes: 3, ...options })
   for (const key of keys) mustPut(world, key, `value of ${key}`, { w: 3 })
   settle(world)
@@ -109,6 +110,35 @@ describe('nodes that find no difference', () => {
       preference(world, 'k3').every((node) => (copyAt(world, node, 'k3')?.siblings.length ?? 0) === 2)
     expect(world.runUntil(isMended, 60_000)).toBe(true)
     expect(comparisonsASecond(2)).toBeGreaterThan(atFirst / 2)
+  })
+})
+
+describe('an idle cluster', () => {
+  const idle = { antiEntropyEveryMs: 100, partitions: 256, isIdle: () => true }
+  const syncsWithin = (world: World, ms: number): number => {
+    const compared = () => nodeOf(world, 1).dispatcher?.actors.antiEntropy.compared ?? 0
+    const before = compared()
+    world.runUntil(() => false, ms)
+    return compared() - before
+  }
+
+  it('compares replicas rarely, but repairs every difference within a round', () => {
+    const world = filled(6, idle)
+    expect(syncsWithin(world, 60_000)).toBeLessThan(15)
+    const planted = keys.slice(0, 3)
+    for (const key of planted) plant(world, 2, key, 'known to one')
+    const isRepaired = (key: string) => valuesAtEach(world, key).every((values) => values?.length === 2)
+    expect(world.runUntil(() => planted.every(isRepaired), 20 * 60_000)).toBe(true)
+  })
+
+  it('compares at full speed as soon as a node has restarted, and then slows down again', () => {
+    const world = filled(7, idle)
+    world.runUntil(() => false, 20_000)
+    takeDown(world, [2])
+    world.start()
+    expect(syncsWithin(world, 3_000)).toBeGreaterThan(16)
+    world.runUntil(() => false, 60_000)
+    expect(syncsWithin(world, 60_000)).toBeLessThan(15)
   })
 })
 
