@@ -31,6 +31,7 @@ export class TableWatch {
   private readonly knownDeciders: number[] = []
   private readonly clock: Float64Array
   private statusChanges = -1
+  private wasAwake = true
   private generationChanges = 0
   private readonly knownGenerations = new Map<string, number>()
   private lastInvalidation = 0
@@ -84,7 +85,9 @@ export class TableWatch {
 
   private changedStatus(): TableChanges | undefined {
     const changes = this.status.changes()
-    if (changes === this.statusChanges) return undefined
+    const { isAwake } = this.status
+    if (changes === this.statusChanges && isAwake === this.wasAwake) return undefined
+    this.wasAwake = isAwake
     this.statusChanges = changes
     return { status: this.status.copy() }
   }

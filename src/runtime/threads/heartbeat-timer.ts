@@ -1,9 +1,12 @@
 // A thread's heartbeat timer. Nodes use it to publish heartbeats, and the owning thread uses it to check
 // them. It fires 20 times per second, or once per second while the cluster is idle.
 //
-// The owning thread declares the cluster idle after a minute without writes (node-watch.ts). Any request ends
-// the idle state, although a read does so for only half a second. The client then wakes every thread that has
-// a heartbeat timer, so that a hung node is detected as soon as it is needed.
+// The owning thread declares the cluster idle soon after the last request (node-watch.ts). The next request
+// ends the idle state. Its client wakes every thread that has a heartbeat timer, so that a hung node is
+// detected as soon as it is needed.
+//
+// Invariant: the timer fires within `heartbeatMs` after any turn, even while the cluster is idle, because a
+// heartbeat also publishes the results of background work.
 
 import type { Millis } from '../../base/units.js'
 import type { StatusTable } from '../shared/status-table.js'
@@ -24,6 +27,9 @@ export class HeartbeatTimer {
   /** The interval until the next heartbeat. */
   everyMs = heartbeatMs
   private timer: NodeJS.Timeout
+  /** True if the cluster was idle at the last heartbeat. */
+  private isSlow = false
+  private isStopped = false
 
   constructor(
     private readonly status: StatusTable,
@@ -34,12 +40,14 @@ export class HeartbeatTimer {
 
   /** True if the cluster is active again but this timer is still at the idle rate, so it needs `adjust`. */
   get isLate(): boolean {
-    return this.everyMs !== heartbeatMs && !this.status.isIdle
+    return this.isSlow && !this.isStopped && !this.status.isIdle
   }
 
-  /** Fires immediately if the cluster is no longer idle. Call it whenever the thread wakes. */
+  /** Fires immediately if the cluster is no longer idle. Call it after the thread has run turns. */
   adjust(): void {
+    if (this.isStopped) return
     if (this.isLate) this.tick()
+    else this.setRate(heartbeatMs)
   }
 
   /** Lets the process exit while the timer is running. */
@@ -49,6 +57,7 @@ export class HeartbeatTimer {
   }
 
   stop(): void {
+    this.isStopped = true
     clearInterval(this.timer)
   }
 
@@ -59,14 +68,17 @@ export class HeartbeatTimer {
   }
 
   private readonly tick = (): void => {
-    const everyMs = this.status.isIdle ? idleHeartbeatMs : heartbeatMs
-    if (everyMs !== this.everyMs) {
-      this.everyMs = everyMs
-      const isKept = this.timer.hasRef()
-      clearInterval(this.timer)
-      this.timer = setInterval(this.tick, everyMs)
-      if (!isKept) this.timer.unref()
-    }
+    this.isSlow = this.status.isIdle
+    this.setRate(this.isSlow ? idleHeartbeatMs : heartbeatMs)
     this.onTick()
+  }
+
+  private setRate(everyMs: Millis): void {
+    if (everyMs === this.everyMs) return
+    this.everyMs = everyMs
+    const isKept = this.timer.hasRef()
+    clearInterval(this.timer)
+    this.timer = setInterval(this.tick, everyMs)
+    if (!isKept) this.timer.unref()
   }
 }

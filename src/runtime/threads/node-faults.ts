@@ -5,9 +5,12 @@ import { blockThread } from '../../base/system/block-thread.js'
 import { setImmediate } from './clock.js'
 import type { NodeControl } from './control.js'
 
-/** Each fault starts after the call has returned. */
-export const faults: Pick<NodeControl, 'stall' | 'crash' | 'exhaust'> = {
+type Faults = Pick<NodeControl, 'stall' | 'crash' | 'exhaust'>
+
+/** Each fault starts after the call has returned. An idle cluster would overlook a short stall. */
+export const faults = (endIdle: () => void): Faults => ({
   stall: async (ms) => {
+    endIdle()
     setImmediate(() => blockThread(ms))
   },
   exhaust: async () => {
@@ -21,10 +24,10 @@ export const faults: Pick<NodeControl, 'stall' | 'crash' | 'exhaust'> = {
       throw new Error('crashed on purpose')
     })
   },
-}
+})
 
 /** In the owning thread, these faults would stop the application too. */
-export const refusedFaults: typeof faults = { stall: refuse, exhaust: refuse, crash: refuse }
+export const refusedFaults: Faults = { stall: refuse, exhaust: refuse, crash: refuse }
 
 async function refuse(): Promise<never> {
   const reason = 'this fault needs a worker thread, but the cluster was opened with threads: 0'

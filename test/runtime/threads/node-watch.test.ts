@@ -26,7 +26,7 @@ function watchNode() {
   const lines: string[] = []
   const told: string[] = []
   const heart = { stoodAt: Number.POSITIVE_INFINITY }
-  const asked = { writes: 0, at: Number.POSITIVE_INFINITY }
+  const asked = { at: Number.POSITIVE_INFINITY }
   const status = {
     lastBeat: () => Math.min(heart.stoodAt, Date.now()),
     isIdle: false,
@@ -35,7 +35,8 @@ function watchNode() {
     },
     endWaking() {},
     greatest: () => Math.min(asked.at, Date.now()),
-    counter: (_node: number, name: string) => (name === 'replications' ? asked.writes : 0),
+    counter: () => 0,
+    isComplete: () => true,
     state: () => 'up',
   }
   const events = {
@@ -118,21 +119,55 @@ test('a short pause is not logged, and neither is the recovery of a restarted no
   watch.stop()
 })
 
-test('the cluster becomes idle a minute after a write, and half a second after a read', () => {
+test('the cluster becomes idle a quarter of a second after a request, unless a node is catching up', () => {
   const { watch, asked, status } = watchNode()
   const isIdleAfter = (ms: number) => vi.advanceTimersByTime(ms) && status.isIdle
-  const ask = (writes: number) => {
-    Object.assign(asked, { at: Date.now(), writes: asked.writes + writes })
+  const request = () => {
+    asked.at = Date.now()
     status.isIdle = false
     watch.heartbeatTimer.adjust()
   }
   expect(isIdleAfter(100_000)).toBe(false)
-  ask(1)
-  expect([isIdleAfter(59_000), isIdleAfter(2_000)]).toEqual([false, true])
-  ask(0)
-  expect([isIdleAfter(400), isIdleAfter(300)]).toEqual([false, true])
-  ask(1)
-  expect([isIdleAfter(59_000), isIdleAfter(2_000)]).toEqual([false, true])
+  request()
+  expect([isIdleAfter(250), isIdleAfter(100), isIdleAfter(5_000)]).toEqual([false, true, true])
+  request()
+  expect([isIdleAfter(250), isIdleAfter(100)]).toEqual([false, true])
+  status.isComplete = () => false
+  request()
+  expect(isIdleAfter(100_000)).toBe(false)
+  watch.stop()
+})
+
+test('a node that hung while the cluster was idle is slow within 300 ms of the next request', () => {
+  const { watch, asked, status, heart, told, lines } = watchNode()
+  asked.at = Date.now()
+  vi.advanceTimersByTime(10_000)
+  heart.stoodAt = Date.now()
+  vi.advanceTimersByTime(900)
+  expect([status.isIdle, told]).toEqual([true, []])
+  status.isIdle = false
+  watch.heartbeatTimer.adjust()
+  vi.advanceTimersByTime(300)
+  expect(told).toEqual(['slow'])
+  // No heartbeat was due before the request, so this may be a short pause.
+  expect(lines).toEqual([])
+  vi.advanceTimersByTime(800)
+  expect(lines).toHaveLength(1)
+  watch.stop()
+})
+
+test('the heartbeat timer of an idle cluster fires once a second, and once soon after a turn', () => {
+  const { watch, asked, status } = watchNode()
+  asked.at = Date.now()
+  vi.advanceTimersByTime(10_000)
+  const checks = vi.spyOn(status, 'endWaking')
+  vi.advanceTimersByTime(10_000)
+  expect(checks).toHaveBeenCalledTimes(10)
+  watch.heartbeatTimer.adjust()
+  for (const ms of [50, 900]) {
+    vi.advanceTimersByTime(ms)
+    expect(checks).toHaveBeenCalledTimes(11)
+  }
   watch.stop()
 })
 
@@ -140,8 +175,8 @@ test('the cluster does not become idle while a node is about to be marked as slo
   const { watch, asked, status, heart, told } = watchNode()
   vi.advanceTimersByTime(100_000)
   asked.at = Date.now()
-  heart.stoodAt = Date.now() + 340
-  vi.advanceTimersByTime(750)
+  heart.stoodAt = Date.now() + 90
+  vi.advanceTimersByTime(500)
   expect([status.isIdle, told]).toEqual([false, ['slow']])
   watch.stop()
 })

@@ -75,9 +75,9 @@ test('a node that hangs while the cluster is idle is detected, and a request wak
   const seen = (node: number) =>
     cluster.dispatcher.cluster.seen?.nodes.find((view) => view.node === node)?.state
   const beats = () => status.counter(1, 'beats')
-  // Enter the idle state, as the cluster would after a minute without writes.
-  status.isIdle = true
   await cluster.faults.stall(2, 4_000)
+  // Injecting the stall has woken the cluster, which a real hang would not do.
+  status.isIdle = true
   await until('the opener notices it', () => seen(2) === 'slow')
   expect(status.isIdle).toBe(true)
   await cluster.bucket('b').put('k', 1)
@@ -85,6 +85,21 @@ test('a node that hangs while the cluster is idle is detected, and a request wak
   const before = beats()
   await until('node 1 beats as usual', () => beats() > before + 10)
   await until('node 2 is back', () => seen(2) === 'up')
+})
+
+test('a cluster becomes idle soon after a write, and still stores hints for a node that then hangs', async () => {
+  const cluster = await openCluster({ nodes: 4 })
+  const { status } = cluster.machine
+  await fill(cluster, 0, { w: 3 })
+  await until('the cluster is idle', () => status.isIdle)
+  await cluster.faults.stall(2, 60_000)
+  status.isIdle = true
+  await cluster.bucket('b').put('k', 1)
+  await until('node 2 is slow', () => statesSeen(cluster)[2] === 'slow')
+  await fill(cluster, count, { w: 3 })
+  await until('a node has hints', () => status.greatest('hints') > 0)
+  cluster.faults.kill(2)
+  await healed(cluster)
 })
 
 test('a stalled node is reported as slow, and recovers without a restart', async () => {
