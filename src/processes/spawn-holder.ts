@@ -145,6 +145,12 @@ function launch(program: string, args: readonly string[], log: number): Promise<
 }
 
 /**
+ * Makes glibc return large blocks, such as those of a memtable, as soon as they are freed. By default, it
+ * raises both thresholds over time, and the heap of each thread then keeps several MiB.
+ */
+const mallocSettings = { MALLOC_MMAP_THRESHOLD_: '1048576', MALLOC_TRIM_THRESHOLD_: '524288' }
+
+/**
  * Returns the holder's environment. It omits NODE_OPTIONS, whose inspector port or preloaded modules are
  * meant for this process only.
  */
@@ -154,7 +160,7 @@ function environment(): NodeJS.ProcessEnv {
   others['RINGSPUN_CACHE_DIR'] &&= chosenCacheFolder() ?? 'off'
   // All stores share the libuv thread pool (docs/internals/durability.md). ELECTRON_RUN_AS_NODE makes
   // Electron behave as plain Node.js.
-  return { UV_THREADPOOL_SIZE: '16', ...others, ELECTRON_RUN_AS_NODE: '1' }
+  return { UV_THREADPOOL_SIZE: '16', ...mallocSettings, ...others, ELECTRON_RUN_AS_NODE: '1' }
 }
 
 /** Resolves to the first line, or to an empty string if the stream ends before a line is complete. */

@@ -9,6 +9,7 @@ import type { Envelope } from '../core/protocol/envelope.js'
 import { hashOf as hashInRing, partitionOf } from '../core/ring/ring.js'
 import { objectRow } from '../storage/row-keys.js'
 import { Admission } from './background/admission.js'
+import { BufferCompaction } from './background/buffer-compaction.js'
 import { DeadObjects } from './background/dead-objects.js'
 import { Drops } from './background/drops.js'
 import { HintPages } from './background/hint-pages.js'
@@ -74,6 +75,7 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
     indexes,
     parts.indexBuilder,
     new IndexMemory(ports, storage, { indexes, journal, reader }),
+    new BufferCompaction(storage.memory),
   ]
   return {
     ...parts,

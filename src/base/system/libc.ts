@@ -12,6 +12,8 @@ export interface Libc {
   errorName(): string
   madvise(from: bigint, bytes: number, advice: number): number
   mmap(at: bigint, bytes: number, protection: number, flags: number, file: number, from: number): bigint
+  /** `malloc_trim`, which only glibc has. */
+  readonly mallocTrim: ((keptBytes: number) => number) | undefined
   memfdCreate(name: string, flags: number): number
   /** `fcntl` with an integer argument. */
   fcntl(file: number, command: number, value: number): number
@@ -50,12 +52,20 @@ function load(): Libc {
     'intptr_t mmap(uintptr_t at, size_t bytes, int protection, int flags, int file, int64_t from)',
   )
   const fcntl = library.func('int fcntl(int file, int command, ...)')
+  const optional = (declaration: string) => {
+    try {
+      return library.func(declaration)
+    } catch {
+      return undefined
+    }
+  }
   return {
     pageBytes: library.func('int getpagesize()')() as number,
     addressOf: (memory) => koffi.address(new Uint8Array(memory, 0, 1)),
     errorName: () => getSystemErrorName(-koffi.errno()),
     madvise: library.func('int madvise(uintptr_t from, size_t bytes, int advice)'),
     mmap: (...given) => BigInt(mmap(...given) as number | bigint),
+    mallocTrim: optional('int malloc_trim(size_t keptBytes)'),
     memfdCreate: library.func('int memfd_create(const char *name, unsigned int flags)'),
     fcntl: (file, command, value) => fcntl(file, command, 'int', value) as number,
     fcntlPointer: (file, command, value) => fcntl(file, command, 'void *', value) as number,

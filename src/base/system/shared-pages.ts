@@ -121,7 +121,7 @@ export class MemoryFile {
  * Whether the kernel never overcommits memory (vm.overcommit_memory = 2). Otherwise pages are allocated on
  * first use, and the OOM killer deals with a shortage, as it does for all other memory.
  */
-function isOvercommitDisabled(): boolean {
+export function isOvercommitDisabled(): boolean {
   try {
     return readFileSync('/proc/sys/vm/overcommit_memory', 'latin1').startsWith('2')
   } catch {

@@ -40,11 +40,8 @@ export function storeOptions(nodes: number, cores: number): RocksOptions {
   return { backgroundJobs: Math.max(2, Math.ceil(Math.min(nodes, cores) / 2)) }
 }
 
-/**
- * Applications share threads to save resources. The block cache would fill its fixed 32 MiB with the blocks
- * of deleted tables, and the redo log keeps at least two files, however little data is live.
- */
-export const smallFootprint = { blockCache: false, logFileBytes: 1024 * 1024 } as const
+/** Applications share threads to save resources, and even an empty redo log keeps two files. */
+export const smallFootprint = { logFileBytes: 1024 * 1024 } as const
 
 /** Keeps the nodes from preparing log files, flushing memtables and checkpointing at the same moment. */
 export function withStaggeredSizes(options: StoreOptions, node: NodeId): StoreOptions {

@@ -51,6 +51,9 @@ const extentRest = 4
 /** About to be emptied, or to become part of an extent. */
 const reserved = 5
 
+/** The lowest free segments keep their pages, because the next puts use them. */
+const residentFreeSegments = 4
+
 export class Arena {
   /** True while saving memory matters more than the cost of compaction. */
   isThrifty = false
@@ -73,6 +76,8 @@ export class Arena {
   readonly trimmed: Int32Array
   /** The length of each extent, stored at its first segment. */
   private readonly extentSegments: Int32Array
+  /** 1 for a segment that has become free since its pages were last discarded. */
+  private readonly hasPages: Uint8Array
   private openings = 0
   /** The number of segments in each queue that are not free. */
   readonly queueSegments: Int32Array
@@ -113,6 +118,7 @@ export class Arena {
     this.scanAt = new Float64Array(segments)
     this.trimmed = new Int32Array(segments)
     this.extentSegments = new Int32Array(segments)
+    this.hasPages = new Uint8Array(segments)
     this.freeSegments = segments
     const queues = { length: (geometry.pools + 1) * 2 }
     this.queueSegments = new Int32Array(queues.length)
@@ -310,8 +316,29 @@ export class Arena {
     this.queues[segment] = mainQueue
     this.state[segment] = free
     this.used[segment] = 0
+    this.hasPages[segment] = 1
     this.freeSegments++
     if (segment < this.freeFrom) this.freeFrom = segment
+  }
+
+  /** Returns byte ranges of free segments whose pages the caller may discard before the next put. */
+  takeUnusedRanges(bytesMax: number): [start: number, end: number][] {
+    const { state, hasPages } = this
+    const segmentBytes = this.segmentUnits * 8
+    const ranges: [number, number][] = []
+    let found = 0
+    let bytes = 0
+    for (let at = hasPages.indexOf(1); at >= 0 && bytes < bytesMax; at = hasPages.indexOf(1, at + 1)) {
+      if (state[at] === free && ++found <= residentFreeSegments) continue
+      hasPages[at] = 0
+      if (state[at] !== free) continue
+      const start = this.firstUnit(at) * 8
+      const last = ranges.at(-1)
+      if (last?.[1] === start) last[1] += segmentBytes
+      else ranges.push([start, start + segmentBytes])
+      bytes += segmentBytes
+    }
+    return ranges
   }
 
   private freeExtent(first: number): void {

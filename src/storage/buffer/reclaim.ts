@@ -29,6 +29,7 @@ import {
   nextToEvict,
   poolToEvict,
   shouldCompact,
+  sparsest,
 } from './segment-choice.js'
 
 /** The most segments compacted for one put. More would not help entries too large to be packed together. */
@@ -54,6 +55,16 @@ export function makeRoom(entries: LiveEntries, units: number, queue: Queue): boo
     } else if (!reclaimSegment(entries, tries)) return false
   }
   return arena.hasRoom(units, queue)
+}
+
+/** Frees one segment of a sparse buffer by moving its objects. Returns false if there is none. */
+export function compactSparseSegment(entries: LiveEntries): boolean {
+  const { arena } = entries
+  const victim = sparsest(arena)
+  if (victim < 0) return false
+  entries.now = entries.lifetimes.wall()
+  emptySegment(entries, victim, 'all', arena.queueOfSegment(victim))
+  return true
 }
 
 /** Opens this queue's next segment, and scans the full one while it is still in the CPU cache. */

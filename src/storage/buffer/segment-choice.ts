@@ -40,6 +40,25 @@ export function shouldCompact(arena: Arena): boolean {
   return arena.liveUnits * (arena.isThrifty ? usedPerLiveThrifty : usedPerLive) < touched * arena.segmentUnits
 }
 
+/**
+ * Returns the sealed segment with the most dead units, if a thrifty buffer should compact it, or else -1. At
+ * least a quarter of it is dead, so repeated compaction comes to an end.
+ */
+export function sparsest(arena: Arena): number {
+  const { touched, state, segmentUnits } = arena
+  const usedSegments = arena.segments - arena.freeSegments - spareSegments
+  if (arena.liveUnits * usedPerLiveThrifty >= usedSegments * segmentUnits) return -1
+  let best = -1
+  let most = segmentUnits >>> 2
+  for (let segment = 0; segment < touched; segment++) {
+    const dead = arena.endUnit(segment) - arena.firstUnit(segment) - arena.liveIn(segment)
+    if (state[segment] !== sealed || dead < most) continue
+    best = segment
+    most = dead
+  }
+  return best
+}
+
 /** Returns the sealed segment with the fewest live units, or -1 if that is more than `unitsMax`. */
 export function leastLive(arena: Arena, unitsMax: number): number {
   const { touched, state, live } = arena

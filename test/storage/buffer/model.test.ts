@@ -10,6 +10,7 @@ import { expect, test } from 'vitest'
 import type { RowSignature } from '../../../dist/core/merkle/signature.js'
 import { createObjectBuffer, entryHeaderBytes } from '../../../dist/storage/buffer/layout.js'
 import { ObjectBuffer, type ObjectState } from '../../../dist/storage/buffer/object-buffer.js'
+import { compactSparseSegment } from '../../../dist/storage/buffer/reclaim.js'
 import { runs } from '../../support/runs.js'
 import { hashOf, isWhole, keyOf, makeValue, versionOf } from './values.js'
 
@@ -167,6 +168,12 @@ class Model {
     }
   }
 
+  /** Compacts the buffer, and zeroes its unused ranges as the operating system would. */
+  shrink(): void {
+    while (compactSparseSegment(this.buffer));
+    for (const range of this.buffer.arena.takeUnusedRanges(32 * KiB)) this.buffer.bytes.fill(0, ...range)
+  }
+
   adopt(): void {
     const before = this.buffer
     const after = new ObjectBuffer(this.memory)
@@ -283,6 +290,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
   { weight: 2, arbitrary: fc.constant<Step>((model) => model.answer()) },
   { weight: 1, arbitrary: fc.constant<Step>((model) => model.adopt()) },
+  { weight: 1, arbitrary: fc.constant<Step>((model) => model.shrink()) },
   { weight: 1, arbitrary: fc.constant<Step>((model) => model.beginFlush()) },
 )
 
