@@ -5,6 +5,7 @@ import { open, statfs, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 
 const partBytes = 1024 * 1024
+const reserveBytes = 16 * 1024 * 1024
 
 /** Whether `bytes` can be written to this directory. */
 export async function hasDiskSpace(dir: string, bytes: number): Promise<boolean> {
@@ -16,6 +17,16 @@ export async function hasDiskSpace(dir: string, bytes: number): Promise<boolean>
   } catch {
     return false
   }
+}
+
+/**
+ * Whether optional work may use `bytes` and still leave a reserve. It writes nothing, so it misses quotas.
+ */
+export function reportsDiskSpace(dir: string, bytes: number): Promise<boolean> {
+  return statfs(dir).then(
+    ({ bavail, bsize }) => bavail * bsize >= bytes + reserveBytes,
+    () => false,
+  )
 }
 
 /** Writes `bytes` to a temporary file in this directory. Rejects with the system's error. */

@@ -45,6 +45,9 @@ export const metaRow: RowKey = 'm:node'
 /** The membership history that this node knows (core/membership/history.ts). */
 export const membershipRow: RowKey = 'm:membership'
 
+/** The estimated bytes of deleted rows in RocksDB's tables, in decimal. Earlier releases ignore it. */
+export const garbageRow: RowKey = 'm:garbage'
+
 /** Format 1 differs only in `isClockOnly`, and can still be read. */
 const format = 2
 const writer = new Writer(64)

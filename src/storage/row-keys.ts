@@ -34,6 +34,11 @@ export function isObjectRow(row: RowKey): boolean {
   return row.length > keyAt && row.charCodeAt(0) === 0x6f
 }
 
+/** The approximate disk space of an object's row, with its framing and the derived rows that name it. */
+export function rowBytes(row: RowKey, valueBytes: number): number {
+  return 2 * row.length + valueBytes + 32
+}
+
 export function partitionOfRow(row: RowKey): Partition {
   return (row.charCodeAt(1) << 8) | row.charCodeAt(2)
 }

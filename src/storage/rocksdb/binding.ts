@@ -56,6 +56,8 @@ export interface Database {
   read(options?: { readonly capacity?: number; readonly autoDestroy?: boolean }): ReadBatch
   iterator(options: IteratorOptions): RowStream
   flush(): Promise<void>
+  /** Flushes the memtable, and merges all tables. */
+  compactRange(): Promise<void>
   currentWalFile(): Promise<WalFile>
   getProperty(name: string): Promise<string | null>
 }

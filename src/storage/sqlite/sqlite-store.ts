@@ -25,6 +25,7 @@ import {
 import { type CommitLevel, isDiskFull, type Row, type RowKey, type Store, type Write } from '../store.js'
 import { type Connection, sqlite } from './binding.js'
 import { corruption, createSchema, databaseFile, hasSchema, pageBytes, RowTable } from './row-table.js'
+import { Vacuum } from './vacuum.js'
 
 export interface SqliteOptions {
   /** The WAL size that triggers a checkpoint. */
@@ -148,6 +149,8 @@ const checkpoint = 'PRAGMA wal_checkpoint(TRUNCATE)'
 const nextTurn = () => new Promise((resolve) => setImmediate(resolve))
 
 class SqliteRows implements Rows {
+  readonly compactor: Vacuum
+  private isCheckpointRequested = false
   private readonly table: RowTable
   private readonly checkpointBytes: number
   private readonly io: FileIo
@@ -162,6 +165,9 @@ class SqliteRows implements Rows {
     options: SqliteOptions,
   ) {
     this.table = new RowTable(connection)
+    this.compactor = new Vacuum(connection, dir, () => {
+      this.isCheckpointRequested = true
+    })
     this.checkpointBytes = options.checkpointBytes ?? checkpointBytesDefault
     this.io = options.io ?? poolIo
     this.wal = openSync(join(dir, `${databaseFile}-wal`), 'r+')
@@ -170,7 +176,8 @@ class SqliteRows implements Rows {
   async write(writes: readonly Write[], range: Range | undefined, level: CommitLevel): Promise<void> {
     try {
       await this.transact(writes, range)
-      const needsCheckpoint = this.needsCheckpoint()
+      const needsCheckpoint = this.isCheckpointRequested || this.needsCheckpoint()
+      this.isCheckpointRequested = false
       // A checkpoint would fsync the WAL too, but on this thread.
       if (level === 'disk' || needsCheckpoint) await this.sync()
       if (needsCheckpoint) this.execute(checkpoint)

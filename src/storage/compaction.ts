@@ -1,0 +1,140 @@
+// Decides when a store returns the space of deleted rows to the file system. Both engines do that as a side
+// effect of later writes, so this is needed only if the data has shrunk and few writes follow, or if the
+// store is about to close (docs/internals/reaping.md).
+//
+// Invariants: a compaction changes no object, so it may fail or be interrupted at any point. No timer runs
+// unless the data has shrunk.
+
+import { clearTimeout, setTimeout } from '../base/system/real-time.js'
+import type { Millis } from '../base/units.js'
+import { isObjectRow, rowBytes } from './row-keys.js'
+import type { CommitLevel, Store, Write } from './store.js'
+
+/** Less garbage than this is never worth a compaction. */
+export const garbageBytesMin = 1024 * 1024
+const checkAfterMs: Millis = 1_000
+/** A mass deletion is still in progress if it has grown by this factor since the last check. */
+const inProgressFactor = 1.125
+const retryMs: Millis = 10_000
+const pollMs: Millis = 10
+
+/** The engine's part of a compaction. */
+export interface Compactor {
+  /** An estimate of the space that deleted rows occupy. It survives restarts. */
+  garbageBytes(): number
+  /** `shrunkBytes` is the size of the deleted objects, less the objects that were written afterwards. */
+  isDue(shrunkBytes: number, isClosing: boolean): Promise<boolean>
+  /** Resolves to false if the disk has too little free space, or if the work was cut short. */
+  compact(run: CompactionRun): Promise<boolean>
+}
+
+export interface CompactionRun {
+  readonly isClosing: boolean
+  mayContinue(): boolean
+  /** Commits a batch in order with the node's own batches. */
+  commit(writes: readonly Write[], level: CommitLevel): Promise<void>
+  pause(): Promise<void>
+}
+
+export interface CompactionPermit {
+  /** False while the store is corrupt, under repair or unwritable. */
+  isHealthy(): boolean
+  /** Takes the lock that lets one store of a cluster compact at a time. */
+  tryLock(): boolean
+  unlock(): void
+}
+
+const pause = () => new Promise<void>((resolve) => setTimeout(resolve, pollMs))
+
+export class Compaction {
+  private permit: CompactionPermit | undefined
+  private shrunkBytes = 0
+  private hasDeleted = false
+  private timer: NodeJS.Timeout | undefined
+  private running: Promise<void> | undefined
+  private isInBackground = false
+
+  constructor(
+    private readonly compactor: Compactor,
+    private readonly store: Pick<Store, 'commit'> & { trimLog(): void },
+  ) {}
+
+  /** Allows background compactions. If `resumes` is true, the garbage of earlier runs can trigger one. */
+  start(permit: CompactionPermit, resumes: boolean): void {
+    this.permit = permit
+    this.isInBackground = true
+    if (resumes) this.shrunkBytes = this.compactor.garbageBytes()
+    this.arm(checkAfterMs)
+  }
+
+  noteWritten(writes: readonly Write[]): void {
+    let shrunk = 0
+    for (const { row, value, replacedBytes = 0 } of writes) {
+      if (!isObjectRow(row)) continue
+      shrunk += replacedBytes - (value === undefined ? 0 : rowBytes(row, value.length))
+      if (value === undefined || replacedBytes > 0) this.hasDeleted = true
+    }
+    this.shrunkBytes = Math.max(0, this.shrunkBytes + shrunk)
+    if (shrunk > 0) this.arm(checkAfterMs)
+  }
+
+  private arm(delay: Millis): void {
+    const { shrunkBytes } = this
+    if (!this.isInBackground || this.timer !== undefined || shrunkBytes < garbageBytesMin) return
+    this.timer = setTimeout(() => {
+      this.timer = undefined
+      if (this.running !== undefined || this.shrunkBytes > shrunkBytes * inProgressFactor)
+        this.arm(checkAfterMs)
+      else if (this.shrunkBytes >= garbageBytesMin) void this.run(false, () => this.isInBackground)
+    }, delay)
+  }
+
+  /** Compacts the store after its last batch, if that is due. No step starts once `hasTime` is false. */
+  async finish(hasTime: () => boolean): Promise<void> {
+    await this.stop()
+    if (!hasTime()) return
+    // Otherwise, the next open removes the spare log files.
+    if (this.hasDeleted) this.store.trimLog()
+    await this.run(true, hasTime)
+  }
+
+  /** Ends background compactions. The store must stay open until this has resolved. */
+  async stop(): Promise<void> {
+    this.isInBackground = false
+    clearTimeout(this.timer)
+    await this.running
+  }
+
+  private run(isClosing: boolean, hasTime: () => boolean): Promise<void> {
+    const ended = (isDone: boolean) => {
+      this.running = undefined
+      if (!isDone) this.arm(retryMs)
+    }
+    // After an error, the store fails its next commit with the same reason, and the node handles that.
+    this.running = this.compactIfDue(isClosing, hasTime).then(ended, () => ended(true))
+    return this.running
+  }
+
+  /** Resolves to false if a compaction is still due. */
+  private async compactIfDue(isClosing: boolean, hasTime: () => boolean): Promise<boolean> {
+    const { permit, compactor, store, shrunkBytes } = this
+    if (permit === undefined || !(await compactor.isDue(shrunkBytes, isClosing))) return true
+    const mayContinue = () => hasTime() && permit.isHealthy()
+    for (; ; await pause()) {
+      if (!mayContinue()) return false
+      if (permit.tryLock()) break
+    }
+    const commit: CompactionRun['commit'] = (writes, level) =>
+      new Promise((resolve, reject) => {
+        store.commit(writes, level, (error) => (error === undefined ? resolve() : reject(error)))
+      })
+    try {
+      if (!(await compactor.compact({ isClosing, mayContinue, commit, pause }))) return false
+    } finally {
+      permit.unlock()
+    }
+    this.shrunkBytes = Math.max(0, this.shrunkBytes - shrunkBytes)
+    store.trimLog()
+    return true
+  }
+}

@@ -1,0 +1,100 @@
+// Makes RocksDB discard deleted rows. RocksDB does not know the size of the value that a write replaces, so
+// this file adds up the sizes that the node reports, and keeps the sum in a row.
+//
+// Invariant: a manual compaction runs only when a third of the tables is estimated to be garbage, so it
+// writes at most three bytes per deleted byte. A wrong estimate costs only time or space.
+
+import { isBytes } from '../../base/bytes.js'
+import { type CompactionRun, type Compactor, garbageBytesMin } from '../compaction.js'
+import { reportsDiskSpace } from '../free-space.js'
+import { garbageRow } from '../meta.js'
+import type { Store, Write } from '../store.js'
+import type { Database } from './binding.js'
+
+const garbageShare = 1 / 3
+/**
+ * The binding cannot cancel a manual compaction, and a key range does not bound its size. A larger store is
+ * therefore only flushed. RocksDB then weighs the deletion markers, and compacts on its own threads.
+ */
+export const manualBytesMax = 512 * 1024 * 1024
+
+export class TableCompactor implements Compactor {
+  private garbage = 0
+
+  /** `onSwitch` is called whenever RocksDB may start a new write-ahead log. */
+  constructor(
+    private readonly database: Database,
+    private readonly dir: string,
+    private readonly onSwitch: () => void,
+  ) {}
+
+  /** Reads the stored estimate. An unreadable row counts as no garbage. */
+  load(rows: Pick<Store, 'read'>): Promise<void> {
+    return new Promise((resolve) => {
+      rows.read([garbageRow], (_error, [value]) => {
+        const stored = isBytes(value) ? Number(Buffer.from(value).toString('latin1')) : 0
+        if (Number.isSafeInteger(stored) && stored > 0) this.garbage = stored
+        resolve()
+      })
+    })
+  }
+
+  garbageBytes(): number {
+    return this.garbage
+  }
+
+  /** Counts the garbage that a batch creates, if any, and returns the new value of the garbage row. */
+  count(writes: readonly Write[]): Uint8Array | undefined {
+    const before = this.garbage
+    for (const { replacedBytes = 0 } of writes) this.garbage += replacedBytes
+    return this.garbage === before ? undefined : this.encode()
+  }
+
+  private encode(): Uint8Array {
+    return Buffer.from(String(this.garbage), 'latin1')
+  }
+
+  async isDue(shrunkBytes: number, isClosing: boolean): Promise<boolean> {
+    if (this.garbage < garbageBytesMin) return false
+    const tables = await this.property('live-sst-files-size')
+    if (tables > manualBytesMax) return shrunkBytes >= manualBytesMax * garbageShare
+    // New writes trigger RocksDB's own compactions, but closing the store cancels those.
+    return (isClosing ? this.garbage : shrunkBytes) >= tables * garbageShare
+  }
+
+  async compact(run: CompactionRun): Promise<boolean> {
+    const { database, garbage } = this
+    const unflushed = await this.property('cur-size-all-mem-tables')
+    // RocksDB refuses all writes after it has run out of space, so assume that every row is live.
+    const output = Math.min(manualBytesMax, unflushed + (await this.property('live-sst-files-size')))
+    if (!(await reportsDiskSpace(this.dir, unflushed + output))) return false
+    this.onSwitch()
+    await database.flush()
+    const tables = await this.property('live-sst-files-size')
+    if (tables > manualBytesMax) {
+      const isCutShort = run.isClosing && !(await this.awaitOwnCompactions(run))
+      // The next few shutdowns wait again, but not all of them.
+      this.garbage -= isCutShort ? Math.ceil(garbage / 2) : garbage
+    } else if (garbage >= tables * garbageShare) {
+      if (!run.mayContinue()) return false
+      await database.compactRange()
+      this.garbage -= garbage
+    }
+    this.onSwitch()
+    // This batch also closes the deleted write-ahead log, whose descriptor would keep its space in use.
+    await run.commit([{ row: garbageRow, value: this.encode() }], 'disk')
+    return true
+  }
+
+  private async awaitOwnCompactions(run: CompactionRun): Promise<boolean> {
+    for (; run.mayContinue(); await run.pause()) {
+      const pending = await this.property('compaction-pending')
+      if (pending + (await this.property('num-running-compactions')) === 0) return true
+    }
+    return false
+  }
+
+  private async property(name: string): Promise<number> {
+    return Number(await this.database.getProperty(`rocksdb.${name}`))
+  }
+}

@@ -1,0 +1,78 @@
+// RocksDB is compacted only when that frees much space, takes a bounded time, and cannot harm the store.
+
+import { tmpdir } from 'node:os'
+import { expect, test } from 'vitest'
+import { Compaction } from '../../../dist/storage/compaction.js'
+import type { Database } from '../../../dist/storage/rocksdb/binding.js'
+import { manualBytesMax, TableCompactor } from '../../../dist/storage/rocksdb/table-compactor.js'
+
+const mib = 1024 * 1024
+
+function storeAfterDeleting({
+  deleted = 4 * mib,
+  tables = 9 * mib,
+  unflushed = 0,
+  isHealthy = true,
+  isLocked = false,
+  fails = false,
+}) {
+  const calls: string[] = []
+  const sizes: Record<string, number> = {
+    'rocksdb.live-sst-files-size': tables,
+    'rocksdb.cur-size-all-mem-tables': unflushed,
+  }
+  const database = {
+    getProperty: async (name: string) => String(sizes[name] ?? 0),
+    flush: async () => void calls.push('flush'),
+    async compactRange() {
+      if (fails) throw new Error('block checksum mismatch')
+      calls.push('compact')
+    },
+  }
+  const compactor = new TableCompactor(database as Database, tmpdir(), () => {})
+  const compaction = new Compaction(compactor, {
+    commit: (_writes, _level, done) => done(undefined),
+    trimLog() {},
+  })
+  const writes = [{ row: 'o\0\0key', value: undefined, replacedBytes: deleted }]
+  const row = compactor.count(writes)
+  compaction.noteWritten(writes)
+  async function close(): Promise<string[]> {
+    const unlock = () => void calls.push('unlock')
+    compaction.start({ isHealthy: () => isHealthy, tryLock: () => !isLocked, unlock }, false)
+    let checks = 0
+    await compaction.finish(() => checks++ < 5)
+    return calls
+  }
+  return { compactor, row, close }
+}
+
+test.each([
+  ['has much garbage', {}, ['flush', 'compact', 'unlock']],
+  ['is mostly live', { tables: 13 * mib }, []],
+  ['has under a megabyte of garbage', { deleted: mib / 2, tables: mib }, []],
+  ['is large', { deleted: manualBytesMax, tables: 2 * manualBytesMax }, ['flush', 'unlock']],
+  ['is corrupt', { isHealthy: false }, []],
+  ['never gets the lock', { isLocked: true }, []],
+  ['has too little free space', { unflushed: 2 ** 60 }, ['unlock']],
+  ['fails to compact', { fails: true }, ['flush', 'unlock']],
+])('closing a store that %s does only the work that is safe and useful', async (_, store, calls) => {
+  expect(await storeAfterDeleting(store).close()).toEqual(calls)
+})
+
+test('an open store is not compacted if new objects have replaced the deleted ones, as in a queue', async () => {
+  const { compactor } = storeAfterDeleting({})
+  expect(await compactor.isDue(mib, false)).toBe(false)
+  expect(await compactor.isDue(4 * mib, false)).toBe(true)
+})
+
+test('the estimate survives a restart, unless its row is unreadable, and a compaction resets it', async () => {
+  const { compactor, close } = storeAfterDeleting({ deleted: 0 })
+  for (const row of [new Error('corrupt'), Buffer.from('text'), undefined])
+    await compactor.load({ read: (_rows, done) => done(undefined, [row]) })
+  expect(compactor.garbageBytes()).toBe(0)
+  await compactor.load({ read: (_rows, done) => done(undefined, [storeAfterDeleting({}).row]) })
+  expect(compactor.garbageBytes()).toBe(4 * mib)
+  await close()
+  expect(compactor.garbageBytes()).toBe(0)
+})
