@@ -45,6 +45,7 @@ export interface HolderEvents {
 /** The part of a cluster that the listener uses. */
 export interface HeldCluster extends Cluster {
   attachProcess(port: AttachPort, route: Route): void
+  skipCleanup(): void
 }
 
 /** The maximum number of log lines that are buffered until a process attaches. */
@@ -66,6 +67,8 @@ export class HolderListener {
   /** The port on which a process has requested the dashboard. */
   private http: number | undefined
   private isClosing = false
+  /** True if another process waits for this one to release the directory. */
+  private isAwaited = false
   private readonly pendingLog: { readonly level: LogLevel; readonly text: string }[] = []
 
   /** `events` is undefined if this process uses the directory exclusively. */
@@ -132,6 +135,14 @@ export class HolderListener {
   /** Stops accepting clients. Processes that connect later wait for this one to exit. */
   refuse(): void {
     this.isClosing = true
+    if (this.isUsed || this.isAwaited) this.cluster?.skipCleanup()
+  }
+
+  /** Asks a process to wait for the directory, and keeps that wait short. */
+  private askToWait(socket: Socket): void {
+    this.isAwaited = true
+    this.cluster?.skipCleanup()
+    sayClosing(socket)
   }
 
   /** Closes all connections. Call this once the directory is unlocked. */
@@ -155,7 +166,7 @@ export class HolderListener {
       sayClosing(socket)
       this.events.stop()
     } else if (greeting.wants === 'end' && isCompatible(greeting)) this.yieldTo(socket)
-    else if (this.isClosing) sayClosing(socket)
+    else if (this.isClosing) this.askToWait(socket)
     else if (greeting.wants === 'unused') {
       if (this.isIdle) this.yieldTo(socket)
       else refuse(socket, 'other processes are using it')
@@ -189,7 +200,7 @@ export class HolderListener {
   private yieldTo(socket: Socket): void {
     const onTakeover = this.events?.onTakeover
     if (onTakeover === undefined) return refuse(socket, 'it is also a server')
-    sayClosing(socket)
+    this.askToWait(socket)
     onTakeover()
   }
 

@@ -34,6 +34,7 @@ import type { FetchedRows } from './node-objects.js'
 import { NodeQueries, type NodeQuery } from './node-queries.js'
 import type { DispatcherCounters, NodePorts } from './ports.js'
 import { Router } from './router.js'
+import { NodeCleanup } from './shutdown/node-cleanup.js'
 import { openStorageEngine, type StorageEngine } from './storage-engine.js'
 import { earlier } from './timers.js'
 import { NodeTurn } from './turn.js'
@@ -53,6 +54,7 @@ export class NodeDispatcher implements Dispatcher {
   readonly engine: StorageEngine
   readonly vnodes: Vnodes
   readonly actors: NodeActors
+  readonly cleanup: NodeCleanup
   private readonly router: Router
   private readonly turn: NodeTurn
   private readonly batchReceiver: BatchReceiver
@@ -62,6 +64,8 @@ export class NodeDispatcher implements Dispatcher {
   constructor(private readonly ports: NodePorts) {
     this.router = new Router(ports)
     this.cluster = new ClusterView(ports.thread, this.router, (news) => {
+      // An actor might react by storing a hint.
+      if (this.cleanup.isSealed) return
       this.actors.broadcast(news)
       this.vnodes.broadcast(news)
     })
@@ -73,6 +77,7 @@ export class NodeDispatcher implements Dispatcher {
     const { engine, turn, vnodes } = this
     const { reads, backpressure } = engine
     this.actors = new NodeActors(ports, turn)
+    this.cleanup = new NodeCleanup(ports, { engine, turn, actors: this.actors, ...replica })
     this.batchReceiver = new BatchReceiver(ports.storage, {
       turn,
       vnodes,
@@ -117,6 +122,7 @@ export class NodeDispatcher implements Dispatcher {
     due = earlier(due, admission.nextDue())
     due = earlier(due, keyStats.nextDue())
     due = earlier(due, backpressure.nextDue())
+    due = earlier(due, this.cleanup.nextDue())
     if (this.cluster.ring !== undefined) for (const task of tasks) due = earlier(due, task.nextDue())
     return due
   }
@@ -143,6 +149,7 @@ export class NodeDispatcher implements Dispatcher {
     const gathered = this.router.inbox.take(limits.turnMessagesMax)
     prefetch.load(gathered)
     for (const envelope of gathered) this.dispatch(envelope)
+    this.cleanup.pump()
   }
 
   private read(): void {
@@ -176,7 +183,7 @@ export class NodeDispatcher implements Dispatcher {
   /** Calls the actor, or holds the message until its object is in memory. */
   private readonly dispatch = (envelope: Envelope): void => {
     this.counters.messages++
-    if (this.router.refuseIfExpired(envelope)) return
+    if (this.cleanup.blocks(envelope) || this.router.refuseIfExpired(envelope)) return
     const { message, to } = envelope
     const { reads, backpressure } = this.engine
     if (message.type === 'run-stored' || message.type === 'run-failed')
@@ -198,6 +205,7 @@ export class NodeDispatcher implements Dispatcher {
 
   /** Calls the actor for a message whose row has arrived. */
   private readonly resume = (envelope: Envelope, fetched: FetchedRows): void => {
+    if (this.cleanup.blocks(envelope)) return
     const { objects, backpressure } = this.engine
     if (envelope.to.kind === 'vnode' && backpressure.holdsAfterRead(envelope)) return
     objects.fetched = fetched

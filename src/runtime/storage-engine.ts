@@ -66,12 +66,14 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
   }))
   const warming = new Warming(ports, storage, journal, hashOf, admission, () => walks.isListing)
   const mayRun = () => warming.isOver && !journal.isEnding
+  const drops = new Drops(ports, storage, { ...parts, generations: ports.generations })
+  const rowCensus = new RowCensus(ports, { store, derived, admission, hashOf, mayRun })
   // The tasks run in this order, and not until the ring is known.
   const tasks: readonly Task[] = [
     warming,
-    new Drops(ports, storage, { ...parts, generations: ports.generations }),
+    drops,
     new Census(ports, keyStats, walks, hashOf, warming),
-    new RowCensus(ports, { store, derived, admission, hashOf, mayRun }),
+    rowCensus,
     indexes,
     parts.indexBuilder,
     new IndexMemory(ports, storage, { indexes, journal, reader }),
@@ -80,6 +82,9 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
   return {
     ...parts,
     tasks,
+    warming,
+    drops,
+    rowCensus,
     indexReader: reader,
     partitions: openPartitions(ports, storage, parts),
     hintPages: new HintPages(ports, storage, { ...parts, volatileKeys: walks.volatileKeys }),

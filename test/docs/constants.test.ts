@@ -1,6 +1,7 @@
 // Compares the limits and defaults that the manual states with the values in the code. The API reference is
 // generated, but the figures in its doc comments are typed by hand, so they are checked too.
 
+import { manualBytesMax } from '../../dist/storage/rocksdb/table-compactor.js'
 import { expect, test } from 'vitest'
 import { queuesMax } from '../../dist/adapters/bullmq-status.js'
 import { replicasDefault } from '../../dist/adapters/jetstream-home/stream.js'
@@ -108,6 +109,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['process has run for #', provenMs],
     ['unused for #', unusedMsMax],
   ],
+  'docs/internals/reaping.md': [['spends up to # on cleared', limits.cleanupMsMax], ['# is only flushed', manualBytesMax]],
   'docs/concepts.md': [
     ['of each key | #', n],
     ['to a read | #', r],

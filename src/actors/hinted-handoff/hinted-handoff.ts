@@ -35,6 +35,7 @@ import {
   type Drop,
   deleteHint,
   type HintedHandoffState,
+  hasNoHints,
   hintsOf,
   type OwnerHints,
   reportMissedWrites,
@@ -179,9 +180,8 @@ export function fetchHint(
  */
 function checkHints(state: HintedHandoffState, envelope: Envelope, turn: StorageTurn): void {
   const reaper = envelope.from as Address<'reaper'>
-  const hasNone = state.ring !== undefined && state.owners.size === 0 && state.drops.size === 0
   const hintsLeft = { type: 'hints-checked', noHints: false } as const
-  if (!hasNone) return turn.send(reaper, hintsLeft, envelope.request)
+  if (!hasNoHints(state)) return turn.send(reaper, hintsLeft, envelope.request)
   turn.sendDurable('disk', reaper, { type: 'hints-checked', noHints: true }, hintsLeft, envelope.request)
 }
 

@@ -141,3 +141,8 @@ export function hintsOf(state: HintedHandoffState, owner: NodeId, now: Millis): 
   }
   return hints
 }
+
+/** True if the node is certain that it stores no hints. Their deletion may not be fsynced yet. */
+export function hasNoHints({ ring, owners, drops }: HintedHandoffState): boolean {
+  return ring !== undefined && owners.size === 0 && drops.size === 0
+}

@@ -55,6 +55,7 @@ export type SharedMemoryName =
   | 'rows'
   | 'native gate'
   | 'I/O request'
+  | 'cleanup state'
   | 'put times'
   | 'acknowledged writes'
   | 'word of one thread'
@@ -64,6 +65,7 @@ const privateNames: ReadonlySet<SharedMemoryName> = new Set([
   'rows',
   'native gate',
   'I/O request',
+  'cleanup state',
   'put times',
   'acknowledged writes',
   'word of one thread',

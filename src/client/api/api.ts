@@ -479,7 +479,7 @@ export interface Cluster extends AsyncDisposable, Messaging, Locking, Transactin
   /**
    * Shuts the cluster down gracefully: waits up to 10 seconds for in-flight requests, syncs everything to
    * disk, and stops the threads. The process cannot exit on its own until this is called. Fails with
-   * `storage-failed` if a node could not sync its data.
+   * `storage-failed` if a node could not sync its data. Reclaiming disk space can add several seconds.
    */
   close(): Promise<void>
 }

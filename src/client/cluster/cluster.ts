@@ -204,6 +204,11 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     return this.nodes.machine
   }
 
+  /** Makes `close` leave overdue deletions and compactions to a later run. */
+  skipCleanup(): void {
+    this.machine.cleanup.state.cancel()
+  }
+
   get dispatcher(): ClientDispatcher {
     return this.client.dispatcher
   }

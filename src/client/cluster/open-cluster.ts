@@ -113,6 +113,7 @@ export async function openCluster(
     const id = identity?.id ?? randomBytes(8).toString('hex')
     const home = homeSettings && directory && new HostHome(homeSettings, directory, settings.log)
     const cluster = new LocalCluster(settings, directory, ringState, id, hooks, home, experiment)
+    if (command !== undefined) cluster.machine.cleanup.state.markCommand()
     await cluster.start(found === undefined, acceptsLoss)
     if (directory === undefined) return cluster
     if (command === undefined) recordOptions(directory, settings)

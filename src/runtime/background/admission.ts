@@ -59,7 +59,7 @@ export class Admission {
   /** Without `lateness` there is no limit. */
   constructor(
     private readonly now: () => Millis,
-    private readonly lateness: Lateness | undefined,
+    private lateness: Lateness | undefined,
   ) {}
 
   /** Counts requests that were just received. `waitedMs` is an upper bound on how long they waited. */
@@ -76,6 +76,13 @@ export class Admission {
   /** True while background tasks have no limit. */
   get isUnlimited(): boolean {
     return this.slices === Number.POSITIVE_INFINITY
+  }
+
+  /** Removes the limit for good, because the node is shutting down. */
+  liftLimit(): void {
+    this.lateness = undefined
+    this.slices = Number.POSITIVE_INFINITY
+    this.reason = 'no-requests'
   }
 
   /** Runs the task as soon as a slice is available, possibly synchronously. Tasks run in FIFO order. */

@@ -1,7 +1,7 @@
 // Deletes the keys of earlier generations after a clear (base/internal-key.ts), a few per turn and only when
 // requests leave time. Each node deletes its own replicas without contacting other nodes. A sweep scans
-// memory, and also the store if some rows are not in memory. Nothing waits for it, so it yields the CPU while
-// there are requests.
+// memory, and also the store if some rows are not in memory. Only a shutdown waits for it, so it yields the
+// CPU while there are requests.
 //
 // Invariant: when a sweep finishes, this node holds no key that was cleared before the sweep started. No such
 // key can arrive later, because the node does not store cleared keys.
@@ -34,6 +34,8 @@ const rounds = 16
 /** The approximate number of bytes of rows that are read at once. */
 const pageBytes = 256 * 1024
 const pageRowsMax = 128
+/** Pages are this much larger during a shutdown, when no request waits for the node. */
+const fullSpeedScale = 8
 /** The delay while a page's deletions are committed, so that the next page does not return the same rows. */
 const pauseMs: Millis = 5
 /** The delay after each step while requests arrive. Deleting then takes a fifth of a CPU across all nodes. */
@@ -89,6 +91,8 @@ export class Drops {
   private isWaiting = false
   private due: Millis = 0
   private lastKey: Key | undefined
+  private isFullSpeed = false
+  private mayReadAhead = false
 
   constructor(
     private readonly ports: StoragePorts,
@@ -99,8 +103,21 @@ export class Drops {
   }
 
   nextDue(): Millis | undefined {
-    const hasWork = this.sweep !== undefined || this.parts.generations.changes !== this.changes
-    return hasWork && this.mayStep ? this.due : undefined
+    return this.hasWork && this.mayStep ? this.due : undefined
+  }
+
+  private get hasWork(): boolean {
+    return this.sweep !== undefined || this.parts.generations.changes !== this.changes
+  }
+
+  /** True if cleared keys may be left, unless a failed sweep is waiting for its retry. */
+  isPending(now: Millis): boolean {
+    return this.hasWork && this.due <= now + pauseMsBusy
+  }
+
+  /** Sweeps without pauses from now on, because the node is shutting down. */
+  runAtFullSpeed(): void {
+    this.isFullSpeed = true
   }
 
   private get mayStep(): boolean {
@@ -124,7 +141,8 @@ export class Drops {
       else if (sweep.cursor !== undefined) this.sweepMemory(sweep, sweep.cursor)
       else if (sweep.page.length > 0) this.dropPage(sweep)
       else this.sweepStore(sweep)
-      if (this.yieldsToRequests()) this.due = Math.max(this.due, this.ports.now() + pauseMsBusy)
+      if (this.isFullSpeed && !this.isWaiting) this.ports.wake()
+      else if (this.yieldsToRequests()) this.due = Math.max(this.due, this.ports.now() + pauseMsBusy)
     })
   }
 
@@ -169,6 +187,7 @@ export class Drops {
 
   private endSweep({ changes, buckets, hasFailed }: Sweep): void {
     this.sweep = undefined
+    this.mayReadAhead = false
     if (hasFailed) {
       this.due = this.ports.now() + retryMs
       return
@@ -213,7 +232,7 @@ export class Drops {
     const { trees } = this.storage
     const [first] = sweep.buckets
     if (first === undefined) return this.endSweep(sweep)
-    if (this.lastKey !== undefined && this.parts.journal.isDeleted(this.lastKey)) {
+    if (!this.mayReadAhead && this.lastKey !== undefined && this.parts.journal.isDeleted(this.lastKey)) {
       this.due = this.ports.now() + pauseMs
       return
     }
@@ -232,7 +251,9 @@ export class Drops {
     const after = objectRow(partition, bucket as Key)
     const before = objectRow(partition, bucketPrefix(bucket, generation) as Key)
     this.isWaiting = true
-    sweep.scan.read({ after, before }, pageRowsMax, (error, rows) => {
+    const scale = this.isFullSpeed ? fullSpeedScale : 1
+    sweep.scan.pageBytes = scale * pageBytes
+    sweep.scan.read({ after, before }, scale * pageRowsMax, (error, rows) => {
       this.isWaiting = false
       sweep.hasFailed ||= error !== undefined
       sweep.page = error === undefined ? rows : []
@@ -247,5 +268,7 @@ export class Drops {
       if (!this.parts.journal.isDeleted(key)) this.drop(key, this.parts.hashOf(key), value)
     }
     sweep.page = []
+    // The next page starts after this one, so it need not wait for these deletions.
+    this.mayReadAhead = this.isFullSpeed
   }
 }

@@ -16,7 +16,7 @@ export class RowScan {
 
   constructor(
     private readonly store: Pick<Store, 'walk'>,
-    private readonly pageBytes: number = limits.walkBytesMax,
+    public pageBytes: number = limits.walkBytesMax,
   ) {}
 
   /** Reads the next page of the range. */

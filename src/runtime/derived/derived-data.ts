@@ -31,7 +31,10 @@ export class DerivedData {
     const stored = trees.update(hash, before, after, now)
     this.keyStats.update(partition, key, hash, before, after, stored, trees.signatureAfter)
     this.indexes.update(key, hash, before, after)
-    if (before !== undefined) derived.replacing(key, hash, before)
+    if (before !== undefined) {
+      derived.replacing(key, hash, before)
+      derived.shrunk.noteChange(key, hash, before, after)
+    }
     if (after === undefined) return stored
     shadowed.note(key, after)
     derived.written(partition, after)

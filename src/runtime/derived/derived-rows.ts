@@ -19,6 +19,7 @@ import { gone, never } from '../key-stats/partition-stats.js'
 import { ExpiryIndex } from './expiry-index.js'
 import { RecentKeys } from './recent-keys.js'
 import { RowTotals } from './row-totals.js'
+import { ShrunkRows } from './shrunk-rows.js'
 
 /** An object whose row is in a batch. */
 export type FlushedObject = Flushed & HashedKey
@@ -48,6 +49,9 @@ export class DerivedRows {
   readonly recent = new RecentKeys()
   readonly expiries: ExpiryIndex
   readonly coverage = new Coverage()
+  readonly shrunk: ShrunkRows
+  /** The earliest time of death of any object that this incarnation has written. */
+  earliestWrittenDeath: Millis = never
   /**
    * The lifetimes of mortal (deleted or expiring) rows that an unflushed object will replace. The object
    * buffer remembers only a replaced row's signature, which is enough for all other rows.
@@ -57,10 +61,11 @@ export class DerivedRows {
   private deleted: (HashedKey & OldRow)[] = []
 
   constructor(
-    private readonly memory: Pick<ObjectBuffer, 'staleRow'>,
+    private readonly memory: Pick<ObjectBuffer, 'staleRow' | 'peek'>,
     private readonly partitions: number,
   ) {
     this.expiries = new ExpiryIndex(partitions)
+    this.shrunk = new ShrunkRows(memory)
   }
 
   private partitionOf(hash: number): Partition {
@@ -81,7 +86,10 @@ export class DerivedRows {
 
   /** Called when an object is written to memory, so that the reaper need not wait for its row. */
   written(partition: Partition, object: Uint8Array): void {
-    if (isMortal(object) && !modeOf(object).volatile) this.expiries.note(partition, timeOfDeath(object))
+    if (!isMortal(object) || modeOf(object).volatile) return
+    const diesAt = timeOfDeath(object)
+    this.expiries.note(partition, diesAt)
+    if (diesAt < this.earliestWrittenDeath) this.earliestWrittenDeath = diesAt
   }
 
   /** Records that the next batch deletes this key's row, which has this signature. */

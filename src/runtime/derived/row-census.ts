@@ -45,6 +45,11 @@ export class RowCensus {
     return this.isRunning || derived.coverage.isWhole || !mayRun() ? undefined : this.due
   }
 
+  /** True if partitions are left to count, unless the census is waiting to retry one. */
+  isPending(now: Millis): boolean {
+    return !this.parts.derived.coverage.isWhole && now >= this.due
+  }
+
   pump(now: Millis): void {
     if (now < (this.nextDue() ?? Number.POSITIVE_INFINITY)) return
     const { derived, store } = this.parts

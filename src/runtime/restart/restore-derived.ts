@@ -44,6 +44,7 @@ export class DerivedRestore {
   replaces(partition: Partition, key: Key, hash: number, row: Uint8Array): void {
     if (!hasValidChecksum(row, hash)) this.corrupt.add(partition)
     this.derived.noteReplacedRow(key, row)
+    this.derived.shrunk.noteReplayed(key, hash, row)
     const counted = { ends: endOf(row, 0, row.length, gone) as Millis, high: 0, low: 0 }
     sign(row, hash, counted)
     this.remaining.change(-1, partition, key, counted, false)

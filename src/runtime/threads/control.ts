@@ -21,6 +21,7 @@ import { isCorruption, StoreCorruption } from '../../storage/store.js'
 import type { BucketMode } from '../background/bucket-modes.js'
 import type { KeptHints } from '../node-actors.js'
 import type { Survey } from '../repair/survey.js'
+import type { CleanupStep } from '../shutdown/cleanup.js'
 import { clearTimeout, setTimeout } from './clock.js'
 import type { Wire } from './shared-state.js'
 
@@ -78,6 +79,8 @@ export interface NodeControl {
   start(facts: StartFacts, memory: SharedArrayBuffer | undefined): Promise<StartReport>
   /** Replaces the ranges in which keys may be lost. */
   setLosses(losses: readonly Loss[]): Promise<void>
+  /** Runs one step of the cleanup that precedes `drain` when the whole cluster shuts down. */
+  cleanUp(step: CleanupStep): Promise<boolean>
   /** Flushes and closes the store. The thread then exits. */
   drain(): Promise<void>
   /** Connects the node to a new thread. */

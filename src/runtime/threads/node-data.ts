@@ -15,6 +15,7 @@ import { endOf } from '../../core/versions/lifetime.js'
 import { ownerOf, setOwner } from '../../storage/buffer/layout.js'
 import { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { syncDirectoryAsync } from '../../storage/directories.js'
+import type { Compaction } from '../../storage/compaction.js'
 import { createFaultyStore, type Fault } from '../../storage/faulty-store.js'
 import {
   type HighWaterFile,
@@ -26,6 +27,7 @@ import {
 import type { Meta } from '../../storage/meta.js'
 import { objectsFolder } from '../../storage/missing-store.js'
 import type { Adopted, Verdict } from '../../storage/recovery.js'
+import { compactionOf } from '../../storage/redo-log/logged-store.js'
 import { includesAll } from '../../storage/row-ranges.js'
 import { isCorruption, isDiskFull, type Store, StoreCorruption } from '../../storage/store.js'
 import type { BucketMode } from '../background/bucket-modes.js'
@@ -142,6 +144,10 @@ export class NodeData {
   /** Nodes in the application's own thread start no thread, and the holder process needs none. */
   get usesIoThread(): boolean {
     return this.task.dir !== undefined && this.task.gate !== undefined && isPoolShared()
+  }
+
+  get compaction(): Compaction | undefined {
+    return this.onlyReads ? undefined : compactionOf(this.store)
   }
 
   get onlyReads(): boolean {
@@ -365,10 +371,11 @@ export class NodeData {
   }
 
   async close(): Promise<void> {
-    const { store, highWater } = this
+    const { store, highWater, compaction } = this
     this.store = undefined
     this.highWater = noHighWater
     try {
+      await compaction?.stop()
       if (store !== undefined) await closeStore(store)
       await highWater.sync()
     } finally {

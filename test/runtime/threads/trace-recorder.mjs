@@ -250,6 +250,10 @@ class Trace {
       if (++this.turns % digestEveryTurns === 0) this.note({ t: 'digest', parts: this.look() })
       this.flush()
     }
+    const { cleanup } = host
+    const { run } = cleanup
+    cleanup.run = (step, ...rest) =>
+      this.enter({ t: 'cleanup', step }, () => run.call(cleanup, step, ...rest))
     // The repair of a wiped node ends with a flush.
     journal.flushAll = (done) => this.enter({ t: 'flush' }, () => flushAll.call(journal, done))
     journal.drain = (done) => {

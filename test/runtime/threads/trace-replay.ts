@@ -19,6 +19,7 @@ import { createDeciderTable, DeciderTable } from '../../../dist/runtime/shared/d
 import { createGenerations, Generations } from '../../../dist/runtime/shared/generations.js'
 import { createHomes, Homes } from '../../../dist/runtime/shared/homes.js'
 import { createServingTable, ServingTable } from '../../../dist/runtime/shared/serving-table.js'
+import type { CleanupStep } from '../../../dist/runtime/shutdown/cleanup.js'
 import { headerWord } from '../../../dist/storage/buffer/layout.js'
 import type { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
 import type { MemoryStore } from '../../../dist/storage/memory-store.js'
@@ -56,6 +57,7 @@ export interface LifeLine {
 
 type Line =
   | { readonly t: 'declare'; readonly declared: DeclaredIndexes; readonly wall: number }
+  | { readonly t: 'cleanup'; readonly step: CleanupStep }
   | { readonly t: 'new' | 'step' | 'flush' | 'drain' | 'end' }
   | { readonly t: 'receive'; readonly bytes: string }
   | ({ readonly t: 'answer' } & Answer)
@@ -254,6 +256,12 @@ export class Replay implements SimNodeWorld {
     } else if (line.t === 'answer') this.store?.answer(line)
     else if (line.t === 'declare') host.engine.indexes.declare(line.declared, line.wall)
     else if (line.t === 'flush') host.engine.journal.flushAll(() => {})
+    else if (line.t === 'cleanup')
+      host.cleanup.run(
+        line.step,
+        () => false,
+        () => {},
+      )
     else if (line.t === 'drain') host.engine.journal.drain(() => {})
     else throw this.fault(`the thread did more: ${JSON.stringify(line)}`)
     this.take('end')
