@@ -5,6 +5,7 @@ import { hostsPlanOf } from '../../lab/sim/hosts/plan.js'
 import { runHosts } from '../../lab/sim/hosts/run-hosts.js'
 import { planOf } from '../../lab/sim/plan.js'
 import { runPlan } from '../../lab/sim/run.js'
+import { runShortRuns } from '../../lab/sim/short-runs.js'
 import { runTransactions } from '../../lab/sim/transactions/run-transactions.js'
 
 export interface SeedsTask {
@@ -16,6 +17,8 @@ export interface SeedsTask {
   readonly transactions: boolean
   /** Whether to damage the stores instead of running the usual workloads. */
   readonly damage: boolean
+  /** Whether the cluster only ever runs for moments. */
+  readonly shortRuns: boolean
   readonly nodes: number | undefined
   readonly copies: number | undefined
   readonly seconds: number | undefined
@@ -36,7 +39,8 @@ export interface SeedResult {
 }
 
 export async function runSeeds(task: SeedsTask): Promise<SeedResult[]> {
-  if (task.hosts !== undefined || task.transactions || task.damage) return runWaitingSeeds(task)
+  if (task.hosts !== undefined || task.transactions || task.damage || task.shortRuns)
+    return runWaitingSeeds(task)
   const results: SeedResult[] = []
   for (let seed = task.from; seed <= task.to; seed++) {
     const { violations, virtualMs, events, digest, faults, rare, outcomes } = runPlan(planOf(seed, task))
@@ -49,9 +53,10 @@ export async function runSeeds(task: SeedsTask): Promise<SeedResult[]> {
 /** Resolves after all pending microtasks have run. */
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-/** Runs a seed of one of the special simulations: several hosts, transactions, or corrupt stores. */
+/** Runs a seed of one of the special simulations: several hosts, transactions, damage or short runs. */
 export function runWaiting(seed: number, task: SeedsTask, trace: boolean) {
   const { hosts } = task
+  if (task.shortRuns) return runShortRuns(seed, { ...task, trace })
   if (task.damage) return runDamage(seed, { ...task, trace })
   return hosts === undefined
     ? runTransactions(seed, { ...task, settle, trace })

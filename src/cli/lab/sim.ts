@@ -28,6 +28,7 @@ const options: readonly Option[] = [
   },
   { name: 'transactions', help: 'run transactions, and check that they are strictly serializable' },
   { name: 'damage', help: 'damage several stores at once, and check that no loss is silent' },
+  { name: 'short-runs', help: 'restart often, and check that shutdowns reap without resurrecting values' },
   { name: 'nodes', value: 'S', help: 'nodes of the cluster (default: drawn from the seed)' },
   { name: 'copies', value: 'N', help: 'replicas of each key (default: drawn from the seed)' },
   { name: 'seconds', value: 'T', help: 'virtual seconds with faults (default: drawn from the seed)' },
@@ -80,6 +81,7 @@ async function run(args: readonly string[]): Promise<number> {
     hosts,
     transactions: given['transactions'] === true,
     damage: given['damage'] === true,
+    shortRuns: given['short-runs'] === true,
     nodes: integerOption(given, 'nodes', hosts === undefined ? 2 : 1, 16),
     copies: integerOption(given, 'copies', 1, 16),
     seconds: integerOption(given, 'seconds', 1, 3_600),
@@ -98,6 +100,8 @@ async function run(args: readonly string[]): Promise<number> {
     (name) => given[name],
   )
   if (task.damage && other !== undefined) throw new UsageError(`--damage cannot be combined with --${other}`)
+  if (task.shortRuns && (task.damage || other !== undefined))
+    throw new UsageError(`--short-runs cannot be combined with --${other ?? 'damage'}`)
   if (given['shrink'] === true) return showShrunk(task, given['trace'] === true)
   if (given['trace'] === true) return showTrace(task)
   return showAll(task, jobs, given['json'] === true)
@@ -106,7 +110,7 @@ async function run(args: readonly string[]): Promise<number> {
 async function showTrace(task: SeedsTask): Promise<number> {
   const { from, hosts } = task
   const { lines, violations } =
-    hosts === undefined && !task.transactions && !task.damage
+    hosts === undefined && !task.transactions && !task.damage && !task.shortRuns
       ? runPlan(planOf(from, task), { trace: true })
       : await runWaiting(from, task, true)
   print(lines)
@@ -212,7 +216,9 @@ function reportOf(all: readonly SeedResult[], task: SeedsTask, ms: number, jobs:
     }
   }
   const { hosts, nodes, copies, seconds, faults: only, operations } = task
-  const flag = (['transactions', 'damage'] as const).find((name) => task[name])
+  const flag = task.shortRuns
+    ? 'short-runs'
+    : (['transactions', 'damage'] as const).find((name) => task[name])
   const mode = flag ? ` --${flag}` : hosts === undefined ? '' : ` --hosts ${hosts}`
   const failures = all
     .filter(({ check }) => check !== undefined)
@@ -261,7 +267,7 @@ function render(report: Report, task: SeedsTask): string[] {
         )),
     '',
     ...table(
-      [task.damage ? 'SEEDS' : 'REQUESTS', 'COUNT'],
+      [task.damage ? 'SEEDS' : task.shortRuns ? 'KEYS' : 'REQUESTS', 'COUNT'],
       Object.entries(outcomes).map(([name, count]) => [name, String(count)]),
     ),
   ]
