@@ -1,7 +1,6 @@
 // Compares the limits and defaults that the manual states with the values in the code. The API reference is
 // generated, but the figures in its doc comments are typed by hand, so they are checked too.
 
-import { manualBytesMax } from '../../dist/storage/rocksdb/table-compactor.js'
 import { expect, test } from 'vitest'
 import { queuesMax } from '../../dist/adapters/bullmq-status.js'
 import { replicasDefault } from '../../dist/adapters/jetstream-home/stream.js'
@@ -38,6 +37,7 @@ import {
   requestBytesMaxDefault,
 } from '../../dist/server/resp/parser.js'
 import { entryUnitsMin } from '../../dist/storage/buffer/pools.js'
+import { manualBytesMax } from '../../dist/storage/rocksdb/table-compactor.js'
 import { textOf } from './pages.js'
 
 const sizes = { KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 }
@@ -109,7 +109,10 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['process has run for #', provenMs],
     ['unused for #', unusedMsMax],
   ],
-  'docs/internals/reaping.md': [['spends up to # on cleared', limits.cleanupMsMax], ['# is only flushed', manualBytesMax]],
+  'docs/internals/reaping.md': [
+    ['spends up to # on cleared', limits.cleanupMsMax],
+    ['# is only flushed', manualBytesMax],
+  ],
   'docs/concepts.md': [
     ['of each key | #', n],
     ['to a read | #', r],

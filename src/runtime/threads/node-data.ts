@@ -14,8 +14,8 @@ import { type Ring, ringFromJson } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { ownerOf, setOwner } from '../../storage/buffer/layout.js'
 import { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
-import { syncDirectoryAsync } from '../../storage/directories.js'
 import type { Compaction } from '../../storage/compaction.js'
+import { syncDirectoryAsync } from '../../storage/directories.js'
 import { createFaultyStore, type Fault } from '../../storage/faulty-store.js'
 import {
   type HighWaterFile,

@@ -151,7 +151,8 @@ export class LoggedWorld {
     else if (step.do === 'settle') await this.run(Number.POSITIVE_INFINITY)
     else this.disk.isFull = true
     // A compaction may remove the spare files at any moment.
-    if (step.do === 'run' && step.tasks % 3 === 0) (this.store as Store & { trimLog(kept: number): void }).trimLog(0)
+    if (step.do === 'run' && step.tasks % 3 === 0)
+      (this.store as Store & { trimLog(kept: number): void }).trimLog(0)
   }
 
   private writesOf(step: { records: number; meta: boolean; size: number }): Write[] {
