@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { decodeEnvelope } from '../../../dist/core/protocol/codec.js'
+import { garbageRow } from '../../../dist/storage/meta.js'
 import { openRocksStore } from '../../../dist/storage/rocksdb/rocksdb-store.js'
 import type { Row, Store } from '../../../dist/storage/store.js'
 import { temporary } from './cluster-helpers.js'
@@ -55,7 +56,8 @@ async function rowsOnDisk(dir: string, node: number): Promise<string[]> {
   })
   const rows = await rowsOf(store)
   await new Promise<void>((resolve) => store.close(() => resolve()))
-  return rows
+  // The RocksDB store writes this row itself, so no batch of the node has it.
+  return rows.filter((line) => !line.startsWith(`${Buffer.from(garbageRow).toString('hex')} `))
 }
 
 interface Recorded {
