@@ -104,7 +104,8 @@ export class NodeCleanup {
 
   private sweep(): Progress {
     const { engine, turn, actors } = this.parts
-    const { drops, rowCensus } = engine
+    const { drops, rowCensus, warming } = engine
+    warming.isOver = true
     this.deadline = turn.now + limits.cleanupMsMax
     const reaps = turn.reapAfterMs > 0 && turn.now - this.startedAt < shortRunMsMax
     const sweeps = drops.isPending(turn.now) && this.overdue.hasClearedObjects()
@@ -126,10 +127,9 @@ export class NodeCleanup {
   }
 
   private runAtFullSpeed(): void {
-    const { admission, warming, drops } = this.parts.engine
+    const { admission, drops } = this.parts.engine
     admission.liftLimit()
     drops.runAtFullSpeed()
-    warming.isOver = true
   }
 
   private settle(): Progress {

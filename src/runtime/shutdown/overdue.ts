@@ -9,7 +9,7 @@ import type { NodePorts } from '../ports.js'
 import { ClearedKeys } from '../shared/generations.js'
 
 /** Keys are spread evenly over the partitions, so a sample misses overdue objects only while they are few. */
-const sampledPartitions = 8
+const sampledPartitions = 4
 /** A shutdown may flush this much without checking whether it was cleared. */
 const unflushedBytesMax = 1024 * 1024
 
