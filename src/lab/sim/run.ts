@@ -56,7 +56,7 @@ export interface RunOptions {
   /** Ends the run early if it returns true for a violation found while the faults are still active. */
   readonly endsAt?: (violation: Violation) => boolean
   /** Adds requests and checks to those of the plan, once the nodes are up. */
-  readonly extend?: (sessions: Sessions, checks: Checks) => void
+  readonly extend?: (sessions: Sessions, checks: Checks, nemesis: Nemesis) => void
 }
 
 /** Creates the world of a plan, and schedules its faults. The caller must start the world. */
@@ -104,7 +104,7 @@ export function runPlan(plan: SimPlan, options: RunOptions = {}): RunOutcome {
   if (plan.triggers) world.observers.push({ started: (node) => sessions.nodeStarted(node) })
   try {
     world.start()
-    options.extend?.(sessions, checks)
+    options.extend?.(sessions, checks, nemesis)
     for (const operation of plan.operations) {
       world.schedule(operation.at, () => perform(sessions, operation, plan.seed, applying, counting, ranging))
     }

@@ -23,8 +23,8 @@ export async function stallRunner(load) {
     const count = (name) => {
       counts[name] = (counts[name] ?? 0) + 1
     }
-    const extend = (sessions, checks) => {
-      sessions.world.observers.push(failureChecker(checks, count), deciderStalls(sessions.world, below))
+    const extend = (sessions, checks, nemesis) => {
+      sessions.world.observers.push(failureChecker(checks, count), deciderStalls(sessions, nemesis, below))
       sessions.world.note = (line) => paths.test(line) && count(paths.exec(line)[1])
       addClaims(sessions, checks, plan, nothingSeen)
     }
@@ -83,8 +83,10 @@ function addClaims(sessions, checks, { operations, nodes }, seen) {
 }
 
 /** Stalls some deciders before their copies leave, so that a successor can miss their last write. */
-function deciderStalls(world, below) {
+function deciderStalls({ world }, { counts }, below) {
   const stall = (node, ms) => {
+    // Some checks apply only until the first fault.
+    counts.set('pause', (counts.get('pause') ?? 0) + 1)
     for (const other of world.nodes.keys()) world.network.clog(node, other, ms)
     world.schedule(0.01, () => world.pause(node, ms))
   }
