@@ -17,7 +17,7 @@ const fired = join(process.env.FAULTS, 'fired')
 const steps = ['open', 'write', 'fsync', 'rename', 'fsync-directory']
 /** The number of writes that each file has started while alternating. */
 const writes = new Map()
-/** The write in progress. These writes are synchronous, so there is only one. */
+/** The write in progress. The directory's queue runs one at a time. */
 let current
 
 const read = (path) => (real.existsSync(path) ? real.readFileSync(path, 'utf8') : '')
@@ -30,7 +30,7 @@ function reach(file, step, isOptional = file === 'options.json') {
   if (operation === 'alternate') {
     if (step === 'open') writes.set(file, (writes.get(file) ?? 0) + 1)
     const count = writes.get(file)
-    // A new node writes its owner.json twice, and starts over after a failure.
+    // A new node starts over after a failure.
     if (file === 'owner.json' && count > 1) return
     if (isOptional || count % 2 === 0 || step !== steps[(count >> 1) % steps.length]) return
   } else if (read(fired).includes(site)) return
@@ -63,11 +63,32 @@ fs.writeFileSync = (target, ...rest) => {
   }
 }
 
-fs.fsyncSync = (descriptor) => {
+function reachFsync() {
   const { file, isRenamed } = current ?? {}
   if (isRenamed) current = undefined
   if (file !== undefined) reach(file, isRenamed ? 'fsync-directory' : 'fsync')
+}
+
+/** The error of the background fsync in flight. A synchronous call that repeats the fsync gets it too. */
+const unreported = []
+
+fs.fsyncSync = (descriptor) => {
+  if (unreported.length > 0) throw unreported.pop()
+  reachFsync()
   real.fsyncSync(descriptor)
+}
+
+fs.fsync = (descriptor, done) => {
+  try {
+    reachFsync()
+    real.fsync(descriptor, done)
+  } catch (error) {
+    unreported.push(error)
+    setImmediate(() => {
+      if (unreported[0] === error) unreported.pop()
+      done(error)
+    })
+  }
 }
 
 fs.renameSync = (from, to) => {
