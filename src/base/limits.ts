@@ -131,10 +131,10 @@ export const limits = {
   /** Maximum number of attempts of one `update`, unless its `tries` option changes it. */
   updateTriesDefault: 1_000,
   /**
-   * Maximum number of cache loader calls in flight. The result of any further call is neither shared with
-   * other threads nor cached.
+   * Maximum number of keys that caches load at the same time. The value of any further key is neither shared
+   * with other threads nor cached.
    */
-  loadsMax: 65_536,
+  loadsMax: 262_144,
   /** Maximum number of caches in a cluster. Each cache can have any number of namespaces. */
   cachesMax: 4096,
   /** Heap that each thread uses for decoded values, unless the `decodedBytesMax` option changes it. */

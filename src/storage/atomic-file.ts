@@ -8,7 +8,7 @@ import { dirname } from 'node:path'
 import { promisify } from 'node:util'
 import { RingspunError } from '../base/errors.js'
 import { renameWithRetry } from '../base/system/rename.js'
-import { hasName, syncDirectory } from './directories.js'
+import { hasName, syncDirectoryAsync } from './directories.js'
 
 const writeTo = promisify(write)
 const sync = promisify(fsync)
@@ -48,7 +48,7 @@ async function publish(file: number, part: string, path: string): Promise<void> 
     // A later backup to the same path may have replaced the temporary file with its own.
     if (!hasName(file, part)) throw new Error(`${part} was replaced by another process`)
     renameWithRetry(part, path)
-    syncDirectory(dirname(path))
+    await syncDirectoryAsync(dirname(path))
   } catch (error) {
     throw cannotWrite(path, error)
   }

@@ -11,7 +11,7 @@
 //     DIR/node-N/         node N's store and high-water file; owner.json names the cluster and node
 
 import { randomBytes } from 'node:crypto'
-import { accessSync, constants, existsSync, readdirSync, statSync, unlinkSync } from 'node:fs'
+import { accessSync, constants, existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { assert } from '../base/assert.js'
 import { RingspunError, withRemedy } from '../base/errors.js'
@@ -19,7 +19,9 @@ import { limits } from '../base/limits.js'
 import { fenceLastHolder } from '../base/system/fence-file.js'
 import type { NodeId } from '../base/units.js'
 import { damageFile } from './damage-record.js'
-import { hasName, makeDirectory, nameCheck } from './directories.js'
+import { makeDirectory } from './directories.js'
+import { concernsOf, isLockable, placeOf } from './directory-place.js'
+import { DiskQueue, type DiskSteps, runSteps, syncDirectorySteps } from './disk-steps.js'
 import { lockFile, unlockFile } from './file-lock.js'
 import { createHighWater, highWaterFile } from './high-water.js'
 import {
@@ -29,6 +31,7 @@ import {
   replaceJson,
   unwatchJson,
   writeJson,
+  writeJsonSteps,
 } from './json-files.js'
 import { hasStores } from './missing-store.js'
 import type { StoreKind } from './store.js'
@@ -96,7 +99,22 @@ export interface WantedLayout {
   readonly seed?: readonly [number, number]
 }
 
+/** The writes to a directory, as parts of a change in its `queue`. */
+interface DirectorySteps {
+  need(feature: string): DiskSteps
+  writeJson(file: string, value: unknown): DiskSteps
+  /** Records a new number of nodes. */
+  setNodes(count: number): DiskSteps
+  /** Moves the file to names that file watchers ignore (json-files.ts). It is read and written as before. */
+  unwatch(file: string): DiskSteps
+  /** Deletes a node's directory. With `renews`, an empty one takes its place. */
+  removeNode(node: NodeId, renews: boolean): DiskSteps
+}
+
 export interface DataDirectory {
+  /** Orders all writes. The synchronous methods below complete the queued ones first. */
+  readonly queue: DiskQueue
+  readonly steps: DirectorySteps
   readonly path: string
   readonly identity: ClusterIdentity
   /** True if this call to open created the cluster. */
@@ -114,14 +132,10 @@ export interface DataDirectory {
   dropNeed(feature: string): void
   /** Returns the kind of the nodes' stores, or undefined until one is chosen (store-choice.ts). */
   store(): StoreKind | undefined
-  /** Records a new number of nodes. */
-  setNodes(count: number): void
   /** Returns undefined if the file is missing. */
   readJson(file: string): unknown
   /** Replaces the file atomically. The file is on disk when this returns. */
   writeJson(file: string, value: unknown): void
-  /** Moves the file to names that file watchers ignore (json-files.ts). It is read and written as before. */
-  unwatch(file: string): void
   /** Replaces the file without blocking this thread. Resolves when this value, or a later one, is on disk. */
   replaceJson(file: string, value: unknown): Promise<void>
   /**
@@ -154,7 +168,8 @@ export function openDataDirectory(
     const identity = known ?? newIdentity(wanted, version, nodesDefault)
     if (known === undefined) writeJson(join(dir, identityFile), identity, true)
     const hasBegun = readJson(dir, ringFile) !== undefined
-    for (let node = 1; node <= identity.nodes; node++) makeNodeDirectory(dir, identity, node, hasBegun)
+    for (let node = 1; node <= identity.nodes; node++)
+      runSteps(makeNodeDirectory(dir, identity, node, hasBegun))
     return opened(dir, identity, known === undefined, lock, reader)
   } catch (error) {
     unlockFile(lock)
@@ -184,23 +199,13 @@ export function readDataDirectory(path: string, version: string): ClosedDirector
     throw invalid(dir, hasStores(dir) ? `has lost ${identityFile}. ${restoring}` : 'has no cluster')
   const identity = readIdentity(dir, { version, features: featuresKnown })
   for (let node = 1; node <= identity.nodes; node++) checkOwner(dir, identity, node)
-  const lock = isLockable(dir) ? takeLock(dir) : undefined
+  const lock = isLockable(join(dir, lockFileName)) ? takeLock(dir) : undefined
   return {
     path: dir,
     identity,
     readJson: (file) => readJson(dir, file),
     nodePath: (node) => nodePath(dir, node),
     close: () => lock !== undefined && unlockFile(lock),
-  }
-}
-
-/** False if the lock file is missing or read-only, as on a failing disk that the kernel has remounted. */
-function isLockable(dir: string): boolean {
-  try {
-    accessSync(join(dir, lockFileName), constants.W_OK)
-    return true
-  } catch {
-    return false
   }
 }
 
@@ -232,75 +237,134 @@ interface Reader {
   readonly features: readonly string[]
 }
 
+class DirectoryWriter implements DirectorySteps {
+  /** The number of writes to each file that have started. */
+  readonly writes = new Map<string, number>()
+
+  constructor(
+    private readonly dir: string,
+    public identity: ClusterIdentity,
+    private readonly place: ReturnType<typeof placeOf>,
+    private readonly reader: Reader,
+  ) {}
+
+  private *write(file: string, value: unknown): DiskSteps {
+    this.writes.set(file, (this.writes.get(file) ?? 0) + 1)
+    this.place.check()
+    yield* writeJsonSteps(join(this.dir, file), value, copied.includes(file))
+  }
+
+  private *change(changed: Partial<ClusterIdentity>): DiskSteps {
+    const next = {
+      ...this.identity,
+      ...(this.isOlder && { neededBy: this.reader.version }),
+      ...changed,
+      format,
+    }
+    yield* this.write(identityFile, next)
+    this.identity = next
+  }
+
+  get isOlder(): boolean {
+    return this.identity.format !== format
+  }
+
+  /** Runs before anything else is written, so that no older version opens the directory from then on. */
+  *raiseFormat(): DiskSteps {
+    if (this.isOlder) yield* this.change({})
+  }
+
+  *need(feature: string): DiskSteps {
+    const { needs } = this.identity
+    const { features, version } = this.reader
+    assert(features.includes(feature), `${feature} is a feature of this version`)
+    if (!needs.includes(feature)) yield* this.change({ needs: [...needs, feature], neededBy: version })
+  }
+
+  *dropNeed(feature: string): DiskSteps {
+    yield* this.change({ needs: this.identity.needs.filter((name) => name !== feature) })
+  }
+
+  *setNodes(count: number): DiskSteps {
+    yield* this.change({ nodes: count, nodesAtFirst: this.identity.nodesAtFirst ?? this.identity.nodes })
+  }
+
+  *writeJson(file: string, value: unknown): DiskSteps {
+    yield* this.raiseFormat()
+    yield* this.write(file, value)
+  }
+
+  *unwatch(file: string): DiskSteps {
+    if (this.place.isOurs()) yield* unwatchJson(join(this.dir, file))
+  }
+
+  *removeNode(node: NodeId, renews: boolean): DiskSteps {
+    const { dir } = this
+    this.place.check()
+    checkOwner(dir, this.identity, node)
+    rmSync(nodePath(dir, node), { recursive: true, force: true })
+    yield* renews ? makeNodeDirectory(dir, this.identity, node, true) : syncDirectorySteps(dir)
+  }
+}
+
 function opened(
   dir: string,
   found: ClusterIdentity,
   created: boolean,
   lock: number,
-  { version, features }: Reader,
+  reader: Reader,
 ): DataDirectory {
-  let identity = found
-  /** The number of synchronous writes to each file. */
-  const writes = new Map<string, number>()
   let replacing: Promise<void> = Promise.resolve()
-  const place = placeOf(dir, lock)
-  const write = (file: string, value: unknown) => {
-    writes.set(file, (writes.get(file) ?? 0) + 1)
-    place.check()
-    writeJson(join(dir, file), value, copied.includes(file))
-  }
-  const change = (changed: Partial<ClusterIdentity>) => {
-    const isOlder = identity.format !== format
-    const next = { ...identity, ...(isOlder && { neededBy: version }), ...changed, format }
-    write(identityFile, next)
-    identity = next
-  }
-  /** Runs before anything else is written, so that no older version opens the directory from then on. */
-  const raiseFormat = () => {
-    if (identity.format !== format) change({})
-  }
+  const place = placeOf(dir, lock, join(dir, lockFileName), processesDirectory(dir))
+  const queue = new DiskQueue(place.check)
+  const steps = new DirectoryWriter(dir, found, place, reader)
+  const raiseFormat = () => steps.isOlder && queue.runNow(steps.raiseFormat())
   return {
     path: dir,
+    queue,
+    steps,
     get identity() {
-      return identity
+      return steps.identity
     },
     created,
     concerns: concernsOf(dir),
     nodeDirectory: (node) => {
       raiseFormat()
       place.check()
-      checkOwner(dir, identity, node)
-      makeNodeDirectory(dir, identity, node, true)
-      return nodePath(dir, node)
+      checkOwner(dir, steps.identity, node)
+      const path = nodePath(dir, node)
+      if (!existsSync(join(path, ownerFile))) queue.runNow(makeNodeDirectory(dir, steps.identity, node, true))
+      return path
     },
-    need: (feature) => {
-      const { needs } = identity
-      assert(features.includes(feature), `${feature} is a feature of this version`)
-      if (!needs.includes(feature)) change({ needs: [...needs, feature], neededBy: version })
-    },
-    dropNeed: (feature) => change({ needs: identity.needs.filter((name) => name !== feature) }),
-    store: () => storeOf(identity, hasStores(dir)),
-    setNodes: (count) => change({ nodes: count, nodesAtFirst: identity.nodesAtFirst ?? identity.nodes }),
+    need: (feature) => queue.runNow(steps.need(feature)),
+    dropNeed: (feature) => queue.runNow(steps.dropNeed(feature)),
+    store: () => storeOf(steps.identity, hasStores(dir)),
     readJson: (file) => readJson(dir, file),
-    writeJson: (file, value) => {
-      raiseFormat()
-      write(file, value)
-    },
-    unwatch: (file) => place.isOurs() && unwatchJson(join(dir, file)),
+    writeJson: (file, value) => queue.runNow(steps.writeJson(file, value)),
     replaceJson: (file, value) => {
       raiseFormat()
-      const before = writes.get(file)
-      const isWanted = () => writes.get(file) === before && place.isOurs()
-      const replaced = replacing.then(() => replaceJson(join(dir, file), value, isWanted))
+      const before = steps.writes.get(file)
+      const isWanted = () => steps.writes.get(file) === before && place.isOurs()
+      const replaced = replacing.then(async () => {
+        await replaceJson(join(dir, file), value, isWanted)
+        // The later value may still be on its way to the disk.
+        if (steps.writes.get(file) !== before) await queue.drained()
+      })
       replacing = replaced.catch(() => {})
       return replaced
     },
-    repair: () => repairAll(dir, identity),
+    repair: () => {
+      queue.finish()
+      return repairAll(dir, steps.identity)
+    },
     loss: place.loss,
     get isOpen() {
       return place.isOpen
     },
-    close: place.close,
+    close: () => {
+      queue.finish()
+      place.close()
+    },
   }
 }
 
@@ -308,52 +372,6 @@ function repairAll(dir: string, { nodes }: ClusterIdentity): string[] {
   const owners = Array.from({ length: nodes }, (_, index) => join(`node-${index + 1}`, ownerFile))
   const repaired = [...copied, ...owners].filter((file) => repairJson(join(dir, file)))
   return repaired.map((file) => `${join(dir, file)} was corrupt, and has been restored from its second copy`)
-}
-
-/**
- * Checks whether this process may still write to the directory's path. If the lock file is no longer there,
- * whatever is at that path belongs to another cluster or program.
- */
-function placeOf(dir: string, lock: number) {
-  const path = join(dir, lockFileName)
-  const stillHasName = nameCheck(lock, path)
-  let isOpen = true
-  return {
-    get isOpen() {
-      return isOpen
-    },
-    isOurs: () => isOpen && hasName(lock, path),
-    check: () => {
-      if (!isOpen) throw new RingspunError('closed', `${dir} is closed`)
-      if (!hasName(lock, path)) throw lostDirectory(dir)
-    },
-    loss: async () => ((await stillHasName()) ? undefined : lostDirectory(dir)),
-    close: () => {
-      if (isOpen && hasName(lock, path)) removeSockets(processesDirectory(dir))
-      if (isOpen) unlockFile(lock)
-      isOpen = false
-    },
-  }
-}
-
-/**
- * Removes the sockets of this process and of crashed ones, because tools such as `fs.cpSync` cannot copy a
- * socket. The directory must still be locked, or a socket could belong to the next process.
- */
-function removeSockets(folder: string): void {
-  try {
-    for (const entry of readdirSync(folder, { withFileTypes: true })) {
-      if (entry.isSocket()) unlinkSync(join(folder, entry.name))
-      else if (entry.isDirectory()) removeSockets(join(folder, entry.name))
-    }
-  } catch {
-    // The folder is missing or read-only. A leftover socket does not prevent the next open.
-  }
-}
-
-function lostDirectory(dir: string): RingspunError {
-  const reason = `${dir} was deleted, renamed or replaced while it was in use, or its disk is gone`
-  return new RingspunError('storage-unavailable', reason, { dir })
 }
 
 function nodePath(dir: string, node: NodeId): string {
@@ -399,29 +417,24 @@ function checkOwner(dir: string, { id }: ClusterIdentity, node: NodeId): void {
 }
 
 /** `hasBegun` is true if this cluster's nodes have started before, so a missing store may have held data. */
-function makeNodeDirectory(dir: string, { id }: ClusterIdentity, node: NodeId, hasBegun: boolean): void {
+function* makeNodeDirectory(
+  dir: string,
+  { id }: ClusterIdentity,
+  node: NodeId,
+  hasBegun: boolean,
+): DiskSteps {
   const path = nodePath(dir, node)
   try {
-    makeDirectory(path)
+    if (!existsSync(path)) {
+      mkdirSync(path, { mode: 0o700 })
+      yield* syncDirectorySteps(dir)
+    }
   } catch (error) {
     throw notWritten(path, error)
   }
   if (!hasBegun) createHighWater(join(path, highWaterFile))
-  if (!existsSync(join(path, ownerFile))) writeJson(join(path, ownerFile), { cluster: id, node }, true)
-}
-
-/** These problems are only reported: container volumes are often world-writable or owned by another user. */
-function concernsOf(dir: string): string[] {
-  if (process.getuid === undefined) return []
-  const concerns: string[] = []
-  const { mode, uid } = statSync(dir)
-  if ((mode & 0o022) !== 0) {
-    concerns.push(`${dir} can be written by others (mode ${(mode & 0o777).toString(8)}): chmod 700 it`)
-  }
-  if (uid !== process.getuid()) {
-    concerns.push(`${dir} belongs to user ${uid}, this process is user ${process.getuid()}`)
-  }
-  return concerns
+  if (!existsSync(join(path, ownerFile)))
+    yield* writeJsonSteps(join(path, ownerFile), { cluster: id, node }, true)
 }
 
 /**

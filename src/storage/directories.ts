@@ -5,7 +5,6 @@ import {
   closeSync,
   existsSync,
   fstatSync,
-  fsyncSync,
   mkdirSync,
   openSync,
   rmSync,
@@ -14,6 +13,7 @@ import {
   statSync,
 } from 'node:fs'
 import { dirname, resolve } from 'node:path'
+import { runSteps, syncDirectorySteps } from './disk-steps.js'
 import { type FileIo, poolIo, syncFile } from './file-io.js'
 import { guarded } from './native-guard.js'
 
@@ -53,14 +53,7 @@ function makeOne(path: string): void {
 }
 
 export function syncDirectory(path: string): void {
-  // Windows cannot fsync a directory. Its file system journal keeps names consistent.
-  if (process.platform === 'win32') return
-  const file = openSync(path, 'r')
-  try {
-    fsyncSync(file)
-  } finally {
-    closeSync(file)
-  }
+  runSteps(syncDirectorySteps(path))
 }
 
 export async function syncDirectoryAsync(path: string, io: FileIo = poolIo): Promise<void> {

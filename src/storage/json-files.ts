@@ -19,7 +19,6 @@ import {
   closeSync,
   constants,
   existsSync,
-  fsyncSync,
   ftruncateSync,
   openSync,
   readFileSync,
@@ -31,7 +30,7 @@ import { dirname } from 'node:path'
 import { crc32 } from '../base/crc.js'
 import { RingspunError } from '../base/errors.js'
 import { renameWithRetry } from '../base/system/rename.js'
-import { syncDirectory } from './directories.js'
+import { type DiskSteps, runSteps, syncDirectorySteps } from './disk-steps.js'
 
 /** Eight hexadecimal digits and a space. */
 const sumLength = 9
@@ -86,29 +85,33 @@ export function repairJson(path: string): boolean {
   if (existsSync(spareOf(path))) discard(spareOf(path))
   const found = find(path)
   if (found === undefined || found.isCopied) return false
-  if (found.isCorrupt) replace(path, found.bytes)
+  if (found.isCorrupt) runSteps(replace(path, found.bytes))
   writeCopy(path, found.bytes)
   return found.isCorrupt
 }
 
 /** Writes the file, which is on disk when this returns. */
 export function writeJson(path: string, value: unknown, hasCopy: boolean): void {
+  runSteps(writeJsonSteps(path, value, hasCopy))
+}
+
+export function* writeJsonSteps(path: string, value: unknown, hasCopy: boolean): DiskSteps {
   const bytes = Buffer.from(textOf(value))
-  if (isUnwatched(path)) return writeUnwatched(path, bytes)
-  replace(path, bytes)
+  if (isUnwatched(path)) return yield* writeUnwatched(path, bytes)
+  yield* replace(path, bytes)
   if (hasCopy) writeCopy(path, bytes)
 }
 
 /** Makes later writes of an existing file invisible to watchers. The value stays the same at every step. */
-export function unwatchJson(path: string): void {
+export function* unwatchJson(path: string): DiskSteps {
   if (isUnwatched(path)) return
   try {
     const bytes = readBytes(path)
     if (bytes === undefined) return
-    writeUnwatched(path, bytes)
-    syncDirectory(dirname(path))
+    yield* writeUnwatched(path, bytes)
+    yield* syncDirectorySteps(dirname(path))
     rmSync(path, { force: true })
-    syncDirectory(dirname(path))
+    yield* syncDirectorySteps(dirname(path))
   } catch {
     // A full disk has no room for the spare, but may still allow the write that follows.
   }
@@ -132,19 +135,19 @@ function readUnwatched(path: string): Buffer {
 }
 
 /** A copy is overwritten only while the other one is intact. */
-function writeUnwatched(path: string, bytes: Buffer): void {
+function* writeUnwatched(path: string, bytes: Buffer): DiskSteps {
   const copies = [spareOf(path), copyOf(path)]
   if (readCopy(copyOf(path)) === undefined) copies.reverse()
-  for (const copy of copies) overwrite(copy, withSum(bytes))
+  for (const copy of copies) yield* overwrite(copy, withSum(bytes))
 }
 
-function overwrite(path: string, bytes: Buffer): void {
+function* overwrite(path: string, bytes: Buffer): DiskSteps {
   try {
     const handle = openSync(path, constants.O_WRONLY | constants.O_CREAT, 0o600)
     try {
       writeFileSync(handle, bytes)
       ftruncateSync(handle, bytes.length)
-      fsyncSync(handle)
+      yield { file: handle, path }
     } finally {
       closeSync(handle)
     }
@@ -157,7 +160,7 @@ function repairUnwatched(path: string): boolean {
   const bytes = readUnwatched(path)
   const outdated = [copyOf(path), spareOf(path)].find((copy) => !readCopy(copy)?.equals(bytes))
   try {
-    if (outdated !== undefined) overwrite(outdated, withSum(bytes))
+    if (outdated !== undefined) runSteps(overwrite(outdated, withSum(bytes)))
     return outdated === copyOf(path)
   } catch {
     // The cluster must open on a full disk too. The next write or open restores the copy.
@@ -165,18 +168,18 @@ function repairUnwatched(path: string): boolean {
   }
 }
 
-function replace(path: string, bytes: Buffer): void {
+function* replace(path: string, bytes: Buffer): DiskSteps {
   const fresh = copyOf(path)
   try {
     const handle = openSync(fresh, 'w', 0o600)
     try {
       writeFileSync(handle, bytes)
-      fsyncSync(handle)
+      yield { file: handle, path: fresh }
     } finally {
       closeSync(handle)
     }
     renameWithRetry(fresh, path)
-    syncDirectory(dirname(path))
+    yield* syncDirectorySteps(dirname(path))
   } catch (error) {
     discard(fresh)
     throw notWritten(path, error)

@@ -315,3 +315,12 @@ test('a job with a missing parent is refused, and so is a missing cluster', asyn
   expect(await queue('flows').getJob(sound?.job.id as string)).toBeDefined()
   await expectRefused(() => bullmq(undefined as never), 'option-invalid')
 })
+
+test('a bulk that starts over several turns keeps its order, and later calls wait for it', async () => {
+  const queue = (await startProcess()).queue('paced')
+  const ids = Array.from({ length: 600 }, (_, at) => `job${at}`)
+  const added = queue.addBulk(ids.map((jobId) => ({ name: 'job', data: 0, opts: { jobId } })))
+  await new Promise(setImmediate)
+  const [, jobs] = await Promise.all([added, queue.getJobs('waiting', 0, -1, true)])
+  expect(jobs.map(({ id }) => id)).toEqual(ids)
+})

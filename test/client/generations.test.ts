@@ -5,6 +5,7 @@ import { expect, test } from 'vitest'
 import { limits } from '../../dist/base/limits.js'
 import { BucketGenerations } from '../../dist/client/catalog/bucket-generations.js'
 import { createGenerations, Generations } from '../../dist/runtime/shared/generations.js'
+import { DiskQueue } from '../../dist/storage/disk-steps.js'
 
 function start(inMemory: readonly string[] = []) {
   const shared = new Generations(createGenerations())
@@ -15,9 +16,11 @@ function start(inMemory: readonly string[] = []) {
     isInMemory: (bucket) => inMemory.includes(bucket),
     hasHome: (bucket) => bucket === 'homed',
     confirm: () => undefined,
-    write: () => {
+    run: (steps) => new DiskQueue().run(steps),
+    *write(changed) {
+      yield* []
       if (disk.fails-- > 0) throw new Error('the disk is full')
-      writes.push([Object.fromEntries(buckets.stored), shared.of('a')])
+      writes.push([Object.fromEntries([...buckets.stored, ...changed]), shared.of('a')])
     },
   })
   buckets.share(shared)
@@ -45,8 +48,7 @@ test('an in-memory bucket needs one write for many clears, and stores its exact 
   expect(buckets.stored.get('a')).toBeGreaterThan(900)
   for (let count = 0; count < 200; count++) await buckets.begin('a')
   expect(writes.length).toBe(2)
-  buckets.becomesDurable('a')
-  expect(buckets.stored.get('a')).toBe(1_100)
+  expect(buckets.whenDurable('a').get('a')).toBe(1_100)
 })
 
 test('a bucket with a home is not cleared by starting a new generation', async () => {

@@ -117,7 +117,7 @@ describe('an existing directory', () => {
 
   it('may be opened with its original nodes when others have joined', () => {
     const first = openDataDirectory(dir, five, version)
-    first.setNodes(6)
+    first.queue.runNow(first.steps.setNodes(6))
     first.close()
     expect(make().identity.nodes).toBe(6)
     expect(make({ ...five, nodes: 6 }).identity.nodes).toBe(6)
@@ -133,7 +133,7 @@ describe('an existing directory', () => {
   const writers: readonly [string, (directory: DataDirectory) => void][] = [
     ['a node starts', (directory) => void directory.nodeDirectory(1)],
     ['a bucket is set', (directory) => directory.writeJson('buckets.json', {})],
-    ['a node has joined', (directory) => directory.setNodes(6)],
+    ['a node has joined', (directory) => directory.queue.runNow(directory.steps.setNodes(6))],
   ]
 
   it.each([1, 2, 3].flatMap((older) => writers.map(([when, write]) => [older, when, write] as const)))(
@@ -294,7 +294,7 @@ describe('a required feature', () => {
     const written = statSync(join(dir, 'ringspun.json')).ino
     directory.need('homes')
     expect(statSync(join(dir, 'ringspun.json')).ino).toBe(written)
-    directory.setNodes(6)
+    directory.queue.runNow(directory.steps.setNodes(6))
     directory.need('tomorrow')
     expect(directory.identity).toMatchObject({ needs: ['homes', 'tomorrow'], neededBy: '8.0.0', nodes: 6 })
     directory.close()

@@ -4,6 +4,7 @@
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { runSteps } from '../../dist/storage/disk-steps.js'
 import { readJson, repairJson, unwatchJson, writeJson } from '../../dist/storage/json-files.js'
 import { type Place, temporaryPlace } from './store-calls.js'
 
@@ -93,7 +94,7 @@ describe('an unwatched file', () => {
   const spare = () => `${path}.spare`
   const later = { carts: { generation: 3 } }
   beforeEach(() => {
-    unwatchJson(path)
+    runSteps(unwatchJson(path))
     writeJson(path, later, true)
   })
 

@@ -4,6 +4,7 @@
 // Invariant: calls that share a lane take effect in call order, and so does an exclusive call relative to all
 // others. Calls in different lanes run concurrently and share their disk writes.
 
+import type { Pace } from '../../client/requests/pace.js'
 import { KeyedMutex } from '../../transactions/keyed-mutex.js'
 import { rethrowAsPartial } from './job-error.js'
 
@@ -19,9 +20,44 @@ export class CallOrder {
   private readonly gathering = new Map<string, Gathering>()
   private readonly running = new Set<Promise<void>>()
   private barrier: Promise<void> | undefined
+  /** The calls of a burst that have yet to take their places, and all calls that were made after them. */
+  private readonly backlog: (() => void)[] = []
+  private isStarting = false
+
+  constructor(private readonly pace?: Pace) {}
+
+  /** Makes a call that may be one of thousands. It starts in a later turn if the time budget is spent. */
+  paced<T>(call: () => Promise<T>): Promise<T> {
+    return this.hasBacklog || this.pace?.isSpent() ? this.defer(call) : call()
+  }
+
+  private get hasBacklog(): boolean {
+    return this.backlog.length > 0 && !this.isStarting
+  }
+
+  private defer<T>(call: () => Promise<T>): Promise<T> {
+    return new Promise((resolve) => {
+      const start = async () => call()
+      if (this.backlog.push(() => resolve(start())) === 1) void this.startBacklog()
+    })
+  }
+
+  private async startBacklog(): Promise<void> {
+    const { backlog } = this
+    do {
+      await this.pace?.nextTurn()
+      let started = 0
+      this.isStarting = true
+      do backlog[started++]?.()
+      while (started < backlog.length && !this.pace?.isSpent())
+      this.isStarting = false
+      backlog.splice(0, started)
+    } while (backlog.length > 0)
+  }
 
   /** Runs `act` after the earlier calls in these lanes. It starts synchronously if there are none. */
   run<T>(lanes: readonly string[], act: () => Promise<T>): Promise<T> {
+    if (this.hasBacklog) return this.defer(() => this.run(lanes, act))
     for (const lane of lanes) this.gathering.delete(lane)
     const { ready, leave } = this.mutex.join(lanes)
     const start = async () => act()
@@ -38,6 +74,7 @@ export class CallOrder {
 
   /** Like `run`, but consecutive calls that have to wait are passed to `act` together. */
   async merge<I, R>(lane: string, item: I, act: (items: I[]) => Promise<R[]>): Promise<R> {
+    if (this.hasBacklog) return this.defer(() => this.merge(lane, item, act))
     const last = this.gathering.get(lane)
     if (last !== undefined && this.barrier === undefined) {
       const at = last.items.push(item) - 1
@@ -56,11 +93,13 @@ export class CallOrder {
 
   /** Runs a read of the whole queue after all earlier calls. Later calls do not wait for it. */
   afterAll<T>(act: () => Promise<T>): Promise<T> {
+    if (this.hasBacklog) return this.defer(() => this.afterAll(act))
     return this.running.size === 0 ? act() : Promise.all(this.running).then(act)
   }
 
   /** Runs a change of the whole queue after all earlier calls and before all later ones. */
   exclusive<T>(act: () => Promise<T>): Promise<T> {
+    if (this.hasBacklog) return this.defer(() => this.exclusive(act))
     const result = this.afterAll(act)
     const release = () => {
       this.running.delete(done)

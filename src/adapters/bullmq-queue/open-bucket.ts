@@ -5,12 +5,16 @@
 
 import { RingspunError, withRemedy } from '../../base/errors.js'
 import type { Cluster } from '../../client/api/api.js'
+import { queueIndexes } from '../../client/catalog/internal-buckets.js'
 import { inChunks, JobStore } from './store.js'
 
-type QueueCluster = Pick<Cluster, 'bucket' | 'options'> & Partial<Pick<Cluster, 'buckets'>>
+type QueueCluster = Pick<Cluster, 'bucket' | 'options'> &
+  Partial<Pick<Cluster, 'buckets' | 'setBucket' | 'handle'>>
 
 export async function openStore(cluster: QueueCluster, name: string): Promise<JobStore> {
   await checkUnused(cluster, name)
+  // In the owning thread, `cluster.bucket` would block while a new bucket is stored.
+  if (cluster.handle !== undefined) await cluster.setBucket?.(name, { exact: true, indexes: queueIndexes })
   const store = new JobStore(cluster, name)
   if (store.bucket.properties.ttl > 0) {
     const keys: string[] = []

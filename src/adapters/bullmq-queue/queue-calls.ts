@@ -13,7 +13,7 @@ import type {
 } from 'bullmq'
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import { CallOrder, lanesOf } from './call-order.js'
+import { type CallOrder, lanesOf } from './call-order.js'
 import { familyOf } from './children.js'
 import { deduplicationJobId } from './deduplication.js'
 import {
@@ -42,7 +42,7 @@ const batchOf = (count: unknown) => Math.max(Math.floor(numberOf(count, 1_000)),
 
 export abstract class QueueCalls extends EventEmitter {
   protected abstract readonly shared: SharedQueue
-  protected readonly order = new CallOrder()
+  protected abstract readonly order: CallOrder
   private retriesUntil: Millis | undefined
 
   protected get queue(): JobQueue {
@@ -129,7 +129,8 @@ export abstract class QueueCalls extends EventEmitter {
   }
 
   async getJobData(id: string): Promise<JobJson | undefined> {
-    const stored = await this.onJob(id, (queue) => findJob(queue, id))
+    // `getJobs` calls this for all jobs of its page at once.
+    const stored = await this.order.paced(() => this.onJob(id, (queue) => findJob(queue, id)))
     return stored && jsonOf(stored)
   }
 

@@ -32,7 +32,10 @@ export class SharedQueues {
   private readonly queues = new Map<string, SharedQueue>()
   private readonly ports: QueuePorts
 
-  constructor(store: JobStore, wire: Wire) {
+  constructor(
+    readonly store: JobStore,
+    wire: Wire,
+  ) {
     this.ports = { store, wire, sibling: (name) => this.find(name).queue, complete: completeTransition }
   }
 

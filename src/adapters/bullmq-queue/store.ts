@@ -10,6 +10,7 @@ import { retry } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import type { Bucket, Cluster } from '../../client/api/api.js'
 import { queueIndexes } from '../../client/catalog/internal-buckets.js'
+import type { Pace } from '../../client/requests/pace.js'
 import { queueClock } from './clock.js'
 
 const pauses = { pauseMsMin: 50, pauseMsMax: 50 }
@@ -67,11 +68,14 @@ export class JobStore {
   /** Identifies this thread. */
   readonly tag = randomUUID().slice(0, 8)
   readonly valueBytesMax: number
+  /** The cluster's time budget. A simulated cluster has none, so that its runs can be repeated. */
+  readonly pace: Pace | undefined
   private latest = 0
 
   constructor(cluster: Pick<Cluster, 'bucket' | 'options'>, bucket: string) {
     this.valueBytesMax = cluster.options.valueBytesMax
     this.bucket = cluster.bucket(bucket, { exact: true, indexes: queueIndexes })
+    this.pace = (this.bucket as { readonly pace?: Pace }).pace
   }
 
   /** A timestamp in microseconds that increases strictly within this thread and follows the wall clock. */
@@ -92,6 +96,7 @@ export class JobStore {
 
   /** Reads shared memory if possible, which may show a write that later fails. */
   async read<T>(key: string): Promise<T | undefined> {
+    if (this.pace?.isSpent()) await this.pace.nextTurn()
     const { value } = this.bucket.getSync(key) ?? (await this.persist(() => this.bucket.get(key)))
     return liveValue<T>(value)
   }

@@ -15,6 +15,7 @@ import type { ClusterCore } from '../cluster/core.js'
 import type { BackupSource } from '../operator/backup-thread.js'
 import { type CompareOptions, repairReplicas } from '../operator/compare.js'
 import { writeBackup } from '../operator/write-backup.js'
+import { paceMethods } from '../requests/pace.js'
 import type { Attachment } from './attachment.js'
 import type { AdminCall } from './handle.js'
 
@@ -96,6 +97,18 @@ export class ForwardingAdmin implements AttachedAdmin {
     return within(this.ports.attachment().askOwningThread<R>({ type: 'admin', call }), { ms, late })
   }
 }
+
+paceMethods(ForwardingAdmin.prototype, [
+  'backup',
+  'repair',
+  'makeExact',
+  'dropBucket',
+  'flush',
+  'hints',
+  'pauseHints',
+  'resumeHints',
+  'dropHints',
+])
 
 /** Three membership calls are synchronous and cannot be forwarded. The fourth, `commit`, needs a plan. */
 function ownerOnly(method: string): never {

@@ -18,6 +18,7 @@ import type { ClusterCore } from '../cluster/core.js'
 import type { BackupSource } from '../operator/backup-thread.js'
 import { verifyReplicas } from '../operator/compare.js'
 import { statusOf } from '../operator/status.js'
+import { pace } from '../requests/pace.js'
 import { ForwardingAdmin } from './attached-admin.js'
 import { type Attachment, attachOver } from './attachment.js'
 import { checkHandle } from './handle.js'
@@ -63,7 +64,10 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
     this.attachment.useProperties(name, properties)
   }
 
-  async setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties> {
+  protected async changeBucket(
+    name: string,
+    properties: Partial<BucketProperties>,
+  ): Promise<BucketProperties> {
     checkBucketName(name)
     this.core.current.requests.check(undefined)
     const checked = checkBucketOptions(properties)
@@ -73,7 +77,7 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
   }
 
   verify(options: RequestOptions & { readonly deep?: boolean } = {}): Promise<Comparison> {
-    return verifyReplicas(this.core, this.catalog.replicasMax(), options)
+    return pace.follow(verifyReplicas(this.core, this.catalog.replicasMax(), options))
   }
 
   status(options?: StatusOptions): ClusterStatus {

@@ -22,6 +22,7 @@ import type { Machine } from '../../runtime/threads/machine.js'
 import { pollUntil } from '../../runtime/threads/poll-until.js'
 import { type MessagePort, offer, ownThreadId } from '../../runtime/threads/rendezvous.js'
 import { addClient, type SharedState, wireBetween } from '../../runtime/threads/shared-state.js'
+import type { DiskSteps } from '../../storage/disk-steps.js'
 import type { BucketProperties, ClusterHandle } from '../api/api.js'
 import type { Admin } from '../api/operator.js'
 import type { ClusterSettings } from '../arguments/options.js'
@@ -232,8 +233,9 @@ export class AttachedThreads {
   }
 
   private execute(thread: NodeId, wanted: OwnerRequest): unknown {
-    const { core, admin } = this.options
-    if (wanted.type === 'set-bucket') return this.storeBucket(wanted.bucket, wanted.isWritten)
+    const { core, admin, buckets } = this.options
+    if (wanted.type === 'set-bucket')
+      return buckets.change(wanted.bucket[0], this.storeBucket(wanted.bucket, wanted.isWritten))
     if (wanted.type === 'clear') return core.current.beginGeneration(wanted.bucket)
     if (wanted.type === 'declare-types') return core.current.declareTypes()
     if (wanted.type === 'declare-transactional') return core.current.declareTransactional(wanted.bucket)
@@ -252,15 +254,15 @@ export class AttachedThreads {
       : core.current.home.refresh(wanted.key)
   }
 
-  private storeBucket([name, given]: GivenBucket, isWritten: boolean): NotStored | undefined {
+  private *storeBucket([name, given]: GivenBucket, isWritten: boolean): DiskSteps<NotStored | undefined> {
     const { buckets } = this.options
     try {
       const unknown = Object.keys(given).find((option) => !(option in bucketShape))
       if (unknown !== undefined) throw unknownFeature(`the bucket option ${unknown}`)
       // A write that a drop has overtaken must not create the bucket again.
       if (isWritten && buckets.dropped.has(name)) return undefined
-      buckets.set(name, given)
-      if (isWritten) buckets.record(name)
+      yield* buckets.setSteps(name, given)
+      if (isWritten) yield* buckets.record(name)
       return undefined
     } catch (error) {
       return { ...plainFailure(error), stored: buckets.givenOf(name) }

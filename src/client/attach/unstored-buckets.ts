@@ -83,7 +83,8 @@ export class UnstoredBuckets {
 
   /** Makes the bucket's writes wait until the owning thread has recorded it. */
   record(name: string): void {
-    this.ports.buckets.record(name)
+    const { buckets } = this.ports
+    buckets.queue.runNow(buckets.record(name))
     this.enqueue(name, { properties: {}, isWritten: true })
   }
 

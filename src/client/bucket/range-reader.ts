@@ -20,6 +20,7 @@ import { SnapshotRange } from '../../transactions/snapshot-range.js'
 import type { KeyTypes, ListedEntry, RequestOptions, ScanPage } from '../api/api.js'
 import { timeoutOf } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
+import { pace } from '../requests/pace.js'
 import { groupMax } from '../requests/read-group.js'
 import { completeCommitted } from '../transactions/reads.js'
 import { BucketKeys } from './bucket-keys.js'
@@ -188,7 +189,7 @@ async function readSnapshotKeys(
   for (let start = 0; start < keys.length; start += limits.walkRowsMax) {
     const group = keys.slice(start, start + limits.walkRowsMax).map((key) => (bucket.prefix + key) as Key)
     const objects = await snapshot.readKeys(group, true)
-    for (const [at, object] of objects.entries()) if (object !== undefined) visit(start + at, object)
+    await pace.map(objects, (object, at) => object && visit(start + at, object))
   }
 }
 
@@ -200,12 +201,13 @@ async function readKeys(
   waits: RequestOptions,
   visit: Visitor,
 ): Promise<void> {
-  const { shared } = core.current
   const internalKeys = new BucketKeys(core, name)
   // A listing treats an exact bucket like any other.
   const plain = { ...properties, exact: false }
   const requested: Promise<void>[] = []
   for (let start = 0; start < keys.length; start += groupMax) {
+    const { shared } = core.current
+    let isLoaded = true
     const group = keys.slice(start, start + groupMax).map((key) => Buffer.from(key, 'latin1'))
     for (const key of group) {
       internalKeys.prepare(key)
@@ -215,11 +217,18 @@ async function readKeys(
     for (const [place, key] of group.entries()) {
       const text = internalKeys.prepare(key)
       const { words } = internalKeys
-      const found = readShared(core, plain, words, true)
+      const found = readShared(core, plain, words, isLoaded)
       if (found === undefined) {
         const request = readObject(core.current, plain, words.hash, internalKeys.internal(text), waits)
-        requested.push(request.then(({ object }) => object && visit(start + place, object)))
+        const visited = request.then(({ object }) => object && visit(start + place, object))
+        // The request may fail during a pause, before it is awaited.
+        visited.catch(() => {})
+        requested.push(visited)
       } else if (found.object !== undefined) visit(start + place, found.object)
+      if (!pace.isSpent()) continue
+      await pace.nextTurn()
+      core.current.requests.check(waits.signal)
+      isLoaded = false
     }
   }
   await Promise.all(requested)

@@ -12,6 +12,7 @@ import { contextOf } from '../../core/versions/read.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import type { ContextToken, KeyInput } from '../api/api.js'
 import { traced } from '../cluster/diagnostics.js'
+import { pace } from '../requests/pace.js'
 import { markUnsent, sendForAll, timeLeftOf } from '../requests/queued-write.js'
 import type { WriteReader } from '../requests/requests.js'
 import type { KeyQueue } from '../requests/write-queue.js'
@@ -71,7 +72,7 @@ class UpdateBatch {
     try {
       // Updates that are called in the same tick share the first write. The pace keeps a loop of updates
       // that write nothing from blocking the event loop.
-      await this.first.writes.core.current.pace.resolve(undefined)
+      await pace.resolve(undefined)
       this.gather()
       while (this.hasUpdates()) {
         if (!waitlist.isJoined && (this.hasConflicted || waitlist.isContested)) {

@@ -13,6 +13,7 @@ import { now } from '../../runtime/threads/clock.js'
 import type { Bucket, KeyTypes, ListedEntry, PrefixOptions, ScanOptions } from '../api/api.js'
 import { checkInteger, checkOptions, copyWaitOptions } from '../arguments/option-checks.js'
 import type { ClusterCore, PartitionCursor } from '../cluster/core.js'
+import { pace } from '../requests/pace.js'
 import { isolatedLoop, type LoopStep } from '../transactions/reads.js'
 import {
   entryMaker,
@@ -31,9 +32,6 @@ const listingMsDefault: Millis = 60_000
 
 type Rows = ScanResponse['rows']
 
-/** The walk yields to the event loop after this many keys, so the thread's other requests make progress. */
-const keysPerYieldMax = 1024
-
 export interface Walk extends Listing {
   readonly from: PartitionCursor
   /** The partitions to read, in ascending order. By default, all partitions that have keys are read. */
@@ -46,7 +44,6 @@ function isolatedPages(walk: Walk): AsyncGenerator<ScanResponse> {
 
 /** Yields all non-empty pages of the walk, in no particular order. */
 export async function* pagesOf(walk: Walk, step: LoopStep): AsyncGenerator<ScanResponse> {
-  const { core } = walk
   const { from, partitions } = await step(async (view) => ({
     from: view.hasTransactions ? { ...walk.from, begunAt: now() } : walk.from,
     partitions: walk.partitions ?? [...(await liveFrom(walk, walk.from.partition, view.snapshot)).partitions],
@@ -60,7 +57,6 @@ export async function* pagesOf(walk: Walk, step: LoopStep): AsyncGenerator<ScanR
   }
   let at = 0
   let width = 1
-  let sinceYield = 0
   const readNext = (): void => {
     const partition = partitions[at++] as Partition
     read(partition === from.partition ? from : { partition, after: '', begunAt: from.begunAt })
@@ -74,10 +70,7 @@ export async function* pagesOf(walk: Walk, step: LoopStep): AsyncGenerator<ScanR
     while (inFlight.length < width && at < partitions.length) readNext()
     if (count === 0) continue
     yield page
-    sinceYield += count
-    if (sinceYield < keysPerYieldMax) continue
-    sinceYield = 0
-    await core.current.pace.yield()
+    if (pace.isSpent(count)) await pace.nextTurn()
   }
 }
 
@@ -116,7 +109,7 @@ export function walkEntries<T, K extends keyof KeyTypes>(
  * error in a promise.
  */
 function settled<R>(run: () => R): Promise<R> {
-  const result = new Promise<R>((resolve) => resolve(run()))
+  const result = pace.follow(new Promise<R>((resolve) => resolve(run())))
   result.catch(() => {})
   return result
 }
@@ -132,6 +125,7 @@ async function* entriesOf<E>(
     for (const { key, object } of rows) {
       const entry = entryOf(key, object)
       if (entry !== undefined) yield entry
+      if (pace.isSpent()) await pace.nextTurn()
     }
   }
 }
@@ -166,7 +160,10 @@ async function* keysOf<K>(
 ): AsyncGenerator<K> {
   const { walk, isText } = await begun
   for await (const page of isolatedPages(walk)) {
-    for (const key of keysIn(page.keys)) yield (isText ? key.toString() : key) as K
+    for (const key of keysIn(page.keys)) {
+      yield (isText ? key.toString() : key) as K
+      if (pace.isSpent()) await pace.nextTurn()
+    }
   }
 }
 

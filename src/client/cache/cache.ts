@@ -5,7 +5,8 @@ import { RingspunError } from '../../base/errors.js'
 import { type How, wholeSlot } from '../../runtime/shared/invalidations.js'
 import { cacheWall } from '../../runtime/threads/clock.js'
 import type { BucketOptions, KeyInput } from '../api/api.js'
-import { cacheBucket, describe, isBucketName } from '../arguments/keys.js'
+import { copyKeys } from '../arguments/call-arguments.js'
+import { cacheBucket, describe, isBucketName, keyText } from '../arguments/keys.js'
 import { checkOneOf, checkOptions, noOptions, unsupported } from '../arguments/option-checks.js'
 import { checkBatch } from '../bucket/batch.js'
 import type { ClusterBucket } from '../bucket/bucket.js'
@@ -13,6 +14,7 @@ import { printed } from '../bucket/results.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { invalidated, traced } from '../cluster/diagnostics.js'
 import { explainLoad } from '../requests/explain.js'
+import { pace } from '../requests/pace.js'
 import { encodeTransient } from '../values/codec.js'
 import type {
   Cache,
@@ -25,12 +27,12 @@ import type {
   Loader,
   ManyLoader,
 } from './api.js'
+import { BatchCall } from './batch-call.js'
 import { cachedFunction } from './cached-function.js'
-import { type CacheContext, type Call, stateOf } from './context.js'
+import { type CacheContext, stateOf } from './context.js'
 import { CacheEntry, headBytes, kinds } from './entry.js'
-import { freshValue, freshValueOfBatch, get, notFresh, peek } from './hits.js'
+import { freshValue, get, notFresh, peek } from './hits.js'
 import { isPrefix, loaderKeyOf, tagName, tagNames } from './key-space.js'
-import { LoadBatch } from './load-batch.js'
 import { Misses } from './misses.js'
 import { checkGetOptions, checkTags, setShape } from './options.js'
 import { type TierChanges, tierWrite } from './tier-link.js'
@@ -50,8 +52,6 @@ export interface CacheCluster {
   /** Registers the cache to be reopened when another process takes over the nodes, if that can happen. */
   cacheOpened?(cache: ReopenedCache): void
 }
-
-const ignore = () => {}
 
 export class ClusterCache<T> implements Cache<T>, TierChanges {
   /** Set by `open`. */
@@ -109,9 +109,9 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
 
   private find(key: KeyInput): Promise<T | undefined> {
     try {
-      return get(this.context, this.core, this.context.keys.storedKey(key))
+      return get(this.context, this.context.keys.storedKey(key))
     } catch (error) {
-      return Promise.reject(error)
+      return pace.reject(error)
     }
   }
 
@@ -124,20 +124,17 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       this.checkLoad(loader, options)
       const { context, core, misses } = this
       const stored = context.keys.storedKey(key)
-      if (options.explain !== undefined) return explainLoad(this, core, stored, key, loader, options)
+      if (options.explain !== undefined)
+        return pace.follow(explainLoad(this, core, stored, key, loader, options))
       if (options === noOptions || options.mode === undefined || options.mode === 'normal') {
         const value = freshValue(context, misses, stored, key, loader, options)
-        if (value !== notFresh) return core.current.pace.resolve(value)
+        if (value !== notFresh) return pace.resolve(value)
       }
-      return misses.serve({
-        stored,
-        loaderKey: loaderKeyOf(key),
-        loader,
-        options: { ...options },
-        onClassified: ignore,
-      })
+      return pace.follow(
+        misses.serve({ stored, loaderKey: loaderKeyOf(key), loader, options: { ...options } }),
+      )
     } catch (error) {
-      return Promise.reject(error)
+      return pace.reject(error)
     }
   }
 
@@ -150,34 +147,12 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       checkBatch(keys)
       this.checkLoad(load, options)
       if (options.explain !== undefined) unsupported('explain', options.explain)
-      const own = { ...options }
-      const space = this.context.keys
-      const batch = new LoadBatch(load, keys.length)
-      const calls = Array.from(keys, (key, index) => {
-        // An invalid key is refused here, before anything is loaded.
-        const { key: stored } = space.identify(space.storedKey(key))
-        return {
-          stored,
-          loaderKey: loaderKeyOf(key),
-          loader: batch.loaderOf(index),
-          options: own,
-          onClassified: batch.decisionCallback(),
-        }
-      })
-      return Promise.all(calls.map((call) => this.serveInBatch(call)))
+      const own = copyKeys(keys)
+      // An invalid key is refused here, before anything is loaded.
+      for (const key of own) keyText(this.context.keys.storedKey(key))
+      return new BatchCall(this, this.misses, own, load, { ...options }).run()
     }
-    return traced('cache', this, 'getOrSetMany', run, keys)
-  }
-
-  private async serveInBatch(call: Call<T>): Promise<T> {
-    try {
-      const { mode = 'normal', signal } = call.options
-      const value =
-        mode === 'normal' && !signal?.aborted ? freshValueOfBatch(this.context, call.stored) : notFresh
-      return value === notFresh ? await this.misses.serve(call) : value
-    } finally {
-      call.onClassified()
-    }
+    return pace.follow(traced('cache', this, 'getOrSetMany', run, keys))
   }
 
   private checkLoad(load: unknown, options: CacheGetOptions): void {
@@ -244,7 +219,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
         await context.entries.set(stored, entry)
       })
     }
-    return traced('cache', this, 'set', run, key)
+    return pace.follow(traced('cache', this, 'set', run, key))
   }
 
   delete(key: KeyInput): Promise<boolean> {
@@ -264,7 +239,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
         return existed
       })
     }
-    return traced('cache', this, 'delete', run, key)
+    return pace.follow(traced('cache', this, 'delete', run, key))
   }
 
   invalidate(tags: string | readonly string[], how: How = 'stale'): Promise<void> {
@@ -277,7 +252,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       await this.change((context) => this.invalidateSlots(context, slots, how, names))
       invalidated(this.name, own, how)
     }
-    return traced('cache', this, 'invalidate', run, tags)
+    return pace.follow(traced('cache', this, 'invalidate', run, tags))
   }
 
   clear(how: How = 'gone'): Promise<void> {
@@ -288,7 +263,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       )
       invalidated(this.name, undefined, how)
     }
-    return traced('cache', this, 'clear', run)
+    return pace.follow(traced('cache', this, 'clear', run))
   }
 
   /** Invalidates the slots here and in the tier. `names` are the tag names, or undefined for all entries. */

@@ -5,6 +5,7 @@ import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { isPlainObject } from '../arguments/call-arguments.js'
 import { describe } from '../arguments/keys.js'
+import { pace } from '../requests/pace.js'
 import { pack } from '../values/pack.js'
 import type { Cache, CachedFunction, CachedOptions } from './api.js'
 import { checkCachedOptions } from './options.js'
@@ -27,8 +28,11 @@ export function cachedFunction<T, A extends readonly unknown[], R extends T>(
   }
   const { name, key = keyOfArguments, ...others } = options
   const keyOf = (args: A) => `${name}(${checkedKey(key(...args))})`
-  const cached = async (...args: A) => (await cache.getOrSet(keyOf(args), () => run(...args), others)) as R
-  return Object.assign(cached, { delete: async (...args: A) => cache.delete(keyOf(args)) })
+  const find = async (args: A) => (await cache.getOrSet(keyOf(args), () => run(...args), others)) as R
+  const remove = async (args: A) => cache.delete(keyOf(args))
+  return Object.assign((...args: A) => pace.follow(find(args)), {
+    delete: (...args: A) => pace.follow(remove(args)),
+  })
 }
 
 /** Refuses other results, such as undefined or a promise, which would give all arguments the same key. */

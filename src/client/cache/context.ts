@@ -6,16 +6,17 @@ import type { CacheGetOptions, Loader } from './api.js'
 import type { PersistedInvalidations } from './entries.js'
 import type { CacheEntry, EntryState } from './entry.js'
 import type { KeyLoad } from './key-load.js'
+import type { LoadBatch } from './load-batch.js'
 import type { LoadContext } from './outcome.js'
 
 /** A call that could not be served from shared memory. */
 export interface Call<T> {
   readonly stored: KeyInput
   readonly loaderKey: string
-  readonly loader: Loader<T>
+  readonly loader: Loader<T> | LoadBatch<T>
+  /** The key's position in its batch. */
+  readonly position?: number
   readonly options: CacheGetOptions
-  /** Called as soon as it is known whether the call is a hit, starts a load or joins one. */
-  readonly onClassified: () => void
 }
 
 /** The parts of a cache that belong to the current nodes. */

@@ -8,7 +8,7 @@
 
 import { cacheWall, lastHitWall } from '../../runtime/threads/clock.js'
 import type { KeyInput } from '../api/api.js'
-import type { ClusterCore } from '../cluster/core.js'
+import { pace } from '../requests/pace.js'
 import type { CacheGetOptions, Hit, Loader } from './api.js'
 import { type CacheContext, stateOf } from './context.js'
 import { isDueEarly } from './early-refresh.js'
@@ -64,22 +64,18 @@ export function freshValueOfBatch<T>(context: CacheContext<T>, stored: KeyInput)
 }
 
 /** Resolves to a fresh or stale value. Asks the nodes only if shared memory cannot serve the key. */
-export function get<T>(
-  context: CacheContext<T>,
-  core: ClusterCore,
-  stored: KeyInput,
-): Promise<T | undefined> {
+export function get<T>(context: CacheContext<T>, stored: KeyInput): Promise<T | undefined> {
   const { counts, decoded, entries } = context
   const index = decoded?.findFresh(stored)
   if (decoded !== undefined && index !== undefined) {
     counts.countHit()
-    return core.current.pace.resolve(decoded.valueAt(index) as T)
+    return pace.resolve(decoded.valueAt(index) as T)
   }
 
   const entry = entries.find(stored)
-  if (entry === undefined) return getFromNodes(context, stored)
+  if (entry === undefined) return pace.follow(getFromNodes(context, stored))
   const state = countRead(context, entry)
-  return core.current.pace.resolve(isUsable(state) ? decode(context, stored, entry, state) : undefined)
+  return pace.resolve(isUsable(state) ? decode(context, stored, entry, state) : undefined)
 }
 
 async function getFromNodes<T>(context: CacheContext<T>, stored: KeyInput): Promise<T | undefined> {

@@ -1,6 +1,7 @@
 // A single-flight load of one key, shared by all calls in this thread that want the value. It either takes
 // the key's lease and calls the loader, or waits for the thread that holds the lease and reads its result. If
-// there is no result because that thread has exited or stalled, it tries again.
+// there is no result because that thread has exited or stalled, it tries again. A load of
+// `getOrSetMany` does not call the loader itself: it is suspended until its batch resumes it (load-batch.ts).
 //
 // Invariant: the number of the last invalidation is read before the loader starts. A value whose origin
 // changed during the load is therefore invalid from the start.
@@ -8,22 +9,26 @@
 import { onAbort } from '../../base/abort.js'
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import { cacheWall, clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
+import { cacheWall, clearInterval, clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
 import type { Lease } from '../../runtime/threads/leases.js'
 import { within } from '../../runtime/threads/within.js'
 import { checkOptions } from '../arguments/option-checks.js'
 import { loadEnded } from '../cluster/diagnostics.js'
+import { pace } from '../requests/pace.js'
 import { type EncodedValue, encodeTransient } from '../values/codec.js'
-import type { KeepOptions, Load } from './api.js'
+import type { KeepOptions, Load, Loader } from './api.js'
 import { CacheEntry, headBytes, isInFuture, kinds } from './entry.js'
 import { tagNames } from './key-space.js'
-import { backgroundStallMs, foregroundStallMs, holdLease, outwaitLease } from './lease-heartbeat.js'
+import { backgroundStallMs, foregroundStallMs, outwaitLease, startHeartbeat } from './lease-heartbeat.js'
+import type { LoadBatch, Loaded, SuspendedLoad } from './load-batch.js'
+import { loaderEmpty, loaderTimeout } from './loader-error.js'
 import { checkTags, keepShape } from './options.js'
 import {
   isUncacheable,
   type LoadContext,
   type LoadOutcome,
   type LoadRequest,
+  type LoadSuccess,
   outcomeOf,
   storeOutcome,
   withCacheRemedy,
@@ -32,21 +37,33 @@ import type { LoadInFlight } from './tables.js'
 import { tierWrite } from './tier-link.js'
 
 /** The statistic that counts the call that started a load. It is reported as soon as it is known. */
-export type CallKind = 'hits' | 'misses' | 'joined'
+type CallKind = 'hits' | 'misses' | 'joined'
 
 /** How long after the load's timeout another thread may take over the lease. */
 const overdueMs: Millis = 500
 /** The longest time that calls wait for the loaded value to be stored. */
 export const storeWaitMsMax: Millis = 200
 const noValue = { encoding: 0, bytes: Buffer.alloc(0) }
+/** Stands in for the loader of a batch while the tier is consulted. */
+const noLoader = () => undefined as never
+/** `loads` are this thread's loads that other calls may join, by key. */
+type JoinableContext<T> = LoadContext<T> & { readonly loads: Map<string, KeyLoad<T>> }
 
-export class KeyLoad<T> implements LoadInFlight {
-  readonly ended: Promise<LoadOutcome<T>>
-  /** Its signal is created on first use, which takes microseconds. Most loaders never ask for it. */
-  private readonly controller = new AbortController()
+export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T> {
+  private readonly batch: LoadBatch<T> | undefined
+  private outcome: LoadOutcome<T> | undefined
+  /** Created by the first `wait`. */
+  private ended: Promise<LoadOutcome<T>> | undefined
+  private onEnded: ((outcome: LoadOutcome<T>) => void) | undefined
+  private onAwaited: (() => void) | undefined
+  /** Created on first use, which takes microseconds. Most loaders never ask for the signal. */
+  private controller: AbortController | undefined
+  private heartbeat: NodeJS.Timeout | undefined
+  /** The number of the last invalidation before the loader started. */
+  private number = 0
+  private isClassified = false
   private cancellation: RingspunError | undefined
   private rejectLoader: ((reason: RingspunError) => void) | undefined
-  private onClassified: ((how: CallKind) => void) | undefined
   /** The number of waiting calls. */
   private calls = 0
   private isBackground: boolean
@@ -61,19 +78,46 @@ export class KeyLoad<T> implements LoadInFlight {
   /** True if the value is being refreshed before expiry. The tier's identical value must not be reused. */
   private isEarly = false
 
-  /** Without the callback, the load is a background refresh. */
+  /** A `refresh` runs in the background. A `retry` is for a call that the statistics have already counted. */
   constructor(
-    private readonly context: LoadContext<T>,
-    private readonly request: LoadRequest<T>,
-    onClassified?: (how: CallKind) => void,
+    private readonly context: JoinableContext<T>,
+    readonly request: LoadRequest<T>,
+    private readonly cause: 'call' | 'retry' | 'refresh',
   ) {
-    this.onClassified = onClassified
-    this.isBackground = onClassified === undefined
-    const { loads } = context.tables
-    loads.add(this)
-    this.ended = this.run()
-      .catch((error: unknown): LoadOutcome<T> => ({ type: 'failed', error }))
-      .finally(() => loads.delete(this))
+    this.isBackground = cause === 'refresh'
+    this.batch = typeof request.loader === 'function' ? undefined : request.loader
+    this.batch?.expect()
+    context.tables.loads.add(this)
+    if (request.options.mode !== 'bypass') context.loads.set(request.text, this)
+    void this.endWith(this.run())
+  }
+
+  /** Ends the load with the outcome of `work`. There is no outcome if the load was suspended. */
+  private async endWith(work: Promise<LoadOutcome<T> | undefined>): Promise<void> {
+    let outcome: LoadOutcome<T> | undefined
+    try {
+      outcome = await work
+    } catch (error) {
+      this.release()
+      outcome = { type: 'failed', error }
+    }
+    if (outcome === undefined) return
+    const { tables, loads } = this.context
+    this.classify(undefined)
+    tables.loads.delete(this)
+    if (loads.get(this.request.text) === this) loads.delete(this.request.text)
+    this.outcome = outcome
+    this.onEnded?.(outcome)
+  }
+
+  private get signal(): AbortSignal {
+    this.controller ??= new AbortController()
+    if (this.cancellation !== undefined) this.controller.abort(this.cancellation)
+    return this.controller.signal
+  }
+
+  private get allowanceMs(): Millis {
+    return this.batch?.allowanceMs ?? 0
   }
 
   /**
@@ -88,7 +132,14 @@ export class KeyLoad<T> implements LoadInFlight {
   cancel(reason: RingspunError): void {
     this.cancellation ??= reason
     this.rejectLoader?.(reason)
-    this.controller.abort(reason)
+    this.controller?.abort(reason)
+    this.batch?.cancel(this, reason)
+  }
+
+  /** Counts a call as waiting. The call must then `wait`, but may do so much later. */
+  join(): this {
+    this.calls++
+    return this
   }
 
   /** Waits for the outcome. After `patienceMs`, returns undefined while the load runs in the background. */
@@ -98,9 +149,14 @@ export class KeyLoad<T> implements LoadInFlight {
     signal: AbortSignal | undefined,
     patienceMs = Number.POSITIVE_INFINITY,
   ): Promise<LoadOutcome<T> | undefined> {
-    this.calls++
+    this.ended ??= new Promise((resolve) => {
+      if (this.outcome === undefined) this.onEnded = resolve
+      else resolve(this.outcome)
+    })
+    const { ended } = this
+    this.onAwaited?.()
     const isPatient = patienceMs === Number.POSITIVE_INFINITY
-    if (signal === undefined && isPatient) return this.ended
+    if (signal === undefined && isPatient) return ended
     return new Promise((resolve, reject) => {
       const late = () => {
         this.isBackground = true
@@ -120,7 +176,7 @@ export class KeyLoad<T> implements LoadInFlight {
         unsubscribe()
       }
       const unsubscribe = onAbort(signal, aborted)
-      void this.ended.then((outcome) => {
+      void ended.then((outcome) => {
         end()
         resolve(outcome)
       })
@@ -142,9 +198,9 @@ export class KeyLoad<T> implements LoadInFlight {
     this.cancel(new RingspunError('aborted', 'all calls that waited for this loader were aborted'))
   }
 
-  private async run(): Promise<LoadOutcome<T>> {
+  private async run(): Promise<LoadOutcome<T> | undefined> {
     const { tables, settings, entries } = this.context
-    const { request, controller } = this
+    const { request } = this
     const { leases } = tables
     if (request.options.mode === 'bypass') {
       this.classify('misses')
@@ -153,13 +209,18 @@ export class KeyLoad<T> implements LoadInFlight {
     for (;;) {
       // The result of the other load will be newer than this. Anything older may predate a `delete`.
       const since = cacheWall()
-      const taken = leases.take(request.leaseKey, settings.timeout + overdueMs, this.stallMs())
+      const taken = leases.take(
+        request.leaseKey,
+        settings.timeout + overdueMs + this.allowanceMs,
+        this.stallMs(),
+      )
       const lease = taken instanceof Promise ? await taken : taken
       this.lease = lease
       if (lease === undefined || lease.isOwn) return this.lead(lease)
       this.classify('joined')
       this.hasWaited = true
-      const hasEnded = await outwaitLease(leases, lease, controller.signal, () => this.calls > 0)
+      if (this.batch !== undefined && this.ended === undefined) await this.untilAwaited()
+      const hasEnded = await outwaitLease(leases, lease, this.signal, () => this.calls > 0)
       if (!hasEnded) return this.lead(undefined)
       const isNew = ({ createdAt }: CacheEntry) => createdAt >= since && !isInFuture(createdAt, cacheWall())
       const entry = await entries.read(request.key)
@@ -167,6 +228,19 @@ export class KeyLoad<T> implements LoadInFlight {
       const outcome = await entries.readOutcome(request.text)
       if (outcome !== undefined && isNew(outcome)) return this.adopt(outcome) ?? this.lead(undefined)
     }
+  }
+
+  /**
+   * Watching another thread's lease takes timers and signals, so a batch does it for one window at a time.
+   */
+  private untilAwaited(): Promise<void> {
+    if (this.calls === 0 && this.isBackground) {
+      this.cancellation = new RingspunError('aborted', 'another thread is refreshing the key')
+      throw this.cancellation
+    }
+    return new Promise((resolve) => {
+      this.onAwaited = resolve
+    })
   }
 
   /** Returns another load's outcome, or undefined if this thread must load an uncacheable value itself. */
@@ -180,45 +254,44 @@ export class KeyLoad<T> implements LoadInFlight {
   }
 
   /** How long this thread's event loop may stop before other threads revoke its lease. */
-  private stallMs(): Millis {
-    if (this.isBackground && this.calls === 0) return backgroundStallMs
-    return this.hasWaited ? this.context.settings.timeout + overdueMs : foregroundStallMs
+  stallMs(): Millis {
+    if (this.isBackground && this.calls === 0) return backgroundStallMs + this.allowanceMs
+    return (this.hasWaited ? this.context.settings.timeout + overdueMs : foregroundStallMs) + this.allowanceMs
   }
 
-  private classify(how: CallKind): void {
-    this.onClassified?.(how)
-    this.onClassified = undefined
+  /** `how` is undefined if the load has failed before it was known. */
+  private classify(how: CallKind | undefined): void {
+    if (this.isClassified) return
+    this.isClassified = true
+    if (how !== undefined && this.cause === 'call') this.context.counts.count(how)
+    this.batch?.decided()
   }
 
   /**
    * Loads the key as the holder of its lease. `lease` is undefined if the lease table is full or the lease
    * is stuck in another thread, and the value then goes only to the calls in this thread.
    */
-  private async lead(lease: Lease | undefined): Promise<LoadOutcome<T>> {
-    const { leases } = this.context.tables
-    const release = lease === undefined ? () => {} : holdLease(leases, lease, () => this.stallMs())
-    try {
-      const known = await this.findKnown()
-      if (known !== undefined) {
-        this.classify(known.type === 'failed' ? 'misses' : 'hits')
-        release()
-        return known
-      }
-      this.classify('misses')
-      const outcome = await this.load()
-      if (lease !== undefined) await this.storeAndRelease(lease, outcome, release)
-      return outcome
-    } catch (error) {
-      release()
-      throw error
-    }
+  private async lead(lease: Lease | undefined): Promise<LoadOutcome<T> | undefined> {
+    this.heartbeat = lease && startHeartbeat(this.context.tables.leases, lease, this, this.allowanceMs)
+    const known = await this.findKnown()
+    this.classify(known === undefined || known.type === 'failed' ? 'misses' : 'hits')
+    if (known === undefined) return this.load()
+    this.release()
+    return known
+  }
+
+  private release(): void {
+    clearInterval(this.heartbeat)
+    this.heartbeat = undefined
+    if (this.lease?.isOwn) this.context.tables.leases.release(this.lease)
   }
 
   /**
    * Stores the outcome, which is usually immediate. If the store is slow, this thread's calls return first,
    * and the lease makes other calls wait for the write.
    */
-  private async storeAndRelease(lease: Lease, outcome: LoadOutcome<T>, release: () => void): Promise<void> {
+  private async storeAndRelease(lease: Lease, outcome: LoadOutcome<T>): Promise<void> {
+    const release = () => this.release()
     const { context, request, hasFailedBefore } = this
     const kept = storeOutcome(context, request, lease, outcome, hasFailedBefore).then(release, release)
     await within(kept, { ms: storeWaitMsMax })
@@ -247,49 +320,88 @@ export class KeyLoad<T> implements LoadInFlight {
     return isRecent && options.mode !== 'load' ? this.adopt(outcome) : undefined
   }
 
-  private async load(): Promise<LoadOutcome<T>> {
-    const { name, counts, tables } = this.context
-    const { number, begunAt: startedAt } = { number: tables.invalidations.last, begunAt: now() }
+  /** Resolves to undefined if the load now waits for its batch. */
+  private async load(): Promise<LoadOutcome<T> | undefined> {
+    const { context, request } = this
+    const { loader } = request
+    const startedAt = now()
+    this.number = context.tables.invalidations.last
     let kept: KeepOptions = {}
     const keep = (options: KeepOptions) => {
       checkOptions(options, keepShape, 'keep')
       kept = { ...kept, ...options }
     }
     let isInTier = false
+    const foundInTier = () => {
+      isInTier = true
+    }
+    try {
+      let value: T | undefined
+      if (typeof loader === 'function') value = await this.callLoader(loader, keep, foundInTier)
+      else {
+        if (context.settings.hasTier) value = await this.callLoader(noLoader, keep, foundInTier)
+        if (!isInTier) return this.suspend(loader)
+      }
+      return this.complete({ value, kept, ms: now() - startedAt }, isInTier)
+    } catch (error) {
+      return this.complete({ error, ms: now() - startedAt }, isInTier)
+    }
+  }
+
+  private suspend(batch: LoadBatch<T>): undefined {
+    if (this.cancellation !== undefined) throw this.cancellation
+    this.dueAt = now() + this.context.settings.timeout + batch.allowanceMs
+    // Only the read of the tier has used these.
+    this.controller = undefined
+    this.rejectLoader = undefined
+    batch.add(this)
+  }
+
+  resume(loaded: Loaded<T>): Promise<void> {
+    return this.endWith(this.complete(loaded, false))
+  }
+
+  /** Encodes, counts and stores the result of the loader or the tier. */
+  private async complete(loaded: Loaded<T>, isInTier: boolean): Promise<LoadOutcome<T>> {
+    const { name, counts } = this.context
     let outcome: LoadOutcome<T>
     try {
-      const value = await this.callLoader(keep, () => {
-        isInTier = true
-      })
-      outcome = this.valueLoaded(value, kept, number, now() - startedAt)
+      if ('error' in loaded) throw loaded.error
+      outcome = this.valueLoaded(loaded.value, loaded.kept, this.number, loaded.ms)
+      pace.charge(outcome.entry.end)
     } catch (error) {
       outcome = { type: 'failed', error }
     }
-    // A value that came from the tier need not be written back to it.
-    if (isInTier) return outcome.type === 'entry' ? { ...outcome, forTier: undefined } : outcome
-    const ms = now() - startedAt
-    counts.countLoad(ms, outcome.type === 'failed' ? outcome : undefined)
-    loadEnded(name, this.request.loaderKey, ms, outcome.type === 'failed' ? outcome.error : undefined)
+    if (!isInTier) {
+      const failure = outcome.type === 'failed' ? outcome : undefined
+      counts.countLoad(loaded.ms, failure)
+      loadEnded(name, this.request.loaderKey, loaded.ms, failure?.error)
+    } else if (outcome.type === 'entry') {
+      // A value that came from the tier need not be written back to it.
+      outcome = { ...outcome, forTier: undefined }
+    }
+    if (this.lease?.isOwn) await this.storeAndRelease(this.lease, outcome)
     return outcome
   }
 
   /** Calls the loader, unless the tier has a value. In that case it calls `foundInTier`. */
-  private callLoader(keep: Load<T>['keep'], foundInTier: () => void): Promise<T> {
-    const { previous, request, controller, context, isEarly } = this
+  private callLoader(loader: Loader<T>, keep: Load<T>['keep'], foundInTier: () => void): Promise<T> {
+    const { previous, request, context, isEarly } = this
+    const signalOf = () => this.signal
     const show = () => {
       this.decodedPrevious ??= { value: previous?.value }
       return this.decodedPrevious.value as T | undefined
     }
     const { timeout } = context.settings
     this.dueAt = now() + timeout
-    const { loaderKey: key, text, loader, options } = request
+    const { loaderKey: key, text, options } = request
     const { mode = 'normal' } = options
     const tier = mode === 'bypass' ? undefined : context.tier()
     const newerThan = mode === 'load' ? Number.POSITIVE_INFINITY : isEarly ? (previous?.expiresAt ?? 0) : 0
     const load: Load<T> = {
       key,
       get signal() {
-        return controller.signal
+        return signalOf()
       },
       keep,
       get previous() {
@@ -298,10 +410,7 @@ export class KeyLoad<T> implements LoadInFlight {
     }
     return new Promise((resolve, reject) => {
       if (this.cancellation !== undefined) throw this.cancellation
-      const timer = setTimeout(() => {
-        const reason = `the loader of ${JSON.stringify(key.slice(0, keyExcerptMax))} took longer than ${timeout} ms`
-        this.cancel(new RingspunError('loader-timeout', reason, { timeout }))
-      }, timeout)
+      const timer = setTimeout(() => this.cancel(loaderTimeout(key, timeout)), timeout)
       this.rejectLoader = reject
       const ended = (settle: () => void) => {
         clearTimeout(timer)
@@ -316,11 +425,13 @@ export class KeyLoad<T> implements LoadInFlight {
     })
   }
 
-  private valueLoaded(value: T, kept: KeepOptions, number: number, loadMs: Millis): LoadOutcome<T> {
-    if (value === undefined) {
-      const reason = `the loader returned no value for ${JSON.stringify(this.request.loaderKey.slice(0, keyExcerptMax))}`
-      throw new RingspunError('loader-empty', reason)
-    }
+  private valueLoaded(
+    value: T | undefined,
+    kept: KeepOptions,
+    number: number,
+    loadMs: Millis,
+  ): LoadSuccess<T> {
+    if (value === undefined) throw loaderEmpty(this.request.loaderKey)
     const { settings, valueBytesMax } = this.context
     const { options } = this.request
     const { ttl = options.ttl ?? settings.ttl } = kept
@@ -369,7 +480,6 @@ export class KeyLoad<T> implements LoadInFlight {
   }
 }
 
-const keyExcerptMax = 60
 /** The longest delay that a timer supports. */
 const timerMsMax: Millis = 0x7fff_ffff
 

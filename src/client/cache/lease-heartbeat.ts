@@ -18,13 +18,17 @@ export const foregroundStallMs: Millis = 5_000
 
 type AnyLeases = CacheTables['leases']
 
-/** Renews a lease until the returned function is called, which releases it. */
-export function holdLease(leases: AnyLeases, lease: Lease, stallMs: () => Millis): () => void {
-  const timer = setInterval(() => leases.renew(lease, stallMs()), heartbeatMs).unref()
-  return () => {
-    clearInterval(timer)
-    leases.release(lease)
-  }
+/**
+ * Renews a lease until the timer is cleared. `allowanceMs` is the part of `stallMs` that a batch has added.
+ */
+export function startHeartbeat(
+  leases: AnyLeases,
+  lease: Lease,
+  load: { stallMs(): Millis },
+  allowanceMs: Millis,
+): NodeJS.Timeout {
+  const everyMs = heartbeatMs + Math.floor(allowanceMs / 4)
+  return setInterval(() => leases.renew(lease, load.stallMs()), everyMs).unref()
 }
 
 /**

@@ -1,55 +1,107 @@
 // Combines the loads of `getOrSetMany` into one call of its loader. Each missing key has its own load and its
-// own lease. Their loaders wait here until it is known which keys need loading, and are then resolved
-// together.
+// own lease. The loads are suspended here until it is known which keys need loading, share one timer and one
+// signal, and are resumed a window at a time.
+//
+// Invariant: every load that was added is resumed exactly once.
 
 import { types } from 'node:util'
 import { RingspunError } from '../../base/errors.js'
-import { setImmediate } from '../../runtime/threads/clock.js'
+import type { Millis } from '../../base/units.js'
+import { clearTimeout, now, setImmediate, setTimeout } from '../../runtime/threads/clock.js'
+import { within } from '../../runtime/threads/within.js'
 import { isPlainObject } from '../arguments/call-arguments.js'
 import { describe } from '../arguments/keys.js'
-import type { KeepOptions, Load, LoadedMany, Loader, ManyLoader } from './api.js'
+import { checkOptions } from '../arguments/option-checks.js'
+import { pace } from '../requests/pace.js'
+import type { KeepOptions, LoadedMany, ManyLoader } from './api.js'
+import { loaderTimeout } from './loader-error.js'
+import { keepShape } from './options.js'
 
-interface Waiting<T> {
-  readonly index: number
-  readonly load: Load<T>
-  readonly resolve: (value: T) => void
-  readonly reject: (error: unknown) => void
+/** The number of keys that a batch looks up, stores or waits for at the same time. */
+export const windowKeys = 128
+/** An unresponsive node delays each window of lookups by at most this time. */
+const lookupMsMax: Millis = 50
+/** Several times the CPU time that a key takes outside the loader. */
+const allowanceMsPerKey: Millis = 0.5
+
+/** The result of a loader for one key. `ms` is the duration of the loader. */
+export type Loaded<T> = { readonly ms: Millis } & (
+  | { readonly value: T | undefined; readonly kept: KeepOptions }
+  | { readonly error: unknown }
+)
+
+/** A load that waits for the loader of its batch (key-load.ts). */
+export interface SuspendedLoad<T> {
+  readonly request: { readonly loaderKey: string; readonly position: number }
+  /** Stores the result and ends the load. It never rejects. */
+  resume(loaded: Loaded<T>): Promise<void>
+}
+
+/** One call of the loader. */
+interface LoaderCall<T> {
+  /** The loads that have not been cancelled. */
+  readonly loads: Set<SuspendedLoad<T>>
+  readonly controller: AbortController
+  readonly startedAt: Millis
 }
 
 export class LoadBatch<T> {
-  /** The number of keys for which it is not yet known whether this batch must load them. */
-  private undecided: number
-  private waiting: Waiting<T>[] = []
+  /** The time that the batch's leases get in addition, because each key also waits for the others. */
+  readonly allowanceMs: Millis
+  /** The lookups and loads for which it is not yet known whether they need the loader. */
+  private undecided = 0
+  private onDecided: (() => void) | undefined
+  private isSealed = false
   private isDue = false
+  private waiting = new Set<SuspendedLoad<T>>()
+  private readonly calls = new Set<LoaderCall<T>>()
+  private readonly cancelled = new Map<SuspendedLoad<T>, Loaded<T>>()
 
   constructor(
     private readonly loadMany: ManyLoader<T>,
     keys: number,
+    private readonly timeout: Millis,
   ) {
-    this.undecided = keys
+    this.allowanceMs = Math.ceil(keys * allowanceMsPerKey)
   }
 
-  /** Returns the loader for one key. */
-  loaderOf(index: number): Loader<T> {
-    return (load) =>
-      new Promise((resolve, reject) => {
-        this.waiting.push({ index, load, resolve, reject })
-        this.loadSoon()
-      })
+  /** Delays the loader until a matching call of `decided`. */
+  expect(): void {
+    this.undecided++
   }
 
-  /**
-   * Returns a callback that reports that one key has been served, or that its loader is about to be called.
-   * Only its first call has an effect.
-   */
-  decisionCallback(): () => void {
-    let isDecided = false
-    return () => {
-      if (isDecided) return
-      isDecided = true
-      this.undecided--
-      this.loadSoon()
-    }
+  readonly decided = (): void => {
+    if (--this.undecided === 0) this.onDecided?.()
+    this.loadSoon()
+  }
+
+  /** Waits briefly for the lookups in flight. */
+  async whenDecided(): Promise<void> {
+    if (this.undecided === 0) return
+    const decided = new Promise<void>((resolve) => {
+      this.onDecided = resolve
+    })
+    await within(decided, { ms: lookupMsMax })
+  }
+
+  /** Called when the lookups of all keys have started. */
+  seal(): void {
+    this.isSealed = true
+    this.loadSoon()
+  }
+
+  add(load: SuspendedLoad<T>): void {
+    this.waiting.add(load)
+    this.loadSoon()
+  }
+
+  /** Fails a load that still waits for the loader. A loader is aborted once all its loads are cancelled. */
+  cancel(load: SuspendedLoad<T>, error: RingspunError): void {
+    const call = [...this.calls].find(({ loads }) => loads.has(load))
+    if (!(call?.loads ?? this.waiting).delete(load)) return
+    this.cancelled.set(load, { error, ms: call === undefined ? 0 : now() - call.startedAt })
+    if (this.cancelled.size === 1) void resumeAll(drain(this.cancelled))
+    if (call?.loads.size === 0) call.controller.abort(error)
   }
 
   /**
@@ -57,55 +109,90 @@ export class LoadBatch<T> {
    * arrive in quick succession.
    */
   private loadSoon(): void {
-    if (this.undecided > 0 || this.isDue) return
+    if (!this.isSealed || this.undecided > 0 || this.isDue || this.waiting.size === 0) return
     this.isDue = true
     setImmediate(() => {
       this.isDue = false
-      if (this.waiting.length > 0) void this.load()
+      if (this.waiting.size > 0) void this.load()
     })
   }
 
   private async load(): Promise<void> {
-    const waiting = this.waiting.sort((a, b) => a.index - b.index)
-    this.waiting = []
+    const call = { loads: this.waiting, controller: new AbortController(), startedAt: now() }
+    this.waiting = new Set()
+    const ordered = [...call.loads].sort((a, b) => a.request.position - b.request.position)
+    const resultAt = await this.callLoader(call, ordered)
+    const results = function* (): Results<T> {
+      for (const [at, load] of ordered.entries()) if (call.loads.has(load)) yield [load, resultAt(at)]
+    }
+    await resumeAll(results())
+  }
+
+  private async callLoader(
+    call: LoaderCall<T>,
+    ordered: readonly SuspendedLoad<T>[],
+  ): Promise<(at: number) => Loaded<T>> {
+    const { controller, startedAt } = call
+    const { signal } = controller
+    const keys = ordered.map(({ request }) => request.loaderKey)
+    const [first = ''] = keys
+    const timer = setTimeout(() => controller.abort(loaderTimeout(first, this.timeout)), this.timeout)
+    let given: KeepOptions = {}
     const keep = (options: KeepOptions) => {
-      for (const { load } of waiting) load.keep(options)
+      checkOptions(options, keepShape, 'keep')
+      given = { ...given, ...options }
     }
+    this.calls.add(call)
     try {
-      const keys = waiting.map(({ load }) => load.key)
-      const values = inOrder(await this.loadMany(keys, { signal: signalOf(waiting), keep }), keys)
-      // A key without a value resolves to undefined, which fails its load.
-      for (const [index, { resolve }] of waiting.entries()) resolve(values[index] as T)
+      const returned = await within(Promise.resolve(this.loadMany(keys.slice(), { signal, keep })), {
+        signal,
+      })
+      const [ms, kept] = [now() - startedAt, given]
+      clearTimeout(timer)
+      const values = await inOrder(returned, keys)
+      return (at) => ({ value: values[at], kept, ms })
     } catch (error) {
-      for (const { reject } of waiting) reject(error)
+      const failure = { error, ms: now() - startedAt }
+      return () => failure
+    } finally {
+      clearTimeout(timer)
+      this.calls.delete(call)
     }
+  }
+}
+
+type Results<T> = Iterable<readonly [SuspendedLoad<T>, Loaded<T>]>
+
+/** Yields the entries of a map, including those that are added meanwhile, and then empties it. */
+function* drain<K, V>(map: Map<K, V>): Generator<[K, V]> {
+  yield* map
+  map.clear()
+}
+
+/** Each window waits for its writes, which would otherwise time out behind each other. */
+async function resumeAll<T>(results: Results<T>): Promise<void> {
+  const window: Promise<void>[] = []
+  for (const [load, loaded] of results) {
+    if (window.push(load.resume(loaded)) === windowKeys) await Promise.all(window.splice(0))
+    if (pace.isSpent()) await pace.nextTurn()
   }
 }
 
 /** Returns the loaded values in the order of the keys, with undefined where a Map or object has no value. */
-function inOrder<T>(loaded: LoadedMany<T>, keys: readonly string[]): readonly (T | undefined)[] {
-  if (Array.isArray(loaded) && loaded.length === keys.length) return loaded
+async function inOrder<T>(
+  loaded: LoadedMany<T>,
+  keys: readonly string[],
+): Promise<readonly (T | undefined)[]> {
+  if (Array.isArray(loaded) && loaded.length === keys.length) return loaded.slice()
   if (types.isMap(loaded)) {
     // Database IDs are often numbers, whereas keys are strings.
-    const byKey = new Map(
-      Array.from(loaded as ReadonlyMap<unknown, T>, ([key, value]) => [String(key), value]),
-    )
-    return keys.map((key) => byKey.get(key))
+    const byKey = new Map<string, T>()
+    await pace.map(loaded as ReadonlyMap<unknown, T>, ([key, value]) => byKey.set(String(key), value))
+    return pace.map(keys, (key) => byKey.get(key))
   }
   if (isPlainObject(loaded))
-    return keys.map((key) => (Object.hasOwn(loaded, key) ? (loaded[key] as T) : undefined))
+    return pace.map(keys, (key) => (Object.hasOwn(loaded, key) ? (loaded[key] as T) : undefined))
   const got = Array.isArray(loaded) ? `an array of ${loaded.length}` : describe(loaded)
   const reason = `the loader returned ${got} for ${keys.length} keys: return a Map or a plain object indexed by key`
   throw new RingspunError('loader-empty', reason)
-}
-
-/** Returns a signal that is aborted once all loads of the batch have been aborted. */
-function signalOf(waiting: readonly { readonly load: { readonly signal: AbortSignal } }[]): AbortSignal {
-  const controller = new AbortController()
-  let left = waiting.length
-  const aborted = ({ target }: Event) => {
-    if (--left === 0) controller.abort((target as AbortSignal).reason)
-  }
-  for (const { load } of waiting) load.signal.addEventListener('abort', aborted, { once: true })
-  return controller.signal
 }

@@ -1,6 +1,7 @@
 // Passes a loader's error to calls in other threads, as a copy of its name, message and code.
 
 import { isErrorCode, RingspunError } from '../../base/errors.js'
+import type { Millis } from '../../base/units.js'
 import { type EncodedValue, encodings } from '../values/codec.js'
 
 const charactersMax = 10_000
@@ -39,4 +40,16 @@ export function decodeFailure(text: string): Error {
   // As in Node's own errors, `name` is not enumerable.
   Object.defineProperty(error, 'name', { value: name, configurable: true, writable: true })
   return code === undefined ? error : Object.assign(error, { code })
+}
+
+const keyExcerptMax = 60
+const excerptOf = (key: string) => JSON.stringify(key.slice(0, keyExcerptMax))
+
+export function loaderTimeout(key: string, timeout: Millis): RingspunError {
+  const reason = `the loader of ${excerptOf(key)} took longer than ${timeout} ms`
+  return new RingspunError('loader-timeout', reason, { timeout })
+}
+
+export function loaderEmpty(key: string): RingspunError {
+  return new RingspunError('loader-empty', `the loader returned no value for ${excerptOf(key)}`)
 }

@@ -2,11 +2,24 @@
 // entry from the nodes, and serves it, refreshes it in the background, or waits for a load (key-load.ts).
 
 import type { Millis } from '../../base/units.js'
-import { cacheWall } from '../../runtime/threads/clock.js'
+import { cacheWall, now } from '../../runtime/threads/clock.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { type CacheContext, type Call, stateOf } from './context.js'
-import { abortedCall, type CallKind, KeyLoad, untilAborted } from './key-load.js'
-import type { LoadRequest } from './outcome.js'
+import { abortedCall, KeyLoad, untilAborted } from './key-load.js'
+import type { LoadRequest, LoadSuccess } from './outcome.js'
+
+/** A call that has started or joined a load. */
+interface Joined<T> {
+  readonly type: 'joined'
+  readonly request: LoadRequest<T>
+  readonly load: KeyLoad<T>
+  /** The number of the last invalidation before the call. */
+  readonly startNumber: number
+  /** When the call settles for the key's entry in `grace`. Undefined if there is no such entry. */
+  readonly fallbackAt: Millis | undefined
+}
+
+export type Lookup<T> = LoadSuccess<T> | Joined<T>
 
 export class Misses<T> {
   constructor(
@@ -19,8 +32,19 @@ export class Misses<T> {
     return this.cache.context
   }
 
-  /** Reads the entry, with messages if necessary, and loads the key if the entry is not usable. */
   async serve(call: Call<T>): Promise<T> {
+    return this.valueOf(await this.resultOf(await this.lookUp(call)))
+  }
+
+  valueOf(result: LoadSuccess<T>): T {
+    return result.type === 'value' ? result.value : (this.context.entries.valueOf(result.entry) as T)
+  }
+
+  /**
+   * Reads the entry, with messages if necessary, and joins a load if the entry is not usable. The caller must
+   * pass the result to `resultOf`.
+   */
+  async lookUp(call: Call<T>): Promise<Lookup<T>> {
     const { counts, entries, settings } = this.context
     const { caches } = this.core.current
     const { mode = 'normal', signal } = call.options
@@ -31,82 +55,73 @@ export class Misses<T> {
     // With copied tables, this thread only learns of earlier invalidations when the read's response arrives.
     if (caches.areCopies) startNumber = this.core.current.caches.invalidations.last
     const state = stateOf(this.context, entry, cacheWall())
-    if (entry === undefined || state === 'gone') return this.waitForLoad(call, startNumber, false)
-    if (state === 'grace' && settings.patience > 0) return this.waitForLoad(call, startNumber, true)
+    if (entry === undefined || state === 'gone' || (state === 'grace' && settings.patience > 0)) {
+      const request = this.requestOf(call, mode === 'load' ? cacheWall() - 1 : 0)
+      const fallbackAt = state === 'grace' ? now() + settings.patience : undefined
+      return { type: 'joined', request, load: this.joinLoad(request, 'call'), startNumber, fallbackAt }
+    }
     counts.count(state === 'fresh' ? 'hits' : 'staleHits')
-    call.onClassified()
     if (state !== 'fresh') this.refresh(call, entry.createdAt)
-    return entries.valueOf(entry) as T
+    return { type: 'entry', entry }
+  }
+
+  resultOf(lookup: Lookup<T>): LoadSuccess<T> | Promise<LoadSuccess<T>> {
+    return lookup.type === 'joined' ? this.waitForLoad(lookup) : lookup
   }
 
   /** Loads a key in the background unless this thread already is. `createdAt` names the entry to replace. */
-  refresh(call: Omit<Call<T>, 'onClassified'>, createdAt: Millis): void {
+  refresh(call: Call<T>, createdAt: Millis): void {
     const request = this.requestOf(call, createdAt)
-    if (this.context.loads.get(request.text)?.isCurrent !== true) this.startLoad(request, undefined)
+    if (this.context.loads.get(request.text)?.isCurrent !== true)
+      new KeyLoad(this.context, request, 'refresh')
   }
 
   private requestOf(
-    { stored, loaderKey, loader, options }: Omit<Call<T>, 'onClassified'>,
+    { stored, loaderKey, loader, position = 0, options }: Call<T>,
     newerThan: Millis,
   ): LoadRequest<T> {
     const { key, text, leaseKey } = this.context.keys.identify(stored)
-    return { key, text, leaseKey, loaderKey, loader, options, newerThan }
+    return { key, text, leaseKey, loaderKey, loader, position, options, newerThan }
   }
 
-  private startLoad(
-    request: LoadRequest<T>,
-    onClassified: ((how: CallKind) => void) | undefined,
-  ): KeyLoad<T> {
-    const { loads } = this.context
-    const { text, options } = request
-    const load = new KeyLoad(this.context, request, onClassified)
-    if (options.mode === 'bypass') return load
-    loads.set(text, load)
-    void load.ended.then(() => {
-      if (loads.get(text) === load) loads.delete(text)
-    })
-    return load
+  /** Joins this thread's load of the key, which it starts if there is none. */
+  private joinLoad(request: LoadRequest<T>, cause: 'call' | 'retry'): KeyLoad<T> {
+    const { context } = this
+    const known = request.options.mode === 'bypass' ? undefined : context.loads.get(request.text)
+    if (known?.isCurrent !== true) return new KeyLoad(context, request, cause).join()
+    if (cause === 'call') context.counts.count('joined')
+    return known.join()
   }
 
-  /** Starts or joins a load and returns its value. `hasFallback` means the key has an entry in `grace`. */
-  private async waitForLoad(call: Call<T>, startNumber: number, hasFallback: boolean): Promise<T> {
+  private async waitForLoad(joined: Joined<T>): Promise<LoadSuccess<T>> {
+    const { request, startNumber, fallbackAt } = joined
     const { invalidations } = this.core.current.caches
-    const { counts, entries, settings, scopeSlots } = this.context
-    const { signal, mode } = call.options
-    const request = this.requestOf(call, mode === 'load' ? cacheWall() - 1 : 0)
-    let isCounted = false
-    const count = (how: CallKind) => {
-      if (!isCounted) counts.count(how)
-      isCounted = true
-      call.onClassified()
-    }
-    for (;;) {
-      const known = mode === 'bypass' ? undefined : this.context.loads.get(request.text)
-      const isKnown = known?.isCurrent === true
-      if (isKnown) count('joined')
-      const load = isKnown ? known : this.startLoad(request, count)
-      let outcome = hasFallback ? await load.wait(signal, settings.patience) : undefined
-      if (hasFallback && (outcome === undefined || outcome.type === 'failed')) {
+    const { entries, scopeSlots } = this.context
+    const { signal } = request.options
+    for (let { load } = joined; ; load = this.joinLoad(request, 'retry')) {
+      const patienceMs = Math.max(0, Math.ceil((fallbackAt ?? Number.POSITIVE_INFINITY) - now()))
+      let outcome = await load.wait(signal, patienceMs)
+      if (fallbackAt !== undefined && (outcome === undefined || outcome.type === 'failed')) {
         // Read the entry again, because it may have been removed or replaced since the call started.
-        const entry = await untilAborted(entries.read(call.stored), signal)
+        const entry = await untilAborted(entries.read(request.key), signal)
         if (entry !== undefined && stateOf(this.context, entry, cacheWall()) !== 'gone')
-          return entries.valueOf(entry) as T
+          return { type: 'entry', entry }
       }
-      outcome ??= await load.wait(signal)
+      outcome ??= await load.join().wait(signal)
       if (outcome.type === 'failed') throw outcome.error
-      if (isKnown && outcome.type === 'entry' && outcome.isFound === true) {
-        // The load may have found this entry before the call started, and the key may have been deleted in
-        // between.
-        const found = await untilAborted(entries.read(call.stored), signal)
-        if (found !== undefined && stateOf(this.context, found, cacheWall()) === 'fresh')
-          return entries.valueOf(found) as T
+      if (load.request !== request && outcome.type === 'entry' && outcome.isFound === true) {
+        // Another call's load may have found this entry before this call started, and the key may have been
+        // deleted in between.
+        const entry = await untilAborted(entries.read(request.key), signal)
+        if (entry !== undefined && stateOf(this.context, entry, cacheWall()) === 'fresh')
+          return { type: 'entry', entry }
         continue
       }
       const { entry } = outcome
       // If the entry was invalidated after its load started, and possibly before this call, it is too old to
       // return.
       const isTooOld = startNumber > entry.number && entry.isVoid(invalidations, scopeSlots)
-      if (!isTooOld) return outcome.type === 'value' ? outcome.value : (entries.valueOf(entry) as T)
+      if (!isTooOld) return outcome
     }
   }
 }

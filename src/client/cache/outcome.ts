@@ -14,6 +14,7 @@ import type { DecodedValues } from './decoded-values.js'
 import { type Entries, writeMsMax } from './entries.js'
 import { CacheEntry, headBytes, kinds } from './entry.js'
 import type { KeySpace, StoredKey } from './key-space.js'
+import type { LoadBatch } from './load-batch.js'
 import { decodeFailure, encodeFailure } from './loader-error.js'
 import type { CacheSettings } from './settings.js'
 import type { CacheTables } from './tables.js'
@@ -44,7 +45,9 @@ export interface LoadContext<T> {
 export interface LoadRequest<T> extends StoredKey {
   /** The key as the loader receives it. */
   readonly loaderKey: string
-  readonly loader: Loader<T>
+  readonly loader: Loader<T> | LoadBatch<T>
+  /** The key's position in its batch, or 0. */
+  readonly position: number
   readonly options: CacheGetOptions
   /** A fresh entry only satisfies the load if it was created after this time. */
   readonly newerThan: Millis
@@ -64,6 +67,8 @@ export type LoadOutcome<T> =
     }
   | { readonly type: 'value'; readonly entry: CacheEntry; readonly value: T }
   | { readonly type: 'failed'; readonly error: unknown }
+
+export type LoadSuccess<T> = Exclude<LoadOutcome<T>, { type: 'failed' }>
 
 /** How long the outcome of a load is kept for waiting calls. */
 const outcomeMs: Millis = 3_000

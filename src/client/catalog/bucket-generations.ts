@@ -8,6 +8,7 @@
 import { generationMax } from '../../base/internal-key.js'
 import type { Generations } from '../../runtime/shared/generations.js'
 import { setImmediate } from '../../runtime/threads/clock.js'
+import type { DiskSteps } from '../../storage/disk-steps.js'
 
 /**
  * A memory-only bucket is empty after a restart, whatever its generation. The file may therefore run this
@@ -26,16 +27,18 @@ export interface GenerationPorts {
   /** A bucket with a home cannot be cleared by generation, because other hosts must receive each deletion. */
   hasHome(bucket: string): boolean
   /**
-   * Writes the `stored` generations of all buckets, and returns once they are on disk. `isRoutine` is true
+   * Writes the `stored` generations of all buckets, with `changed` in their place. `isRoutine` is true
    * for a clear that the application may repeat at every start: one in memory, or not the bucket's first.
    */
-  write(isRoutine: boolean): void
+  write(changed: ReadonlyMap<string, number>, isRoutine: boolean): DiskSteps
+  /** Runs a change in the directory's queue. */
+  run(steps: DiskSteps): Promise<void>
   /** Resolves when all clients without shared memory have the generations. Undefined if there are none. */
   confirm(): Promise<unknown> | undefined
 }
 
 export class BucketGenerations {
-  /** The generation of each bucket in buckets.json, as of the next write. */
+  /** The generation of each bucket in buckets.json. */
   readonly stored = new Map<string, number>()
   private shared: Generations | undefined
   private waiting: Waiting[] = []
@@ -48,10 +51,10 @@ export class BucketGenerations {
     this.shared = generations
   }
 
-  /** Called when a bucket's objects become durable. The file must then have their exact generation. */
-  becomesDurable(bucket: string): void {
+  /** Returns the change for a bucket whose objects are durable: the file must have their exact generation. */
+  whenDurable(bucket: string): ReadonlyMap<string, number> {
     const generation = this.shared?.of(bucket) ?? 0
-    if (generation > 0) this.stored.set(bucket, generation)
+    return new Map(generation > 0 ? [[bucket, generation]] : [])
   }
 
   /** Returns the bucket's next generation, or undefined if the shared table has no room for it. */
@@ -70,15 +73,15 @@ export class BucketGenerations {
    * home or the shared table has no room for the generation.
    */
   begin(bucket: string): Promise<boolean> {
-    if (this.waiting.length === 0) setImmediate(() => this.beginAll())
+    if (this.waiting.length === 0) setImmediate(() => void this.ports.run(this.beginAll()))
     return new Promise((resolve, reject) => this.waiting.push({ bucket, resolve, reject }))
   }
 
-  private beginAll(): void {
+  private *beginAll(): DiskSteps {
     const { waiting } = this
     this.waiting = []
     try {
-      const begun = this.beginGenerations(new Set(waiting.map(({ bucket }) => bucket)))
+      const begun = yield* this.beginGenerations(new Set(waiting.map(({ bucket }) => bucket)))
       const resolveAll = () => {
         for (const { bucket, resolve } of waiting) resolve(begun.has(bucket))
       }
@@ -90,13 +93,12 @@ export class BucketGenerations {
     }
   }
 
-  private beginGenerations(buckets: ReadonlySet<string>): ReadonlyMap<string, number> {
+  private *beginGenerations(buckets: ReadonlySet<string>): DiskSteps<ReadonlyMap<string, number>> {
     const { shared, stored, ports } = this
     const begun = new Map<string, number>()
     if (shared === undefined) return begun
-    const before = new Map(stored)
+    const changed = new Map<string, number>()
     let { room } = shared
-    let isStored = true
     let isRoutine = false
     for (const bucket of buckets) {
       if (ports.hasHome(bucket)) continue
@@ -105,28 +107,25 @@ export class BucketGenerations {
       begun.set(bucket, generation)
       const isInMemory = ports.isInMemory(bucket)
       if (isInMemory && generation <= (stored.get(bucket) ?? 0)) continue
-      stored.set(bucket, generation + (isInMemory ? aheadMax : 0))
-      isStored = false
+      changed.set(bucket, generation + (isInMemory ? aheadMax : 0))
       isRoutine ||= isInMemory || generation > 1
     }
-    if (!isStored) this.write(before, isRoutine)
+    if (changed.size > 0) yield* this.write(changed, isRoutine)
+    for (const [bucket, generation] of changed) stored.set(bucket, generation)
     for (const [bucket, generation] of begun) shared.set(bucket, generation)
     return begun
   }
 
   /**
-   * Writes the file, and tries to restore `before` if that fails. A failed write may leave either version,
+   * Writes the file, and tries to restore it if that fails. A failed write may leave either version,
    * and the next open must find the generations that the threads continue to use.
    */
-  private write(before: ReadonlyMap<string, number>, isRoutine: boolean): void {
-    const { stored, ports } = this
+  private *write(changed: ReadonlyMap<string, number>, isRoutine: boolean): DiskSteps {
     try {
-      ports.write(isRoutine)
+      yield* this.ports.write(changed, isRoutine)
     } catch (error) {
-      stored.clear()
-      for (const [bucket, generation] of before) stored.set(bucket, generation)
       try {
-        ports.write(false)
+        yield* this.ports.write(new Map(), false)
       } catch {
         // The first error already describes the problem with the disk.
       }

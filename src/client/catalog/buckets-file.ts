@@ -10,6 +10,7 @@ import {
   type DirectoryFiles,
   bucketsFile as file,
 } from '../../storage/data-directory.js'
+import type { DiskQueue, DiskSteps } from '../../storage/disk-steps.js'
 import { isReservedName, isStoredName } from '../arguments/keys.js'
 import { type ClusterSettings, checkBucketOptions } from '../arguments/options.js'
 import { type Given, resolveProperties } from './given-properties.js'
@@ -44,9 +45,10 @@ export type CatalogWrite =
   | { readonly type: 'drop'; readonly isRoutine: boolean; readonly hadIndexes: boolean }
 
 export interface CatalogStore {
+  readonly queue: DiskQueue
   load(): StoredCatalog
-  /** Returns once the catalog is on disk. After an error, the disk may have either version. */
-  save(catalog: StoredCatalog, write: CatalogWrite): void
+  /** Ends once the catalog is on disk. After an error, the disk may have either version. */
+  save(catalog: StoredCatalog, write: CatalogWrite): DiskSteps
 }
 
 export interface FileSummary {
@@ -72,6 +74,10 @@ export class CatalogFiles implements CatalogStore {
     private readonly directory: DataDirectory,
     private readonly settings: ClusterSettings,
   ) {}
+
+  get queue(): DiskQueue {
+    return this.directory.queue
+  }
 
   load(): StoredCatalog {
     const { directory, settings } = this
@@ -134,33 +140,34 @@ export class CatalogFiles implements CatalogStore {
     }
   }
 
-  save(catalog: StoredCatalog, write: CatalogWrite): void {
+  *save(catalog: StoredCatalog, write: CatalogWrite): DiskSteps {
     const { directory } = this
-    if (write.type !== 'properties') this.prepareGenerations(write.isRoutine)
-    else if (write.isExact) directory.need(exactFeature)
+    if (write.type !== 'properties') yield* this.prepareGenerations(write.isRoutine)
+    else if (write.isExact) yield* directory.steps.need(exactFeature)
     // A new bucket with the name of a dropped one must not find that bucket's indexes after a crash.
-    if (this.hasDroppedIndexes) this.saveIndexes(catalog)
-    directory.writeJson(file, jsonOf(catalog))
-    if (write.type === 'properties' && write.hasNewIndexes) this.saveIndexes(catalog)
+    if (this.hasDroppedIndexes) yield* this.saveIndexes(catalog)
+    yield* directory.steps.writeJson(file, jsonOf(catalog))
+    if (write.type === 'properties' && write.hasNewIndexes) yield* this.saveIndexes(catalog)
     this.hasDroppedIndexes = write.type === 'drop' && write.hadIndexes
-    if (write.type === 'drop' && write.hadIndexes && write.isRoutine) directory.unwatch(indexesFile)
+    if (write.type === 'drop' && write.hadIndexes && write.isRoutine)
+      yield* directory.steps.unwatch(indexesFile)
   }
 
-  private saveIndexes({ given }: StoredCatalog): void {
+  private *saveIndexes({ given }: StoredCatalog): DiskSteps {
     const all = [...given].flatMap(([name, { indexes }]) => (indexes ? [[name, indexes]] : []))
-    this.directory.writeJson(indexesFile, Object.fromEntries(all))
+    yield* this.directory.steps.writeJson(indexesFile, Object.fromEntries(all))
     this.hasDroppedIndexes = false
   }
 
-  private prepareGenerations(isRoutine: boolean): void {
+  private *prepareGenerations(isRoutine: boolean): DiskSteps {
     const { directory } = this
     if (!directory.identity.needs.includes(generationsFeature)) {
       // A directory that requires generations but has no file counts as corrupt, so the file comes first.
-      if (directory.readJson(file) === undefined) directory.writeJson(file, {})
-      directory.need(generationsFeature)
+      if (directory.readJson(file) === undefined) yield* directory.steps.writeJson(file, {})
+      yield* directory.steps.need(generationsFeature)
     }
     // Version 0.1.0 logs a repair when it finds the file unwatched, so a one-time change leaves it in place.
-    if (isRoutine) directory.unwatch(file)
+    if (isRoutine) yield* directory.steps.unwatch(file)
   }
 }
 

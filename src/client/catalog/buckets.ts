@@ -1,14 +1,15 @@
 // The catalog: the state and properties of every bucket, and the order in which a change is validated
 // (given-properties.ts), stored (buckets-file.ts) and announced. Attached threads keep a copy in memory.
 //
-// Invariants: a change takes effect only if it was stored. A bucket keeps the mode (`conflicts`) of its first
-// use, whatever options the cluster is opened with later. A bucket without a mode in buckets.json uses
+// Invariants: a change takes effect only once it is stored. A bucket keeps the mode (`conflicts`) of its
+// first use, whatever options the cluster is opened with later. A bucket without a mode in buckets.json uses
 // siblings. So does a bucket that is not in the file, unless its objects show otherwise or it belongs to a
 // cache.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Conflicts } from '../../core/versions/object.js'
+import { DiskQueue, type DiskSteps } from '../../storage/disk-steps.js'
 import type { BucketProperties } from '../api/api.js'
 import { memoryForLimits } from '../arguments/default-sizes.js'
 import { areSameIndexes, type Indexes } from '../arguments/indexes.js'
@@ -43,15 +44,37 @@ import {
 /** The rest of the cluster, as the owning thread's catalog sees it. */
 export interface CatalogOwner extends Pick<GenerationPorts, 'confirm'> {
   demand(): Demand
-  /** Called just before storing that a bucket now has a home. */
-  joinsHome(): void
+  /** Wraps the steps that store that a bucket now has a home. */
+  joinHome(store: DiskSteps): DiskSteps
   /** Called after given properties have been stored. */
   changed(name: string, given: Given): void
   modeChanged(name: string, from: Conflicts, to: Conflicts): void
   dropped(name: string): void
 }
 
+/** The differences between the catalog in memory and the one to store. */
+interface Edit {
+  /** A bucket's new properties, which are undefined for a drop. */
+  readonly bucket?: readonly [name: string, given: Given | undefined]
+  readonly generations?: ReadonlyMap<string, number> | undefined
+  readonly creations?: ReadonlyMap<string, number>
+}
+
+/** A validated change of properties. */
+interface PropertyPlan {
+  readonly wanted: Given
+  readonly given: Given
+  readonly effective: BucketProperties
+  readonly startsOver: boolean
+}
+
 export class Buckets {
+  /** The methods that return `DiskSteps` must run in this queue. */
+  readonly queue: DiskQueue
+  /** The number of queued changes of each bucket that has any. */
+  private readonly changing = new Map<string, number>()
+  /** The n of the properties that are being stored, or 0. */
+  private storingReplicas = 0
   /** The explicitly given properties. Defaults are not stored, as the next open may use different ones. */
   private readonly given = new Map<string, Given>()
   private readonly effective = new Map<string, BucketProperties>()
@@ -68,10 +91,11 @@ export class Buckets {
   /** Tells the buckets of one name apart. The number is the generation that the name's last drop started. */
   readonly creations = new Map<string, number>()
   /** How often each bucket has been cleared. */
-  readonly generations = new BucketGenerations({
+  readonly generations: BucketGenerations = new BucketGenerations({
     isInMemory: (name) => this.get(name).durability === 'memory',
     hasHome: (name) => this.get(name).home === 'all',
-    write: (isRoutine) => this.save({ type: 'clear', isRoutine }),
+    write: (generations, isRoutine) => this.save({ type: 'clear', isRoutine }, { generations }),
+    run: (steps) => this.queue.run(steps),
     confirm: () => this.owner?.confirm(),
   })
 
@@ -81,6 +105,7 @@ export class Buckets {
     private readonly store?: CatalogStore,
     private readonly owner?: CatalogOwner,
   ) {
+    this.queue = store?.queue ?? new DiskQueue()
     if (store === undefined) return
     const { coverage, given, generations, creations, dropped } = store.load()
     this.coverage = coverage
@@ -96,12 +121,46 @@ export class Buckets {
     if (known !== undefined) return known
     if (!isStoredName(name)) checkBucketName(name)
     if (this.dropped.has(name)) return this.inspect(name)
-    if (isManaged(name)) return this.set(name, { exact: true })
     const first = this.firstProperties(name)
-    const effective = this.apply(name, first)
-    if (first.conflicts !== undefined && this.isListed(name))
-      this.storeOrRevert(name, undefined, () => this.save())
-    return effective
+    const needsDisk = this.changing.has(name) || this.isStoredAtOnce(name, first)
+    return needsDisk ? this.queue.runNow(this.create(name)) : this.apply(name, first)
+  }
+
+  /** Returns undefined unless the bucket exists. */
+  find(name: string): BucketProperties | undefined {
+    return this.effective.get(name)
+  }
+
+  /** Creates the bucket with its first properties, unless it exists. */
+  *create(name: string): DiskSteps<BucketProperties> {
+    if (this.has(name)) return this.get(name)
+    if (isManaged(name)) return yield* this.setSteps(name, { exact: true })
+    const first = this.firstProperties(name)
+    resolveProperties(this.settings, name, first)
+    if (this.isStoredAtOnce(name, first))
+      yield* this.saveOrRestore({ type: 'properties' }, { bucket: [name, first] })
+    return this.apply(name, first)
+  }
+
+  private isStoredAtOnce(name: string, first: Given): boolean {
+    return first.conflicts !== undefined && this.isListed(name, first)
+  }
+
+  /**
+   * Runs a change of a bucket without blocking. A synchronous call that opens the bucket completes it first.
+   */
+  change<R>(name: string, steps: DiskSteps<R>): Promise<R> {
+    const { changing } = this
+    changing.set(name, (changing.get(name) ?? 0) + 1)
+    const counted = function* (): DiskSteps<R> {
+      try {
+        return yield* steps
+      } finally {
+        changing.set(name, (changing.get(name) as number) - 1)
+        if (changing.get(name) === 0) changing.delete(name)
+      }
+    }
+    return this.queue.run(counted())
   }
 
   /** Returns the properties that a bucket has or would get. Unlike `get`, it never creates the bucket. */
@@ -130,16 +189,17 @@ export class Buckets {
   }
 
   /** Lists the bucket in the file, so that a later process cannot mistake it for a new one. */
-  record(name: string): void {
+  *record(name: string): DiskSteps {
     this.reopened.delete(name)
-    if (this.recorded.has(name)) return
-    this.set(name, {})
-    this.save()
+    // A write that a drop has overtaken must not create the bucket again.
+    if (this.recorded.has(name) || this.dropped.has(name)) return
+    yield* this.create(name)
+    yield* this.save()
     this.recorded.add(name)
   }
 
   /** Removes the bucket's keys and properties in one write. */
-  drop(name: string): void {
+  *drop(name: string): DiskSteps {
     const before = this.given.get(name)
     const refuse = (why: string) =>
       new RingspunError('option-invalid', `bucket ${name} cannot be dropped, because ${why}`, {
@@ -148,12 +208,13 @@ export class Buckets {
     if (this.get(name).home === 'all') throw refuse('it has a home, and other hosts would restore its keys')
     const generation = this.generations.following(name)
     if (generation === undefined) throw refuse('too many buckets have been cleared or dropped')
-    this.storeOrRevert(name, before, () => {
-      this.forget(name)
-      this.creations.set(name, generation)
-      this.generations.stored.set(name, generation)
-      this.save({ type: 'drop', isRoutine: generation > 1, hadIndexes: before?.indexes !== undefined })
-    })
+    const generations = new Map([[name, generation]])
+    yield* this.saveOrRestore(
+      { type: 'drop', isRoutine: generation > 1, hadIndexes: before?.indexes !== undefined },
+      { bucket: [name, undefined], generations, creations: generations },
+    )
+    this.forget(name)
+    this.creations.set(name, generation)
     this.generations.publish(name, generation)
     this.owner?.dropped(name)
   }
@@ -210,36 +271,27 @@ export class Buckets {
   }
 
   /** Whether buckets.json needs an entry for the bucket. */
-  private isListed(name: string): boolean {
-    const given = this.given.get(name)
-    return given !== undefined && (!isPlainCache(name, given) || this.generations.stored.has(name))
+  private isListed(name: string, given: Given | undefined, generations = this.generations.stored): boolean {
+    return given !== undefined && (!isPlainCache(name, given) || generations.has(name))
   }
 
-  /**
-   * Runs the writes for a change that was already applied in memory. If one fails, the bucket reverts to its
-   * properties from `before`, so that a second attempt counts as a change again.
-   */
-  private storeOrRevert(name: string, before: Given | undefined, write: () => void): void {
-    const { stored } = this.generations
-    const generation = stored.get(name)
-    const creation = this.creations.get(name)
-    const hasNewIndexes = this.given.get(name)?.indexes !== before?.indexes
+  /** Stores an edit. The caller then applies its properties and creations in memory. */
+  private *saveOrRestore(write: CatalogWrite, edit: Edit): DiskSteps {
     try {
-      write()
+      yield* this.save(write, edit)
     } catch (error) {
-      this.reset(name, before)
-      if (generation !== undefined) stored.set(name, generation)
-      else stored.delete(name)
-      if (creation !== undefined) this.creations.set(name, creation)
-      else this.creations.delete(name)
       try {
         // A file may have been replaced before the failure.
-        this.save({ type: 'properties', hasNewIndexes })
+        yield* this.save({
+          type: 'properties',
+          hasNewIndexes: 'hasNewIndexes' in write && write.hasNewIndexes,
+        })
       } catch {
         // The first error already describes the problem with the disk.
       }
       throw error
     }
+    for (const [name, generation] of edit.generations ?? []) this.generations.stored.set(name, generation)
   }
 
   /** Replaces the given properties in memory only. Undefined makes the bucket unknown or dropped again. */
@@ -255,13 +307,16 @@ export class Buckets {
   }
 
   /** Every write of the catalog goes through here. */
-  save(write: CatalogWrite = { type: 'properties' }): void {
+  *save(write: CatalogWrite = { type: 'properties' }, edit: Edit = {}): DiskSteps {
     if (this.store === undefined) return
-    const { coverage, creations } = this
-    const generations = this.generations.stored
-    const given = new Map([...this.given].filter(([name]) => this.isListed(name)))
+    const { coverage } = this
+    const creations = new Map([...this.creations, ...(edit.creations ?? [])])
+    const generations = new Map([...this.generations.stored, ...(edit.generations ?? [])])
+    const given = new Map<string, Given>()
+    for (const [name, each] of new Map([...this.given, ...(edit.bucket ? [edit.bucket] : [])]))
+      if (each !== undefined && this.isListed(name, each, generations)) given.set(name, each)
     const dropped = [...generations.keys()].filter((name) => !given.has(name))
-    this.store.save({ coverage, given, generations, creations, dropped }, write)
+    yield* this.store.save({ coverage, given, generations, creations, dropped }, write)
     this.recorded = new Set(given.keys())
   }
 
@@ -271,11 +326,21 @@ export class Buckets {
    * properties before it was notified.
    */
   set(name: string, asked: Given, isDecided = false): BucketProperties {
+    const isCurrent = this.has(name) && !this.changing.has(name) && !this.plan(name, asked, isDecided)
+    return isCurrent ? this.get(name) : this.queue.runNow(this.setSteps(name, asked, isDecided))
+  }
+
+  /** Returns the properties that `set` would give the bucket now, or throws its error. */
+  preview(name: string, asked: Given): BucketProperties {
+    return this.plan(name, asked, false)?.effective ?? this.inspect(name)
+  }
+
+  /** Returns undefined if nothing would change. */
+  private plan(name: string, asked: Given, isDecided: boolean): PropertyPlan | undefined {
     if (!isStoredName(name)) checkBucketName(name)
     const isInternal = !isDecided && (this.isManaged(name) || isManaged(name, asked))
     const properties = isInternal ? this.withManaged(name, asked) : asked
-    if (!this.isChange(name, properties))
-      return this.dropped.delete(name) ? this.reopen(name) : this.get(name)
+    if (!this.isChange(name, properties)) return undefined
     const isUnused = this.reopened.has(name)
     const known = this.effective.get(name)
     const startsOver = isUnused || (isInternal && known?.exact !== true)
@@ -284,25 +349,25 @@ export class Buckets {
     // An exact bucket uses last-write-wins, whatever the default is.
     const first = properties.exact === true ? {} : this.firstProperties(name)
     const before = this.given.get(name)
-    const wasListed = this.isListed(name)
-    const { conflicts: mode, home } = known ?? {}
     const wanted = definedOf(properties)
     const { nodes, memory } = this.settings
     if (properties.memory)
       checkMemories(this.effective, name, properties.memory, memoryForLimits(nodes, memory))
-    const effective = this.apply(name, withoutNone({ ...(isUnused ? first : (before ?? first)), ...wanted }))
+    const given = withoutNone({ ...(isUnused ? first : (before ?? first)), ...wanted })
+    const effective = resolveProperties(this.settings, name, given)
     // An exact bucket stores all its properties, so that its quorums do not change with later defaults.
-    if (effective.exact) this.apply(name, effective)
-    this.storeOrRevert(name, before, () => {
-      if (effective.home === 'all' && home !== 'all') this.owner?.joinsHome()
-      if (effective.durability !== 'memory') this.generations.becomesDurable(name)
-      if (wasListed || this.isListed(name))
-        this.save({
-          type: 'properties',
-          isExact: effective.exact === true,
-          hasNewIndexes: 'indexes' in wanted,
-        })
-    })
+    return { wanted, given: effective.exact ? effective : given, effective, startsOver }
+  }
+
+  /** The steps of `set`. */
+  *setSteps(name: string, asked: Given, isDecided = false): DiskSteps<BucketProperties> {
+    const plan = this.plan(name, asked, isDecided)
+    if (plan === undefined) return yield* this.dropped.has(name) ? this.reopen(name) : this.create(name)
+    const { wanted, given, effective, startsOver } = plan
+    const { conflicts: mode } = this.find(name) ?? {}
+    if (this.isListed(name, this.given.get(name)) || this.isListed(name, given))
+      yield* this.savePlan(name, plan)
+    this.apply(name, given)
     if (!startsOver && mode !== undefined && mode !== effective.conflicts)
       this.owner?.modeChanged(name, mode, effective.conflicts)
     this.reopened.delete(name)
@@ -310,8 +375,23 @@ export class Buckets {
     return this.get(name)
   }
 
-  private reopen(name: string): BucketProperties {
-    const properties = this.get(name)
+  private *savePlan(name: string, { wanted, given, effective }: PropertyPlan): DiskSteps {
+    const generations = effective.durability === 'memory' ? undefined : this.generations.whenDurable(name)
+    const save = this.saveOrRestore(
+      { type: 'properties', isExact: effective.exact === true, hasNewIndexes: 'indexes' in wanted },
+      { bucket: [name, given], generations },
+    )
+    const joinsHome = effective.home === 'all' && this.find(name)?.home !== 'all'
+    this.storingReplicas = effective.n
+    try {
+      yield* joinsHome && this.owner ? this.owner.joinHome(save) : save
+    } finally {
+      this.storingReplicas = 0
+    }
+  }
+
+  private *reopen(name: string): DiskSteps<BucketProperties> {
+    const properties = yield* this.create(name)
     this.reopened.add(name)
     this.owner?.changed(name, {})
     return properties
@@ -362,7 +442,8 @@ export class Buckets {
 
   /** The largest n of any bucket, including the cluster's default. */
   replicasMax(): number {
-    let most = this.settings.defaults.n
+    // A ring change that starts during the write must already move the additional replicas.
+    let most = Math.max(this.settings.defaults.n, this.storingReplicas)
     for (const { n } of this.effective.values()) most = Math.max(most, n)
     return most
   }

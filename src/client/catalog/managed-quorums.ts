@@ -14,6 +14,7 @@ import { clearTimeout, setTimeout } from '../../runtime/threads/clock.js'
 import type { Machine } from '../../runtime/threads/machine.js'
 import type { SharedState } from '../../runtime/threads/shared-state.js'
 import { within } from '../../runtime/threads/within.js'
+import type { DiskSteps } from '../../storage/disk-steps.js'
 import { isTransactionBucket } from '../../transactions/ports.js'
 import type { ClusterSettings } from '../arguments/options.js'
 import type { ClusterCore } from '../cluster/core.js'
@@ -40,6 +41,8 @@ export class ManagedQuorums {
   private readonly transactional: Set<string>
   private readonly transitions = new Map<string, Promise<void>>()
   private timer: NodeJS.Timeout | undefined
+  /** The transactional bucket whose quorums are still being stored. */
+  private covering: string | undefined
   private isRunning = false
 
   constructor(private readonly ports: ManagedPorts) {
@@ -51,7 +54,7 @@ export class ManagedQuorums {
   /** Called once the nodes are up. */
   async start(): Promise<void> {
     this.isRunning = true
-    this.review()
+    await this.ports.buckets.queue.run(this.beginDue())
     await within(Promise.all(this.transitions.values()), { ms: openMsMax })
   }
 
@@ -75,21 +78,32 @@ export class ManagedQuorums {
     this.publish(name)
   }
 
+  covers(bucket: string): boolean {
+    return this.transactional.has(bucket) && this.covering !== bucket
+  }
+
   /** Ensures that from now on, commit records and receipts are at least as replicated as this bucket. */
-  cover(bucket: string): void {
+  *cover(bucket: string): DiskSteps {
     const { buckets } = this.ports
     if (this.transactional.has(bucket)) return
     this.transactional.add(bucket)
+    this.covering = bucket
     try {
-      for (const name of buckets.managed()) if (isTransactionBucket(name)) this.begin(name)
+      for (const name of buckets.managed()) if (isTransactionBucket(name)) yield* this.begin(name)
     } catch (error) {
       this.transactional.delete(bucket)
       throw error
+    } finally {
+      this.covering = undefined
     }
   }
 
   /** Starts the transitions that are due. Joint quorums need more replicas, so it waits until all are up. */
   review(): void {
+    void this.ports.buckets.queue.run(this.beginDue())
+  }
+
+  private *beginDue(): DiskSteps {
     const { buckets, membership, machine } = this.ports
     clearTimeout(this.timer)
     const due = buckets.managed().filter((name) => !areSameQuorums(buckets.get(name), this.wanted(name)))
@@ -97,7 +111,7 @@ export class ManagedQuorums {
     this.reviewLater()
     if (membership.ring.nodes.some((node) => machine.status.state(node) !== 'up')) return
     try {
-      for (const name of due) this.begin(name)
+      for (const name of due) yield* this.begin(name)
     } catch {
       // The properties could not be stored, so the old quorums stay until the next review.
     }
@@ -122,15 +136,15 @@ export class ManagedQuorums {
     return wantedQuorums(name, this.ports.buckets.get(name), this.demand())
   }
 
-  private store(name: string, { n, r, w }: ExactQuorums): void {
-    this.ports.buckets.set(name, { n, r, w, dw: w }, true)
+  private *store(name: string, { n, r, w }: ExactQuorums): DiskSteps {
+    yield* this.ports.buckets.setSteps(name, { n, r, w, dw: w }, true)
   }
 
-  private begin(name: string): void {
+  private *begin(name: string): DiskSteps {
     const { buckets, settings } = this.ports
     const [current, wanted] = [buckets.get(name), this.wanted(name)]
     if (areSameQuorums(current, wanted)) return
-    this.store(name, jointQuorums(current, wanted))
+    yield* this.store(name, jointQuorums(current, wanted))
     if (this.transitions.has(name)) return
     const failed = ({ message }: Error) => {
       if (this.isRunning) settings.log('warn', `copying bucket ${name} failed, and is retried: ${message}`)
@@ -143,12 +157,17 @@ export class ManagedQuorums {
   }
 
   private async finish(name: string, wanted: ExactQuorums): Promise<void> {
-    const { core, buckets, settings, membership } = this.ports
+    const { core, buckets, settings } = this.ports
     const joint = buckets.get(name)
     await copyBucket(core, name, joint, transitMsOf(settings.reapAfterMs))
+    await buckets.queue.run(this.leaveJoint(name, joint, wanted))
+  }
+
+  private *leaveJoint(name: string, joint: ExactQuorums, wanted: ExactQuorums): DiskSteps {
+    const { buckets, settings, membership } = this.ports
     // Every change creates a new object. The next review then starts over.
     if (!this.isRunning || buckets.get(name) !== joint) return
-    this.store(name, wanted)
+    yield* this.store(name, wanted)
     settings.log('info', `bucket ${name} now has n = ${wanted.n} and w = ${wanted.w}`)
     void membership.beginNextChange()
   }

@@ -27,14 +27,14 @@ export function migrate(catalog: Buckets, reported: readonly BucketMode[]): void
   catalog.coverage = missing
   if (missing === 'modes') return saveModes(catalog)
   try {
-    if (found.length > 0) catalog.save()
+    if (found.length > 0) catalog.queue.runNow(catalog.save())
   } catch {
     // The cluster must open on a full disk too. The next open repeats the search.
   }
 }
 
 function saveModes(catalog: Buckets): void {
-  catalog.save()
+  catalog.queue.runNow(catalog.save())
   const kept = catalog
     .list()
     .flatMap(({ name, properties }) => (properties.conflicts === 'siblings' ? name : []))

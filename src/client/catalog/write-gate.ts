@@ -12,7 +12,7 @@ import type { Buckets } from './buckets.js'
 
 export interface GatePorts {
   readonly buckets: Buckets
-  /** Records the bucket, or makes its writes wait until it is recorded. Throws if that fails. */
+  /** Makes the bucket's writes wait until it is recorded. Throws if the bucket cannot be used. */
   readonly record: (name: string) => void
   readonly reply: (response: Envelope) => void
 }

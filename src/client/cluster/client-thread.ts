@@ -44,7 +44,6 @@ import { logDecisions } from '../operator/logged-events.js'
 import { Flow } from '../requests/flow.js'
 import { Meter } from '../requests/meter.js'
 import type { RequestObserver } from '../requests/open-requests.js'
-import { Pace } from '../requests/pace.js'
 import { ReadGroup } from '../requests/read-group.js'
 import { type RequestPath, Requests } from '../requests/requests.js'
 import { passLock } from '../transactions/locked-keys.js'
@@ -247,13 +246,12 @@ function createParts(
   const { shared, thread, generation, ring, relay, settings, catalog } = options
   const { requests, generations, events } = connected
   const reads = settings.routing === 'client' ? sharedReads(client, options) : undefined
-  const pace = new Pace()
   const caches = new CacheTables(shared, status, thread, generation, relay)
   const hot = new HotValues(settings.decodedBytesMax)
   return {
     requests,
     shared: reads,
-    group: reads && new ReadGroup(reads, pace, requests.meter),
+    group: reads && new ReadGroup(reads, requests.meter),
     decoded: reads && new DecodedMemory(reads, generations, caches.invalidations, hot),
     memo: new DecodeMemo(hot),
     generations,
@@ -261,7 +259,6 @@ function createParts(
     meter: requests.meter,
     caches,
     events,
-    pace,
     flow: new Flow(),
     secret: ring.seed,
     valueBytesMax: settings.valueBytesMax,

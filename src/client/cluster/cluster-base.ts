@@ -18,6 +18,7 @@ import type { LeftoverOptions } from '../catalog/leftover-options.js'
 import type { HeldLock, LockOptions } from '../lock/api.js'
 import { Locks } from '../lock/lock.js'
 import type { WithCounters } from '../operator/status.js'
+import { pace } from '../requests/pace.js'
 import type { TransactionOptions } from '../transactions/api.js'
 import { type TransactionBody, updateKeys } from '../transactions/update.js'
 import { publish, subscribe } from '../watch/messaging.js'
@@ -55,6 +56,11 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
   /** Applies a bucket's properties, which take effect in this thread immediately. */
   protected abstract useBucket(name: string, properties: Partial<BucketProperties>): void
 
+  /** Opens an internal exact bucket without waiting for the disk. */
+  protected useManaged(name: string): void {
+    this.bucket(name, { exact: true })
+  }
+
   cache<T>(name: string, options: CacheOptions<T> = {}): OpenedCache<T> {
     return openCache(this, name, options)
   }
@@ -65,12 +71,12 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
     options: TransactionOptions = {},
   ): Promise<never> {
     // The types of the values are those of the buckets, which only the interface knows.
-    return updateKeys(this.core, keys, change as TransactionBody, options) as Promise<never>
+    return pace.follow(updateKeys(this.core, keys, change as TransactionBody, options)) as Promise<never>
   }
 
   lock<R>(name: string, work: (lock: HeldLock) => R | Promise<R>, options: LockOptions = {}): Promise<R> {
-    this.locks ??= new Locks(this.core, () => this.bucket(locksBucket, { exact: true }))
-    return this.locks.run(name, work, options)
+    this.locks ??= new Locks(this.core, () => this.useManaged(locksBucket))
+    return pace.follow(this.locks.run(name, work, options))
   }
 
   /** Returns whether a bucket has ever been used, in this process or an earlier one. */
@@ -96,17 +102,24 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
     return this.catalog.allGiven()
   }
 
-  abstract setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties>
+  setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties> {
+    return pace.follow(this.changeBucket(name, properties))
+  }
+
+  protected abstract changeBucket(
+    name: string,
+    properties: Partial<BucketProperties>,
+  ): Promise<BucketProperties>
 
   publish(channel: string, message: string | Uint8Array, options: RequestOptions = {}): Promise<number> {
-    return publish(this.core, channel, message, options)
+    return pace.follow(publish(this.core, channel, message, options))
   }
 
   subscribe(
     channels: string | readonly string[],
     options: Pick<RequestOptions, 'signal'> = {},
   ): Promise<AsyncIterableIterator<ChannelMessage>> {
-    return subscribe(this.core, channels, options)
+    return pace.follow(subscribe(this.core, channels, options))
   }
 
   abstract status(options?: StatusOptions): ClusterStatus

@@ -12,6 +12,7 @@ import { Links } from '../../runtime/threads/links.js'
 import type { Experiment } from '../../runtime/threads/node-task.js'
 import { within } from '../../runtime/threads/within.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
+import type { DiskSteps } from '../../storage/disk-steps.js'
 import type { BucketProperties, Cluster as ClusterApi, ClusterHandle, RequestOptions } from '../api/api.js'
 import type { Faults } from '../api/operator.js'
 import type { ClusterStatus, Comparison, StatusOptions } from '../api/reports.js'
@@ -26,8 +27,8 @@ import { Buckets } from '../catalog/buckets.js'
 import { CatalogFiles } from '../catalog/buckets-file.js'
 import type { WithDatabases } from '../catalog/databases.js'
 import { LeftoverOptions } from '../catalog/leftover-options.js'
+import { LocalCatalog } from '../catalog/local-catalog.js'
 import { ManagedQuorums } from '../catalog/managed-quorums.js'
-import { type GatePorts, refusesWrite } from '../catalog/write-gate.js'
 import type { HostHome } from '../home/host-home.js'
 import { LocalAdmin } from '../operator/admin.js'
 import { BucketChanges } from '../operator/bucket-changes.js'
@@ -57,6 +58,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   readonly core: ClusterCore
   protected readonly catalog: Buckets
   protected readonly client: ClientThread
+  private readonly local: LocalCatalog
   private readonly nodes: LocalNodes
   private readonly attached: AttachedThreads
   private readonly housekeeping: Housekeeping
@@ -82,6 +84,11 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     super()
     this.options = publicOptions(settings, stored.ring)
     this.catalog = this.openCatalog()
+    this.local = new LocalCatalog(
+      this.catalog,
+      (request) => this.client.deliver(request),
+      (response) => this.core.current.requests.receive(response),
+    )
     this.nodes = new LocalNodes(settings, this.catalog, stored, {
       directory,
       experiment,
@@ -119,7 +126,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     return new Buckets(settings, directory && new CatalogFiles(directory, settings), {
       demand: () => this.managed.demand(),
       confirm: () => this.attached.confirm(),
-      joinsHome: () => home?.bucketJoins(),
+      joinHome: (store) => home?.joinBucket(store) ?? store,
       changed: (name, given) => {
         this.managed.publish(name)
         this.attached.broadcastBucket([name, given])
@@ -156,13 +163,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     const { ring, history } = membership
     const generation = machine.status.startIncarnation(supervisorThread)
     machine.status.setState(supervisorThread, 'up')
-    const gate: GatePorts = {
-      buckets: this.catalog,
-      record: (name) => this.catalog.record(name),
-      reply: (response) => this.core.current.requests.receive(response),
-    }
     return new ClientThread({
-      intercept: (envelope) => refusesWrite(gate, envelope),
+      intercept: (envelope) => this.local.intercept(envelope),
       shared,
       thread: supervisorThread,
       generation,
@@ -173,14 +175,11 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       settings,
       isSupervisor: true,
       catalog: {
-        propertiesOf: (bucket) => this.catalog.get(bucket),
+        propertiesOf: (bucket) => this.local.propertiesOf(bucket),
         creationOf: (bucket) => this.catalog.creationOf(bucket),
         beginGeneration: (bucket) => this.catalog.generations.begin(bucket),
-        declareTypes: () => void this.directory?.need('types'),
-        declareTransactional: (bucket) => {
-          this.managed.cover(bucket)
-          return this.housekeeping.declare(bucket)
-        },
+        declareTypes: () => this.declareTypes(),
+        declareTransactional: (bucket) => this.declareTransactional(bucket),
       },
       home: this.home,
       outside: (envelope) => this.nodes.receive(envelope),
@@ -192,6 +191,22 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
         isIdle: () => machine.status.isIdle,
       },
     })
+  }
+
+  private declareTypes(): Promise<void> | undefined {
+    const { directory } = this
+    if (directory === undefined || directory.identity.needs.includes('types')) return undefined
+    return directory.queue.runShared('types', directory.steps.need('types'))
+  }
+
+  private declareTransactional(bucket: string): Promise<void> | undefined {
+    const { managed, housekeeping } = this
+    if (managed.covers(bucket) && housekeeping.isDeclared(bucket)) return undefined
+    const declare = function* (): DiskSteps {
+      yield* managed.cover(bucket)
+      yield* housekeeping.declare(bucket)
+    }
+    return this.catalog.queue.runShared(`transactions in ${bucket}`, declare())
   }
 
   /** The stored ring, including the change in progress if partitions are moving. */
@@ -232,6 +247,10 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.catalog.set(name, properties)
   }
 
+  protected override useManaged(name: string): void {
+    this.local.useManaged(name)
+  }
+
   storedNames(): readonly string[] {
     return this.catalog.names()
   }
@@ -244,11 +263,14 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     return countExpiring(new ClusterBucket(this.core, name, {}), this.core, {})
   }
 
-  async setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties> {
+  protected async changeBucket(
+    name: string,
+    properties: Partial<BucketProperties>,
+  ): Promise<BucketProperties> {
     checkBucketName(name)
-    const changed = this.catalog.set(name, checkBucketOptions(properties))
-    this.leftovers?.noteOptions(name, properties)
-    return changed
+    const checked = checkBucketOptions(properties)
+    this.leftovers?.noteOptions(name, checked)
+    return this.local.set(name, checked)
   }
 
   verify(options: RequestOptions & { readonly deep?: boolean } = {}): Promise<Comparison> {
@@ -288,6 +310,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       await Promise.all([detached, this.client.finishSent(sentMsMax)]).then(() => this.home?.close())
     await Promise.all([detached, this.client.finishRequests(closeMsMax)])
     await this.admin.finishFlushes(closeMsMax)
+    await this.catalog.queue.drained()
     try {
       // 3. Flush and stop the nodes.
       const errors = await this.machine.drainAll(() => !this.hasLostDirectory)
@@ -297,7 +320,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     } finally {
       // 4. Release the directory and the memory.
       this.client.stop()
-      this.housekeeping.noteQuietBuckets()
+      await this.housekeeping.noteQuietBuckets()
       if (this.directory !== undefined) this.hooks.unlocking?.(this.directory.path)
       this.directory?.close()
       this.nodes.releaseMemory()

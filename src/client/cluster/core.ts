@@ -20,7 +20,6 @@ import type { CacheTables } from '../cache/tables.js'
 import type { HomeLink } from '../home/home-link.js'
 import type { Flow } from '../requests/flow.js'
 import type { Meter } from '../requests/meter.js'
-import type { Pace } from '../requests/pace.js'
 import type { ReadGroup } from '../requests/read-group.js'
 import type { Requests } from '../requests/requests.js'
 import type { DecodeMemo } from '../values/memo.js'
@@ -74,7 +73,6 @@ export interface CoreParts extends CatalogAccess {
   readonly meter: Meter
   readonly caches: CacheTables
   readonly events: ClientEvents
-  readonly pace: Pace
   readonly flow: Flow
   readonly secret: Secret
   readonly valueBytesMax: number

@@ -80,6 +80,7 @@ export class LocalNodes {
     this.membership = new Membership(stored, {
       machine: this.machine,
       directory: ports.directory,
+      queue: catalog.queue,
       replicaCount: () => catalog.replicasMax(),
       nodesMin: () => catalog.nodesMin(),
       shrinks: ports.resized,
@@ -96,7 +97,7 @@ export class LocalNodes {
   /** Resolves when all nodes are up, and the catalog has the buckets that they found. */
   async start(isNewRing: boolean, acceptsLoss: boolean): Promise<void> {
     // A later version may place partitions differently, so the placement is stored.
-    if (isNewRing) this.membership.write()
+    if (isNewRing) this.catalog.queue.runNow(this.membership.write())
     await this.machine.openAll(acceptsLoss)
     await untilAllUp({
       nodes: () => this.ring.nodes.filter((node) => !this.machine.repairs?.isPostponed(node)),
@@ -151,6 +152,9 @@ export class LocalNodes {
       replicaCount: () => this.catalog.replicasMax(),
       findsBuckets: () => missingFrom(this.catalog),
       nodeDirectory: stores && ((node: NodeId) => stores.nodeDirectory(node)),
+      removeNodeDirectory:
+        stores &&
+        ((node: NodeId, renews: boolean) => stores.queue.run(stores.steps.removeNode(node, renews))),
       repair: stores && repairOptionsOf(stores, this.catalog),
       store: settings.store ?? 'rocksdb',
       newborn: stores === undefined || stores.created,

@@ -21,6 +21,7 @@ import {
   wall,
 } from '../../runtime/threads/clock.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
+import type { DiskSteps } from '../../storage/disk-steps.js'
 import type { HomeStatus } from '../api/reports.js'
 import type { ClusterSettings } from '../arguments/options.js'
 import type { Secret } from '../bucket/context-token.js'
@@ -55,10 +56,10 @@ export class HostHome implements HomeLink {
   private served: Served | undefined
   private replicator: Replicator | undefined
   private ownSecret: Secret | undefined
-  /** True while the record must be written to disk synchronously. */
-  private isUrgent = false
-  /** The replicator only retries a failed write of its record, but `bucketJoins` must report it. */
-  private readonly urgentFailures: unknown[] = []
+  /** The replicator's latest record, as JSON. */
+  private record: unknown
+  /** Set while `joinBucket` runs, and resolves afterwards. */
+  private joining: Promise<void> | undefined
   private isAdopting = false
   private isClosed = false
   private statusTimer: NodeJS.Timeout | undefined
@@ -87,6 +88,8 @@ export class HostHome implements HomeLink {
 
   /** Creates a bucket that another host has added to the home. It has no local keys to upload. */
   private adopt<R>(create: () => R): R {
+    // A queued change may give a home to a bucket that does have keys.
+    this.directory.queue.finish()
     this.isAdopting = true
     try {
       return create()
@@ -123,15 +126,11 @@ export class HostHome implements HomeLink {
     this.statusTimer = setInterval(() => publish(this.state), publishEveryMs).unref()
   }
 
-  private keep(record: HostRecord): void | Promise<void> {
-    const value: unknown = JSON.parse(hostText(record))
-    if (!this.isUrgent) return this.directory.replaceJson(file, value)
-    try {
-      this.directory.writeJson(file, value)
-    } catch (error) {
-      this.urgentFailures.push(error)
-      throw error
-    }
+  private async keep(record: HostRecord): Promise<void> {
+    this.record = JSON.parse(hostText(record))
+    // The reconciliation that a join has recorded must not be marked as done before it covers the bucket.
+    while (this.joining !== undefined) await this.joining
+    await this.directory.replaceJson(file, this.record)
   }
 
   get secret(): Secret {
@@ -159,13 +158,20 @@ export class HostHome implements HomeLink {
    * Called when a bucket is about to get a home, which has none of its keys yet. The replicator's record is
    * written before the bucket's properties, because the process may exit between the two.
    */
-  bucketJoins(): void {
-    if (this.isAdopting) return
-    this.isUrgent = true
-    this.replicator?.bucketJoined()
-    this.isUrgent = false
-    const [failure] = this.urgentFailures.splice(0)
-    if (failure !== undefined) throw failure
+  *joinBucket(storeProperties: DiskSteps): DiskSteps {
+    if (this.isAdopting || this.replicator === undefined) return yield* storeProperties
+    let joined = () => {}
+    this.joining = new Promise((resolve) => {
+      joined = resolve
+    })
+    try {
+      this.replicator.bucketJoined()
+      yield* this.directory.steps.writeJson(file, this.record)
+      yield* storeProperties
+    } finally {
+      this.joining = undefined
+      joined()
+    }
   }
 
   bucketChanged(bucket: string): void {

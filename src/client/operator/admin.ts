@@ -15,6 +15,7 @@ import type { ChangeReport, Comparison, HintReport, Plan, RingReport } from '../
 import { checkNode } from '../arguments/option-checks.js'
 import type { Buckets } from '../catalog/buckets.js'
 import type { ClusterCore } from '../cluster/core.js'
+import { paceMethods } from '../requests/pace.js'
 import type { BucketChanges } from './bucket-changes.js'
 import { type CompareOptions, repairReplicas, verifyReplicas } from './compare.js'
 import type { Membership } from './membership.js'
@@ -227,3 +228,17 @@ export class LocalAdmin implements Admin {
     return checkNode('node', node, [...new Set([...this.nodes, ...this.paused, ...owners])])
   }
 }
+
+paceMethods(LocalAdmin.prototype, [
+  'commit',
+  'verify',
+  'backup',
+  'repair',
+  'makeExact',
+  'dropBucket',
+  'flush',
+  'hints',
+  'pauseHints',
+  'resumeHints',
+  'dropHints',
+])

@@ -9,6 +9,7 @@ import { RingspunError, withRemedy } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { transitMsOf } from '../../core/protocol/reap.js'
 import { pollUntil } from '../../runtime/threads/poll-until.js'
+import type { DiskSteps } from '../../storage/disk-steps.js'
 import { KeyedMutex } from '../../transactions/keyed-mutex.js'
 import type { NodeStatus } from '../api/reports.js'
 import { checkBucketName } from '../arguments/keys.js'
@@ -38,17 +39,21 @@ export class BucketChanges {
   makeExact(name: string): Promise<void> {
     const { core, buckets } = this.ports
     return this.exclusively(name, async () => {
-      if (!buckets.has(name)) return void buckets.set(name, { exact: true })
+      if (!buckets.has(name))
+        return void (await buckets.change(name, buckets.setSteps(name, { exact: true })))
       const before = buckets.get(name)
       if (before.exact) return
       const exact = exactVersionOf(buckets.settings, name, before)
+      const commit = function* (): DiskSteps {
+        if (buckets.get(name) !== before) throw unchanged(name, 'its properties were changed meanwhile')
+        core.current.requests.check(undefined)
+        yield* buckets.setSteps(name, exact, true)
+      }
       await this.whileFrozen(name, true, async () => {
         await this.untilSettled(name)
         const volatile = await copyBucket(core, name, exact, transitMsOf(buckets.settings.reapAfterMs))
         if (volatile > 0 && core.current.diskless === undefined) throw stillInMemory(name, volatile)
-        if (buckets.get(name) !== before) throw unchanged(name, 'its properties were changed meanwhile')
-        core.current.requests.check(undefined)
-        buckets.set(name, exact, true)
+        await buckets.change(name, commit())
       })
     })
   }
@@ -61,7 +66,7 @@ export class BucketChanges {
           bucket: name,
         })
       if (!buckets.has(name)) return false
-      await this.whileFrozen(name, false, async () => buckets.drop(name))
+      await this.whileFrozen(name, false, () => buckets.change(name, buckets.drop(name)))
       core.current.events.bucketCleared()
       return true
     })
@@ -72,6 +77,8 @@ export class BucketChanges {
     const place = this.changes.join([name])
     try {
       await place.ready
+      // An earlier call may still be creating the bucket.
+      await this.ports.buckets.queue.drained()
       this.ports.core.current.requests.check(undefined)
       return await change()
     } finally {

@@ -7,6 +7,7 @@ import type { Links } from '../../runtime/threads/links.js'
 import type { Machine } from '../../runtime/threads/machine.js'
 import type { Faults } from '../api/operator.js'
 import { checkInteger, checkNode } from '../arguments/option-checks.js'
+import { paceMethods } from '../requests/pace.js'
 
 export class LocalFaults implements Faults {
   constructor(
@@ -43,3 +44,5 @@ export class LocalFaults implements Faults {
     return checkNode(name, node, this.nodes())
   }
 }
+
+paceMethods(LocalFaults.prototype, ['stall', 'wipe'])

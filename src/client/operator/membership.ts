@@ -30,6 +30,7 @@ import {
   type DirectoryFiles,
   ringFile,
 } from '../../storage/data-directory.js'
+import type { DiskQueue, DiskSteps } from '../../storage/disk-steps.js'
 import type { JoinOptions, PlanOptions } from '../api/operator.js'
 import type { Plan } from '../api/reports.js'
 import { checkInteger, checkOptions, invalidOption, onUse } from '../arguments/option-checks.js'
@@ -82,6 +83,7 @@ function issuerOf(nodes: readonly NodeId[]): NodeId {
 interface MembershipPorts {
   readonly machine: Machine
   readonly directory: DataDirectory | undefined
+  readonly queue: DiskQueue
   /** The largest n of any bucket. */
   readonly replicaCount: () => number
   /** Returns the estimated total bytes on all nodes. */
@@ -150,22 +152,32 @@ export class Membership {
     this.storeUpdate()
   }
 
-  write(ring: Ring = this.ring, history: History = this.history): void {
+  *write(ring: Ring = this.ring, history: History = this.history): DiskSteps {
+    const { directory } = this.ports
     const text = (each: History) => Buffer.from(encodeHistory(each)).toString('base64')
     const kept = { ring: ringToJson(ring), history: text(history), settled: text(this.settled) }
-    this.ports.directory?.writeJson(ringFile, kept)
+    if (directory !== undefined) yield* directory.steps.writeJson(ringFile, kept)
+  }
+
+  private storeUpdate(): void {
+    void this.ports.queue.run(this.updateSteps())
   }
 
   /** While the disk fails, requests keep using the stored ring, and the write is retried. */
-  private storeUpdate(): void {
+  private *updateSteps(): DiskSteps {
+    const { directory } = this.ports
+    const update = this.unstored
+    if (update === undefined) return
+    const { ring, history } = update
     clearTimeout(this.retry)
-    const { ring, history } = this.unstored ?? {}
     try {
-      this.write(ring, history)
-      if (ring !== undefined && ring.change === undefined) this.ports.directory?.setNodes(ring.nodes.length)
+      yield* this.write(ring, history)
+      if (directory && ring && ring.change === undefined) yield* directory.steps.setNodes(ring.nodes.length)
     } catch (error) {
       return this.storeLater(error as Error)
     }
+    // A newer update includes this one, and takes effect with the write that it has queued.
+    if (this.unstored !== update) return
     this.unstored = undefined
     this.failure = undefined
     if (history !== undefined) this.history = history
@@ -324,7 +336,7 @@ export class Membership {
       }, begunMsMax)
       this.waiting.push(() => {
         const { failure } = this
-        if (failure === undefined && (!isSettled() || this.startsNodes)) return false
+        if (failure === undefined && (!isSettled() || this.startsNodes || this.unstored?.ring)) return false
         clearTimeout(late)
         if (failure === undefined) resolve()
         else reject(failure)

@@ -10,7 +10,7 @@ import { KeyWords } from '../../core/ring/hash.js'
 import type { SharedReads } from '../../runtime/shared/shared-reads.js'
 import type { BucketProperties, GetResult, ReadOptions } from '../api/api.js'
 import type { Meter } from './meter.js'
-import type { Pace } from './pace.js'
+import { pace } from './pace.js'
 
 /** The largest group whose prefetched memory fits in the CPU caches. */
 export const groupMax = 64
@@ -46,10 +46,11 @@ export class ReadGroup {
   private alone = 0
   private isDue = false
   private isReading = false
+  /** The rest of each `getMany` that has paused for the event loop. */
+  private readonly paused = new Set<(mayPause: boolean) => void>()
 
   constructor(
     private readonly shared: SharedReads,
-    private readonly pace: Pace,
     private readonly meter: Meter,
   ) {}
 
@@ -76,17 +77,33 @@ export class ReadGroup {
    * a merge function may run during this call.
    */
   placeFilled(): void {
-    if (this.waiting === groupMax) this.read()
+    if (this.waiting === groupMax) this.readGets()
   }
 
   private readonly due = (): void => {
     this.isDue = false
     if (this.waiting === 1) this.alone = aloneMax
-    this.read()
+    this.readGets()
   }
 
-  /** Reads all waiting gets. */
+  /** Continues a batch of reads in the next turn, or without another pause as soon as `read` is called. */
+  pause(readRest: (mayPause: boolean) => Promise<unknown> | undefined): Promise<unknown> {
+    return new Promise((resolve) => {
+      const resume = (mayPause: boolean) => {
+        if (this.paused.delete(resume)) resolve(readRest(mayPause))
+      }
+      this.paused.add(resume)
+      void pace.nextTurn().then(() => resume(true))
+    })
+  }
+
+  /** Reads all waiting gets, so that they cannot see a write that is called later. */
   read(): void {
+    if (this.paused.size > 0) for (const resume of this.paused) resume(false)
+    this.readGets()
+  }
+
+  private readGets(): void {
     const { gets, shared, waiting } = this
     if (waiting === 0 || this.isReading) return
     this.isReading = true
@@ -107,14 +124,14 @@ export class ReadGroup {
     try {
       found = (get.reader as GetReader<unknown>).readGrouped(get)
     } catch (error) {
-      found = Promise.reject(error)
+      found = pace.reject(error)
     }
     // An unused slot must not keep the application's objects alive.
     get.resolve = idle
     get.signal = undefined
     get.text = ''
     if (found instanceof Promise) resolve(found)
-    else this.pace.settle(resolve, found)
+    else pace.settle(resolve, found)
   }
 }
 

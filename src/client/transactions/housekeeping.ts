@@ -15,6 +15,7 @@ import { SnapshotTable } from '../../runtime/shared/snapshot-table.js'
 import { type ListedReader, SnapshotKeeper } from '../../runtime/snapshot-keeper.js'
 import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
 import { type DataDirectory, processesDirectory } from '../../storage/data-directory.js'
+import type { DiskSteps } from '../../storage/disk-steps.js'
 import { readNote, storesFingerprint, takeNote, writeNote } from '../../storage/successor-notes.js'
 import { LockSearch } from '../../transactions/lock-search.js'
 import { receiptsBucket, recordsBucket, snapshotsBucket } from '../../transactions/ports.js'
@@ -75,8 +76,8 @@ export class Housekeeping {
   }
 
   /** Call this after the nodes have shut down. It spares the next owner the search for locks. */
-  noteQuietBuckets(): void {
-    this.forgetDropped()
+  async noteQuietBuckets(): Promise<void> {
+    await this.parts.buckets.queue.run(this.forgetDropped())
     const { directory, nodes } = this.parts
     const names = this.locks.names().filter((name) => this.locks.stateOf(name) > 0)
     if (directory === undefined || names.length === 0) return
@@ -84,20 +85,22 @@ export class Housekeeping {
   }
 
   /** Removes the dropped buckets from the file. That must wait until no client remembers declaring them. */
-  private forgetDropped(): void {
+  private *forgetDropped(): DiskSteps {
+    const { directory } = this.parts
     const names = this.locks.names()
     const kept = names.filter((name) => this.parts.buckets.inspect(name).exact)
     try {
       // An application may use and drop a bucket in every run.
-      if (kept.length < names.length) this.parts.directory?.unwatch(file)
-      if (kept.length < names.length || !this.isRecorded) this.record(kept)
+      if (directory && kept.length < names.length) yield* directory.steps.unwatch(file)
+      if (kept.length < names.length || !this.isRecorded) yield* this.record(kept)
     } catch {
       // The next start assumes that all exact buckets have had transactions.
     }
   }
 
-  private record(names: readonly string[]): void {
-    this.parts.directory?.writeJson(file, { buckets: names })
+  private *record(names: readonly string[]): DiskSteps {
+    const { directory } = this.parts
+    if (directory !== undefined) yield* directory.steps.writeJson(file, { buckets: names })
     this.isRecorded = true
   }
 
@@ -143,15 +146,20 @@ export class Housekeeping {
     return [...new Set([...listed, ...exact])].slice(0, limits.transactionalBucketsMax)
   }
 
+  /** Whether `declare` has nothing to do. */
+  isDeclared(bucket: string): boolean {
+    return this.keeper.expire() && this.isRecorded && this.locks.has(bucket)
+  }
+
   /** Every client calls this before its first lock in a bucket. */
-  declare(bucket: string): undefined {
+  *declare(bucket: string): DiskSteps {
     const { buckets, directory } = this.parts
     if (!this.keeper.expire())
       throw new RingspunError(
         'storage-unavailable',
         `the list of snapshot readers in ${directory?.path} cannot be replaced`,
       )
-    if (!this.isRecorded) this.record(this.locks.names())
+    if (!this.isRecorded) yield* this.record(this.locks.names())
     if (this.locks.has(bucket)) return
     const names = [...this.locks.names(), bucket]
     const limit = limits.transactionalBucketsMax
@@ -159,10 +167,9 @@ export class Housekeeping {
       const reason = `bucket ${bucket} cannot take part in transactions: the limit of ${limit} such buckets is reached`
       throw new RingspunError('transaction-too-large', reason, { limit })
     }
-    this.record(names)
-    directory?.need(feature)
-    // The first use of a bucket stores its properties.
-    for (const name of [recordsBucket, receiptsBucket, snapshotsBucket]) buckets.get(name)
+    yield* this.record(names)
+    if (directory !== undefined) yield* directory.steps.need(feature)
+    for (const name of [recordsBucket, receiptsBucket, snapshotsBucket]) yield* buckets.create(name)
     this.locks.add(bucket)
     this.startSweeping()
   }

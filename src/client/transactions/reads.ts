@@ -14,6 +14,7 @@ import { currentView, plainView } from '../../transactions/view.js'
 import type { BucketProperties, RequestOptions } from '../api/api.js'
 import { timeoutOf } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
+import { pace } from '../requests/pace.js'
 import { transactionsOf } from './ports.js'
 
 interface Isolated {
@@ -102,7 +103,7 @@ export async function readLockable(
   const keys = distinct.map((text) => (prefix + text) as Key)
   const versions = await batch.pass(keys, view).catch(asReadFailure)
   const byText = new Map(distinct.map((text, at) => [text, versions[at]]))
-  return core.current.pace.resolve(texts.map((text) => byText.get(text)))
+  return pace.resolve(texts.map((text) => byText.get(text)))
 }
 
 /** A read may write to unlock a key, but it never has an effect on the values. */

@@ -8,6 +8,7 @@ import { clearTimeout, setTimeout } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
 import { Transaction, type TransactionCall, type TransactionOutcome } from '../../transactions/transaction.js'
 import type { ClusterCore } from '../cluster/core.js'
+import { pace } from '../requests/pace.js'
 import { transactionsOf } from './ports.js'
 
 export async function runTransaction(
@@ -20,7 +21,7 @@ export async function runTransaction(
   if (refusal !== undefined) return refusal
   const limit = limits.requestsInFlightMax
   if (shared.running >= limit) {
-    await core.current.pace.yield()
+    await pace.nextTurn()
     throw new RingspunError('overloaded', `this thread has ${limit} open transactions, which is the limit`, {
       limit,
     })
@@ -40,7 +41,7 @@ export async function runTransaction(
       : new RingspunError('aborted-in-flight', 'the signal was aborted while the transaction was committing')
   const outcome = await (signal ? within(running, { signal, aborted }) : running)
   // A transaction that only reads shared memory never waits, and a loop of them would block the event loop.
-  return outcome.result === 'committed' ? outcome : core.current.pace.resolve(outcome)
+  return outcome.result === 'committed' ? outcome : pace.resolve(outcome)
 }
 
 /** How long a shutdown waits for the application's function, which may itself be waiting for the shutdown. */

@@ -40,6 +40,13 @@ export function isPrimitive(value: unknown): boolean {
   return typeof value !== 'object' || value === null
 }
 
+/** The approximate memory that a copy of the value allocates. A copy shares the strings. */
+export function copiedBytes(value: unknown): number {
+  if (isPrimitive(value)) return slotBytes
+  if (ArrayBuffer.isView(value)) return bufferBytes + value.byteLength
+  return Object.values(value as object).reduce<number>((sum, part) => sum + copiedBytes(part), boxBytes)
+}
+
 const wideCharacter = /[\u0100-\uffff]/
 
 /** The approximate heap size of a primitive, without the slot that refers to it. */

@@ -41,6 +41,9 @@ export class TableWatch {
   private readonly knownCounters: Float64Array[] = []
   /** The leases that the client knows and believes to be valid. */
   private readonly validLeases = new Map<number, Lease>()
+  /** The client's own leases move here after one check. A batch has too many to check at every response. */
+  private readonly ownLeases = new Map<number, Lease>()
+  private revocations = 0
 
   constructor(
     shared: SharedState,
@@ -65,6 +68,7 @@ export class TableWatch {
   /** Stops tracking a lease that the client has released. */
   forgetLease(lease: Lease): void {
     this.validLeases.delete(idOf(lease))
+    this.ownLeases.delete(idOf(lease))
   }
 
   /** Returns all changes since the last call, or undefined if there are none. */
@@ -148,14 +152,19 @@ export class TableWatch {
   }
 
   private changedLeases(): TableChanges | undefined {
-    let endedLeases: number[] | undefined
-    for (const [id, lease] of this.validLeases) {
-      if (this.leases.isValid(lease)) continue
-      this.validLeases.delete(id)
-      endedLeases ??= []
-      endedLeases.push(id)
+    const { leases, validLeases, ownLeases } = this
+    const { revocations } = leases
+    const endedLeases: number[] = []
+    for (const watched of revocations === this.revocations ? [validLeases] : [ownLeases, validLeases]) {
+      for (const [id, lease] of watched) {
+        if (!leases.isValid(lease)) {
+          watched.delete(id)
+          endedLeases.push(id)
+        } else if (lease.isOwn && validLeases.delete(id)) ownLeases.set(id, lease)
+      }
     }
-    return endedLeases && { endedLeases }
+    this.revocations = revocations
+    return endedLeases.length === 0 ? undefined : { endedLeases }
   }
 
   /**

@@ -21,17 +21,23 @@ import type { Millis, NodeId } from '../../base/units.js'
 import { threadsMax } from '../../core/protocol/address.js'
 import { clearTimeout, now, setTimeout } from './clock.js'
 
-const slotsPerSet = 16
+const slotsPerSet = 64
+/**
+ * The table consists of banks, each with this many slots of every set. A set uses its slots in order, so only
+ * very large batches make the operating system allocate the pages of the later banks.
+ */
+const slotsPerBank = 16
 const sets = limits.loadsMax / slotsPerSet
 const wordsPerSlot = 10
-/** Layout: one lock per set of slots, then the waiting threads, then the slots. */
-const waitsAt = sets
+/** Layout: one lock per set of slots, the count of revocations, the waiting threads, and the slots. */
+const revocationsAt = sets
+const waitsAt = revocationsAt + 2
 const slotsAt = Math.ceil((waitsAt + waitWords(threadsMax)) / wordsPerSlot) * wordsPerSlot
 const wordsAll = slotsAt + limits.loadsMax * wordsPerSlot
 
 /**
  * The words of a slot. Word 0 holds the phase in its two lowest bits, and above them the turn, which counts
- * how many times the slot has been taken.
+ * how many times the slot has been taken. It is 0 only in a slot that was never used.
  */
 const lowWord = 1
 const highWord = 2
@@ -45,7 +51,7 @@ const deadlineWord = 6
 /** A double, in words 8 and 9: the time from which the lease is stalled, unless it is renewed. */
 const stalledWord = 8
 
-/** The places of one waitlist are spread over this many adjacent sets, which have room for 128 threads. */
+/** The places of one waitlist are spread over this many adjacent sets. */
 const setsPerWaitlist = 8
 /** At this resolution, arrival times can be compared for 37 hours. */
 const arrivalsPerMs = 16
@@ -58,6 +64,11 @@ const phaseMask = 3
 
 /** A lock word holds the thread number in its lowest bits, and the thread's start count above them. */
 const startCountShift = 8
+
+function slotAt(set: number, index: number): number {
+  const bank = Math.floor(index / slotsPerBank)
+  return slotsAt + ((bank * sets + set) * slotsPerBank + (index % slotsPerBank)) * wordsPerSlot
+}
 
 export function createLeases(): SharedArrayBuffer {
   const memory = createSharedMemory('leases', wordsAll * 4)
@@ -125,13 +136,14 @@ export class Leases {
     stallMs: Millis,
   ): Lease | undefined {
     const { words } = this
-    const first = slotsAt + set * slotsPerSet * wordsPerSlot
-    const end = first + slotsPerSet * wordsPerSlot
+    const takenAt = now()
     let vacant = -1
-    for (let at = first; at < end; at += wordsPerSlot) {
+    let index = 0
+    for (; this.wasUsed(set, index); index++) {
+      const at = slotAt(set, index)
       const word = Atomics.load(words, at)
       const isSame = words[at + lowWord] === (low | 0) && words[at + highWord] === (high | 0)
-      const isFree = (word & phaseMask) === free || this.isAbandoned(at)
+      const isFree = (word & phaseMask) === free || this.isAbandoned(at, takenAt)
       if (isSame && (word & phaseMask) !== free) {
         if (!isFree && (word & phaseMask) !== isVoid) {
           words[at + awaitedWord] = 1
@@ -142,19 +154,35 @@ export class Leases {
       }
       if (isFree && vacant < 0) vacant = at
     }
-    if (vacant < 0) return undefined
-    const turn = ((Atomics.load(words, vacant) >>> 2) + 1) & 0x3fff_ffff
+    if (vacant < 0 && index === slotsPerSet) return undefined
+    if (vacant < 0) vacant = slotAt(set, index)
+    const before = Atomics.load(words, vacant)
+    const turn = ((before >>> 2) + 1) & 0x3fff_ffff || 1
     words[vacant + lowWord] = low
     words[vacant + highWord] = high
     words[vacant + threadWord] = this.thread
     words[vacant + startCountWord] = this.startCount
     words[vacant + awaitedWord] = 0
-    this.doubles[(vacant + deadlineWord) / 2] = now() + msMax
-    this.doubles[(vacant + stalledWord) / 2] = now() + stallMs
+    this.doubles[(vacant + deadlineWord) / 2] = takenAt + msMax
+    this.doubles[(vacant + stalledWord) / 2] = takenAt + stallMs
     Atomics.store(words, vacant, (turn << 2) | loading)
+    if ((before & phaseMask) !== free) this.countRevocation()
     // Threads that were waiting for the previous holder check again.
     this.waits.wake(vacant)
     return { at: vacant, turn, isOwn: true }
+  }
+
+  private wasUsed(set: number, index: number): boolean {
+    return index < slotsPerSet && Atomics.load(this.words, slotAt(set, index)) !== 0
+  }
+
+  /** While this number stays the same, the leases of a running thread are valid until it releases them. */
+  get revocations(): number {
+    return Atomics.load(this.words, revocationsAt)
+  }
+
+  private countRevocation(): void {
+    Atomics.add(this.words, revocationsAt, 1)
   }
 
   /** True if any thread has a place in this waitlist. */
@@ -189,8 +217,9 @@ export class Leases {
     const { words } = this
     const places: number[] = []
     for (let offset = 0; offset < setsPerWaitlist; offset++) {
-      const first = slotsAt + (((low + offset) >>> 0) % sets) * slotsPerSet * wordsPerSlot
-      for (let at = first; at < first + slotsPerSet * wordsPerSlot; at += wordsPerSlot) {
+      const set = ((low + offset) >>> 0) % sets
+      for (let index = 0; this.wasUsed(set, index); index++) {
+        const at = slotAt(set, index)
         if (words[at + lowWord] !== ((low + offset) | 0)) continue
         if (words[at + highWord] !== ((high + (words[at + threadWord] as number)) | 0)) continue
         const isTaken = (Atomics.load(words, at) & phaseMask) !== free
@@ -218,9 +247,9 @@ export class Leases {
     }
   }
 
-  private isAbandoned(at: number): boolean {
+  private isAbandoned(at: number, time = now()): boolean {
     const { words, doubles } = this
-    if (now() > (doubles[(at + deadlineWord) / 2] as number)) return true
+    if (time > (doubles[(at + deadlineWord) / 2] as number)) return true
     return !this.isAlive(words[at + threadWord] as number, words[at + startCountWord] as number)
   }
 
@@ -249,6 +278,7 @@ export class Leases {
     if (word >>> 2 !== turn || now() <= (this.doubles[(at + stalledWord) / 2] as number)) return false
     if ((word & phaseMask) === storing) return true
     Atomics.compareExchange(this.words, at, word, turn << 2)
+    this.countRevocation()
     this.waits.wake(at)
     return false
   }
@@ -315,14 +345,16 @@ export class Leases {
    */
   forbidStoring({ low, high }: LeaseKey): Promise<void> | undefined {
     const { words } = this
-    const first = slotsAt + ((low >>> 0) % sets) * slotsPerSet * wordsPerSlot
-    for (let at = first; at < first + slotsPerSet * wordsPerSlot; at += wordsPerSlot) {
+    const set = (low >>> 0) % sets
+    for (let index = 0; this.wasUsed(set, index); index++) {
+      const at = slotAt(set, index)
       const word = Atomics.load(words, at)
       if ((word & phaseMask) === free) continue
       if (words[at + lowWord] !== (low | 0) || words[at + highWord] !== (high | 0)) continue
       const turn = word >>> 2
-      if (Atomics.compareExchange(words, at, (turn << 2) | loading, (turn << 2) | isVoid) >>> 2 !== turn)
-        continue
+      const found = Atomics.compareExchange(words, at, (turn << 2) | loading, (turn << 2) | isVoid)
+      this.countRevocation()
+      if (found >>> 2 !== turn) continue
       if (Atomics.load(words, at) === ((turn << 2) | storing)) return this.wait({ at, turn, isOwn: false })
     }
     return undefined
@@ -332,11 +364,14 @@ export class Leases {
   releaseAllOf(thread: NodeId, startCount: number): void {
     const { words } = this
     this.waits.forget(thread)
-    for (let at = slotsAt; at < wordsAll; at += wordsPerSlot) {
-      const word = Atomics.load(words, at)
-      if ((word & phaseMask) === free) continue
-      if (words[at + threadWord] === thread && words[at + startCountWord] === startCount)
-        this.release({ at, turn: word >>> 2, isOwn: false })
+    for (let set = 0; set < sets; set++) {
+      for (let index = 0; this.wasUsed(set, index); index++) {
+        const at = slotAt(set, index)
+        const word = Atomics.load(words, at)
+        if ((word & phaseMask) === free) continue
+        if (words[at + threadWord] === thread && words[at + startCountWord] === startCount)
+          this.release({ at, turn: word >>> 2, isOwn: false })
+      }
     }
   }
 

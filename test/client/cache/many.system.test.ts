@@ -1,8 +1,9 @@
 // Tests that `getOrSetMany` matches each key with its own value, in whatever form and order the loader
-// returns them.
+// returns them, and that batches of several windows behave like small ones.
 
-import { expect, test } from 'vitest'
-import { expectRefused, openShared } from '../helpers.js'
+import { expect, test, vi } from 'vitest'
+import { limits } from '../../../dist/base/limits.js'
+import { expectRefused, openShared, openSmall } from '../helpers.js'
 
 const cluster = await openShared()
 
@@ -38,4 +39,60 @@ test('an array must have a value for each key', async () => {
   const { message } = await expectRefused(() => cache.getOrSetMany(['3', '4'], find), 'loader-empty')
   expect(message).toContain('return a Map')
   await expectRefused(() => cache.getOrSetMany(['5'], () => 'text' as never), 'loader-empty')
+})
+
+const keysOf = (length: number) => Array.from({ length }, (_, at) => `k${at}`)
+
+test('the largest batch calls its loader once, and keeps every value that was not changed meanwhile', async () => {
+  const roomy = await openSmall({ nodes: 1, memory: 128 * 1024 * 1024 })
+  const cache = roomy.cache('warm', { timeout: 120_000 })
+  const keys = keysOf(limits.batchKeysMax)
+  const load = vi.fn(async (missing: readonly string[]) => {
+    await Promise.all([cache.delete('k99998'), cache.set('k99999', 'set')])
+    return missing
+  })
+  expect((await cache.getOrSetMany(keys, load)).join() === keys.join()).toBe(true)
+  expect(load.mock.calls.map(([missing]) => missing.join() === keys.join())).toEqual([true])
+  const others = () => keys.filter((key) => cache.peek(key)?.value !== key).slice(0, 5)
+  await expect.poll(others, { timeout: 30_000 }).toEqual(['k99998', 'k99999'])
+}, 180_000)
+
+test('overlapping batches of two cache objects load each key once', async () => {
+  const keys = keysOf(600)
+  const load = vi.fn((missing: readonly string[]) => missing)
+  const lists = [keys, keys.toReversed()]
+  expect(await Promise.all(lists.map((list) => cluster.cache('overlap').getOrSetMany(list, load)))).toEqual(
+    lists,
+  )
+  expect(load.mock.calls.flatMap(([missing]) => missing).sort()).toEqual(keys.toSorted())
+})
+
+test.each(['aborted', 'loader-timeout'])(
+  'a batch that fails with %s stops its loader and frees its keys',
+  async (code) => {
+    const cache = cluster.cache(code, { timeout: code === 'aborted' ? 60_000 : 20, retryAfter: 0 })
+    const keys = keysOf(600)
+    const controller = new AbortController()
+    let given: AbortSignal | undefined
+    const hang = (_keys: unknown, { signal }: { signal: AbortSignal }) => {
+      given = signal
+      if (code === 'aborted') controller.abort()
+      return new Promise<never>(() => {})
+    }
+    await expect(cache.getOrSetMany(keys, hang, { signal: controller.signal })).rejects.toMatchObject({
+      code,
+    })
+    await expect.poll(() => [given?.aborted, cache.stats().loadFailures]).toEqual([true, 600])
+    await expect.poll(() => cache.getOrSetMany(keys, (missing) => missing)).toEqual(keys)
+  },
+)
+
+test('a batch returns the values in grace when its patience ends, and stores the new ones later', async () => {
+  const cache = cluster.cache('patient', { grace: 600_000, patience: 10 })
+  const keys = keysOf(300)
+  await Promise.all(keys.map((key) => cache.set(key, 'old')))
+  await cache.clear('stale')
+  const served: Promise<unknown[]> = cache.getOrSetMany(keys, (missing) => served.then(() => missing))
+  expect(await served).toEqual(keys.map(() => 'old'))
+  await expect.poll(() => keys.map((key) => cache.peek(key)?.value)).toEqual(keys)
 })
