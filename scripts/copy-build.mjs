@@ -68,7 +68,7 @@ export const planted = (file, name, original) => all[file][name](original)\n`,
  */
 function kindOf(code, name) {
   const [owner, method] = name.split('.')
-  if (new RegExp(`^(export )?(async )?function ${name}\\(`, 'm').test(code)) return 'function'
+  if (new RegExp(`^(export )?(async )?function\\*? ${name}\\(`, 'm').test(code)) return 'function'
   const [, body] = new RegExp(`^(?:export )?class ${owner} [^]*?\\{\\n([^]*?)^\\}`, 'm').exec(code) ?? []
   if (body === undefined) return undefined
   return method === undefined || new RegExp(`^ {4}(async )?${method}\\(`, 'm').test(body)
