@@ -8,6 +8,7 @@ import { isBytes } from '../../base/bytes.js'
 import { type CompactionRun, type Compactor, garbageBytesMin } from '../compaction.js'
 import { reportsDiskSpace } from '../free-space.js'
 import { garbageRow } from '../meta.js'
+import { isObjectRow, rowBytes } from '../row-keys.js'
 import type { Store, Write } from '../store.js'
 import type { Database } from './binding.js'
 
@@ -17,9 +18,18 @@ const garbageShare = 1 / 3
  * therefore only flushed. RocksDB then weighs the deletion markers, and compacts on its own threads.
  */
 export const manualBytesMax = 512 * 1024 * 1024
+/**
+ * Sustained writes make RocksDB discard garbage by itself, on average after two write buffers. Beyond that
+ * volume, new objects lower the estimate. A shorter run cannot rely on this, as closing cancels compactions.
+ */
+const decayAfterBytes = 64 * 1024 * 1024
+/** This exceeds 1, so that the estimate falls to zero if objects are deleted as fast as they are written. */
+const decayPerByte = 2
 
 export class TableCompactor implements Compactor {
   private garbage = 0
+  /** The size of the objects that were written since the store was opened. */
+  private writtenBytes = 0
 
   /** `onSwitch` is called whenever RocksDB may start a new write-ahead log. */
   constructor(
@@ -43,11 +53,23 @@ export class TableCompactor implements Compactor {
     return this.garbage
   }
 
-  /** Counts the garbage that a batch creates, if any, and returns the new value of the garbage row. */
+  /** Updates the estimate for a batch. Returns the new value of the garbage row, if it has changed. */
   count(writes: readonly Write[]): Uint8Array | undefined {
     const before = this.garbage
-    for (const { replacedBytes = 0 } of writes) this.garbage += replacedBytes
+    for (const { row, value, replacedBytes = 0 } of writes) {
+      if (replacedBytes > 0) this.garbage += replacedBytes
+      else if (value !== undefined && isObjectRow(row)) this.decay(rowBytes(row, value.length))
+    }
     return this.garbage === before ? undefined : this.encode()
+  }
+
+  private decay(bytes: number): void {
+    this.writtenBytes += bytes
+    if (this.writtenBytes > decayAfterBytes) this.subtract(decayPerByte * bytes)
+  }
+
+  private subtract(bytes: number): void {
+    this.garbage = Math.max(0, this.garbage - bytes)
   }
 
   private encode(): Uint8Array {
@@ -71,19 +93,28 @@ export class TableCompactor implements Compactor {
     this.onSwitch()
     await database.flush()
     const tables = await this.property('live-sst-files-size')
+    const half = Math.ceil(garbage / 2)
     if (tables > manualBytesMax) {
       const isCutShort = run.isClosing && !(await this.awaitOwnCompactions(run))
       // The next few shutdowns wait again, but not all of them.
-      this.garbage -= isCutShort ? Math.ceil(garbage / 2) : garbage
+      this.subtract(isCutShort ? half : garbage)
     } else if (garbage >= tables * garbageShare) {
       if (!run.mayContinue()) return false
+      // A failure, for example under a quota, restarts the node. Halving first bounds the number of retries.
+      this.subtract(half)
+      await this.save(run)
+      this.onSwitch()
       await database.compactRange()
-      this.garbage -= garbage
+      this.subtract(garbage - half)
     }
     this.onSwitch()
     // This batch also closes the deleted write-ahead log, whose descriptor would keep its space in use.
-    await run.commit([{ row: garbageRow, value: this.encode() }], 'disk')
+    await this.save(run)
     return true
+  }
+
+  private save(run: CompactionRun): Promise<void> {
+    return run.commit([{ row: garbageRow, value: this.encode() }], 'disk')
   }
 
   private async awaitOwnCompactions(run: CompactionRun): Promise<boolean> {

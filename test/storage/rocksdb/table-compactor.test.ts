@@ -17,6 +17,7 @@ function storeAfterDeleting({
   fails = false,
 }) {
   const calls: string[] = []
+  const synced: (Uint8Array | undefined)[] = []
   const sizes: Record<string, number> = {
     'rocksdb.live-sst-files-size': tables,
     'rocksdb.cur-size-all-mem-tables': unflushed,
@@ -31,7 +32,10 @@ function storeAfterDeleting({
   }
   const compactor = new TableCompactor(database as Database, tmpdir(), () => {})
   const compaction = new Compaction(compactor, {
-    commit: (_writes, _level, done) => done(undefined),
+    commit([write], level, done) {
+      if (level === 'disk') synced.push(write?.value)
+      done(undefined)
+    },
     trimLog() {},
   })
   const writes = [{ row: 'o\0\0key', value: undefined, replacedBytes: deleted }]
@@ -44,7 +48,7 @@ function storeAfterDeleting({
     await compaction.finish(() => checks++ < 5)
     return calls
   }
-  return { compactor, row, close }
+  return { compactor, row, synced, close }
 }
 
 test.each([
@@ -75,4 +79,29 @@ test('the estimate survives a restart, unless its row is unreadable, and a compa
   expect(compactor.garbageBytes()).toBe(4 * mib)
   await close()
   expect(compactor.garbageBytes()).toBe(0)
+})
+
+test('a compaction that always fails is retried after a restart, but not after every restart', async () => {
+  let { row } = storeAfterDeleting({ deleted: 9 * mib })
+  const attempts: boolean[] = []
+  for (let restart = 0; restart < 4; restart++) {
+    const { compactor, synced, close } = storeAfterDeleting({ deleted: 0, fails: true })
+    await compactor.load({ read: (_rows, done) => done(undefined, [row]) })
+    attempts.push((await close()).includes('flush'))
+    row = synced.at(-1) ?? row
+  }
+  expect(attempts).toEqual([true, true, false, false])
+})
+
+test('steady writes and deletes make a compaction due after a short run, but not after a long one', async () => {
+  const { compactor } = storeAfterDeleting({ deleted: 0 })
+  const put = { row: 'o\0\0key', value: new Uint8Array(mib) }
+  const remove = { row: put.row, value: undefined, replacedBytes: mib }
+  for (let round = 0; round < 10; round++) compactor.count([put, remove])
+  expect(compactor.garbageBytes()).toBe(10 * mib)
+  for (let round = 0; round < 200; round++) compactor.count([put, remove])
+  expect(await compactor.isDue(0, true)).toBe(false)
+  expect(String(compactor.count([put]))).toBe('0')
+  compactor.count([remove, remove, remove])
+  expect(await compactor.isDue(0, true)).toBe(true)
 })
