@@ -4,17 +4,22 @@
 // Invariant: the cleanup is optional, so no failure of a step fails the shutdown.
 
 import { limits } from '../../base/limits.js'
-import type { NodeId } from '../../base/units.js'
+import type { Millis, NodeId } from '../../base/units.js'
 import { Generations } from '../shared/generations.js'
 import type { StatusTable } from '../shared/status-table.js'
-import { cleanUp, type StepRunner } from '../shutdown/cleanup.js'
+import { type CleanupStep, cleanUp, type StepRunner } from '../shutdown/cleanup.js'
 import { CleanupState } from './cleanup-state.js'
+import { clearInterval, now, setInterval } from './clock.js'
 import { hasFullDisk } from './full-disk.js'
 import type { MachineOptions, NodeIncarnation } from './machine-options.js'
 import type { SharedState } from './shared-state.js'
+import { SilenceMeter } from './silence-meter.js'
 
-/** The nodes keep their own time limit. This one is for a node that hangs. */
+/** The nodes keep their own time limit. This one is for a node whose disk hangs. */
 const stepMsMax = 2 * limits.cleanupMsMax
+/** A node without a heartbeat for this long is hung. Shorter pauses are common on a busy machine. */
+const silentMsMax: Millis = 2_000
+const checkEveryMs: Millis = 100
 
 export class MachineCleanup {
   readonly state = new CleanupState()
@@ -33,20 +38,43 @@ export class MachineCleanup {
     this.clearsAtOpen = this.generations.changes
   }
 
-  /** Call it when nodes are no longer restarted. `isIntact` is false during a repair. */
+  /** Call it when nodes are no longer restarted. `isIntact` is false during a repair, or if a node hangs. */
   async run(isIntact: boolean): Promise<void> {
     const { state, incarnations } = this
     const isWanted = !state.isCommand || this.generations.changes !== this.clearsAtOpen
     if (!isWanted || !isIntact || !this.isHealthy()) state.cancel()
     if (state.isCancelled) return
-    const nodes = [...incarnations.values()].map(
-      ({ control }): StepRunner =>
+    const nodes = [...incarnations].map(
+      ([node, incarnation]): StepRunner =>
         (step, done) => {
           if (step === 'reap') this.hasSealedAll = true
-          control.call((node) => node.cleanUp(step), stepMsMax).then(done, () => done(false))
+          void this.runStep(node, incarnation, step).then(done)
         },
     )
     await new Promise<void>((resolve) => cleanUp(nodes, resolve))
+  }
+
+  /** A node that fails or hangs cancels the cleanup, which would delay the final flush of the others. */
+  private async runStep(node: NodeId, incarnation: NodeIncarnation, step: CleanupStep): Promise<boolean> {
+    if (this.state.isCancelled) return false
+    let timer: NodeJS.Timeout | undefined
+    const result = await new Promise<boolean | 'failed'>((resolve) => {
+      const fail = () => resolve('failed')
+      incarnation.control.call((control) => control.cleanUp(step), stepMsMax).then(resolve, fail)
+      if (!incarnation.isInOwningThread) timer = this.watchHeartbeat(node, fail)
+    })
+    clearInterval(timer)
+    if (result === 'failed') this.state.cancel()
+    return result === true
+  }
+
+  /** The machine's `NodeWatch` has stopped by now, because its reports restart nodes. */
+  private watchHeartbeat(node: NodeId, onHung: () => void): NodeJS.Timeout {
+    const meter = new SilenceMeter()
+    return setInterval(() => {
+      meter.startCheck(now(), checkEveryMs)
+      if (meter.measure(node, this.status.lastBeat(node)) > silentMsMax) onHung()
+    }, checkEveryMs)
   }
 
   private isHealthy(): boolean {
