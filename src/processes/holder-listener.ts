@@ -46,6 +46,7 @@ export interface HolderEvents {
 export interface HeldCluster extends Cluster {
   attachProcess(port: AttachPort, route: Route): void
   skipCleanup(): void
+  markApplication(): void
 }
 
 /** The maximum number of log lines that are buffered until a process attaches. */
@@ -69,6 +70,8 @@ export class HolderListener {
   private isClosing = false
   /** True if another process waits for this one to release the directory. */
   private isAwaited = false
+  /** True once a process other than a command or a backup has attached. */
+  private hasServedApplication = false
   private readonly pendingLog: { readonly level: LogLevel; readonly text: string }[] = []
 
   /** `events` is undefined if this process uses the directory exclusively. */
@@ -135,6 +138,7 @@ export class HolderListener {
   /** Stops accepting clients. Processes that connect later wait for this one to exit. */
   refuse(): void {
     this.isClosing = true
+    if (this.hasServedApplication) this.cluster?.markApplication()
     if (this.isUsed || this.isAwaited) this.cluster?.skipCleanup()
   }
 
@@ -211,6 +215,7 @@ export class HolderListener {
     socket.write(lineOf({ state: 'open', ...(offered && { memory: offered.name }) }))
     const port = new SocketPort(socket, mappedMemories)
     this.ports.set(port, route)
+    if (greeting.mayHold !== false) this.hasServedApplication = true
     port.once('close', () => {
       this.ports.delete(port)
       if (this.ports.size === 0) this.events?.onLastDetach(lingerMs)

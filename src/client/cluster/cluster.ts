@@ -224,6 +224,11 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.machine.cleanup.state.cancel()
   }
 
+  /** Makes `close` clean up as it does for an application, even if a command opened the cluster. */
+  markApplication(): void {
+    this.machine.cleanup.state.markApplication()
+  }
+
   get dispatcher(): ClientDispatcher {
     return this.client.dispatcher
   }

@@ -41,6 +41,11 @@ export class CleanupState {
     Atomics.store(this.words, commandWord, 1)
   }
 
+  /** Records that an application has used the cluster, even if a command opened it. */
+  markApplication(): void {
+    Atomics.store(this.words, commandWord, 0)
+  }
+
   get isCommand(): boolean {
     return Atomics.load(this.words, commandWord) === 1
   }
