@@ -12,7 +12,7 @@ import { createSharedMemory } from '../../base/system/shared-memory.js'
 import { wakeWaiters } from '../../base/system/waking.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { type FileIo, type IoDone, poolIo, type WriteDone } from '../../storage/file-io.js'
-import { now } from './clock.js'
+import { now, setTimeout } from './clock.js'
 import { type IoReply, type IoRequest, ioCall, ioProgram } from './io-program.js'
 
 /** A longer write is cut short, and its caller continues it. Only the pages in use become resident. */
@@ -93,6 +93,7 @@ class IoThreads implements FileIo {
   private spawned = 0
   private queuedMs: Millis = 0
   private windowEndsAt: Millis = 0
+  private isWatchingQueue = false
 
   /** Registers a node of this thread. Resolves once the first I/O thread runs, or has failed to start. */
   serve(node: NodeId): Promise<void> {
@@ -115,8 +116,25 @@ class IoThreads implements FileIo {
 
   private submit(call: Call): void {
     const io = this.running.size === 0 ? poolIo : this.idle.pop()
-    if (io === undefined) this.queue.push({ call, since: now() })
-    else call(io)
+    if (io !== undefined) return call(io)
+    this.queue.push({ call, since: now() })
+    this.watchQueue()
+  }
+
+  /** Starts another thread if the queue stops moving, because a call that hangs reports no completion. */
+  private watchQueue(): void {
+    const [first] = this.queue
+    if (first === undefined || this.isWatchingQueue || !this.mayGrow) return
+    this.isWatchingQueue = true
+    setTimeout(() => {
+      this.isWatchingQueue = false
+      if (this.queue[0] === first && this.mayGrow) void this.spawn()
+      this.watchQueue()
+    }, queuedMsMax).unref()
+  }
+
+  private get mayGrow(): boolean {
+    return this.spawned < this.nodes.size
   }
 
   private spawn(): Promise<void> {
@@ -146,7 +164,7 @@ class IoThreads implements FileIo {
     const next = this.queue.shift()
     if (next === undefined) return void this.idle.push(thread)
     next.call(thread)
-    if (this.spawned < this.nodes.size) this.growIfContended(next.since)
+    if (this.mayGrow) this.growIfContended(next.since)
   }
 
   private growIfContended(queuedSince: Millis): void {

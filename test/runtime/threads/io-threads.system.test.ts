@@ -70,3 +70,17 @@ test.skipIf(isWindows)(
     await exited
   },
 )
+
+test.skipIf(isWindows)('two hanging calls do not block the third node of their thread', async () => {
+  const pipe = join(temporary(), 'pipe')
+  execFileSync('mkfifo', [pipe])
+  const worker = inThread(
+    pipe,
+    `for (const node of [1, 2]) io.write(fs.openSync(path, 'w'), Buffer.alloc(2 ** 21), -1, () => {})
+    return new Promise((resolve) => io.fsync(fs.openSync(path + '.log', 'w'), resolve))`,
+  )
+  const synced = once(worker, 'message')
+  const reader = await open(pipe, 'r')
+  onTestFinished(() => reader.close())
+  expect(await synced).toEqual([null])
+})
