@@ -1,7 +1,11 @@
 // The high-water file records the last batch that a node has acknowledged, outside its store. A store that
 // opens with an earlier batch has lost data (recovery.ts). Each update is a single write, so it survives kill
 // -9, unless the file is being fsynced, in which case the write is deferred until afterwards. The file is
-// fsynced once per second, after a batch that is on disk.
+// fsynced at most once per second, after a batch that is on disk.
+//
+// That fsync runs in libuv's pool, which commits bypass. While the pool is busy, the fsync and the deferred
+// write both wait, so after a crash the file may be more than a second behind. This loses no write, but the
+// file cannot reveal the loss of later batches.
 //
 // The kernel may write an update to disk before the batch that it names. If the power fails at that moment,
 // the node compares all its objects with its peers. Only the loss of an fsynced batch counts as damage.
