@@ -97,7 +97,10 @@ export class Acquisition {
     signal.throwIfAborted()
     const responseMs = Math.max(responseMsMin, this.core.current.timeoutMs)
     const deadline = Math.max(Math.max(this.until, now()) + lastAttemptMs, this.calledAt + responseMs)
-    const policy = { deadline: this.until, signal, pauseMsMax: pollMsMax }
+    // Even the last attempt moves on to the next decider.
+    const isRetryable = (error: unknown) =>
+      isTemporary(error) && (now() < this.until || error.code === 'coordinator-lost')
+    const policy = { deadline, signal, pauseMsMax: pollMsMax, isRetryable }
     try {
       const acquired = retry(threadClock, policy, () => this.lease.acquire(deadline, this.abandoned))
       return await within(acquired, { signal })

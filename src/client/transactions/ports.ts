@@ -20,6 +20,7 @@ import { countPartitions, partitionsFrom } from '../bucket/partition-counts.js'
 import { type FoundObject, readUnconfirmed } from '../bucket/read-object.js'
 import { UpdateWaitlist } from '../bucket/update-waitlist.js'
 import type { ClusterCore } from '../cluster/core.js'
+import { unlessOvertaken } from './overtaken-write.js'
 
 const byCore = new WeakMap<ClusterCore, Transactions>()
 
@@ -72,7 +73,8 @@ class ClientPorts implements TransactionPorts {
   }
 
   put(message: Put, deadline: Millis): Promise<PutResponse | PutFailed> {
-    return this.core.current.requests.sendRaw(message, deadline) as Promise<PutResponse | PutFailed>
+    const write = this.core.current.requests.sendRaw(message, deadline) as Promise<PutResponse | PutFailed>
+    return unlessOvertaken(this, write, () => transactionsOf(this.core).keys.read(message.key, deadline))
   }
 
   range(message: Range, deadline: Millis): Promise<RangeResponse> {
