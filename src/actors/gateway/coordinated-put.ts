@@ -31,7 +31,7 @@ import { join } from '../../core/versions/vector.js'
 import { nextWriteTimestamp } from '../../core/versions/write.js'
 import { coordinatorOf, hasDiedOrRestarted, isHealthy, primariesReached } from '../active-preference.js'
 import { fullAmong, type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
-import { addPending, fail, isPastDeadline, type RequestKind } from './pending-requests.js'
+import { addPending, fail, isPastDeadline, type RequestKind, sweepMs } from './pending-requests.js'
 import type { CoordinatedPut, GatewayState, Pending, PendingAttempt } from './state.js'
 
 /** The maximum number of coordinators tried for one put. */
@@ -333,6 +333,7 @@ export function putFailed(
   if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
   if (errorTable[message.code].outcome === 'indeterminate') put.mayBeStored = true
   if (put.requests.length > 0) return
+  if (message.code === 'expired' && mayReadAgain(put, turn)) return restart(state, put, turn)
   // The replicas were stalled for so long that the coordinator's copies expired in transit.
   const haveCopiesExpired = message.code === 'quorum-lost' && turn.now > put.begunAt + turn.transitMsMax
   if (haveCopiesExpired && mayTryAgain(put)) return tryNext(state, put, turn)
@@ -340,6 +341,21 @@ export function putFailed(
   const isLastOverloaded = message.code === 'overloaded' && nextCoordinator(state, put) === undefined
   if (mayAskNext && isLocalFailure(message) && !isLastOverloaded) tryNext(state, put, turn)
   else refuse(put, message.code, message.details, turn)
+}
+
+/** Whether the put has had no effect and has time left, but its read grew too old during a stall. */
+function mayReadAgain(
+  { read, mayBeStored, envelope: { deadline } }: CoordinatedPut,
+  { now }: GatewayTurn,
+): boolean {
+  const hasTime = deadline === 0 || now + 2 * sweepMs < deadline
+  return hasTime && !mayBeStored && read !== undefined && now > read.travelEnd
+}
+
+/** Lets the next sweep start the put over. */
+function restart(state: GatewayState, { envelope }: CoordinatedPut, turn: GatewayTurn): void {
+  const waiting = { type: 'catch-up', envelope, resumesAt: turn.now, tries: undefined, details: {} } as const
+  addPending(state, nextRequest(state), waiting, turn)
 }
 
 /**

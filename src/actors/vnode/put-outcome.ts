@@ -5,6 +5,8 @@
 // Invariant: a write is reported as unconfirmed only after its term has ended.
 
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
+import { isCommutative } from '../../core/crdt/commutative.js'
+import { decodeOperation } from '../../core/crdt/operation.js'
 import type { Address } from '../../core/protocol/address.js'
 import type { Put, PutResponse, UnconfirmedWrite } from '../../core/protocol/write.js'
 import { countBits } from '../../core/quorum/tally.js'
@@ -33,12 +35,15 @@ export function quorumMissed(state: VnodeState, pending: PendingPut, turn: Vnode
   reportEndedTerm(state, pending, turn)
 }
 
-/** Outside exact buckets, an operation on a CRDT counts even if the next decider has not seen it. */
-function isMergeable(pending: PendingPut): boolean {
-  const { exact, condition } = pending.envelope.message as Put
-  return (
-    !exact && condition === 'none' && pending.response === undefined && versionOf(pending).type !== undefined
-  )
+/**
+ * Outside exact buckets, a commutative operation counts even if the next decider has not seen it. That
+ * includes an operation that creates the key, or concurrent first increments would fail. A put on the
+ * condition `absent` can therefore succeed as well, and replace it.
+ */
+function isMergeable({ envelope, response }: PendingPut): boolean {
+  const { exact, condition, change, value } = envelope.message as Put
+  if (exact || condition !== 'none' || change !== 'operation' || response !== undefined) return false
+  return isCommutative(decodeOperation(value))
 }
 
 function versionOf({ encoded, envelope }: PendingPut): Sibling {

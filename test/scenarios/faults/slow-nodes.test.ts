@@ -3,7 +3,9 @@
 import { describe, expect, it } from 'vitest'
 import { nodeIn } from '../../../dist/actors/deciders.js'
 import { limits } from '../../../dist/base/limits.js'
+import { unlessOvertaken } from '../../../dist/client/transactions/overtaken-write.js'
 import { decodeResult, encodeOperation, operation } from '../../../dist/core/crdt/operation.js'
+import { encodeSequence } from '../../../dist/core/crdt/sequence.js'
 import type { SimRequest, SimWrite } from '../../../dist/lab/sim/client.js'
 import {
   answerOf,
@@ -102,6 +104,83 @@ it('a conditional put that lost outside an exact bucket is indeterminate, becaus
   stallAfterWrite(2_000)
   mustPut(world, neighbor, 'second', { ...plain, condition: 'absent' })
   expect(answerOf(world, first)).toMatchObject({ code: 'coordinator-lost' })
+})
+
+describe('an operation that does not commute', () => {
+  const operate = { ...plain, change: 'operation' } as const
+  const newField = (name: string) =>
+    encodeOperation(operation('put-new-field', [Buffer.from(name), Buffer.of(0, 1)]))
+  const sequence = encodeSequence([{ value: newField('b'), expires: 0 }])
+  const bounded = encodeOperation(operation('add', [], { amount: 1n, max: 2n }))
+  const renew = { ...plain, change: 'touch', expires: Date.UTC(2200, 0) } as const
+
+  describe.each([
+    ['HSETNX', newField('a'), [newField('b'), operate], [newField('b'), operate]],
+    ['HSETNX in a sequence', newField('a'), [sequence, operate], [newField('b'), operate]],
+    ['a bounded increment', increment, [bounded, operate], [bounded, operate]],
+    ['a new expiry', increment, ['', renew], [increment, operate]],
+  ] as const)('such as %s', (_name, initial, write, rival) => {
+    function stalled() {
+      const { world, stallAfterWrite, holdCopies, neighbor, add } = scenario(plain)
+      mustPut(world, neighbor, initial, operate)
+      holdCopies(2_000)
+      const first = world.client.put(neighbor, ...write)
+      stallAfterWrite(2_000)
+      return { world, neighbor, add, first }
+    }
+
+    it('is indeterminate if the next decider wrote the key without it', () => {
+      const { world, neighbor, first } = stalled()
+      mustPut(world, neighbor, ...rival)
+      expect(answerOf(world, first)).toMatchObject({ code: 'coordinator-lost' })
+    })
+
+    it('succeeds if the next decider wrote only other keys', () => {
+      const { world, add, first } = stalled()
+      for (const request of [add(), first]) expect(answerOf(world, request).type).toBe('put-answered')
+    })
+  })
+})
+
+it.each([
+  ['stops waiting for a hung decider', 'coordinator-lost'],
+  ['waits if all nodes are slow', 'put-answered'],
+])('a write of a lock or transaction %s', async (_name, expected) => {
+  const { world, add, others, stallAfterWrite, holdCopies } = scenario(exact)
+  const responseTo = (request: SimRequest) =>
+    new Promise<{ type: string }>((resolve) => {
+      request.onResponse = resolve
+    })
+  const after = (ms: number, run: () => void) => {
+    let isCancelled = false
+    world.schedule(ms, () => isCancelled || run())
+    return () => {
+      isCancelled = true
+    }
+  }
+  holdCopies(3_000)
+  const read = () => responseTo(world.client.get('k', { ...exact, w: 2 }))
+  const outcome = unlessOvertaken({ after }, responseTo(add()), read).then(
+    ({ type }) => type,
+    ({ code }) => code,
+  )
+  stallAfterWrite(3_000)
+  if (expected === 'put-answered') for (const node of others()) world.pause(node, 2_650)
+  for (let ms = 0; ms < 4_000; ms += 50) {
+    world.pass(50)
+    await new Promise(setImmediate)
+  }
+  expect(await outcome).toBe(expected)
+})
+
+it('a put with returnPrevious outlasts a stall of its coordinator beyond the transit limit', () => {
+  const world = startWorld({ seed: 3, nodes: 3 })
+  mustPut(world, 'k', 'old', { ...plain, w: 3 })
+  world.pause(preference(world, 'k')[0], limits.transitMsMax + 1_000)
+  const stalledAt = world.now()
+  expect(put(world, 'k', 'new', { ...plain, returnPrevious: true })).toMatchObject({ existed: true })
+  expect(world.now() - stalledAt).toBeGreaterThan(limits.transitMsMax)
+  expect(values(world, 'k', plain)).toEqual(['new'])
 })
 
 it('a write stays indeterminate, and counts once, if a term in between has hidden its outcome', () => {
