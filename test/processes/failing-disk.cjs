@@ -36,7 +36,8 @@ function reach(file, step, isOptional = file === 'options.json') {
   } else if (read(fired).includes(site)) return
   else if (!isOptional) real.unlinkSync(armed)
   real.appendFileSync(fired, site)
-  current = undefined
+  // Other calls fail independently of the write in progress, which may be waiting for its fsync.
+  if (steps.includes(step) && file === current?.file) current = undefined
   throw Object.assign(new Error(`EIO: i/o error, ${step} ${file}`), { code: 'EIO' })
 }
 

@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 const { options, step } = JSON.parse(process.argv[2])
 let steps = 0
-for (const name of ['renameSync', 'fsyncSync', 'fdatasync']) {
+for (const name of ['renameSync', 'fsyncSync', 'fsync', 'fdatasync']) {
   const original = fs[name]
   fs[name] = (...given) => {
     if (++steps === step) process.kill(process.pid, 'SIGKILL')
