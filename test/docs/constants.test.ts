@@ -17,7 +17,7 @@ import { timeoutMsDefault as timeout } from '../../dist/client/arguments/option-
 import { checkClusterOptions } from '../../dist/client/arguments/options.js'
 import { limitDefault as rangeLimit } from '../../dist/client/bucket/range-query.js'
 import { limitDefault as scanLimit } from '../../dist/client/bucket/scan.js'
-import { storeWaitMsMax } from '../../dist/client/cache/key-load.js'
+import { storeWaitMsMax } from '../../dist/client/cache/batch-stores.js'
 import { CacheSettings } from '../../dist/client/cache/settings.js'
 import { partitionsDefault } from '../../dist/client/cluster/open-cluster.js'
 import { forgetAfterMsDefault, hostAwayMsDefault } from '../../dist/client/home/settings.js'

@@ -17,6 +17,7 @@ import { loadEnded } from '../cluster/diagnostics.js'
 import { pace } from '../requests/pace.js'
 import { type EncodedValue, encodeTransient } from '../values/codec.js'
 import type { KeepOptions, Load, Loader } from './api.js'
+import { storeWaitMsMax } from './batch-stores.js'
 import { CacheEntry, headBytes, isInFuture, kinds } from './entry.js'
 import { tagNames } from './key-space.js'
 import { backgroundStallMs, foregroundStallMs, outwaitLease, startHeartbeat } from './lease-heartbeat.js'
@@ -41,8 +42,6 @@ type CallKind = 'hits' | 'misses' | 'joined'
 
 /** How long after the load's timeout another thread may take over the lease. */
 const overdueMs: Millis = 500
-/** The longest time that calls wait for the loaded value to be stored. */
-export const storeWaitMsMax: Millis = 200
 const noValue = { encoding: 0, bytes: Buffer.alloc(0) }
 /** Stands in for the loader of a batch while the tier is consulted. */
 const noLoader = () => undefined as never
@@ -293,8 +292,9 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T> {
   private async storeAndRelease(lease: Lease, outcome: LoadOutcome<T>): Promise<void> {
     const release = () => this.release()
     const { context, request, hasFailedBefore } = this
-    const kept = storeOutcome(context, request, lease, outcome, hasFailedBefore).then(release, release)
-    await within(kept, { ms: storeWaitMsMax })
+    const store = (written?: () => void) =>
+      storeOutcome(context, request, lease, outcome, hasFailedBefore, written).then(release, release)
+    await within(this.batch?.stores.add(store) ?? store(), { ms: storeWaitMsMax })
   }
 
   /**
@@ -357,8 +357,8 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T> {
     batch.add(this)
   }
 
-  resume(loaded: Loaded<T>): Promise<void> {
-    return this.endWith(this.complete(loaded, false))
+  resume(loaded: Loaded<T>): void {
+    void this.endWith(this.complete(loaded, false))
   }
 
   /** Encodes, counts and stores the result of the loader or the tier. */

@@ -14,6 +14,7 @@ import { describe } from '../arguments/keys.js'
 import { checkOptions } from '../arguments/option-checks.js'
 import { pace } from '../requests/pace.js'
 import type { KeepOptions, LoadedMany, ManyLoader } from './api.js'
+import { BatchStores } from './batch-stores.js'
 import { loaderTimeout } from './loader-error.js'
 import { keepShape } from './options.js'
 
@@ -33,8 +34,8 @@ export type Loaded<T> = { readonly ms: Millis } & (
 /** A load that waits for the loader of its batch (key-load.ts). */
 export interface SuspendedLoad<T> {
   readonly request: { readonly loaderKey: string; readonly position: number }
-  /** Stores the result and ends the load. It never rejects. */
-  resume(loaded: Loaded<T>): Promise<void>
+  /** Stores the result and ends the load. */
+  resume(loaded: Loaded<T>): void
 }
 
 /** One call of the loader. */
@@ -48,6 +49,7 @@ interface LoaderCall<T> {
 export class LoadBatch<T> {
   /** The time that the batch's leases get in addition, because each key also waits for the others. */
   readonly allowanceMs: Millis
+  readonly stores = new BatchStores()
   /** The lookups and loads for which it is not yet known whether they need the loader. */
   private undecided = 0
   private onDecided: (() => void) | undefined
@@ -100,7 +102,7 @@ export class LoadBatch<T> {
     const call = [...this.calls].find(({ loads }) => loads.has(load))
     if (!(call?.loads ?? this.waiting).delete(load)) return
     this.cancelled.set(load, { error, ms: call === undefined ? 0 : now() - call.startedAt })
-    if (this.cancelled.size === 1) void resumeAll(drain(this.cancelled))
+    if (this.cancelled.size === 1) void resumeAll(drain(this.cancelled), this.stores)
     if (call?.loads.size === 0) call.controller.abort(error)
   }
 
@@ -125,7 +127,7 @@ export class LoadBatch<T> {
     const results = function* (): Results<T> {
       for (const [at, load] of ordered.entries()) if (call.loads.has(load)) yield [load, resultAt(at)]
     }
-    await resumeAll(results())
+    await resumeAll(results(), this.stores)
   }
 
   private async callLoader(
@@ -170,10 +172,11 @@ function* drain<K, V>(map: Map<K, V>): Generator<[K, V]> {
 }
 
 /** Each window waits for its writes, which would otherwise time out behind each other. */
-async function resumeAll<T>(results: Results<T>): Promise<void> {
-  const window: Promise<void>[] = []
+async function resumeAll<T>(results: Results<T>, stores: BatchStores): Promise<void> {
+  let resumed = 0
   for (const [load, loaded] of results) {
-    if (window.push(load.resume(loaded)) === windowKeys) await Promise.all(window.splice(0))
+    load.resume(loaded)
+    if (++resumed % windowKeys === 0) await stores.whenWritten()
     if (pace.isSpent()) await pace.nextTurn()
   }
 }

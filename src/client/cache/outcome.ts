@@ -98,7 +98,7 @@ export function outcomeOf<T>(entry: CacheEntry): LoadOutcome<T> {
 
 /**
  * Stores the value, or otherwise publishes the outcome for waiting threads. `hasFailedBefore` is true if an
- * earlier load has stored its error.
+ * earlier load has stored its error. `onWritten` is called when the node's write of a value has ended.
  */
 export async function storeOutcome<T>(
   context: LoadContext<T>,
@@ -106,12 +106,14 @@ export async function storeOutcome<T>(
   lease: Lease,
   outcome: LoadOutcome<T>,
   hasFailedBefore: boolean,
+  onWritten?: () => void,
 ): Promise<void> {
   const { entries, tables, settings } = context
   const { leases } = tables
   if (outcome.type === 'entry' && (await tables.beginStoring(lease, 2 * writeMsMax))) {
     const removed = hasFailedBefore ? entries.removeOutcome(text) : undefined
     const written = entries.write(key, outcome.entry)
+    if (onWritten !== undefined) written.then(onWritten, onWritten)
     await Promise.all([written, removed, storeInTier(context, text, outcome)])
     // The outcome has a different key, so it usually goes to a different node.
     if (!(await written) && (await leases.isAwaited(lease))) await entries.writeOutcome(text, outcome.entry)

@@ -1,8 +1,10 @@
 // Tests that `getOrSetMany` matches each key with its own value, in whatever form and order the loader
 // returns them, and that batches of several windows behave like small ones.
 
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, test, vi } from 'vitest'
 import { limits } from '../../../dist/base/limits.js'
+import { BatchStores, lanesMax } from '../../../dist/client/cache/batch-stores.js'
 import { expectRefused, openShared, openSmall } from '../helpers.js'
 
 const cluster = await openShared()
@@ -95,4 +97,36 @@ test('a batch returns the values in grace when its patience ends, and stores the
   const served: Promise<unknown[]> = cache.getOrSetMany(keys, (missing) => served.then(() => missing))
   expect(await served).toEqual(keys.map(() => 'old'))
   await expect.poll(() => keys.map((key) => cache.peek(key)?.value)).toEqual(keys)
+})
+
+test('a batch returns and stores all its values although its tier hangs', async () => {
+  const set = vi.fn(() => new Promise<void>(() => {}))
+  const cache = cluster.cache('hung-tier', { timeout: 60_000, tier: { get: async () => undefined, set } })
+  const keys = keysOf(600)
+  expect(await cache.getOrSetMany(keys, (missing) => missing)).toEqual(keys)
+  await expect.poll(() => keys.map((key) => cache.peek(key)?.value)).toEqual(keys)
+  expect(set).toHaveBeenCalledTimes(keys.length)
+})
+
+test('a batch never waits for its tier, waits only once for a hung node, and limits its writes', async () => {
+  const stores = new BatchStores()
+  const waits = () => Promise.race([stores.whenWritten().then(() => false), nextTurn(true)])
+  let recover = () => {}
+  const hung = new Promise<void>((resolve) => {
+    recover = resolve
+  })
+  void stores.add((written) => {
+    written()
+    return hung
+  })
+  expect(await waits()).toBe(false)
+  const write = vi.fn(() => hung)
+  void stores.add(write)
+  await stores.whenWritten()
+  const later = Array.from({ length: lanesMax }, () => stores.add(write))
+  expect(await waits()).toBe(false)
+  expect(write).toHaveBeenCalledTimes(lanesMax - 1)
+  recover()
+  await Promise.all(later)
+  expect(write).toHaveBeenCalledTimes(lanesMax + 1)
 })
