@@ -52,18 +52,43 @@ function errorOf(act: () => void): unknown {
 }
 
 /**
- * Fsyncs through a second descriptor, because `finish` may repeat the fsync meanwhile, and Linux reports a
+ * Each background fsync gets its own descriptor, because it may be repeated meanwhile, and Linux reports a
  * write error only once per descriptor. On Windows, a second one would keep the file from being replaced.
  */
-function syncInBackground({ file, path }: Unsynced, done: (error: unknown) => void): void {
-  const own = process.platform === 'win32' ? file : openSync(path, 'r')
-  fsync(own, (error) => {
-    const closeError = own === file ? undefined : errorOf(() => closeSync(own))
+function reopen({ file, path }: Unsynced): { readonly file: number; close(): unknown } {
+  if (process.platform === 'win32') return { file, close: () => undefined }
+  const own = openSync(path, 'r')
+  return { file: own, close: () => errorOf(() => closeSync(own)) }
+}
+
+/** A second way to the disk, for an fsync that is stuck in the queue of libuv's pool. */
+export interface SyncBypass {
+  /** Resolves to true if it has fsynced the file, and to false if it leaves that to the pool. */
+  syncIfBusy(file: number): Promise<boolean>
+}
+
+/** Calls `done` for each fsync that ends. The first result counts. */
+function syncInBackground(
+  unsynced: Unsynced,
+  bypass: SyncBypass | undefined,
+  done: (error: unknown) => void,
+): void {
+  if (bypass !== undefined) {
+    const spare = reopen(unsynced)
+    bypass
+      .syncIfBusy(spare.file)
+      .finally(spare.close)
+      .then((isSynced) => isSynced && done(undefined), done)
+  }
+  const own = reopen(unsynced)
+  fsync(own.file, (error) => {
+    const closeError = own.close()
     done(error ?? closeError)
   })
 }
 
 export class DiskQueue {
+  bypass: SyncBypass | undefined
   /** These generators settle their own promises, and never throw. */
   private readonly changes: DiskSteps[] = []
   private readonly named = new Map<string, Promise<void>>()
@@ -125,10 +150,10 @@ export class DiskQueue {
     const { awaited } = this
     if (awaited === undefined) return
     const done = (failure: unknown) => {
-      // Otherwise `finish` has taken over.
+      // Otherwise `finish` has taken over, or the other fsync ended first.
       if (this.awaited === awaited) this.continueInBackground(failure ?? errorOf(this.check))
     }
-    const failure = errorOf(() => syncInBackground(awaited, done))
+    const failure = errorOf(() => syncInBackground(awaited, this.bypass, done))
     if (failure) done(failure)
   }
 

@@ -8,6 +8,7 @@ import { bullmq } from '../../dist/adapters/bullmq.js'
 import { readJson } from '../../dist/storage/json-files.js'
 import { temporary } from '../runtime/threads/cluster-helpers.js'
 import { expectRefused, openSmall } from './helpers.js'
+import { openHost, startHome } from './home/hosts.js'
 
 const patient = { timeout: 60_000 }
 
@@ -102,4 +103,30 @@ test('a write uses the properties of an unawaited setBucket, and is refused if t
   ])
   expect([bucket.properties.ttl, await bucket.has('second', patient)]).toEqual([600_000, false])
   expect(stored()).toMatchObject({ a: { ttl: 600_000 } })
+})
+
+test('close stores an unawaited change of home before the replicator writes its last checkpoint', async () => {
+  const cluster = await openHost(startHome(), 'closing')
+  const { home, catalog } = cluster
+  const closeHome = home.close.bind(home)
+  let homed: string[] = []
+  home.close = () => {
+    homed = catalog.homed()
+    return closeHome()
+  }
+  const changes = [cluster.setBucket('a', { ttl: 600_000 }), cluster.setBucket('b', { home: 'all' })]
+  await Promise.all([...changes, cluster.close()])
+  expect(homed).toContain('b')
+})
+
+test('a bucket is still replicated after a failed attempt to remove its home', async () => {
+  const cluster = await openHost(startHome(), 'staying')
+  cluster.bucket('b', { home: 'all' })
+  const { store } = cluster.catalog
+  const first = cluster.setBucket('b', { clockEntries: 40 })
+  vi.spyOn(store, 'save').mockImplementationOnce(() => {
+    throw new Error('EIO')
+  })
+  await Promise.all([first, expect(cluster.setBucket('b', { home: 'none' })).rejects.toThrow('EIO')])
+  expect(cluster.core.current.homes.has('b')).toBe(true)
 })

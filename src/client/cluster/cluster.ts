@@ -8,8 +8,10 @@ import { transitMsOf } from '../../core/protocol/reap.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { ClientDispatcher } from '../../runtime/client-dispatcher.js'
 import { now } from '../../runtime/threads/clock.js'
+import { isPoolShared } from '../../runtime/threads/libuv-pool.js'
 import { Links } from '../../runtime/threads/links.js'
 import type { Experiment } from '../../runtime/threads/node-task.js'
+import { PoolBypass } from '../../runtime/threads/pool-bypass.js'
 import { within } from '../../runtime/threads/within.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
@@ -63,6 +65,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   private readonly attached: AttachedThreads
   private readonly housekeeping: Housekeeping
   private readonly managed: ManagedQuorums
+  private readonly bypass = new PoolBypass()
   private readonly openedAt = now()
   private closing: Promise<void> | undefined
   private hasLostDirectory = false
@@ -114,7 +117,11 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       ring: () => this.dispatcher.gateway.ring ?? this.ring,
       view: () => this.dispatcher.view,
     })
-    home?.serve(this, (news) => this.attached.broadcastHome(news))
+    home?.serve(
+      this,
+      (bucket) => this.catalog.inspect(bucket),
+      (news) => this.attached.broadcastHome(news),
+    )
     this.managed = new ManagedQuorums(parts)
     this.leftovers = new LeftoverOptions(() => this.catalog)
     this.faults = new LocalFaults(machine, new Links(shared.links), nodes)
@@ -241,6 +248,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       await this.managed.start()
       this.housekeeping.startSweeping()
       await this.home?.start(transitMsOf(this.settings.reapAfterMs))
+      if (this.settings.threads !== 0 && isPoolShared()) this.catalog.queue.bypass = this.bypass
     } catch (error) {
       // A node in this thread cannot be stopped while its disk hangs. The directory stays locked until then.
       await within(this.abandon(), { ms: abandonMsMax })
@@ -311,8 +319,12 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.housekeeping.close()
     // 2. Let all threads finish their calls. Replication closes after the writes that the home must receive.
     const detached = this.attached.close(closeMsMax)
-    if (this.home !== undefined)
-      await Promise.all([detached, this.client.finishSent(sentMsMax)]).then(() => this.home?.close())
+    if (this.home !== undefined) {
+      await Promise.all([detached, this.client.finishSent(sentMsMax)])
+      // A queued change may give a bucket a home, which the replicator's last checkpoint must record.
+      await this.catalog.queue.drained()
+      await this.home.close()
+    }
     await Promise.all([detached, this.client.finishRequests(closeMsMax)])
     await this.admin.finishFlushes(closeMsMax)
     await this.catalog.queue.drained()
@@ -326,6 +338,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       // 4. Release the directory and the memory.
       this.client.stop()
       await this.housekeeping.noteQuietBuckets()
+      await this.bypass.stop()
       if (this.directory !== undefined) this.hooks.unlocking?.(this.directory.path)
       this.directory?.close()
       this.nodes.releaseMemory()

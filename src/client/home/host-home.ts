@@ -22,11 +22,13 @@ import {
 } from '../../runtime/threads/clock.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
+import type { BucketProperties } from '../api/api.js'
 import type { HomeStatus } from '../api/reports.js'
 import type { ClusterSettings } from '../arguments/options.js'
 import type { Secret } from '../bucket/context-token.js'
+import { threadTiming } from '../watch/event-clock.js'
 import type { HomeLink, HomeState } from './home-link.js'
-import { ClusterCopies, type HostCluster } from './local-copies.js'
+import { ClusterCopies, type HostCluster, partsOf } from './local-copies.js'
 import type { CheckedHomeSettings } from './settings.js'
 
 const file = 'home.json'
@@ -72,10 +74,15 @@ export class HostHome implements HomeLink {
 
   /**
    * Connects the home to its cluster. Call this before the nodes start, because they must know which buckets
-   * have a home. `publish` is called about once per second.
+   * have a home. `publish` is called about once per second. Replication follows `storedProperties`, because a
+   * change that requests already see may still fail.
    */
-  serve(cluster: HostCluster, publish: (state: HomeState) => void): void {
-    const isHomed = (bucket: string) => cluster.core.current.propertiesOf(bucket).home === 'all'
+  serve(
+    cluster: HostCluster,
+    storedProperties: (bucket: string) => BucketProperties,
+    publish: (state: HomeState) => void,
+  ): void {
+    const isHomed = (bucket: string) => storedProperties(bucket).home === 'all'
     const host: HostCluster = {
       core: cluster.core,
       hasBucket: (name) => cluster.hasBucket(name),
@@ -83,7 +90,11 @@ export class HostHome implements HomeLink {
       storedBucket: (name, options) =>
         this.adopt(() => cluster.storedBucket(name, { ...options, home: 'all' })),
     }
-    this.served = { cluster, publish, copies: new ClusterCopies(host, isHomed) }
+    this.served = {
+      cluster,
+      publish,
+      copies: new ClusterCopies(host, isHomed, threadTiming, storedProperties),
+    }
   }
 
   /** Creates a bucket that another host has added to the home. It has no local keys to upload. */
@@ -151,6 +162,9 @@ export class HostHome implements HomeLink {
   }
 
   async refresh(key: HomedKey): Promise<void> {
+    const { homes } = (this.served as Served).cluster.core.current
+    // A read may follow an unawaited `setBucket`. The bucket accepts the home's version once that is stored.
+    if (!homes.has(partsOf(key).bucket)) await this.directory.queue.drained()
     await this.replicator?.refresh(key)
   }
 

@@ -46,6 +46,7 @@ export class ClusterCopies implements LocalCopies {
     private readonly cluster: HostCluster,
     private readonly isHomed: (bucket: string) => boolean,
     private readonly timing: Timing = threadTiming,
+    private readonly storedProperties = (bucket: string) => cluster.core.current.propertiesOf(bucket),
   ) {
     for (const name of cluster.storedNames()) this.bucketChanged(name)
   }
@@ -85,7 +86,7 @@ export class ClusterCopies implements LocalCopies {
     const { bucket } = partsOf(key)
     // Once a bucket has left its home, its data is private to this host.
     if (!this.cluster.hasBucket(bucket) || !this.isHomed(bucket)) return undefined
-    const properties = this.cluster.core.current.propertiesOf(bucket)
+    const properties = this.storedProperties(bucket)
     const response = this.readAs(key, properties)
     // Most reads are served synchronously from shared memory.
     const { object: found } = response instanceof Promise ? await response : response
@@ -168,7 +169,8 @@ export class ClusterCopies implements LocalCopies {
 
   async *walk(since: Timestamp): AsyncGenerator<HomedKey> {
     const { core } = this.cluster
-    for (const bucket of core.current.homes.names()) yield* keysSince(core, this.timing, bucket, since)
+    for (const bucket of core.current.homes.names())
+      yield* keysSince(core, this.timing, bucket, this.storedProperties(bucket), since)
   }
 
   areRequestsLate(): boolean {
@@ -180,7 +182,7 @@ export class ClusterCopies implements LocalCopies {
   }
 }
 
-function partsOf(key: HomedKey): { readonly bucket: string; readonly text: string } {
+export function partsOf(key: HomedKey): { readonly bucket: string; readonly text: string } {
   const end = Math.max(0, key.indexOf('\0'))
   return { bucket: key.slice(0, end), text: key.slice(end + 1) }
 }
@@ -200,9 +202,9 @@ async function* keysSince(
   core: ClusterCore,
   timing: Timing,
   bucket: string,
+  { conflicts, n, r }: BucketProperties,
   since: Timestamp,
 ): AsyncGenerator<HomedKey> {
-  const { conflicts, n, r } = core.current.propertiesOf(bucket)
   const prefix = bucketPrefix(bucket, core.current.generations.of(bucket))
   const request = { form: 'keys', prefix, conflicts, n, r, since: Math.max(1, since) } as const
   for (let partition = 0; partition < core.current.partitions; partition++) {

@@ -7,7 +7,7 @@
 // Node.js joins a thread's children before it closes the thread's descriptors and reports its exit, so a
 // write in flight can reach neither a reused descriptor nor the log of the next incarnation.
 
-import { Worker } from 'node:worker_threads'
+import { Worker, type WorkerOptions } from 'node:worker_threads'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import { wakeWaiters } from '../../base/system/waking.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -23,11 +23,12 @@ const queuedMsMax: Millis = 100
 const windowMs: Millis = 1_000
 
 /** One thread, which takes one call at a time. */
-class IoThread implements FileIo {
+export class IoThread implements FileIo {
+  readonly terminate: () => Promise<unknown>
   private readonly request: IoRequest
   private done: WriteDone | undefined
 
-  constructor(onIdle: (thread: IoThread) => void, onExit: (thread: IoThread) => void) {
+  constructor(onIdle: (thread: IoThread) => void, onExit: (thread: IoThread) => void, flags?: WorkerOptions) {
     const memory = createSharedMemory('I/O request', headerBytes + writeBytesMax)
     this.request = {
       call: new Int32Array(memory, 0, 1),
@@ -35,10 +36,12 @@ class IoThread implements FileIo {
       bytes: new Uint8Array(memory, headerBytes, writeBytesMax),
     }
     const worker = new Worker(ioProgram, {
+      ...flags,
       eval: true,
       workerData: this.request,
       resourceLimits: { maxYoungGenerationSizeMb: 1, codeRangeSizeMb: 16 },
     })
+    this.terminate = () => worker.terminate()
     let cause: unknown
     worker.on('message', (reply: IoReply) => {
       const { done } = this

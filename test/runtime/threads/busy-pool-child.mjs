@@ -18,6 +18,11 @@ await bucket.put('first', 0, patient)
 async function putWhileOccupied() {
   for (let at = 0; at < Number(process.env.UV_THREADPOOL_SIZE); at++) open(pipe, 'r', () => {})
   try {
+    // Each of these calls first changes a metadata file.
+    await cluster.bucket('new').put('first', 0, patient)
+    await bucket.counter('first counter').add(1, patient)
+    await cluster.setBucket('stock', { exact: true })
+    await cluster.bucket('stock').put('first', 0, patient)
     // With `threads`, these values fill more than one log file.
     for (let at = 0; at < 100; at++) await bucket.put('large', 'x'.repeat(12_000), patient)
     for (const until = Date.now() + forMs; Date.now() < until; await sleep(100))
