@@ -14,16 +14,15 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { RingspunError } from '../../dist/base/errors.js'
 import {
   type DataDirectory,
   openDataDirectory,
   type WantedLayout,
 } from '../../dist/storage/data-directory.js'
-import type { Built } from '../runtime/threads/object-buffer-build.js'
 import { expectMode, isWindows } from '../support/platform.js'
-import { buildStorage, Child, script } from './built-storage.js'
+import { Child, script } from './children.js'
 import { replaceFile } from './replace-file.js'
 import { type Place, temporaryPlace } from './store-calls.js'
 
@@ -314,14 +313,8 @@ describe('a required feature', () => {
 })
 
 describe('the lock', () => {
-  let built: Built
-  beforeAll(() => {
-    built = buildStorage()
-  })
-  afterAll(() => built.remove())
-
   function child(): Child {
-    const module = built.url('src/storage/data-directory.js')
+    const module = new URL('../../dist/storage/data-directory.js', import.meta.url).href
     return new Child(process.execPath, [script('hold-child.mjs'), module, dir])
   }
 

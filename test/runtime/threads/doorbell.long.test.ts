@@ -4,41 +4,22 @@
 import { once } from 'node:events'
 import { setImmediate as turn } from 'node:timers/promises'
 import { MessageChannel, Worker } from 'node:worker_threads'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { randomBelow, seededRandom } from '../../../dist/base/random.js'
 import { createMailbox } from '../../../dist/runtime/shared/mailbox.js'
 import { MailboxReader } from '../../../dist/runtime/shared/mailbox-reader.js'
 import { MailboxWriter } from '../../../dist/runtime/shared/mailbox-writer.js'
 import { createDoorbells, Doorbell, Ringer } from '../../../dist/runtime/threads/doorbell.js'
 import { Switchboard } from '../../../dist/runtime/threads/port-router.js'
-import { type Built, build } from './object-buffer-build.js'
 
 describe('between threads', () => {
-  let built: Built
-  let urls: Record<string, string>
-
-  beforeAll(() => {
-    const threads = 'src/runtime/threads'
-    built = build([
-      'src/runtime/shared/mailbox.ts',
-      'src/runtime/shared/mailbox-reader.ts',
-      'src/runtime/shared/mailbox-writer.ts',
-      `${threads}/doorbell.ts`,
-      `${threads}/port-router.ts`,
-      'src/base/random.ts',
-    ])
-    urls = {
-      mailboxReader: built.url('src/runtime/shared/mailbox-reader.js'),
-      mailboxWriter: built.url('src/runtime/shared/mailbox-writer.js'),
-      doorbell: built.url('src/runtime/threads/doorbell.js'),
-      exchange: built.url('src/runtime/threads/port-router.js'),
-      random: built.url('src/base/random.js'),
-    }
-  })
-
-  afterAll(() => {
-    built.remove()
-  })
+  const urls = {
+    mailboxReader: new URL('../../../dist/runtime/shared/mailbox-reader.js', import.meta.url).href,
+    mailboxWriter: new URL('../../../dist/runtime/shared/mailbox-writer.js', import.meta.url).href,
+    doorbell: new URL('../../../dist/runtime/threads/doorbell.js', import.meta.url).href,
+    exchange: new URL('../../../dist/runtime/threads/port-router.js', import.meta.url).href,
+    random: new URL('../../../dist/base/random.js', import.meta.url).href,
+  }
 
   /** This thread (0) and another (1), with a mailbox each way. */
   class Pair {

@@ -11,21 +11,17 @@ import { createMailbox } from '../../../dist/runtime/shared/mailbox.js'
 import { MailboxReader } from '../../../dist/runtime/shared/mailbox-reader.js'
 import { MailboxWriter } from '../../../dist/runtime/shared/mailbox-writer.js'
 import { createStatusTable, StatusTable } from '../../../dist/runtime/shared/status-table.js'
+import { type Built, build } from './compile-helpers.js'
 import { isWhole, lifeOf, messageBytesMax, numberOf, writeMessage } from './mailbox-messages.js'
-import { type Built, build } from './object-buffer-build.js'
 
 let built: Built
 let urls: Record<string, string>
 
 beforeAll(() => {
-  built = build([
-    'src/runtime/shared/mailbox-reader.ts',
-    'src/runtime/shared/mailbox-writer.ts',
-    'test/runtime/threads/mailbox-messages.ts',
-  ])
+  built = build(['test/runtime/threads/mailbox-messages.ts'])
   urls = {
-    mailboxReader: built.url('src/runtime/shared/mailbox-reader.js'),
-    mailboxWriter: built.url('src/runtime/shared/mailbox-writer.js'),
+    mailboxReader: built.url('dist/runtime/shared/mailbox-reader.js'),
+    mailboxWriter: built.url('dist/runtime/shared/mailbox-writer.js'),
     messages: built.url('test/runtime/threads/mailbox-messages.js'),
   }
 })

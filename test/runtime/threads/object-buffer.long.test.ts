@@ -8,25 +8,19 @@ import { randomBelow, seededRandom } from '../../../dist/base/random.js'
 import { createObjectBuffer } from '../../../dist/storage/buffer/layout.js'
 import { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
 import { hashOf, isWhole, keyOf, makeValue, versionOf } from '../../storage/buffer/values.js'
-import { type Built, build } from './object-buffer-build.js'
+import { type Built, build } from './compile-helpers.js'
 
 let built: Built
 let urls: Record<string, string>
 
 beforeAll(() => {
-  built = build([
-    'src/storage/buffer/reader.ts',
-    'src/storage/buffer/object-copy.ts',
-    'test/storage/buffer/values.ts',
-    'src/storage/buffer/object-buffer.ts',
-    'src/base/random.ts',
-  ])
+  built = build(['test/storage/buffer/values.ts'])
   urls = {
-    reader: built.url('src/storage/buffer/reader.js'),
-    copy: built.url('src/storage/buffer/object-copy.js'),
-    buffer: built.url('src/storage/buffer/object-buffer.js'),
+    reader: built.url('dist/storage/buffer/reader.js'),
+    copy: built.url('dist/storage/buffer/object-copy.js'),
+    buffer: built.url('dist/storage/buffer/object-buffer.js'),
     values: built.url('test/storage/buffer/values.js'),
-    random: built.url('src/base/random.js'),
+    random: built.url('dist/base/random.js'),
   }
 })
 

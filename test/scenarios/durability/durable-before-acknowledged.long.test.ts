@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
 import { temporary } from '../../runtime/threads/cluster-helpers.js'
-import { hasStrace } from '../../storage/built-storage.js'
+import { hasStrace } from '../../storage/children.js'
 import { type Call, parseStrace, syncedWrites } from '../../storage/strace-log.js'
 
 const puts = 12

@@ -4,13 +4,12 @@
 import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { metaRow } from '../../../dist/storage/meta.js'
 import { redoRow } from '../../../dist/storage/redo-log/redo-record.js'
 import { openRocksStoreToRead } from '../../../dist/storage/rocksdb/rocksdb-store.js'
 import type { CommitLevel } from '../../../dist/storage/store.js'
-import type { Built } from '../../runtime/threads/object-buffer-build.js'
-import { buildStorage, Child, hasStrace, script } from '../built-storage.js'
+import { Child, hasStrace, script } from '../children.js'
 import {
   close,
   commit,
@@ -24,13 +23,8 @@ import {
 } from '../store-calls.js'
 import { type Call, parseStrace, syncedWrites } from '../strace-log.js'
 
-let built: Built
 let place: Place
 let dir: string
-beforeAll(() => {
-  built = buildStorage()
-})
-afterAll(() => built.remove())
 beforeEach(() => {
   place = temporaryPlace()
   dir = join(place.path, 'node-1', 'objects')
@@ -49,7 +43,7 @@ interface ChildPlan {
 }
 
 function childArguments(plan: ChildPlan): string[] {
-  const module = built.url('src/storage/rocksdb/rocksdb-store.js')
+  const module = new URL('../../../dist/storage/rocksdb/rocksdb-store.js', import.meta.url).href
   return [script('commit-child.mjs'), module, JSON.stringify({ dir, ...plan })]
 }
 

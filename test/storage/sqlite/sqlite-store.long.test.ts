@@ -18,7 +18,7 @@ import {
 import { isCorruption, isDiskFull, type Store } from '../../../dist/storage/store.js'
 import { seeds } from '../../support/runs.js'
 import { hasSqlite } from '../../support/stores.js'
-import { Child, hasStrace, script } from '../built-storage.js'
+import { Child, hasStrace, script } from '../children.js'
 import {
   close,
   commit,

@@ -2,16 +2,7 @@
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { symlinkSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { type Built, build } from '../runtime/threads/object-buffer-build.js'
-
-export function buildStorage(): Built {
-  const built = build(['src/storage/rocksdb/rocksdb-store.ts', 'src/storage/data-directory.ts'])
-  const modules = fileURLToPath(new URL('../../node_modules', import.meta.url))
-  symlinkSync(modules, fileURLToPath(built.url('node_modules')), 'junction')
-  return built
-}
 
 export function script(name: string): string {
   return fileURLToPath(new URL(name, import.meta.url))

@@ -1,8 +1,8 @@
-// Compiles source files into a temporary directory for worker threads, which cannot load TypeScript on Node
-// 20. Tests that use it need no build of the product, and cannot pick up a stale one.
+// Compiles test helpers into a temporary directory for worker threads, which cannot load TypeScript on Node
+// 20. That directory links to dist/.
 
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
@@ -13,7 +13,7 @@ export interface Built {
   readonly remove: () => void
 }
 
-/** Compiles `files` (paths in the repository) and everything that they import. */
+/** Compiles `files` (paths in the repository) and the helpers that they import. */
 export function build(files: readonly string[]): Built {
   const root = fileURLToPath(new URL('../../..', import.meta.url))
   const dir = mkdtempSync(join(tmpdir(), 'object-buffer-'))
@@ -34,6 +34,7 @@ export function build(files: readonly string[]): Built {
   execFileSync(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), '-p', dir], {
     stdio: 'pipe',
   })
+  symlinkSync(join(root, 'dist'), join(dir, 'dist'), 'junction')
   return {
     url: (module) => pathToFileURL(join(dir, module)).href,
     remove: () => rmSync(dir, { recursive: true, force: true }),
