@@ -378,8 +378,8 @@ export interface ClusterOptions extends Partial<Omit<BucketProperties, 'exact' |
    */
   readonly routing?: 'client' | 'server'
   /**
-   * The default `timeout` of calls, and the timeout of a cache's `set` and `delete`, in milliseconds. It only
-   * raises the defaults of `count`, `clear`, `verify` and `repair`. Each process sets its own.
+   * The default `timeout` of calls, and the timeout of a cache's `set` and `delete`, in milliseconds. Each
+   * process sets its own. `count`, `clear`, `verify` and `repair` keep their defaults if those are longer.
    * @defaultValue 5000
    */
   readonly timeout?: Millis
