@@ -4,9 +4,9 @@
 export interface NativeGuard {
   enter(): void
   leave(): void
-  /** False if the thread is about to be terminated. */
-  beginWalk(): boolean
-  endWalk(): void
+  /** Keeps the thread running until `release`. Returns false if it is about to be terminated. */
+  hold(): boolean
+  release(): void
 }
 
 /** The guard of this thread. Only the threads of nodes have one. */

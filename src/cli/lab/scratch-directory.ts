@@ -20,7 +20,7 @@ export function exitInterrupted(dir: string): never {
       } catch {
         // RocksDB's own threads are still creating files.
       }
-      // A store that is being opened in the thread pool creates its path again.
+      // A node that has not reached its gate yet creates its folder again.
       blockThread(settleMs)
       if (!existsSync(dir)) return
     }

@@ -1,14 +1,14 @@
-// Prevents a thread from being terminated during a native call or a walk over rows. The RocksDB binding would
-// crash the process, or commit a batch that was never written (docs/internals/correctness.md). Each
-// incarnation has one word of shared memory:
+// Prevents a thread from being terminated during a native call. The RocksDB binding would crash the process,
+// or commit a batch that was never written (docs/internals/correctness.md). A thread also holds the gate open
+// while it opens a store or iterates over rows. Each incarnation has one word of shared memory:
 //
 //     open --> inside --> open        the node's thread, around each native call
 //       |         |
 //       v         v
 //     shut    inside + shut --> shut  the machine, before it terminates the thread
 //
-// Invariant: once `shut` has resolved, the thread is outside any native call or walk, and blocks before the
-// next one. Outside native calls, a thread may be terminated at any instruction.
+// Invariant: once `shut` has resolved, the thread has no native call and no hold, and blocks before its next
+// call. Outside native calls, a thread may be terminated at any instruction.
 
 import { sleep } from '../../base/retry.js'
 import { nodeProcess } from '../../base/system/node-process.js'
@@ -19,8 +19,8 @@ import { now, threadClock } from './clock.js'
 
 const inside = 1
 const shut = 2
-/** Added once for each open walk, above the two flag bits. */
-const walk = 4
+/** Added once for each hold, above the two flag bits. */
+const held = 4
 /**
  * A thread whose event loop is blocked for this long is terminated anyway. A thread that only waits for the
  * disk is not, however long that takes, because it must see a failed seek (storage/rocksdb/request-count.ts).
@@ -46,8 +46,8 @@ export class NativeGate implements NativeGuard {
   }
 
   /**
-   * Called by the node's thread before a native call. Once the gate is shut, this blocks forever, unless a
-   * walk is still open.
+   * Called by the node's thread before a native call. Once the gate is shut, this blocks forever, unless the
+   * thread still holds it.
    */
   enter(): void {
     let seen = 0
@@ -64,14 +64,14 @@ export class NativeGate implements NativeGuard {
     Atomics.and(this.word, 0, ~inside)
   }
 
-  beginWalk(): boolean {
-    const isShut = (Atomics.add(this.word, 0, walk) & shut) !== 0
-    if (isShut) this.endWalk()
+  hold(): boolean {
+    const isShut = (Atomics.add(this.word, 0, held) & shut) !== 0
+    if (isShut) this.release()
     return !isShut
   }
 
-  endWalk(): void {
-    Atomics.sub(this.word, 0, walk)
+  release(): void {
+    Atomics.sub(this.word, 0, held)
   }
 
   /** Arranges for the gate to be shut before this process exits. */
@@ -104,7 +104,7 @@ export class NativeGate implements NativeGuard {
     let lastIdleMs = 0
     return () => {
       const word = Atomics.load(this.word, 0)
-      const idleMs = word >= walk ? this.idleMs() : 0
+      const idleMs = word >= held ? this.idleMs() : 0
       if (idleMs > lastIdleMs) until = now() + shutMsMax
       lastIdleMs = idleMs
       return word !== shut && now() < until

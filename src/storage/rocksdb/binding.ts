@@ -8,6 +8,7 @@ import { withRealMicrotasks } from '../../base/system/fake-timers.js'
 import { packageLoader } from '../../base/system/load-package.js'
 import { runtime } from '../../base/system/node-process.js'
 import { guard, type NativeGuard } from '../native-guard.js'
+import { throwClassified } from './errors.js'
 import { whyNotLoaded } from './load-failure.js'
 import { countingFailedSeeks, miscountingVersion, type NativeCall } from './request-count.js'
 
@@ -143,10 +144,26 @@ function guardCalls(given: NativeGuard, native: NativeCalls): void {
 }
 
 /**
+ * Opens a database. The binding crashes if the folder disappears meanwhile, so an exiting process waits for
+ * this before it removes a temporary directory. Never settles if the thread is about to be terminated.
+ */
+export async function openDatabase(dir: string, options: DatabaseOptions): Promise<Database> {
+  const RocksDB = rocksDB()
+  if (guard?.hold() === false) return new Promise(() => {})
+  try {
+    const database = new RocksDB(dir, options)
+    await database.ready().catch(throwClassified)
+    return database
+  } finally {
+    guard?.release()
+  }
+}
+
+/**
  * Returns a stream of rows, or undefined if the thread is about to be terminated. In that case, the caller
  * must not invoke its callback.
  */
 export function iterate(database: Database, options: IteratorOptions): RowStream | undefined {
-  if (guard?.beginWalk() === false) return undefined
-  return database.iterator(options).on('close', () => guard?.endWalk())
+  if (guard?.hold() === false) return undefined
+  return database.iterator(options).on('close', () => guard?.release())
 }

@@ -1,12 +1,13 @@
 // A worker that makes calls through the native gate. It either simulates long calls, or uses a real store and
 // reports the number of native calls in each step.
 
+import { readdirSync } from 'node:fs'
 import { parentPort, workerData } from 'node:worker_threads'
 import { NativeGate } from '../../../dist/runtime/threads/native-gate.js'
 import { guardNativeCalls } from '../../../dist/storage/native-guard.js'
 import { openRocksStore } from '../../../dist/storage/rocksdb/rocksdb-store.js'
 
-const { shared, counts, callMs, dir } = workerData
+const { shared, counts, callMs, dir, opensLate } = workerData
 const gate = new NativeGate(shared)
 const word = new Int32Array(shared, 0, 1)
 
@@ -22,6 +23,13 @@ function call() {
   setImmediate(call)
 }
 
+/** Asks the test to shut the gate, and blocks until it has started to. */
+function awaitShut() {
+  const beforeShut = Atomics.load(word, 0)
+  parentPort.postMessage({ hasFiles: readdirSync(dir).length > 0 })
+  while (Atomics.load(word, 0) === beforeShut) Atomics.wait(word, 0, beforeShut, 1)
+}
+
 function useStore() {
   guardNativeCalls({
     enter() {
@@ -32,8 +40,12 @@ function useStore() {
       Atomics.add(counts, 1, 1)
       gate.leave()
     },
-    beginWalk: () => gate.beginWalk(),
-    endWalk: () => gate.endWalk(),
+    hold() {
+      const isHeld = gate.hold()
+      if (opensLate) awaitShut()
+      return isHeld
+    },
+    release: () => gate.release(),
   })
   const counted = {}
   let before = 0

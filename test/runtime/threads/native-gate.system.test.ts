@@ -3,13 +3,14 @@
 // docs/internals/correctness.md). `npm run chaos -- native` terminates thousands of threads.
 
 import { once } from 'node:events'
+import { readdirSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
 import { expect, onTestFinished, test } from 'vitest'
 import { createNativeGate, NativeGate } from '../../../dist/runtime/threads/native-gate.js'
 import { temporary, until } from './cluster-helpers.js'
 
 /** Starts the worker. Two shared counters hold its numbers of started and finished calls. */
-function begin(plan: { readonly dir?: string; readonly callMs?: number }) {
+function begin(plan: { readonly dir?: string; readonly callMs?: number; readonly opensLate?: boolean }) {
   const shared = createNativeGate()
   const counts = new Int32Array(new SharedArrayBuffer(8))
   const worker = new Worker(new URL('./native-gate-caller.mjs', import.meta.url), {
@@ -20,7 +21,8 @@ function begin(plan: { readonly dir?: string; readonly callMs?: number }) {
   })
   const begun = () => Atomics.load(counts, 0)
   const ended = () => Atomics.load(counts, 1)
-  return { worker, gate: new NativeGate(shared), begun, ended }
+  const gate = new NativeGate(shared, () => worker.performance.eventLoopUtilization().idle)
+  return { worker, gate, begun, ended }
 }
 
 test('shutting the gate waits for the native call in progress, and blocks further calls', async () => {
@@ -40,6 +42,15 @@ test('shutting the gate synchronously, as on process exit, also waits for the ca
   await until('a call has begun', () => begun() === 1)
   gate.shutNow()
   expect([begun(), ended()]).toEqual([1, 1])
+})
+
+test('an exiting process waits until a store that is being opened has all its files', async () => {
+  const dir = temporary()
+  const { worker, gate } = begin({ dir, opensLate: true })
+  expect(await once(worker, 'message')).toEqual([{ hasFiles: false }])
+  gate.shutNow()
+  // RocksDB writes this file last.
+  expect(readdirSync(dir)).toContainEqual(expect.stringMatching(/^OPTIONS-\d+$/))
 })
 
 test('an open gate does not delay a thread', async () => {
