@@ -44,6 +44,7 @@ import { logDecisions } from '../operator/logged-events.js'
 import { Flow } from '../requests/flow.js'
 import { Meter } from '../requests/meter.js'
 import type { RequestObserver } from '../requests/open-requests.js'
+import { pace } from '../requests/pace.js'
 import { ReadGroup } from '../requests/read-group.js'
 import { type RequestPath, Requests } from '../requests/requests.js'
 import { passLock } from '../transactions/locked-keys.js'
@@ -183,7 +184,9 @@ export class ClientThread {
     this.transport.endIdle()
     if (envelope.to.node === this.options.thread) this.dispatcher.receive(envelope)
     else this.dispatcher.send(envelope)
-    this.loop.wakeNow()
+    // A response can arrive before the event loop has turned, so a chain of requests needs the budget too.
+    if (pace.isSpent()) this.loop.wake()
+    else this.loop.wakeNow()
   }
 
   /**
