@@ -30,6 +30,7 @@ describe.each(['a handle', 'shared memory', 'a socket'])('an idle worker that us
     for (const key of route === 'a handle' ? ['stale', 'missing'] : ['stale']) {
       await run('leaveLoad', key)
       expect(await pages.getOrSet(key, () => 'new', { mode: 'load' })).toBe('new')
+      await expect.poll(() => pages.get(key)).toBe('new')
       await run('stayAwake', 300)
       expect(await pages.get(key)).toBe('new')
     }

@@ -26,7 +26,8 @@ test('the error names the option, with which the result is returned and not cach
     await expect(lenient.set(key, value)).rejects.toMatchObject({ code })
   }
   await lenient.getOrSet('small', () => 1)
-  expect(await strict.get('small')).toBe(1)
+  // getOrSet does not wait for a slow node to store the value.
+  await expect.poll(() => strict.get('small')).toBe(1)
   expect(() => cluster.cache('pages', { uncacheable: true as never })).toThrow('uncacheable')
 })
 

@@ -62,6 +62,17 @@ export async function until(what: string, holds: () => boolean, msMax = 30_000):
   }
 }
 
+/** Stalls a node until `holds`. A stall goes unnoticed if this thread pauses too, so it may be repeated. */
+export async function stallUntil(cluster: Cluster, node: number, ms: number, holds: () => boolean) {
+  for (let stalls = 0; stalls < 5; stalls++) {
+    await cluster.faults.stall(node, ms)
+    const end = performance.now() + ms + 300
+    while (!holds() && performance.now() < end) await new Promise((resolve) => setTimeout(resolve, 5))
+    if (holds()) return
+  }
+  throw new Error(`no stall of node ${node} was noticed`)
+}
+
 /** Returns the total number of keys in all buckets. */
 export async function keysLeft(cluster: Cluster): Promise<number> {
   const counts = await Promise.all(cluster.buckets().map(({ name }) => cluster.bucket(name).count()))

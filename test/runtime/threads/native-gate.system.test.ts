@@ -21,7 +21,8 @@ function begin(plan: { readonly dir?: string; readonly callMs?: number; readonly
   })
   const begun = () => Atomics.load(counts, 0)
   const ended = () => Atomics.load(counts, 1)
-  const gate = new NativeGate(shared, () => worker.performance.eventLoopUtilization().idle)
+  // The worker always counts as idle, so the gate waits for a hold however slow the machine is.
+  const gate = new NativeGate(shared, () => performance.now())
   return { worker, gate, begun, ended }
 }
 

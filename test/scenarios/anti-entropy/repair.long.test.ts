@@ -9,7 +9,14 @@ import { hashOf, partitionOf } from '../../../dist/core/ring/ring.js'
 import { openRocksStore } from '../../../dist/storage/rocksdb/rocksdb-store.js'
 import { objectRow } from '../../../dist/storage/row-keys.js'
 import type { Store } from '../../../dist/storage/store.js'
-import { openCluster, quick, statesSeen, temporary, until } from '../../runtime/threads/cluster-helpers.js'
+import {
+  openCluster,
+  quick,
+  stallUntil,
+  statesSeen,
+  temporary,
+  until,
+} from '../../runtime/threads/cluster-helpers.js'
 
 const keys = Array.from({ length: 2_000 }, (_, i) => `k${i}`)
 
@@ -158,8 +165,7 @@ describe('an operator', () => {
       log: (_level, text) => void lines.push(text),
     })
     await cluster.admin.pauseHints(2)
-    await cluster.faults.stall(2, 3_000)
-    await until('this thread was told that it is slow', () => statesSeen(cluster)[2] === 'slow')
+    await stallUntil(cluster, 2, 3_000, () => statesSeen(cluster)[2] === 'slow')
     await fill(cluster)
     const kept = await hintsForTwo(cluster)
     await until('it is back', () => isWhole(cluster))

@@ -4,7 +4,7 @@
 
 import { expect, test } from 'vitest'
 import { now } from '../../../dist/runtime/threads/clock.js'
-import { openCluster, statesSeen, until } from '../../runtime/threads/cluster-helpers.js'
+import { openCluster, stallUntil, statesSeen, until } from '../../runtime/threads/cluster-helpers.js'
 import { count, expectEqual, fill, healed, nodeOf } from './node-faults.js'
 
 test('an isolated node delays only the few requests that it coordinates before it is suspected', async () => {
@@ -46,14 +46,12 @@ test('a node that is unresponsive for less than a second is not logged as slow',
   do {
     lines.length = 0
     lastBeat = cluster.machine.status.lastBeat(1)
-    await cluster.faults.stall(1, 500)
-    await until('node 1 is slow', () => nodeOf(cluster, 1).state === 'slow')
+    await stallUntil(cluster, 1, 500, () => nodeOf(cluster, 1).state === 'slow')
     await until('node 1 is up', () => nodeOf(cluster, 1).state === 'up')
   } while (now() - lastBeat >= 1_000)
   expect(told(1)).toEqual([])
   lines.length = 0
-  await cluster.faults.stall(2, 1_500)
-  await until('the log names node 2', () => told(2).length > 0)
+  await stallUntil(cluster, 2, 1_500, () => told(2).length > 0)
   expect(told(2)).toEqual([expect.stringMatching(/^node 2 is slow: .* for 1\d{3} ms$/)])
 })
 
@@ -75,7 +73,7 @@ test('a node that hangs while the cluster is idle is detected, and a request wak
   const seen = (node: number) =>
     cluster.dispatcher.cluster.seen?.nodes.find((view) => view.node === node)?.state
   const beats = () => status.counter(1, 'beats')
-  await cluster.faults.stall(2, 4_000)
+  await cluster.faults.stall(2, 10_000)
   // Injecting the stall has woken the cluster, which a real hang would not do.
   status.isIdle = true
   await until('the opener notices it', () => seen(2) === 'slow')
@@ -104,8 +102,7 @@ test('a cluster becomes idle soon after a write, and still stores hints for a no
 
 test('a stalled node is reported as slow, and recovers without a restart', async () => {
   const cluster = await openCluster({ nodes: 4 })
-  await cluster.faults.stall(2, 1_000)
-  await until('node 2 is slow', () => nodeOf(cluster, 2).state === 'slow')
+  await stallUntil(cluster, 2, 1_000, () => nodeOf(cluster, 2).state === 'slow')
   await fill(cluster, 0, { w: 2 })
   await healed(cluster)
   expect(nodeOf(cluster, 2).generation).toBe(1)

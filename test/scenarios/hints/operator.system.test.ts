@@ -1,14 +1,20 @@
 // An operator pauses and drops the hints for a node that has left the cluster, on threads.
 
 import { expect, test } from 'vitest'
-import { openCluster, quick, statesSeen, temporary, until } from '../../runtime/threads/cluster-helpers.js'
+import {
+  openCluster,
+  quick,
+  stallUntil,
+  statesSeen,
+  temporary,
+  until,
+} from '../../runtime/threads/cluster-helpers.js'
 
 test('hints for a node that has left the cluster can be paused, resumed and dropped', async () => {
   const cluster = await openCluster({ ...quick, nodes: 4, dir: temporary() })
   const { admin } = cluster
   await admin.pauseHints(2)
-  await cluster.faults.stall(2, 2_000)
-  await until('this thread was told that node 2 is slow', () => statesSeen(cluster)[2] === 'slow')
+  await stallUntil(cluster, 2, 2_000, () => statesSeen(cluster)[2] === 'slow')
   const entries = Array.from({ length: 200 }, (_, index) => [`k${index}`, 'v'] as const)
   const bucket = cluster.bucket<string>('kept', { conflicts: 'last-write-wins' })
   await bucket.putMany(entries, { w: 3, dw: 1, timeout: 30_000 })

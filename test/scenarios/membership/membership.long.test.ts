@@ -7,7 +7,7 @@ import { describe, expect, test } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
 import { singleAddress } from '../../../dist/core/protocol/address.js'
 import { RingspunError } from '../../../dist/index.js'
-import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
+import { openCluster, stallUntil, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 const workers = 16
 /** Each worker has its own keys, because two workers on one key would overwrite each other. */
@@ -156,8 +156,7 @@ describe('membership changes on real threads', () => {
     const load = new Load(cluster)
     await until('all keys were written', () => load.latest.size === keys.length)
     const { epoch } = cluster.admin.ring()
-    await cluster.faults.stall(2, 2_000)
-    await until('it was seen to be slow', () => cluster.status().nodes[1]?.state === 'slow')
+    await stallUntil(cluster, 2, 2_000, () => cluster.status().nodes[1]?.state === 'slow')
     await until('it is back', () => cluster.status().nodes[1]?.state === 'up')
     await load.stop()
     expect(cluster.admin.ring().epoch).toBe(epoch)
