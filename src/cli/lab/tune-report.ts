@@ -37,7 +37,7 @@ export function renderReport({ matrix, choice, checks }: TuneReport, targets: Ta
       : recommended(choice.row, targets, matrix)),
     '',
     'Staleness: reads that miss a write, by time since its acknowledgement. A second thread reads half of the writes;',
-    'the prediction is based on the other half:',
+    'the prediction is based on when the replicas stored the writes that it read:',
     '',
     ...checksTable(checks),
     '',

@@ -24,27 +24,37 @@ export interface StalenessCheck extends Setting {
   readonly shares: readonly StaleShare[]
 }
 
-/** The prediction uses only the puts that were not read, so it is independent of the measurement. */
 export function checkOf(setting: Setting, runs: readonly Measured[]): StalenessCheck {
-  const missed = missedTimes(
-    runs.flatMap(({ putsNotRead }) => putsNotRead),
-    setting.r,
-  )
-  const times = runs[0]?.reads ?? []
-  const shares = times.map(({ dueMs }, at) => {
-    const same = runs.map(({ reads }) => reads[at] as ReadResults)
-    const beganMs = same.flatMap((reads) => reads.beganMs)
-    const stale = same.reduce((sum, reads) => sum + reads.stale, 0)
-    return shareOf({ dueMs, beganMs, stale }, missed)
-  })
   const puts = runs.flatMap((run) => run.puts)
+  const missed = missedTimes(puts, setting.r)
+  const shares = (runs[0]?.reads ?? []).map(({ dueMs }, at) => shareOf(dueMs, at, runs, setting.r, missed))
   return { ...setting, writes: latenciesOf(puts.map(({ acknowledged }) => acknowledged)), shares }
 }
 
-/** The prediction uses the actual start times of the reads, not the times at which they were due. */
-function shareOf({ dueMs, beganMs, stale }: ReadResults, missed: Float64Array): StaleShare {
-  const reads = beganMs.length
-  const predicted = beganMs.reduce((sum, ms) => sum + shareAbove(missed, ms), 0)
+/**
+ * Predicts each read from its start time and the nodes' timestamps of the put that it follows. These puts are
+ * not a random sample: a read starts on time only if the reader has a core, which a replica may be waiting
+ * for. `missed` covers all puts, and stands in for a put without timestamps.
+ */
+function shareOf(
+  dueMs: Millis,
+  at: number,
+  runs: readonly Measured[],
+  r: number,
+  missed: Float64Array,
+): StaleShare {
+  let reads = 0
+  let stale = 0
+  let predicted = 0
+  for (const run of runs) {
+    const results = run.reads[at] as ReadResults
+    reads += results.samples.length
+    stale += results.stale
+    for (const { version, afterMs } of results.samples) {
+      const put = run.putsByVersion.get(version)
+      predicted += shareAbove(put === undefined ? missed : missedTimes([put], r), afterMs)
+    }
+  }
   return {
     afterMs: dueMs,
     reads,

@@ -13,8 +13,8 @@ const putsInFlight = 4
 
 export interface RunTimings {
   readonly puts: PutTiming[]
-  /** Every second put, which the reader thread does not read. Used to predict the reader's results. */
-  readonly putsNotRead: PutTiming[]
+  /** The same puts, indexed by the version that they wrote. */
+  readonly putsByVersion: Map<number, PutTiming>
   /** The latencies of the gets, indexed by r - 1. */
   readonly gets: Millis[][]
   /** The number of failed requests, for example because a node did not respond in time. */
@@ -33,7 +33,7 @@ interface PutRunPorts {
 interface OpenPut {
   readonly begun: Millis
   readonly ended: Millis
-  readonly isRead: boolean
+  readonly version: number
 }
 
 export class PutRun {
@@ -46,7 +46,8 @@ export class PutRun {
     private readonly n: number,
     private readonly ports: PutRunPorts,
   ) {
-    this.measured = { puts: [], putsNotRead: [], gets: Array.from({ length: n }, () => []), failures: 0 }
+    const gets = Array.from({ length: n }, () => [])
+    this.measured = { puts: [], putsByVersion: new Map(), gets, failures: 0 }
   }
 
   async write(ms: Millis, nextVersion: () => number): Promise<void> {
@@ -66,9 +67,9 @@ export class PutRun {
         const { context } = await bucket.put(String(key), version, { context: contexts[key] })
         const ended = now()
         contexts[key] = context
-        const isRead = version % 2 === 0
-        if (isRead) acknowledged.note(key, version, ended)
-        open.set(key, { begun, ended, isRead })
+        // The reader gets every second put, so that it can start its reads on time.
+        if (version % 2 === 0) acknowledged.note(key, version, ended)
+        open.set(key, { begun, ended, version })
         const r = 1 + (key % n)
         const getStartedAt = now()
         await bucket.get(String((key * 31) % keys), { r })
@@ -89,7 +90,7 @@ export class PutRun {
     if (!stored.every((ms) => ms > 0)) return
     const seen = { stored, acknowledged: put.ended - put.begun }
     this.measured.puts.push(seen)
-    if (!put.isRead) this.measured.putsNotRead.push(seen)
+    this.measured.putsByVersion.set(put.version, seen)
   }
 
   end(): RunTimings {

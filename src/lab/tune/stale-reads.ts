@@ -19,8 +19,8 @@ export interface StaleReadsTask {
 /** The results of the reads that were due `dueMs` after the acknowledgement. */
 export interface ReadResults {
   readonly dueMs: Millis
-  /** When each read started, relative to the acknowledgement. */
-  readonly beganMs: Millis[]
+  /** For each read, the version that it should find, and when it started after the acknowledgement. */
+  readonly samples: { readonly version: number; readonly afterMs: Millis }[]
   /** The number of reads that missed the write. */
   stale: number
 }
@@ -66,7 +66,7 @@ class StaleReader {
     { r, afterMs }: StaleReadsTask,
   ) {
     this.options = { r }
-    this.seen = afterMs.map((dueMs) => ({ dueMs, beganMs: [], stale: 0 }))
+    this.seen = afterMs.map((dueMs) => ({ dueMs, samples: [], stale: 0 }))
     this.next = afterMs.map(() => 0)
   }
 
@@ -97,9 +97,10 @@ class StaleReader {
   private read(seen: ReadResults, write: number, afterMs: Millis): void {
     const { bucket, options, writes, open } = this
     const key = String(writes.keyOf(write))
+    const version = writes.versionOf(write)
     const note = (value: number | undefined) => {
-      seen.beganMs.push(afterMs)
-      if (value === undefined || value < writes.versionOf(write)) seen.stale++
+      seen.samples.push({ version, afterMs })
+      if (value === undefined || value < version) seen.stale++
     }
     const found = bucket.getSync(key, options)
     if (found !== undefined) return note(found.value)
