@@ -58,7 +58,7 @@ test.skipIf(!hasOpenssl)(
     expectRefused(ringspunAs('wrong', 'nodes', ...at, '--tls-ca', ca), 69, 'does not accept the password')
 
     const target = `rediss://default@127.0.0.1:${serving.port}?ca=${ca}`
-    const load = ['load', '--target', target, '--seconds', '0.5', '--warm-up', '0', '--keys', '50', '--json']
+    const load = ['load', '--target', target, '--requests', '200', '--warm-up', '0', '--keys', '50', '--json']
     expect(JSON.parse(ringspunAs('secret', ...load).stdout)).toMatchObject({ holds: true })
 
     // Replace the certificate and its key, and then the password file.

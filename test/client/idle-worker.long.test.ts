@@ -1,5 +1,6 @@
 // Tests that no client depends on the event loop of an idle one, and that the idle one misses no change.
 
+import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Piscina } from 'piscina'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -61,11 +62,20 @@ describe.each(['a handle', 'shared memory', 'a socket'])('an idle worker that us
 it('a slow refresh keeps its lease while its event loop runs', async () => {
   const { cluster, run } = await start('a handle')
   const pages = cluster.cache('pages', { ttl: 600_000, stale: 600_000 })
-  await pages.set('k', 'old', { ttl: 1, stale: 1_000 })
-  await sleep(10)
-  void pages.getOrSet('k', () => sleep(3_000, 'slow'))
-  await sleep(1_500)
-  expect(await run('load', 'k')).toBe('slow')
+  // A busy machine can pause this event loop for long enough to lose the lease. Such a run proves nothing.
+  const loadDuringRefresh = async (key: string) => {
+    const delay = monitorEventLoopDelay()
+    delay.enable()
+    await pages.set(key, 'old', { ttl: 1, stale: 1_000 })
+    await sleep(10)
+    void pages.getOrSet(key, () => sleep(3_000, 'slow'))
+    await sleep(1_500)
+    const loaded = await run('load', key)
+    await sleep(20)
+    delay.disable()
+    return delay.max / 1e6 > 700 ? loadDuringRefresh(`${key}k`) : loaded
+  }
+  expect(await loadDuringRefresh('k')).toBe('slow')
 })
 
 it('a conversion waits only for the writes that an idle worker may still send to that bucket', async () => {

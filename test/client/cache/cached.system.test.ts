@@ -28,6 +28,7 @@ test('a cached function accepts a key function, a ttl and tags', async () => {
     tags: ['users'],
   })
   expect([await find({ id: 'a', trace: 1 }), await find({ id: 'a', trace: 2 })]).toEqual([1, 1])
+  await expect.poll(() => cache.peek('find(a)')).toBeDefined()
   expect(cache.peek('find(a)')?.freshForMs).toBeLessThanOrEqual(5_000)
   await cache.invalidate('users')
   expect(await find({ id: 'a', trace: 3 })).toBe(2)

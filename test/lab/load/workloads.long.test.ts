@@ -21,11 +21,11 @@ test.each(Object.keys(workloads))('%s runs without losing a write', async (workl
   expect(report.operations).toBeGreaterThan(0)
 })
 
-/** The share of reads that see more than one version. */
-async function divergence(options) {
+/** The share of reads that see more than one version. A run with too few reads is repeated for longer. */
+async function divergence(options, seconds = 2) {
   const report = await runLoad({
     ...short,
-    seconds: 2,
+    seconds,
     keys: 1000,
     target: cluster,
     workload: 'cart',
@@ -33,7 +33,8 @@ async function divergence(options) {
   })
   expect(report).toMatchObject({ problems: [], wrong: 0 })
   const { one, two, more } = report.versions
-  return (two + more) / (one + two + more)
+  const reads = one + two + more
+  return reads < 2_000 ? divergence(options, 2 * seconds) : (two + more) / reads
 }
 
 test('robots cause more divergence than node failures, and more robots cause more', async () => {
