@@ -25,7 +25,7 @@ export interface StalenessCheck extends Setting {
 }
 
 export function checkOf(setting: Setting, runs: readonly Measured[]): StalenessCheck {
-  const puts = runs.flatMap((run) => run.puts)
+  const puts = runs.flatMap((run) => [...run.puts.values()])
   const missed = missedTimes(puts, setting.r)
   const shares = (runs[0]?.reads ?? []).map(({ dueMs }, at) => shareOf(dueMs, at, runs, setting.r, missed))
   return { ...setting, writes: latenciesOf(puts.map(({ acknowledged }) => acknowledged)), shares }
@@ -51,7 +51,7 @@ function shareOf(
     reads += results.samples.length
     stale += results.stale
     for (const { version, afterMs } of results.samples) {
-      const put = run.putsByVersion.get(version)
+      const put = run.puts.get(version)
       predicted += shareAbove(put === undefined ? missed : missedTimes([put], r), afterMs)
     }
   }

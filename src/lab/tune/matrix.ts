@@ -117,7 +117,7 @@ export async function measureMatrix(
     const setting = chosen[at] as MeasuredPuts
     const r = setting.n - setting.w + 1
     const measured = await cluster.measure({ ...setting, r }, durationMs / rounds / chosen.length)
-    for (const put of measured.puts) puts[at]?.push(put)
+    for (const put of measured.puts.values()) puts[at]?.push(put)
     for (const [r, some] of measured.gets.entries()) for (const ms of some) gets[setting.n - 1]?.[r]?.push(ms)
     failures += measured.failures
     progress?.((run + 1) / rounds / chosen.length)

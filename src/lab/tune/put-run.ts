@@ -12,9 +12,8 @@ export const keys = 1024
 const putsInFlight = 4
 
 export interface RunTimings {
-  readonly puts: PutTiming[]
-  /** The same puts, indexed by the version that they wrote. */
-  readonly putsByVersion: Map<number, PutTiming>
+  /** The puts, indexed by the version that they wrote. */
+  readonly puts: Map<number, PutTiming>
   /** The latencies of the gets, indexed by r - 1. */
   readonly gets: Millis[][]
   /** The number of failed requests, for example because a node did not respond in time. */
@@ -46,8 +45,7 @@ export class PutRun {
     private readonly n: number,
     private readonly ports: PutRunPorts,
   ) {
-    const gets = Array.from({ length: n }, () => [])
-    this.measured = { puts: [], putsByVersion: new Map(), gets, failures: 0 }
+    this.measured = { puts: new Map(), gets: Array.from({ length: n }, () => []), failures: 0 }
   }
 
   async write(ms: Millis, nextVersion: () => number): Promise<void> {
@@ -88,9 +86,7 @@ export class PutRun {
     const stored = this.ports.storedAt(key).map((at) => at - put.begun)
     // Skip the put if a replica was unhealthy, because that replica receives it later as a hint.
     if (!stored.every((ms) => ms > 0)) return
-    const seen = { stored, acknowledged: put.ended - put.begun }
-    this.measured.puts.push(seen)
-    this.measured.putsByVersion.set(put.version, seen)
+    this.measured.puts.set(put.version, { stored, acknowledged: put.ended - put.begun })
   }
 
   end(): RunTimings {
