@@ -39,6 +39,8 @@ export const limits = {
   clearedBucketsMax: 4096,
   /** Maximum number of buckets that are replicated through a home. */
   homedBucketsMax: 1024,
+  /** How long the owner of a lock with `home: 'all'` relies on one renewal, whatever the lock's `ttl`. */
+  homeLeaseMsMax: 30_000,
   /** Maximum number of threads attached to a cluster at the same time. */
   clientsMax: 128,
   /** Maximum number of partitions in the ring. */

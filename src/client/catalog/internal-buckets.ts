@@ -13,6 +13,8 @@ type Given = Partial<BucketProperties>
 
 /** Applications may open it, to list the locks that are held or to release one by force. */
 export const locksBucket = 'ringspun.locks'
+/** Holds the locks with `home: 'all'`. It is an exact bucket with a home. */
+export const homeLocksBucket = 'ringspun.home-locks'
 
 /** The application names the bucket of its queues, so this index is what identifies it. */
 export const queueIndexes = { places: ['queue', 'list', 'rank', 'turn'] }
@@ -24,10 +26,11 @@ export function holdsQueues({ exact, indexes }: Given): boolean {
 interface InternalBucket {
   matches(name: string, given: Given): boolean
   /**
-   * `'single'` is one replica in memory. The others are exact and *managed*: their quorums follow the
-   * cluster, and with `'transactions'` also the buckets that take part in transactions (managed-quorums.ts).
+   * `'single'` is one replica in memory, and `'home'` is a copy of the home's data with the default quorums.
+   * The others are exact and *managed*: their quorums follow the cluster, and with `'transactions'` also the
+   * buckets that take part in transactions (managed-quorums.ts).
    */
-  readonly replicas: 'single' | 'cluster' | 'transactions'
+  readonly replicas: 'single' | 'home' | 'cluster' | 'transactions'
   readonly isBackedUp: boolean
 }
 
@@ -37,6 +40,7 @@ const internalBuckets: readonly InternalBucket[] = [
   { matches: isCacheBucket, replicas: 'single', isBackedUp: true },
   // No owner would release a restored lock.
   { matches: (name) => name === locksBucket, replicas: 'cluster', isBackedUp: false },
+  { matches: (name) => name === homeLocksBucket, replicas: 'home', isBackedUp: false },
   // A restore is when applications replay their transactions.
   { matches: (name) => name === receiptsBucket, replicas: 'transactions', isBackedUp: true },
   // Commit records and images concern transactions in flight, and a backup has none.
@@ -54,7 +58,8 @@ export function isBackedUp(name: string): boolean {
 
 /** Whether the cluster, and not the application, chooses the bucket's quorums. */
 export function isManaged(name: string, given?: Given): boolean {
-  return (rowOf(name, given)?.replicas ?? 'single') !== 'single'
+  const replicas = rowOf(name, given)?.replicas
+  return replicas === 'cluster' || replicas === 'transactions'
 }
 
 const common = { conflicts: 'last-write-wins', clockEntries: limits.clockEntriesMax, ttl: 0 } as const

@@ -75,7 +75,9 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
   }
 
   lock<R>(name: string, work: (lock: HeldLock) => R | Promise<R>, options: LockOptions = {}): Promise<R> {
-    this.locks ??= new Locks(this.core, () => this.useManaged(locksBucket))
+    this.locks ??= new Locks(this.core, ({ bucket }) =>
+      bucket === locksBucket ? this.useManaged(bucket) : this.useBucket(bucket, { exact: true, home: 'all' }),
+    )
     return pace.follow(this.locks.run(name, work, options))
   }
 

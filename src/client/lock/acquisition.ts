@@ -12,7 +12,6 @@ import { now, threadClock } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
 import { describe, keyText } from '../arguments/keys.js'
 import { UpdateWaitlist } from '../bucket/update-waitlist.js'
-import { locksBucket } from '../catalog/internal-buckets.js'
 import type { ClusterCore, CoreParts } from '../cluster/core.js'
 import { type LockLease, pollMsMax } from './lease.js'
 
@@ -75,7 +74,7 @@ export class Acquisition {
 
   /** Waits for this thread's turn. Under a new holder process, it rejoins with its original arrival time. */
   private async queue(arrivedAt: Millis, isFirst: boolean): Promise<void> {
-    const hash = this.core.current.hash(bucketPrefix(locksBucket) + keyText(this.lease.name))
+    const hash = this.core.current.hash(bucketPrefix(this.lease.scope.bucket) + keyText(this.lease.name))
     for (let mayPass = isFirst; this.hasTime(); mayPass = false) {
       this.waitlist ??= new UpdateWaitlist(this.tables, hash, arrivedAt)
       const { waitlist, tables } = this

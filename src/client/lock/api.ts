@@ -7,7 +7,7 @@ export interface LockOptions {
   /**
    * How long the lock outlasts an owner that has died or hangs, in milliseconds, from 100 to one day. It does
    * not limit the work, because the lock is renewed three times in each period.
-   * @defaultValue 10000
+   * @defaultValue 10000, or 30000 with `home: 'all'`
    */
   readonly ttl?: Millis | undefined
   /**
@@ -18,6 +18,13 @@ export interface LockOptions {
   readonly timeout?: Millis | undefined
   /** Ends the wait for the lock. Once the work has started, it aborts the work's signal instead. */
   readonly signal?: AbortSignal | undefined
+  /**
+   * With `'all'`, the lock has one owner among all hosts that share the cluster's home, and cannot be
+   * acquired while the home is down. With `'none'`, it covers only this host. The two are separate locks,
+   * even if they have the same name.
+   * @defaultValue 'none'
+   */
+  readonly home?: 'all' | 'none' | undefined
 }
 
 /** The argument of the function that runs under a lock. */

@@ -5,12 +5,13 @@
 // deletes a claim that is in use. The steps of a lease run one at a time, so no write follows the release.
 
 import { randomUUID } from 'node:crypto'
+import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
 import type { Context, StoredObject } from '../../core/versions/object.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import { type ExactKeys, isLive, type Value, valueIn } from '../../transactions/exact-keys.js'
 import { keyText } from '../arguments/keys.js'
-import { locksBucket } from '../catalog/internal-buckets.js'
+import { homeLocksBucket, locksBucket } from '../catalog/internal-buckets.js'
 import { encodings } from '../values/codec.js'
 
 export const ttlDefault: Millis = 10_000
@@ -22,6 +23,22 @@ const stepMsMax: Millis = 5_000
 const safetyShare = 0.1
 /** Older claims have no `ttl`. Any other value was written by hand, and keeps its expiry. */
 const claimFormat = /^[0-9a-f-]{36}(?: (\d+))?$/
+
+/** The owners among which a lock is exclusive. */
+export interface LockScope {
+  readonly bucket: string
+  readonly ttlDefault: Millis
+  /** An owner relies on a write of its claim for at most this long, whatever its `ttl`. */
+  readonly leaseMsMax: Millis
+}
+
+export const thisHost: LockScope = { bucket: locksBucket, ttlDefault, leaseMsMax: Number.POSITIVE_INFINITY }
+/** The default `ttl` leaves 17 seconds for a renewal, which outlasts a leader election in the home. */
+export const allHosts: LockScope = {
+  bucket: homeLocksBucket,
+  ttlDefault: limits.homeLeaseMsMax,
+  leaseMsMax: limits.homeLeaseMsMax,
+}
 
 interface Found {
   readonly key: Key
@@ -39,6 +56,8 @@ export class LockLease {
   validUntil: Millis = 0
   /** Whether `release` found that the claim had disappeared before it was due to expire. */
   wasRevoked = false
+  /** How long the owner relies on a write of its claim. */
+  readonly leaseMs: Millis
   private lastStep: Promise<unknown> = Promise.resolve()
   private hasWritten = false
   private mayHaveDeleted = false
@@ -48,12 +67,14 @@ export class LockLease {
     private readonly keys: ExactKeys,
     readonly name: string,
     readonly ttl: Millis,
+    readonly scope: LockScope = thisHost,
   ) {
+    this.leaseMs = Math.min(ttl, scope.leaseMsMax)
     this.claim = `${randomUUID()} ${ttl}`
   }
 
   get safeUntil(): Millis {
-    return this.validUntil - safetyShare * this.ttl
+    return this.validUntil - safetyShare * this.leaseMs
   }
 
   /**
@@ -114,7 +135,7 @@ export class LockLease {
   }
 
   private async read(deadline: Millis): Promise<Found> {
-    const key = (this.keys.ports.prefixOf(locksBucket) + keyText(this.name)) as Key
+    const key = (this.keys.ports.prefixOf(this.scope.bucket) + keyText(this.name)) as Key
     const object = await this.keys.read(key, deadline)
     const value = valueIn(object)
     if (!isLive(value, wall())) return { key, object, value: undefined, claim: '' }
@@ -126,7 +147,7 @@ export class LockLease {
     const value = { encoding: encodings.text, bytes: Buffer.from(this.claim), expires: wall() + this.ttl }
     this.hasWritten = true
     const written = await this.keys.replace(key, object, value, deadline)
-    if (written !== undefined) this.validUntil = sentAt + this.ttl
+    if (written !== undefined) this.validUntil = sentAt + this.leaseMs
     return written
   }
 

@@ -12,15 +12,27 @@ import { clearTimeout, now, setTimeout, threadClock } from '../../runtime/thread
 import { within } from '../../runtime/threads/within.js'
 import { KeyedMutex } from '../../transactions/keyed-mutex.js'
 import { describe, keyText } from '../arguments/keys.js'
-import { callable, checkOptions, integer, requestShape, timeoutOf } from '../arguments/option-checks.js'
+import {
+  callable,
+  checkOptions,
+  integer,
+  oneOf,
+  requestShape,
+  timeoutOf,
+} from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { transactionsOf } from '../transactions/ports.js'
 import { Acquisition } from './acquisition.js'
 import type { HeldLock, LockOptions } from './api.js'
-import { LockLease, ttlDefault } from './lease.js'
+import { allHosts, LockLease, type LockScope, thisHost } from './lease.js'
 import { lockLost, Tenure } from './tenure.js'
 
-const lockShape = { ...requestShape, timeout: integer(0, limits.timeoutMsMax), ttl: integer(100, 86_400_000) }
+const lockShape = {
+  ...requestShape,
+  timeout: integer(0, limits.timeoutMsMax),
+  ttl: integer(100, 86_400_000),
+  home: oneOf('all', 'none'),
+}
 /** How long a call waits for its release, which then continues in the background. */
 const releaseMsMax: Millis = 2_000
 /** How long `close` waits for aborted work to return. The work may itself be waiting for `close`. */
@@ -33,7 +45,7 @@ export class Locks {
 
   constructor(
     private readonly core: ClusterCore,
-    private readonly openBucket: () => void,
+    private readonly openBucket: (scope: LockScope) => void,
   ) {}
 
   async run<R>(name: string, work: (lock: HeldLock) => R | Promise<R>, options: LockOptions): Promise<R> {
@@ -43,13 +55,18 @@ export class Locks {
     keyText(name)
     callable()('work', work)
     checkOptions(options, lockShape, 'lock')
-    const { ttl = ttlDefault, signal } = options
+    const scope = options.home === 'all' ? allHosts : thisHost
+    if (scope === allHosts && core.current.home === undefined) {
+      const reason = `lock ${describe(name)} cannot cover all hosts, because the cluster has no home: set the home option of Cluster.open`
+      throw new RingspunError('option-invalid', reason, { option: 'home' })
+    }
+    const { ttl = scope.ttlDefault, signal } = options
     const timeoutDefault = timeoutOf({ signal }, core.current)
     const refusal = core.current.requests.admit(undefined, signal)
     if (refusal !== undefined) return refusal
-    this.openBucket()
-    const lease = new LockLease(transactionsOf(core).keys, name, ttl)
-    const ticket = this.waiters.join([name])
+    this.openBucket(scope)
+    const lease = new LockLease(transactionsOf(core).keys, name, ttl, scope)
+    const ticket = this.waiters.join([`${scope.bucket}\0${name}`])
     const allowClose = this.delayClose()
     let tenure: Tenure | undefined
     let result: R

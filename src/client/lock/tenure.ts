@@ -56,7 +56,7 @@ export class Tenure {
     const safeMs = Math.max(0, this.lease.safeUntil - now())
     clearTimeout(this.expiryTimer)
     this.expiryTimer = setTimeout(() => this.lose('it was not renewed in time'), safeMs)
-    this.renewalTimer = setTimeout(() => void this.renew(), Math.min(this.lease.ttl / 3, safeMs / 2))
+    this.renewalTimer = setTimeout(() => void this.renew(), Math.min(this.lease.leaseMs / 3, safeMs / 2))
   }
 
   private async renew(): Promise<void> {
