@@ -27,7 +27,7 @@ import {
 import type { Meta } from '../../storage/meta.js'
 import { objectsFolder } from '../../storage/missing-store.js'
 import type { Adopted, Verdict } from '../../storage/recovery.js'
-import { compactionOf } from '../../storage/redo-log/logged-store.js'
+import { checkpointStore, compactionOf } from '../../storage/redo-log/logged-store.js'
 import { includesAll } from '../../storage/row-ranges.js'
 import { isCorruption, isDiskFull, type Store, StoreCorruption } from '../../storage/store.js'
 import type { BucketMode } from '../background/bucket-modes.js'
@@ -368,6 +368,12 @@ export class NodeData {
     const { dir } = this.task
     const reason = `${dir} was deleted, renamed or replaced while it was in use`
     throw new RingspunError('storage-unavailable', reason, { dir })
+  }
+
+  /** Empties the store's logs after its last batch. A failure loses nothing, because they are fsynced. */
+  async checkpoint(): Promise<void> {
+    await this.compaction?.stop()
+    await checkpointStore(this.store).catch(() => {})
   }
 
   async close(): Promise<void> {
