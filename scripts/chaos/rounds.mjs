@@ -320,12 +320,10 @@ async function corrupt(each) {
   await intact.progress(20_000)
   await intact.end('SIGTERM')
   await intact.read()
-  // Only a crash leaves a write-ahead log of SQLite. With dw = 3, the other replicas still have every write.
-  if (commonOptions.store === 'sqlite') {
-    await intact.begin({ bucket: { ...quorum, w: 3, dw: 3 } })
-    await intact.progress(20_000)
-    await intact.end()
-  }
+  // Only a crash leaves logs. With dw = 3, the other replicas still have every write.
+  await intact.begin({ bucket: { ...quorum, w: 3, dw: 3 } })
+  await intact.progress(20_000)
+  await intact.end()
   for (const [number, kind] of kinds.entries()) {
     const first = number % all.length
     for (const [way, damage] of [...all, ...all].slice(first, first + each)) {

@@ -1,8 +1,10 @@
 // Builds a closed directory with aged data, and damages its stores.
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import fs from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
-import { expect } from 'vitest'
+import { expect, vi } from 'vitest'
 import { seededRandom } from '../../../dist/base/random.js'
 import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
 import type { Cluster, ClusterOptions } from '../../../dist/index.js'
@@ -24,7 +26,14 @@ export async function logged(given: ClusterOptions) {
   const { n } = cluster.options
   const users = cluster.bucket('users', { conflicts: 'last-write-wins', w: n })
   for (const key of keys) await users.put(key, marked(key), patient)
-  await cluster.close()
+  // A close on a nearly full disk leaves the write-ahead log as it is.
+  const statfs = vi.spyOn(fs, 'statfs').mockResolvedValue({ bavail: 0, bsize: 4096 } as never)
+  syncBuiltinESMExports()
+  await cluster.close().finally(() => {
+    statfs.mockRestore()
+    syncBuiltinESMExports()
+  })
+  expect(readdirSync(storeOf(options.dir, 1)).filter((name) => name.endsWith('.sst'))).toEqual([])
   return options
 }
 
