@@ -1,8 +1,8 @@
 // Chooses the Node.js flags for node threads. By default, a thread inherits all of its parent's flags, and
 // reloads whatever the application preloads with `--import` or `--require`: agents, setup code, even the
-// application's own cluster. If the application preloads anything, node threads therefore get only the
-// per-thread flags that must also apply to them. Process-wide flags, such as V8's, apply to all threads
-// anyway, and a thread rejects them.
+// application's own cluster. Under `--inspect-brk`, it also waits for a debugger that may never attach to it.
+// In both cases, node threads get only the per-thread flags that must also apply to them. Process-wide flags,
+// such as V8's, apply to all threads anyway, and a thread rejects them.
 
 import { basename, resolve } from 'node:path'
 
@@ -14,6 +14,9 @@ const preloads: ReadonlySet<string> = new Set([
   '--loader',
   '--experimental-loader',
 ])
+
+/** Flags with which a thread waits for a debugger. */
+const pausing: ReadonlySet<string> = new Set(['--inspect-brk', '--inspect-brk-node', '--inspect-wait'])
 
 /** Per-thread flags that take a value, either after `=` or as the next argument. */
 const valued: ReadonlySet<string> = new Set([
@@ -63,13 +66,13 @@ interface Flag {
   readonly words: readonly string[]
 }
 
-/** Returns undefined if the application preloads nothing. Threads then inherit all flags. */
+/** Returns undefined if threads can inherit all flags, which profiling them with `--cpu-prof` requires. */
 export function threadFlags(
   execArgv: readonly string[] = process.execArgv,
   env: NodeJS.ProcessEnv = process.env,
 ): ThreadFlags | undefined {
   const flags = [...flagsOf(wordsOf(env['NODE_OPTIONS'] ?? '')), ...flagsOf(execArgv)]
-  if (!flags.some(isOfApplication)) return undefined
+  if (!flags.some((flag) => isOfApplication(flag) || pausing.has(flag.name))) return undefined
   const { NODE_OPTIONS: _, ...rest } = env
   const kept = flags.filter((flag) => !isOfApplication(flag) && isKept(flag))
   return { execArgv: kept.flatMap(({ words }) => words), env: rest }

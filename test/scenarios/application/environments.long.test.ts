@@ -67,6 +67,8 @@ describe('a module that the application preloads', () => {
       '',
       ['--permission', '--allow-fs-read=*'],
     ],
+    ['--inspect-brk', ['--inspect-brk=127.0.0.1:0', '--no-warnings'], '', ['--no-warnings']],
+    ['--inspect-wait in NODE_OPTIONS', [], '--inspect-wait', []],
     ['underscores', ['--experimental_loader', 'a', '--no_warnings'], '', ['--no_warnings']],
     ["Yarn's Plug'n'Play", ['--import', 'a'], '--require /p/.pnp.cjs', ['--require', '/p/.pnp.cjs']],
     ["Plug'n'Play alone", [], '--require /p/.pnp.cjs', undefined],
