@@ -63,7 +63,8 @@ it('a slow refresh keeps its lease while its event loop runs', async () => {
   const { cluster, run } = await start('a handle')
   const pages = cluster.cache('pages', { ttl: 600_000, stale: 600_000 })
   // A busy machine can pause this event loop for long enough to lose the lease. Such a run proves nothing.
-  const loadDuringRefresh = async (key: string) => {
+  const loadDuringRefresh = async (attempt: number) => {
+    const key = `k${attempt}`
     const delay = monitorEventLoopDelay()
     delay.enable()
     await pages.set(key, 'old', { ttl: 1, stale: 1_000 })
@@ -73,9 +74,9 @@ it('a slow refresh keeps its lease while its event loop runs', async () => {
     const loaded = await run('load', key)
     await sleep(20)
     delay.disable()
-    return delay.max / 1e6 > 700 ? loadDuringRefresh(`${key}k`) : loaded
+    return delay.max / 1e6 > 700 && attempt < 3 ? loadDuringRefresh(attempt + 1) : loaded
   }
-  expect(await loadDuringRefresh('k')).toBe('slow')
+  expect(await loadDuringRefresh(1)).toBe('slow')
 })
 
 it('a conversion waits only for the writes that an idle worker may still send to that bucket', async () => {

@@ -21,7 +21,7 @@ test.each(Object.keys(workloads))('%s runs without losing a write', async (workl
   expect(report.operations).toBeGreaterThan(0)
 })
 
-/** The share of reads that see more than one version. A run with too few reads is repeated for longer. */
+/** The share of reads that see more than one version. With too few reads, it tries up to two longer runs. */
 async function divergence(options, seconds = 2) {
   const report = await runLoad({
     ...short,
@@ -34,7 +34,7 @@ async function divergence(options, seconds = 2) {
   expect(report).toMatchObject({ problems: [], wrong: 0 })
   const { one, two, more } = report.versions
   const reads = one + two + more
-  return reads < 2_000 ? divergence(options, 2 * seconds) : (two + more) / reads
+  return reads < 2_000 && seconds < 8 ? divergence(options, 2 * seconds) : (two + more) / reads
 }
 
 test('robots cause more divergence than node failures, and more robots cause more', async () => {

@@ -200,10 +200,9 @@ describe('shared-memory reads never miss an acknowledged write of racing writers
    * Runs a workload while nodes die, links fail and fallbacks take writes. Returns the number of successful
    * shared-memory reads.
    */
-  function troubled(seed: number, prepare: (world: World) => void): number {
+  function troubled(seed: number): number {
     const random = seededRandom(seed, 77)
     const world = startWorld({ seed: 6_000 + seed, nodes: 5 })
-    prepare(world)
     for (let key = 0; key < 3; key++) settled(world, `k${key}`)
     const nemesis = (_world: World, _random: unknown, step: number) => {
       const node = 1 + randomBelow(random, 5)
@@ -218,12 +217,14 @@ describe('shared-memory reads never miss an acknowledged write of racing writers
     workload.run()
     world.network.healAll()
     world.pass(5_000)
-    return workload.finish().glances
+    const { lost, glances } = workload.finish()
+    expect(lost, `seed ${seed}`).toEqual([])
+    return glances
   }
 
   it('while nodes die, fallbacks take writes, and hints are delivered', () => {
     let glances = 0
-    for (const seed of seeds(1, 40)) glances += troubled(seed, () => {})
+    for (const seed of seeds(1, 40)) glances += troubled(seed)
     expect(glances, 'nothing was answered without messages').toBeGreaterThan(runs(500))
   })
 })
