@@ -20,7 +20,15 @@ function printed(
 const check = (r: number, stale: number): StalenessCheck => ({
   ...{ n: 3, r, w: 2, dw: 1, writes: { p50: 1, p99: 1, p999: 1 } },
   shares: [
-    { afterMs: 0.1, reads: 1000, stale, predicted: 0.0123, measured: stale / 1000, interval: [0.01, 0.02] },
+    {
+      afterMs: 0.1,
+      reads: 1000,
+      stale,
+      predicted: 0.0123,
+      forecast: 0.0123,
+      measured: stale / 1000,
+      interval: [0.01, 0.02],
+    },
   ],
 })
 
@@ -47,7 +55,7 @@ describe('the report', () => {
     )
   })
 
-  it('shows the predicted and measured shares of stale reads side by side', () => {
+  it('shows the forecast and measured shares of stale reads side by side', () => {
     expect(printed({ survive: 1 }, [check(1, 15)])).toMatch(
       /3 +1 +2 +1 +0\.1 ms +1\.2 % +1\.5 % +1 % to 2 % +1,000/,
     )
