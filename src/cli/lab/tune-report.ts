@@ -10,6 +10,7 @@ import {
   survivedNodes,
   type Targets,
 } from '../../lab/tune/check.js'
+import type { ForecastCheck } from '../../lab/tune/forecast.js'
 import type { MatrixRow, QuorumMatrix } from '../../lab/tune/matrix.js'
 import { isStrict, type Setting } from '../../lab/tune/settings.js'
 import { brokenIn, type TuneReport } from '../../lab/tune/tune.js'
@@ -36,10 +37,11 @@ export function renderReport({ matrix, choice, checks }: TuneReport, targets: Ta
       ? noSetting(choice, targets, matrix)
       : recommended(choice.row, targets, matrix)),
     '',
-    'Staleness: reads that miss a write, by time since its acknowledgement. A second thread reads half of the writes;',
-    'the prediction is based on when the replicas stored the writes that it read:',
+    'Staleness: reads that miss a write, by time since its acknowledgement. The recommendation uses the forecast;',
+    'a second thread then measured the reads of new writes:',
     '',
     ...checksTable(checks),
+    ...missedForecasts(checks),
     '',
     `Read latency with n = ${copies}, and how many nodes may be down:`,
     '',
@@ -126,19 +128,30 @@ function nearestText({ wish, row }: Nearest, targets: Targets, { staleAfterMs }:
   return `${reached[wish]} with ${nameOf(row)}`
 }
 
-function checksTable(checks: readonly StalenessCheck[]): string[] {
-  const titles = ['n', 'r', 'w', 'dw', 'after', 'predicted', 'measured', '95 % interval', 'reads']
+function checksTable(checks: readonly ForecastCheck[]): string[] {
+  const titles = ['n', 'r', 'w', 'dw', 'after', 'forecast', 'measured', '95 % interval', 'reads']
   const rows = checks.flatMap(({ n, r, w, dw, shares }) =>
-    shares.map(({ afterMs, predicted, measured, interval: [low, high], reads }, index) => [
+    shares.map(({ afterMs, forecast, measured, interval: [low, high], reads }, index) => [
       ...(index === 0 ? [n, r, w, dw].map(String) : ['', '', '', '']),
       time(afterMs),
-      percent(predicted),
+      percent(forecast),
       reads === 0 ? 'no read' : percent(measured),
       reads === 0 ? '' : `${percent(low)} to ${percent(high)}`,
       reads.toLocaleString('en'),
     ]),
   )
   return table(titles, rows)
+}
+
+/** Names one miss per setting. A forecast that is too low matters most, because it can hide a missed target. */
+function missedForecasts(checks: readonly ForecastCheck[]): string[] {
+  const lines = checks.flatMap((check) => {
+    const share = check.shares.find(({ miss }) => miss === 'too low') ?? check.shares.find(({ miss }) => miss)
+    if (share === undefined) return []
+    const { miss, forecast, measured, afterMs } = share
+    return `The forecast is ${miss} for ${nameOf(check)}: ${percent(forecast)} against a measured ${percent(measured)}, ${since(afterMs)} a write.`
+  })
+  return lines.length === 0 ? [] : ['', ...lines, 'Rely on the measurement there, or choose r + w > n.']
 }
 
 function readsTable(rows: readonly MatrixRow[]): string[] {

@@ -56,8 +56,8 @@ const options: readonly Option[] = [
 const help = `Usage: ringspun tune [--p99.9 TIME] [--stale SHARE@TIME] [--survive F] [OPTIONS]
 
 Recommends n, r, w and dw. It measures a temporary cluster on this machine, predicts latency, staleness and
-availability of every setting, and then measures the staleness that it predicted. It creates a temporary directory in
-DIR and touches no other data.
+availability of every setting, and then measures stale reads for a few settings, with a warning where its forecast
+missed. It creates a temporary directory in DIR and touches no other data.
 
 Options:
 ${optionLines(options)}

@@ -7,13 +7,14 @@ import { missedTimes, shareAbove } from './predict.js'
 import { isStrict, type Latencies, latenciesOf, type Setting } from './settings.js'
 import type { ReadResults } from './stale-reads.js'
 
-interface StaleShare {
+export interface StaleShare {
   /** The time since the acknowledgement. */
   readonly afterMs: Millis
   readonly reads: number
   readonly stale: number
-  /** The predicted and measured fractions of reads that are stale, from 0 to 1. */
+  /** The stale fraction that the model gives for the very writes that were read. It is not a forecast. */
   readonly predicted: number
+  /** The fraction of reads that were stale, from 0 to 1. */
   readonly measured: number
   /** The 95% confidence interval of the measured fraction. */
   readonly interval: readonly [number, number]

@@ -61,3 +61,7 @@ export function latenciesOf(values: readonly Millis[]): Latencies {
   const at = (share: number) => sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? Number.NaN
   return { p50: at(0.5), p99: at(0.99), p999: at(0.999) }
 }
+
+export function isSameSetting(a: Setting, b: Setting): boolean {
+  return a.n === b.n && a.r === b.r && a.w === b.w && a.dw === b.dw
+}

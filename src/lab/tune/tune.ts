@@ -1,8 +1,9 @@
 // Finds the n, r, w and dw that suit an application. It measures a temporary cluster, predicts the behavior
-// of every setting, chooses one, and then measures staleness to verify the prediction.
+// of every setting, chooses one, and then measures staleness to check the forecast.
 
 import type { Millis } from '../../base/units.js'
 import { type Choice, checkOf, choose, type StalenessCheck, type Targets } from './check.js'
+import { type ForecastCheck, withForecast } from './forecast.js'
 import {
   type MatrixOptions,
   measureMatrix,
@@ -11,9 +12,9 @@ import {
   staleAfterMsDefault,
 } from './matrix.js'
 import { type Measured, MeasuredCluster } from './measured-cluster.js'
-import { isStrict, type Setting } from './settings.js'
+import { isSameSetting, isStrict, type Setting } from './settings.js'
 
-interface TuneOptions extends MatrixOptions {
+interface TuneOptions extends Omit<MatrixOptions, 'staleAfterMs'> {
   /** The targets. `ringspun tune --json` prints them under the same name. */
   readonly wishes: Targets
 }
@@ -22,7 +23,7 @@ export interface TuneReport {
   readonly matrix: QuorumMatrix
   readonly choice: Choice
   /** The staleness checks for the chosen setting, and for those with n = 3 whose quorums do not overlap. */
-  readonly checks: readonly StalenessCheck[]
+  readonly checks: readonly ForecastCheck[]
 }
 
 /** The fraction of the time that is spent on the matrix. The checks get the rest. */
@@ -38,7 +39,7 @@ const partialQuorums: readonly Setting[] = [
 export async function tune(options: TuneOptions): Promise<TuneReport> {
   const { dir, nodes, conflicts = 'last-write-wins', wishes: targets, progress } = options
   const { durationMs = durationMsDefault } = options
-  const staleAfterMs = withTime(options.staleAfterMs ?? staleAfterMsDefault, targets.stale?.afterMs)
+  const staleAfterMs = withTime(staleAfterMsDefault, targets.stale?.afterMs)
   const warnings: string[] = []
   const log = (text: string) => warnings.push(text)
   const cluster = await MeasuredCluster.open(dir, nodes, conflicts, log)
@@ -61,7 +62,9 @@ export async function tune(options: TuneOptions): Promise<TuneReport> {
       runs[at]?.push(await cluster.measure(settings[at] as Setting, ms))
       progress?.(matrixShare + ((1 - matrixShare) * (run + 1)) / rounds / settings.length)
     }
-    const checks = settings.map((setting, at) => checkOf(setting, runs[at] as Measured[]))
+    const checks = settings.map((setting, at) =>
+      withForecast(checkOf(setting, runs[at] as Measured[]), matrix),
+    )
     return { matrix, choice, checks }
   } finally {
     await cluster.close()
@@ -70,7 +73,7 @@ export async function tune(options: TuneOptions): Promise<TuneReport> {
 
 function settingsToCheck(nodes: number, { row }: Choice): readonly Setting[] {
   const settings = partialQuorums.filter(({ n }) => n <= nodes)
-  if (row === undefined || settings.some((setting) => isSame(setting, row))) return settings
+  if (row === undefined || settings.some((setting) => isSameSetting(setting, row))) return settings
   const { n, r, w, dw } = row
   return [{ n, r, w, dw }, ...settings]
 }
@@ -78,10 +81,6 @@ function settingsToCheck(nodes: number, { row }: Choice): readonly Setting[] {
 /** Returns the checks that saw stale reads although r + w > n, which violates a guarantee. */
 export function brokenIn(checks: readonly StalenessCheck[]): readonly StalenessCheck[] {
   return checks.filter((check) => isStrict(check) && check.shares.some(({ stale }) => stale > 0))
-}
-
-function isSame(a: Setting, b: Setting): boolean {
-  return a.n === b.n && a.r === b.r && a.w === b.w && a.dw === b.dw
 }
 
 function withTime(times: readonly Millis[], time: Millis | undefined): readonly Millis[] {

@@ -21,6 +21,8 @@ describe('tune', () => {
     }
     expect(checks.map(({ n, r, w }) => [n, r, w].join())).toEqual(['3,2,2', '3,1,1', '3,1,2', '3,2,1'])
     expect(checks[0]?.shares.map(({ stale }) => stale)).toEqual([0, 0, 0, 0, 0, 0])
+    const partial = matrix.rows.find(({ n, r, w, dw }) => [n, r, w, dw].join() === '3,1,2,0')
+    expect(checks[2]?.shares.map(({ forecast }) => forecast)).toEqual(partial?.stale)
     expect(readdirSync(dir)).toEqual([])
   })
 
