@@ -10,6 +10,7 @@ import type { Schedule } from './arrivals.js'
 import { ClientLoop, type PartResult, type Quota, type ReportSecond } from './client-loop.js'
 import type { IntervalRecorder } from './histogram-log.js'
 import { InitialKeys, initialInFlight } from './initial-keys.js'
+import type { KeptKeys } from './kept-keys.js'
 import { confirmKeys, type Findings, readBack } from './ledger/check.js'
 import { KeyTable, type LedgerMemory } from './ledger/key-table.js'
 import { Ledger } from './ledger/ledger.js'
@@ -48,7 +49,7 @@ export interface ClientControl {
   /** Creates the workload and connects to the target, but writes no key. */
   prepare(): Promise<Prepared>
   /** Writes the initial entries, or reads those of an earlier run. */
-  preload(): Promise<void>
+  preload(): Promise<KeptKeys>
   /** Reads the written keys once. Call it only for a verified run. */
   confirm(): Promise<void>
   run(part: Part, reportSecond: ReportSecond): Promise<PartResult>
@@ -114,9 +115,10 @@ export class Client implements ClientControl {
     return { stores, guarantees, properties, isCache, bucket, note, types, entryBytes }
   }
 
-  async preload(): Promise<void> {
+  async preload(): Promise<KeptKeys> {
     const loads = Array.from({ length: initialInFlight }, () => this.initial.load(() => this.isEnding))
     await withWorkloadErrors(() => allOrStop(loads, () => this.end()))
+    return this.initial.kept
   }
 
   confirm(): Promise<void> {

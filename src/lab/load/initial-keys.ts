@@ -5,8 +5,9 @@
 import { RingspunError } from '../../base/errors.js'
 import { retry } from '../../base/retry.js'
 import { threadClock } from '../../runtime/threads/clock.js'
+import { countSize, KeptKeys } from './kept-keys.js'
 import type { ClientSettings } from './options.js'
-import { performOnce, type Session } from './perform.js'
+import { performOnce, type Session, type Slot } from './perform.js'
 import { failureOf } from './targets/connection.js'
 import { type AnyWorkload, isWorkloadFailure, type Operation } from './workload.js'
 
@@ -18,6 +19,7 @@ const triesMax = 20
 export class InitialKeys {
   /** The mean size of the first entries. Undefined if there are none. */
   readonly entryBytes: number | undefined
+  readonly kept = new KeptKeys()
   private readonly first: Entry[] = []
   private index: number
 
@@ -43,14 +45,26 @@ export class InitialKeys {
   /** Handles entries until none is left. Concurrent calls share the work. */
   async load(isEnding: () => boolean): Promise<void> {
     const { reuse, isVerified } = this.settings
-    if (reuse && !isVerified) return
     while (!isEnding()) {
+      // A run without verification reads only a sample of the kept keys.
+      const isSample = this.first.length > 0
+      if (reuse && !isVerified && !isSample) return
       const entry = this.first.shift() ?? this.draw()
       if (entry === undefined) return
       if (!reuse) await this.perform({ type: 'put', ...entry }, isEnding)
-      else if (this.session.ledger?.expectInherited(entry.key))
-        await this.perform({ type: 'get', key: entry.key }, isEnding)
+      else if (this.session.ledger?.expectInherited(entry.key) || isSample)
+        await this.readKept(entry, isEnding)
     }
+  }
+
+  private async readKept({ key, value }: Entry, isEnding: () => boolean): Promise<void> {
+    const slot = await this.perform({ type: 'get', key }, isEnding)
+    if (slot === undefined) return
+    const stored = slot.found?.values[0]
+    this.kept[stored === undefined ? 'missing' : 'found']++
+    // A workload without marks may have edited its values, and a corrupt value is a matter for the verdict.
+    if (stored !== undefined && this.workload.marks === true && !this.session.ledger?.counts.corrupt)
+      countSize(this.kept, stored.length, value.length)
   }
 
   private draw(): Entry | undefined {
@@ -60,16 +74,20 @@ export class InitialKeys {
   }
 
   /** Retries, because a busy target may refuse some requests of a large initial load. */
-  private async perform(operation: Operation, isEnding: () => boolean): Promise<void> {
+  private async perform(operation: Operation, isEnding: () => boolean): Promise<Slot | undefined> {
     let tries = 0
     // The target may be any store, so its errors do not say whether they are temporary.
     const isRetryable = (error: unknown) =>
       !isEnding() && !isWorkloadFailure(failureOf(error).code) && ++tries < triesMax
     const attempt = () => performOnce(this.session, operation)
     try {
-      await retry(threadClock, { deadline: Number.POSITIVE_INFINITY, pauseMsMax: 125, isRetryable }, attempt)
+      return await retry(
+        threadClock,
+        { deadline: Number.POSITIVE_INFINITY, pauseMsMax: 125, isRetryable },
+        attempt,
+      )
     } catch (error) {
-      if (isEnding()) return
+      if (isEnding()) return undefined
       if (error instanceof RingspunError) throw error
       const action = operation.type === 'put' ? 'write the initial keys to' : 'read the initial keys from'
       throw new RingspunError(

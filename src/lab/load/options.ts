@@ -134,7 +134,8 @@ export interface LoadOptions {
   /** Called once per second with that second's metrics. */
   readonly onRow?: OnRow
   /**
-   * Called before any write if the run may evict other data or fail. The run waits for a returned promise.
+   * Called before any write if the run may evict other data or fail, or if the keys of an earlier run were
+   * deleted or are missing. The run waits for a returned promise.
    */
   readonly onWarning?: (warning: string) => unknown
   /** Stops the run early. The report is still returned. */

@@ -14,6 +14,7 @@ import { allOrStop, Client, type ClientControl, type Prepared } from './client.j
 import { startClientThreads } from './client-pool.js'
 import { EventTimers } from './event-timers.js'
 import type { HistogramLog } from './histogram-log.js'
+import { checkKeptKeys } from './kept-keys.js'
 import type { Findings } from './ledger/check.js'
 import { combineFindings } from './ledger/check-all.js'
 import { createLedgerMemory, type LedgerMemory } from './ledger/key-table.js'
@@ -46,6 +47,8 @@ export class LoadRun {
   private isComplete = false
   /** A run that is refused or canceled before it writes must not delete the keys that an earlier run kept. */
   private hasStarted = false
+  /** Describes the reused keys that were missing before the run, if there were any. */
+  private missingKeys: string | undefined
   private outages: Outages = { longestMs: 0, totalMs: 0 }
   private readonly poller: NodeJS.Timeout
 
@@ -107,7 +110,7 @@ export class LoadRun {
     this.hasStarted = true
     this.settings.onPhase('write')
     if (hasOwnPrefix && !reuse) {
-      await this.cleanUpHere().catch((cause: Error) => {
+      const deleted = await this.cleanUpHere().catch((cause: Error) => {
         throw new RingspunError(
           'load-failed',
           `cannot delete the keys of an earlier run: ${cause.message}`,
@@ -115,11 +118,17 @@ export class LoadRun {
           cause,
         )
       })
+      if (deleted > 0)
+        await this.settings.onWarning(
+          `deleted ${deleted.toLocaleString('en-US')} keys of an earlier run under ${this.target.prefix}, because --reuse was not given`,
+        )
     }
-    await allOrStop(
+    const kept = await allOrStop(
       this.clients.map((client) => client.preload()),
       () => this.end(),
     )
+    if (!this.isEnded) this.missingKeys = checkKeptKeys(kept, this.target.prefix)
+    if (this.missingKeys !== undefined) await this.settings.onWarning(this.missingKeys)
     // On a full server, the evictions that made room for the keys would otherwise excuse losing them all.
     const { records = [] } = await this.target.observe()
     const hasEvicted = records.some(({ evictsAnyKey, evictions }) => evictsAnyKey && evictions.length > 0)
@@ -209,12 +218,13 @@ export class LoadRun {
         ? 'the generator cannot know the correct replies to command templates'
         : 'verification was turned off'
     const { verdict, problems, warnings } = judgeRun(report, prepared.stores ? unchecked : undefined)
-    return { ...report, verdict, problems, warnings: [...warnings, ...this.unusedOptions(prepared, events)] }
+    return { ...report, verdict, problems, warnings: [...warnings, ...this.optionWarnings(prepared, events)] }
   }
 
   /** Adds the facts that the latencies do not show to the result of a service level. */
   private qualify(result: ServiceLevelResult, level: ServiceLevel, seconds: number): ServiceLevelResult {
     if (!this.isComplete) return { ...result, holds: false, undecided: 'the run was stopped early' }
+    if (this.missingKeys !== undefined) return { ...result, holds: false, undecided: this.missingKeys }
     const isClosedLoop = this.settings.client.arrivals === undefined
     return isClosedLoop ? withOutage(result, level, this.outages, seconds) : result
   }
@@ -241,8 +251,8 @@ export class LoadRun {
     })
   }
 
-  /** Returns a warning for each option that did not have its effect. */
-  private unusedOptions({ properties }: Prepared, events: readonly EventReport[]): string[] {
+  /** Returns a warning for each option that may not have had its intended effect. */
+  private optionWarnings({ properties, isCache }: Prepared, events: readonly EventReport[]): string[] {
     const warnings = this.settings.events
       .filter(({ text }) => !events.some((event) => event.text === text))
       .map(({ text }) => `the run ended before the event "${text}"`)
@@ -252,6 +262,11 @@ export class LoadRun {
     )
       warnings.push(
         'the bucket properties were not applied, because the target is not a cluster in this process',
+      )
+    const { reuse, seed } = this.settings.client
+    if (isCache && reuse)
+      warnings.push(
+        `if the earlier run also had the seed ${seed}, this run repeated its requests, which inflates the hit ratio: give each run its own --seed`,
       )
     return this.log?.problem === undefined ? warnings : [...warnings, this.log.problem]
   }
@@ -293,10 +308,10 @@ export class LoadRun {
     return `keys that start with ${this.target.prefix} may be left on the target: ${failure.message}`
   }
 
-  private async cleanUpHere(): Promise<void> {
+  private async cleanUpHere(): Promise<number> {
     const connection = await this.target.connect(this.prepared[0]?.bucket ?? this.settings.client.bucket)
     try {
-      await connection.cleanUp(true)
+      return await connection.cleanUp(true)
     } finally {
       await connection.close()
     }

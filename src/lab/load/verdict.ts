@@ -52,6 +52,8 @@ function failuresOf(report: Evidence): string[] {
     problems.push(`${lost} keys are missing an acknowledged write: ${examples[0]}`)
     if (evictions > 0 && disappearances > evictions)
       problems.push(`${disappearances} values disappeared, but the target evicted only ${evictions}`)
+    if (check.unverifiable > 0)
+      problems.push(`${check.unverifiable} more keys are missing for an unknown reason`)
   }
   if (check !== undefined && check.unreadable > 0) {
     const example = check.examples[check.lost]
@@ -144,7 +146,7 @@ function payloadWarnings({ payloads }: Evidence): string[] {
 }
 
 function warningsOf(report: Evidence): string[] {
-  const { generator, steps = [], queued, inFlight, check } = report
+  const { generator, steps = [], queued, inFlight, pipeline, check } = report
   const warnings: string[] = []
   const remedy = 'add --threads, or give the generator more cores'
   const saturated = steps.filter(({ busy }) => busy >= busyMax).map(({ rate }) => count(rate))
@@ -160,7 +162,7 @@ function warningsOf(report: Evidence): string[] {
   }
   if (queued > 0) {
     warnings.push(
-      `${count(queued)} operations waited in the generator, because a thread had ${count(inFlight)} in flight: lower the rate, or raise --in-flight`,
+      `${count(queued)} operations waited in the generator, because a thread had ${count(inFlight)} in flight: lower the rate, or raise ${pipeline === undefined ? '--in-flight' : '--pipeline or --connections'}`,
     )
   }
   if (check?.allowsStaleReads && check.staleReads > 0) {

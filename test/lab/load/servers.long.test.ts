@@ -178,7 +178,10 @@ describe.runIf(hasRedis).concurrent('the load generator', () => {
         check: { writes: 0, keys },
         payloads: { get: { hits: 100, bytesRead: 100_000 } },
       })
-      const scans = await runLoad({ ...options, prefix, keys: 10, workload: workloads['ycsb-e'] })
+      const early: string[] = []
+      const onWarning = (warning) => early.push(warning)
+      const scans = await runLoad({ ...options, prefix, keys: 10, workload: workloads['ycsb-e'], onWarning })
+      expect(early.join()).toMatch(/deleted [\d,]+ keys of an earlier run/)
       expect(scans.warnings.join()).toMatch(/scans read 0\.\d records/)
       expect(await call(nodes[0], 'DBSIZE')).toBe(5000)
     }

@@ -183,6 +183,54 @@ describe('a run that reuses the keys of an earlier run', () => {
     expect(await runLoad({ ...kept, target, reuse: true })).toMatchObject({ verdict })
   })
 
+  test.each([true, false])('is refused for absent keys or another size, with verify %s', async (verify) => {
+    const { target, data } = await startMock()
+    const options = { ...kept, target, verify, reuse: true }
+    await expect(runLoad(options)).rejects.toThrow(/none of the keys to reuse exists under app:/)
+    await runLoad({ ...kept, target, keep: true })
+    const larger = runLoad({ ...options, parameters: { size: 10_000 } })
+    await expect(larger).rejects.toThrow(/mean size of 1,000 bytes, but the workload's have 10,000/)
+    expect(data.size).toBe(20)
+  })
+
+  test('accepts random sizes that another seed has drawn', async () => {
+    const { target } = await startMock()
+    const options = { ...kept, target, keys: 500, workload: workloads.etc }
+    await runLoad({ ...options, keep: true })
+    expect(await runLoad({ ...options, reuse: true, seed: 2 })).toMatchObject({ verdict: 'passed' })
+  })
+
+  test('judges no service level if a key is missing', async () => {
+    const { target, data } = await startMock()
+    await runLoad({ ...kept, target, keep: true })
+    data.delete(key)
+    const { sla } = await runLoad({ ...kept, target, reuse: true, sla: ['p99=60s'] })
+    expect(sla).toMatchObject([
+      { holds: false, undecided: expect.stringContaining('1 of the 20 reused keys') },
+    ])
+  })
+
+  test('accounts for every key that is deleted during the run', async () => {
+    const { target, data } = await startMock()
+    await runLoad({ ...kept, target, keep: true })
+    const onPhase = (phase) => phase === 'read-back' && data.clear()
+    const { problems } = await runLoad({ ...kept, target, reuse: true, requests: 10, onPhase })
+    expect(problems).toHaveLength(2)
+    expect(Number.parseInt(problems[0], 10) + Number.parseInt(problems[1], 10)).toBe(20)
+  })
+
+  test('warns that the same seed inflates the hit ratio of a cache', async () => {
+    const { target } = await startMock()
+    const { warnings } = await runLoad({
+      ...kept,
+      target,
+      workload: workloads.cache,
+      requests: 5,
+      reuse: true,
+    })
+    expect(warnings.join()).toContain('give each run its own --seed')
+  })
+
   test('fails if the server drops a write that repeats one of the earlier run', async () => {
     const behavior = {}
     const { target } = await startMock(behavior)

@@ -83,9 +83,9 @@ export interface Connection {
   isUnresponsiveSince?(time: Millis): boolean
   /**
    * Deletes the run's keys that only this connection knows. With `scans`, it also deletes all the run's keys
-   * that a scan finds.
+   * that a scan finds, and returns their number.
    */
-  cleanUp(scans: boolean): Promise<void>
+  cleanUp(scans: boolean): Promise<number>
   close(): Promise<void>
 }
 

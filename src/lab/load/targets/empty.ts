@@ -20,7 +20,7 @@ export function connectToEmpty(): Connection {
     delete: (_key, receiver) => receiver.resolve(undefined),
     command: (_command, receiver) => receiver.resolve(undefined),
     scan: () => undefined,
-    cleanUp: async () => {},
+    cleanUp: async () => 0,
     close: async () => {},
   }
 }

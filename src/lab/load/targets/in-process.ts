@@ -140,8 +140,8 @@ class ClusterConnection implements Connection {
     return scanned
   }
 
-  async cleanUp(scans: boolean): Promise<void> {
-    if (scans) await this.bucket.clear({ prefix: this.prefix })
+  async cleanUp(scans: boolean): Promise<number> {
+    return scans ? this.bucket.clear({ prefix: this.prefix }) : 0
   }
 
   close(): Promise<void> {

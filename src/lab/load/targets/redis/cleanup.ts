@@ -47,16 +47,20 @@ export async function scanPage(
   return { next: String(next), keys }
 }
 
-export async function deleteByPrefix(router: Router, prefix: string): Promise<void> {
+/** Returns the number of keys that the scan found. */
+export async function deleteByPrefix(router: Router, prefix: string): Promise<number> {
+  let found = 0
   const clean = async (pipe: Pipe) => {
     let cursor = '0'
     do {
       const { next, keys } = await withRetries(() => scanPage(pipe, prefix, cursor, deletesAtOnce))
       await deleteAll(router, ['DEL'], keys)
+      found += keys.length
       cursor = next
     } while (cursor !== '0')
   }
   await finishAll((await router.primaries()).map(clean))
+  return found
 }
 
 /** Remembers the keys that a connection may have written, for a target that cannot list them. */

@@ -152,9 +152,10 @@ class RedisConnection implements Connection {
     return keys.map((key) => ({ key: key.toString().slice(this.prefix.length) }))
   }
 
-  async cleanUp(scans: boolean): Promise<void> {
+  async cleanUp(scans: boolean): Promise<number> {
     if (this.written !== undefined) await this.written.delete(this.router, this.prefix)
-    else if (scans) await deleteByPrefix(this.router, this.prefix)
+    else if (scans) return deleteByPrefix(this.router, this.prefix)
+    return 0
   }
 
   isUnresponsiveSince(time: Millis): boolean {
