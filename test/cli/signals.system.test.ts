@@ -1,7 +1,11 @@
 // Tests the signal handler that all commands share, in a process that signals itself.
 
 import { spawnSync } from 'node:child_process'
-import { expect, test } from 'vitest'
+import { test as anyTest, expect } from 'vitest'
+import { isWindows } from '../support/platform.js'
+
+// On Windows, `process.kill` terminates a process without calling its signal handlers.
+const test = anyTest.skipIf(isWindows)
 
 const handler = new URL('../../dist/cli/terminal/signals.js', import.meta.url).href
 

@@ -1,7 +1,16 @@
 // The V8 code cache of a program. A later process uses it, unless it is corrupt, belongs to another program,
 // or is writable by other users.
 
-import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, test as anyTest, beforeEach, expect } from 'vitest'
@@ -16,7 +25,8 @@ let file: string
 const code = Buffer.from('what V8 has made')
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'ringspun-test-'))
+  // Node.js reports the real path of a module, and the temporary folder of macOS is behind a symlink.
+  folder = realpathSync(mkdtempSync(join(tmpdir(), 'ringspun-test-')))
   file = join(folder, 'code-program')
 })
 afterEach(() => rmSync(folder, { recursive: true, force: true }))

@@ -21,6 +21,7 @@ import {
   listPrograms,
 } from '../../../dist/base/installation/package-files.js'
 import { findCopy, keepCopy, openCopiesFolder } from '../../../dist/base/installation/private-copy.js'
+import { isWindows } from '../../support/platform.js'
 
 const id = '0123456789abcdef'
 
@@ -128,7 +129,7 @@ it.runIf(process.geteuid?.() === 0)('root creates nothing in a home that is miss
   expect(readdirSync(home, { recursive: true })).toEqual(['.cache'])
 })
 
-it('a folder that other users can write to is refused', () => {
+it.skipIf(isWindows)('a folder that other users can write to is refused', () => {
   chmodSync(installed().folder, 0o777)
   expect(openCopiesFolder).toThrow('other users')
 })
