@@ -1,77 +1,80 @@
 import { readdirSync, readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 
-const system = 'test/**/*.system.test.ts'
-const long = 'test/**/*.long.test.ts'
+const named = (kind: string) => `test/**/*.${kind}.test.ts`
+const suffixed = named('{slow,smoke,system,long}')
 const journeys = 'test/journeys/*.test.ts'
+/** The checks of the manual read the declaration files of the build. */
+const manual = 'test/docs/+([a-z-]).test.ts'
+const testFiles = readdirSync('test', { recursive: true, encoding: 'utf8' }).map(
+  (file) => `test/${file.replaceAll('\\', '/')}`,
+)
 /** CI retries a test on real threads only after a timeout. test/support/setup.ts adds that condition. */
 const retry = process.env.CI === undefined ? 0 : 2
-/**
- * Finds the tests that move the clock of ringspun/testing. That clock is process-wide, so each of these files
- * gets its own process.
- */
-const movesClock = readdirSync('test', { recursive: true, encoding: 'utf8' })
-  .map((file) => `test/${file.replaceAll('\\', '/')}`)
-  .filter((file) => file.endsWith('.system.test.ts') && readFileSync(file, 'utf8').includes('/testing.js'))
-const simulated = ['test/scenarios/**/*.test.ts', 'test/lab/sim/**/*.test.ts']
-/**
- * Tests import the build, which Node loads natively. Otherwise Vitest would transform every module again in
- * each process, and the modules would call each other through getters. Coverage needs that transformation.
- */
-const deps = process.argv.includes('--coverage') ? {} : { external: [/\/dist\//] }
+
+/** Defines a project that builds dist/ if necessary, and lets Node.js load it without any transformation. */
+const fromBuild = (test: object, ...setup: string[]) => ({
+  extends: true as const,
+  test: {
+    server: { deps: { external: [/\/dist\//] } },
+    globalSetup: ['./test/support/build.ts', ...setup],
+    ...test,
+  },
+})
+
+const source = fileURLToPath(new URL('src', import.meta.url)).replaceAll('\\', '/')
+/** Defines a project whose imports of dist/ lead to src/ instead. */
+const fromSource = (test: object) => ({
+  extends: true as const,
+  resolve: { alias: [{ find: /^(?:\.\.\/)+dist\/(.*)\.js(\?.*)?$/, replacement: `${source}/$1.ts$2` }] },
+  test,
+})
+
+/** Whole suites need the build anyway, and it runs faster: transformed modules call each other via getters. */
+const singleThreaded = process.env.RINGSPUN_FROM === 'dist' ? fromBuild : fromSource
+
+/** The clock of ringspun/testing is process-wide, so each file that moves it gets a process of its own. */
+function onRealThreads(name: string, ...more: string[]) {
+  const movesClock = testFiles.filter(
+    (file) => file.endsWith(`.${name}.test.ts`) && readFileSync(file, 'utf8').includes('/testing.js'),
+  )
+  return [
+    fromBuild({ name, include: [named(name), ...more], exclude: movesClock, retry, isolate: false }),
+    fromBuild({ name: `${name}-clock`, include: movesClock, retry }),
+  ]
+}
 
 // The folder and name of a test file determine when it runs (see CONTRIBUTING.md).
 export default defineConfig({
   test: {
-    server: { deps },
     pool: 'forks',
     reporters: ['default', './test/support/retried.ts'],
-    globalSetup: ['./test/support/build.ts'],
     setupFiles: ['./test/support/setup.ts'],
     // Tests on real threads spend much of their time waiting, so more files run at once than there are cores.
     maxWorkers: 4,
     projects: [
-      {
-        extends: true,
-        test: {
-          name: 'unit',
-          include: ['test/**/*.test.ts'],
-          exclude: [...simulated, system, long, journeys],
-          isolate: false,
-        },
-      },
-      {
-        extends: true,
-        test: { name: 'simulated', include: simulated, exclude: [system, long], isolate: false },
-      },
-      {
-        extends: true,
-        test: { name: 'system', include: [system], exclude: movesClock, retry, isolate: false },
-      },
-      { extends: true, test: { name: 'clock', include: movesClock, retry } },
+      singleThreaded({
+        name: 'unit',
+        include: ['test/**/*.test.ts'],
+        exclude: [suffixed, manual, journeys],
+        isolate: false,
+      }),
+      singleThreaded({ name: 'slow', include: [named('slow')], isolate: false }),
+      ...onRealThreads('smoke', manual),
+      ...onRealThreads('system'),
       // Each file gets its own process, because a test that times out can leave its load running.
-      { extends: true, test: { name: 'long', include: [long], retry } },
+      fromBuild({ name: 'long', include: [named('long')], retry }),
       // The journeys use default timeouts and look for stray files, so they run one at a time.
-      {
-        extends: true,
-        test: {
-          name: 'journeys',
-          include: [journeys],
-          globalSetup: ['./test/journeys/install.ts'],
-          fileParallelism: false,
-        },
-      },
+      fromBuild(
+        { name: 'journeys', include: [journeys], fileParallelism: false },
+        './test/journeys/install.ts',
+      ),
     ],
     // The timeouts are generous, so that a busy machine does not fail a test.
     testTimeout: 180_000,
     hookTimeout: 180_000,
     expect: { poll: { timeout: 30_000 } },
-    // `npm run coverage` measures how much of the actors and their dependencies the simulator covers.
-    coverage: {
-      provider: 'v8',
-      // The source maps translate the results to src/.
-      include: ['actors', 'base', 'core'].map((folder) => `dist/${folder}/**/*.js`),
-      reporter: ['text'],
-    },
+    coverage: { provider: 'v8', include: ['src/**/*.ts'], reporter: ['text'] },
   },
 })

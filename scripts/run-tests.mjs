@@ -1,30 +1,30 @@
-// Runs the test suites that need environment variables or a computed list of files, on any platform:
+// Runs a suite of tests on any platform. vitest.config.ts assigns each test file to one project.
 //
-//     node scripts/run-tests.mjs long|coverage [OPTIONS OF VITEST]
+//     node scripts/run-tests.mjs SUITE [OPTIONS OF VITEST]
 
 import { spawnSync } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
+const projects = (...names) => names.map((name) => `--project=${name}`)
 
-/** The test files that run only a sample of their seeds in `npm test`. */
-function seededFiles() {
-  return readdirSync(join(root, 'test'), { recursive: true })
-    .map((file) => `test/${file.replaceAll('\\', '/')}`)
-    .filter(
-      (file) => file.endsWith('.test.ts') && readFileSync(join(root, file), 'utf8').includes('/runs.js'),
-    )
-}
-
+// The flag --maxWorkers would not override the value that the projects inherit from the configuration.
 const suites = {
+  short: { args: projects('unit', 'smoke*'), env: { VITEST_MAX_WORKERS: '3' } },
+  slow: { args: projects('slow') },
+  system: { args: projects('system*') },
   // Most long tests keep several threads busy. With more files at once, requests time out on two cores.
-  // The flag --maxWorkers would not override the value that the projects inherit from the configuration.
-  long: { env: { VITEST_MAX_WORKERS: '3' }, args: () => ['.long.test', ...seededFiles()] },
+  long: { args: projects('long'), env: { RINGSPUN_RUNS: '1', VITEST_MAX_WORKERS: '3' } },
+  all: { args: projects('!journeys'), env: { RINGSPUN_RUNS: '1', VITEST_MAX_WORKERS: '3' } },
+  // Measures how much of the actors and their dependencies the simulator covers.
   coverage: {
-    env: { RINGSPUN_SEEDS: '300' },
-    args: () => ['--coverage', 'test/scenarios', 'test/lab/sim/simulate.test.ts', 'test/lab/paper'],
+    args: [
+      ...projects('unit', 'slow'),
+      ...['test/scenarios', 'test/lab/sim/simulate', 'test/lab/paper'],
+      ...['--coverage.enabled', '--coverage.include=src/{actors,base,core}/**/*.ts'],
+    ],
+    env: { RINGSPUN_FROM: 'src', RINGSPUN_RUNS: '1', RINGSPUN_SEEDS: '300' },
   },
 }
 
@@ -33,11 +33,11 @@ if (!Object.hasOwn(suites, name)) {
   console.error(`usage: node scripts/run-tests.mjs ${Object.keys(suites).join('|')} [OPTIONS OF VITEST]`)
   process.exit(64)
 }
-const { env, args } = suites[name]
+const { args, env } = suites[name]
 const vitest = join(root, 'node_modules/vitest/vitest.mjs')
-const { status } = spawnSync(process.execPath, [vitest, 'run', ...args(), ...options], {
+const { status } = spawnSync(process.execPath, [vitest, 'run', ...args, ...options], {
   cwd: root,
   stdio: 'inherit',
-  env: { RINGSPUN_RUNS: '1', ...process.env, ...env },
+  env: { RINGSPUN_FROM: 'dist', ...env, ...process.env },
 })
 process.exit(status ?? 1)

@@ -30,7 +30,7 @@ test.each([
 )
 
 test('corruption is recognized by another copy of the module', async () => {
-  const other = await import(`${new URL('../../dist/storage/store.js', import.meta.url)}?copy`)
+  const other = await import('../../dist/storage/store.js?copy')
   expect(other.StoreCorruption).not.toBe(StoreCorruption)
   expect(isCorruption(new other.StoreCorruption('a page is unreadable'))).toBe(true)
 })

@@ -1,4 +1,4 @@
-// Runs once before all tests, which load dist/ (vitest.config.ts). The build does nothing when no source has
+// Runs once for each project that loads dist/ (vitest.config.ts). The build does nothing when no source has
 // changed.
 
 import { execFileSync } from 'node:child_process'

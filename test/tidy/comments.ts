@@ -41,7 +41,7 @@ function blotted(code: string): string {
  * `src/core/ring/ring`, `client/codec`.
  */
 export function filesNamed(comments: string, folders: readonly string[]): Found[] {
-  const name = /[\w-]+(?:\.test|\.system|\.long)*/.source
+  const name = /[\w-]+(?:\.test|\.slow|\.smoke|\.system|\.long)*/.source
   const withEnding = `(?:${name}/)*${name}\\.(?:ts|mjs|md)`
   const inFolder = `(?:src|test|bench|scripts|docs|${folders.join('|')})(?:/${name})+`
   const mention = new RegExp(`(?<![\\w./-])(?:${withEnding}|${inFolder})(?!\\.?[\\w/*])`, 'g')

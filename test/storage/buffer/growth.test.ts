@@ -1,5 +1,5 @@
 // The index of an object buffer grows with the number of objects. No object is lost, not even for reads,
-// walks and flushes in progress. adopt.test.ts covers crashes during growth.
+// walks and flushes in progress. adopt.slow.test.ts covers crashes during growth.
 
 import { afterEach, expect, test, vi } from 'vitest'
 import { HashList } from '../../../dist/base/hash-list.js'

@@ -1,16 +1,14 @@
 // Runs the simulation of stalls (stalls.mjs). RINGSPUN_RUNS=5 runs 2,000 seeds, and RINGSPUN_SEED selects the
 // first one.
 
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { seeds } from '../../support/runs.js'
 import { stallRunner } from './stalls.mjs'
 
 const first = Number(process.env['RINGSPUN_SEED'] ?? 1)
 
 it('stalls fail no uncontended request, and apply no write twice', { timeout: 900_000 }, async () => {
-  const run = await stallRunner(
-    (path: string) => import(new URL(`../../../dist/${path}`, import.meta.url).href),
-  )
+  const run = await stallRunner((path: string) => vi.importActual(`../../../dist/${path}`))
   const counts: Record<string, number> = {}
   const all = seeds(first, first + 399)
   for (const seed of all) {
