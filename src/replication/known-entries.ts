@@ -9,6 +9,8 @@ import type { VersionVector } from '../core/versions/object.js'
 import type { HomedKey, HomeKey, Revision } from './home.js'
 
 const entriesMax = 65_536
+/** A new iterator must skip the slots of all earlier evictions, so each one evicts many entries. */
+const evictedAtOnce = 4_096
 
 export interface KnownEntry {
   /** The key's name in the home, cached because rehashing would cost more than everything else here. */
@@ -21,7 +23,6 @@ export interface KnownEntry {
 }
 
 export class KnownEntries {
-  /** The entries, most recently set last. */
   private readonly entries = new Map<HomedKey, KnownEntry>()
   private readonly postponed = new Map<HomedKey, Millis>()
   /** The highest revision that the home has reported. */
@@ -63,13 +64,14 @@ export class KnownEntries {
   }
 }
 
+/** Sets a key, and evicts the least recently set keys if the map is full. */
 function keep<V>(map: Map<HomedKey, V>, key: HomedKey, value: V): void {
   map.delete(key)
   map.set(key, value)
   if (map.size <= entriesMax) return
   for (const oldest of map.keys()) {
     map.delete(oldest)
-    return
+    if (map.size <= entriesMax - evictedAtOnce) return
   }
 }
 
