@@ -1,15 +1,20 @@
 // Warns about NATS servers that may accept two puts for one revision. ringspun detects and repairs the
 // difference, but until then a put that waited for the home may be missing from it.
 
-const good = [2, 9, 21]
+const good = [2, 10, 23]
 const warned = new Set<string>()
 
 /** Warns once per server version. */
 export function warnOfOldServer(version: string): void {
-  if (warned.has(version) || !isBefore(version, good)) return
+  if (warned.has(version) || !isOldServer(version)) return
   warned.add(version)
   const text = `nats-server ${version} may lose an acknowledged write in a cluster, until a ringspun host notices: use ${good.join('.')} or later`
   process.emitWarning(text, { type: 'RingspunWarning', code: 'old-nats-server' })
+}
+
+/** Whether the server is older than the first version that ringspun supports. */
+export function isOldServer(version: string): boolean {
+  return isBefore(version, good)
 }
 
 function isBefore(version: string, other: readonly number[]): boolean {
