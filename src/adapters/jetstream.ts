@@ -10,7 +10,14 @@ import type { StreamConfig } from '@nats-io/jetstream'
 import { sleep } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
 import type { Shape } from '../client/arguments/option-checks.js'
-import { callable, checkOptions, integer, onUse, shortName } from '../client/arguments/option-checks.js'
+import {
+  callable,
+  checkOptions,
+  integer,
+  nonEmptyString,
+  onUse,
+  shortName,
+} from '../client/arguments/option-checks.js'
 import type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from '../replication/home.js'
 import type { HomeSettings } from '../replication/replicator.js'
 import { now, threadClock } from '../runtime/threads/clock.js'
@@ -47,27 +54,28 @@ export interface JetstreamOptions extends Omit<HomeSettings, 'home'> {
   readonly replicas?: number | undefined
 }
 
-/** `name` and `host` are restricted because they become parts of subjects. */
+/** `name` is restricted because it becomes part of every subject. */
 const shape: Shape<JetstreamOptions> = {
   name: shortName,
-  host: shortName,
+  host: nonEmptyString('a non-empty string'),
   connect: callable('a function that opens a connection to NATS'),
   replicas: integer(1, 5),
   join: onUse,
   forgetAfterMs: onUse,
   hostAwayMs: onUse,
+  closeTimeoutMs: onUse,
 }
 
 /**
  * Creates the `home` option for `Cluster.open`, which replicates buckets through NATS JetStream.
  * @example
- * const home = jetstream({ name: 'shop', host: 'web-1', connect: () => connect({ servers }) })
+ * const home = jetstream({ name: 'shop', connect: () => connect({ servers }) })
  * const cluster = await Cluster.open({ dir: './data', home })
  */
 export function jetstream(options: JetstreamOptions): HomeSettings {
   checkPeerVersion('@nats-io/jetstream')
   checkOptions(options, shape, 'jetstream')
-  for (const needed of ['name', 'host', 'connect'] as const) shape[needed](needed, options[needed])
+  for (const needed of ['name', 'connect'] as const) shape[needed](needed, options[needed])
   const { connect, replicas, ...settings } = options
   return { ...settings, home: new JetstreamHome(options.name, options.host, connect, replicas) }
 }
@@ -95,7 +103,7 @@ class JetstreamHome implements Home {
 
   constructor(
     name: string,
-    private readonly host: string,
+    private readonly host: string | undefined,
     connect: JetstreamOptions['connect'],
     replicas: number | undefined,
   ) {
@@ -169,9 +177,9 @@ class JetstreamHome implements Home {
     await this.call(({ manager }) => manager.streams.purge(this.stream, { filter, seq: revision + 1 }))
   }
 
-  beat(text: string, expected: Revision): Promise<Revision | 'changed'> {
+  beat(text: string, expected: Revision, host = this.host): Promise<Revision | 'changed'> {
     return this.call(async (session) => {
-      const result = await this.store(session, `${this.prefix}h.${this.host}`, Buffer.from(text), expected)
+      const result = await this.store(session, `${this.prefix}h.${host}`, Buffer.from(text), expected)
       // The stream may have been deleted, and recreated by another host.
       if (result === 'changed') this.link.recheck(session)
       return result

@@ -147,6 +147,9 @@ export const errorTable = {
   'import-invalid': refused(
     "correct the lines listed in the message, or specify the file's columns and encoding",
   ),
+  'home-not-ready': refused(
+    'await cluster.ready() before accepting traffic, or use a longer timeout; status().home shows the progress',
+  ),
   'home-mismatch': refused(
     "connect to the home that this directory belongs to, and give each host a unique name; to merge this directory's data into a different home, set `join: true` in the home's settings",
   ),

@@ -369,6 +369,11 @@ const home: readonly Metric[] = [
     Number(connected),
   ),
   homeMetric(
+    'ringspun_home_ready',
+    '1 while this host serves its replicated buckets, otherwise 0.',
+    ({ ready }) => (ready ? 1 : 0),
+  ),
+  homeMetric(
     'ringspun_home_owed_keys',
     'Keys with local changes that are not replicated to the home yet.',
     ({ owedKeys }) => owedKeys,

@@ -273,6 +273,7 @@ export class HolderLink implements HandleOwner {
     // The link stays open for the calls in flight, because the holder may change before they have finished.
     const until = now() + closeMsMax
     await pollUntil(() => !(this.attachment ?? last).isAwaiting, closeMsMax)
+    await (this.attachment ?? last).depart()
     this.isClosed = true
     this.removeMark()
     const attachment = this.attachment ?? last

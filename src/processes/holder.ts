@@ -74,6 +74,7 @@ export async function holdDirectory(
     const hooks = {
       locked: (path: string) => offerCluster(path, listener),
       mayRollBack: listener.mayRollBack,
+      isHolder: true,
     }
     cluster = await openCluster({ ...options, dir, log }, undefined, hooks, command)
   } catch (error) {

@@ -43,9 +43,10 @@ export async function handshake(
   let expected = beat
   let isOldDirectory = false
   let isAfterLoss = false
+  let isRenamed = false
   for (let tries = 0; tries < triesMax; tries++) {
-    const isLost = isAfterLoss || expected < beat
-    const response = await withTimeout(clock, 'a heartbeat', () => home.beat(text(isLost), expected))
+    const isLost = isAfterLoss || (expected < beat && !isRenamed)
+    const response = await withTimeout(clock, 'a heartbeat', () => home.beat(text(isLost), expected, host))
     if (response !== 'changed') {
       const delivered = await nextHeartbeat(parts, response - 1)
       if (delivered === undefined) throw new Error('the watch on the home has stopped delivering changes')
@@ -56,7 +57,10 @@ export async function handshake(
     const last = (await nextHeartbeat(parts, Math.max(0, expected - 1))) ?? (await nextHeartbeat(parts, 0))
     expected = last?.revision ?? 0
     const delivered = last && parseHeartbeat(last.text)
-    if (last === undefined || delivered?.directory !== directory) continue
+    if (last === undefined || delivered?.directory !== directory) {
+      isRenamed = await hasSignOff(parts)
+      continue
+    }
     // The host has sent heartbeats elsewhere since then. A previous home is back, and is missing whatever the
     // other home received in the meantime.
     if (last.at < beatAt) isAfterLoss = true
@@ -68,9 +72,26 @@ export async function handshake(
   throw new RingspunError('home-mismatch', `several hosts are named ${host}: give each its own name`)
 }
 
-/** Returns this host's first heartbeat in the home after the given revision. */
-async function nextHeartbeat(parts: ReplicatorParts, after: Revision): Promise<HeartbeatNews | undefined> {
-  const { home, clock, host } = parts
+/**
+ * Whether the home still has this directory's sign-off under an earlier host name. A volume that moves to
+ * another machine must not mistake the absence of its new name for a rollback.
+ */
+async function hasSignOff(parts: ReplicatorParts & { readonly progress: Progress }): Promise<boolean> {
+  const { awayMs, beat, beatAt, directory } = parts.progress
+  const isSignOff = ({ text, at }: HeartbeatNews) => {
+    const found = parseHeartbeat(text)
+    return found?.directory === directory && found.awayMs !== undefined && at >= beatAt
+  }
+  return awayMs !== undefined && (await nextHeartbeat(parts, beat - 1, isSignOff)) !== undefined
+}
+
+/** Returns the first matching heartbeat after the given revision. By default, this host's heartbeats match. */
+async function nextHeartbeat(
+  parts: ReplicatorParts,
+  after: Revision,
+  matches = (news: HeartbeatNews) => news.host === parts.host,
+): Promise<HeartbeatNews | undefined> {
+  const { home, clock } = parts
   let receivedAt = clock.now()
   let found: HeartbeatNews | undefined
   let isOver = false
@@ -83,7 +104,7 @@ async function nextHeartbeat(parts: ReplicatorParts, after: Revision): Promise<H
   })
   const watch = await openWatch(home, clock, after, (news) => {
     receivedAt = clock.now()
-    if (news.type === 'beat' && news.host === host) found ??= news
+    if (news.type === 'beat' && matches(news)) found ??= news
     if (found !== undefined || news.pending === 0) end()
   })
   const checkTimeout = () => {

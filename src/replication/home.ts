@@ -77,8 +77,11 @@ export interface Home {
   /** Purges the key's entries up to this revision. A later entry is kept. */
   forget(key: HomeKey, revision: Revision): Promise<void>
 
-  /** Replaces this host's heartbeat, if the previous one has the revision `expected`. */
-  beat(text: string, expected: Revision): Promise<Revision | 'changed'>
+  /**
+   * Replaces this host's heartbeat, if the previous one has the revision `expected`. The cluster always passes
+   * `host`, under which watches must deliver the heartbeat: 1 to 32 of the characters A-Z a-z 0-9 _ -.
+   */
+  beat(text: string, expected: Revision, host?: string): Promise<Revision | 'changed'>
 
   close(): Promise<void>
 }
@@ -101,6 +104,12 @@ export const neverMerged: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'value-too-large',
 ])
 
+export interface WriteSubscription {
+  /** Resolves once every write that was acknowledged before the call has been reported, or marked as missed. */
+  flush(): Promise<void>
+  close(): void
+}
+
 export interface LocalCopies {
   /**
    * Calls `wrote` for each write to a bucket with a home, often more than once, with the write's timestamp.
@@ -113,7 +122,7 @@ export interface LocalCopies {
   follow(
     wrote: (key: HomedKey, stamp: Timestamp) => void,
     missed: (until?: Promise<void>) => void,
-  ): { close(): void }
+  ): WriteSubscription
 
   /** Returns this host's object, merged from r replicas, including tombstones and expired values. */
   read(key: HomedKey): Promise<StoredObject | undefined>

@@ -1,5 +1,6 @@
 // Tracks how far each host has consumed the home, according to its heartbeats. An entry may be purged once
-// every host has received it, ignoring hosts that have been offline for `hostAwayMs`.
+// every host has received it, ignoring hosts that have been offline for `hostAwayMs`, or for the shorter
+// time with which they signed off (departure.ts).
 //
 // All times are on the home's clock, so that the hosts agree on them. Invariant: a host's recorded position
 // never exceeds what it has actually received.
@@ -22,6 +23,8 @@ export interface Heartbeat {
   readonly through: Timestamp
   /** True if the home had lost the last heartbeat that this host knew, meaning that it was rolled back. */
   readonly isAfterLoss: boolean
+  /** Set if the host has signed off. If no heartbeat follows, the others wait for it only this long. */
+  readonly awayMs?: Millis | undefined
 }
 
 export function parseHeartbeat(text: string): Heartbeat | undefined {
@@ -32,7 +35,8 @@ export function parseHeartbeat(text: string): Heartbeat | undefined {
       return undefined
     const position = countOf(found.position)
     const through = countOf(found.through)
-    return { directory, life, sent, position, through, isAfterLoss: isAfterLoss === true }
+    const awayMs = countOf(found.awayMs) || undefined
+    return { directory, life, sent, position, through, isAfterLoss: isAfterLoss === true, awayMs }
   } catch {
     return undefined
   }
@@ -47,6 +51,8 @@ export interface HostSeen {
   readonly position: Revision
   /** The time of the host's last heartbeat, on the home's clock. */
   readonly at: Millis
+  /** Set if that heartbeat signed off. */
+  readonly awayMs?: Millis
 }
 
 /** Hosts that have sent a heartbeat within this time share the work of purging. */
@@ -63,8 +69,8 @@ export class Hosts {
    * Records a heartbeat with the given `revision`. A position beyond that revision predates a rollback of the
    * home, and counts as 0.
    */
-  recordHeartbeat(host: string, position: Revision, revision: Revision, at: Millis): void {
-    this.seen.set(host, { host, position: position < revision ? position : 0, at })
+  recordHeartbeat(host: string, position: Revision, revision: Revision, at: Millis, awayMs?: Millis): void {
+    this.seen.set(host, { host, position: position < revision ? position : 0, at, ...(awayMs && { awayMs }) })
   }
 
   /** Discards all hosts, when joining a different home. */
@@ -74,29 +80,30 @@ export class Hosts {
 
   /** Resets all positions: a rolled-back home may have lost what hosts received, and will reuse revisions. */
   resetPositions(): void {
-    for (const [host, { at }] of this.seen) this.seen.set(host, { host, position: 0, at })
+    for (const [host, seen] of this.seen) this.seen.set(host, { ...seen, position: 0 })
   }
 
   /** Returns the revision up to which every host has received all entries. */
   receivedByAll(at: Millis, hostAwayMs: Millis): Revision {
     let least = Number.POSITIVE_INFINITY
-    for (const each of this.seen.values())
-      if (at - each.at < hostAwayMs) least = Math.min(least, each.position)
+    for (const each of this.list(at, hostAwayMs)) least = Math.min(least, each.position)
     return least === Number.POSITIVE_INFINITY ? 0 : least
   }
 
-  /** Whether `host` is responsible for purging the key. True for exactly one of the hosts that are online. */
-  isAssignedTo(host: string, key: HomeKey, at: Millis): boolean {
-    const present = [...this.seen.values()]
-      .filter((each) => at - each.at < presentMs)
+  /** Returns a test for the keys that `host` must purge. Each key belongs to one of the hosts that are online. */
+  shareOf(host: string, at: Millis): (key: HomeKey) => boolean {
+    const present = this.list(at, presentMs)
+      .filter((each) => each.awayMs === undefined)
       .map((each) => each.host)
     present.sort()
-    return present[(key.charCodeAt(0) + 31 * key.charCodeAt(1)) % present.length] === host
+    return (key) => present[(key.charCodeAt(0) + 31 * key.charCodeAt(1)) % present.length] === host
   }
 
   /** Lists the hosts, except those that have been offline for so long that they must resynchronize. */
   list(at: Millis, hostAwayMs: Millis): readonly HostSeen[] {
-    return [...this.seen.values()].filter((each) => at - each.at < hostAwayMs)
+    return [...this.seen.values()].filter(
+      (each) => at - each.at < Math.min(hostAwayMs, each.awayMs ?? hostAwayMs),
+    )
   }
 }
 

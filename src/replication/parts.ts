@@ -23,8 +23,8 @@ import type { UnsentKeys } from './unsent-keys.js'
 export interface ReplicatorOptions {
   readonly home: Home
   readonly local: LocalCopies
-  /** The name of this host: 1 to 32 characters of A-Z a-z 0-9 _ -. */
-  readonly host: string
+  /** The name of this host: 1 to 32 characters of A-Z a-z 0-9 _ -. It defaults to the directory's ID. */
+  readonly host: string | undefined
   /** The checkpoint last passed to `keep`, or undefined if this data directory has never had a home. */
   readonly record: HostRecord | undefined
   /**
@@ -44,6 +44,7 @@ export interface ReplicatorOptions {
 }
 
 export interface ReplicatorParts extends ReplicatorOptions {
+  readonly host: string
   /** Identifies this run of the replicator. */
   readonly instanceId: string
   /** Returns a new event of this host. */

@@ -38,6 +38,12 @@ export class Progress {
    */
   proven: Timestamp
   readonly proofs: Proofs
+  /** True until the directory has caught up with its home for the first time. */
+  isIncomplete: boolean
+  /** True while no application uses this host, and the home has all its writes (departure.ts). */
+  isSignedOff = false
+  /** Set from a sign-off until the home has stored an ordinary heartbeat again. */
+  awayMs: Millis | undefined
   /** The checkpoint that is on disk. */
   saved: HostRecord
   /** True if something was written or received since the last checkpoint. */
@@ -56,6 +62,8 @@ export class Progress {
     this.beatAt = record.beatAt
     this.comparedAt = record.comparedAt
     this.proven = record.through
+    this.isIncomplete = record.isIncomplete === true
+    this.awayMs = record.awayMs
     this.proofs = new Proofs(parts.forgetAfterMs, record.proofs)
   }
 
@@ -86,6 +94,10 @@ export class Progress {
       ...(sync.renewSince !== undefined && { renewSince: sync.renewSince }),
       hosts: hosts.list(beatAt, hostAwayMs),
       proofs: proofs.list,
+      ...(this.isIncomplete && { isIncomplete: true }),
+      ...(this.awayMs !== undefined && { awayMs: this.awayMs }),
+      // `through` is 0 if the home has turned out to be missing entries since the sign-off.
+      ...(this.isSignedOff && this.through > 0 && { isDrained: true }),
     }
   }
 

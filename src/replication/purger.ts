@@ -4,6 +4,9 @@
 // An entry is therefore purged only once every host has received it, and it has been dead for `forgetAfterMs`
 // on both this host's clock and the home's. The hosts divide the work among themselves. A reconciliation
 // finds whatever one of them leaves behind.
+//
+// If there are more entries than fit in memory, the purger keeps those that die first. It asks for a
+// reconciliation when the first of the others is due.
 
 import type { Millis } from '../base/units.js'
 import type { StoredObject } from '../core/versions/object.js'
@@ -13,8 +16,12 @@ import type { ReplicatorParts } from './parts.js'
 import { withTimeout } from './timing.js'
 
 const entriesMax = 131_072
-/** Each second, this many entries are checked, plus one percent of all dead entries. */
-const checksMin = 200
+/** The share of the entries that stay when there are too many. */
+const keptShare = 0.75
+/** A reconciliation reads the whole home, so the purger asks for one only when this share of its table is left. */
+const refillShare = 0.125
+const refillEveryMs: Millis = 600_000
+const never = Number.POSITIVE_INFINITY
 const inFlightMax = 256
 
 interface Dead {
@@ -26,31 +33,56 @@ interface Dead {
 }
 
 export class Purger {
-  /** True if there are more dead entries than this host can track. */
-  isOverfull = false
   private readonly dead = new Map<HomeKey, Dead>()
-  private cursor: ReturnType<Map<HomeKey, Dead>['entries']> | undefined
+  /** Entries that die at this time or later may be missing from `dead`. */
+  private horizon: Millis = never
+  /** No tracked entry dies before this time. */
+  private earliest: Millis = never
   private inFlight = 0
 
   constructor(private readonly parts: ReplicatorParts) {}
 
+  /** True if the home has more dead or expiring entries than this host can track. */
+  get isOverfull(): boolean {
+    return this.horizon < never
+  }
+
   /** Records an entry from the watch. `diesAt` is the result of `deathOf` for its object. */
   track(key: HomeKey, revision: Revision, diesAt: Millis): void {
     this.dead.delete(key)
-    if (diesAt === Number.POSITIVE_INFINITY) return
-    if (this.dead.size >= entriesMax) this.isOverfull = true
-    else this.dead.set(key, { revision, diesAt, receivedAt: this.parts.clock.now() })
+    if (diesAt >= this.horizon) return
+    this.dead.set(key, { revision, diesAt, receivedAt: this.parts.clock.now() })
+    this.earliest = Math.min(this.earliest, diesAt)
+    if (this.dead.size > entriesMax) this.dropLatest()
+  }
+
+  private dropLatest(): void {
+    const deaths = Float64Array.from(this.dead.values(), ({ diesAt }) => diesAt).sort()
+    const kept = Math.floor(entriesMax * keptShare)
+    const cut = deaths[kept] as Millis
+    // Any number of keys may have the same expiry.
+    let ties = kept - deaths.indexOf(cut)
+    for (const [key, { diesAt }] of this.dead)
+      if (diesAt > cut || (diesAt === cut && ties-- <= 0)) this.dead.delete(key)
+    this.horizon = cut
+  }
+
+  /** Whether untracked entries are due, and there is room for them. Both times are on the home's clock. */
+  needsRefill(at: Millis, reconciledAt: Millis): boolean {
+    const { forgetAfterMs } = this.parts
+    if (!this.isOverfull || at - reconciledAt < Math.min(refillEveryMs, forgetAfterMs)) return false
+    return this.horizon <= at - forgetAfterMs && this.dead.size <= entriesMax * refillShare
   }
 
   /** Called when the home starts to redeliver all entries, including dead ones that did not fit before. */
   restartTracking(): void {
-    this.isOverfull = false
+    this.horizon = never
   }
 
   /** Discards all tracked entries, because the home was rolled back. */
   clear(): void {
     this.dead.clear()
-    this.isOverfull = false
+    this.restartTracking()
   }
 
   /**
@@ -59,23 +91,21 @@ export class Purger {
    */
   purgeDue(at: Millis): void {
     const { hosts, host, clock, forgetAfterMs, hostAwayMs, transitMsMax } = this.parts
-    const receivedByAll = hosts.receivedByAll(at, hostAwayMs)
     const diedBefore = Math.min(at, clock.wall()) - forgetAfterMs
+    if (this.earliest > diedBefore) return
+    const receivedByAll = hosts.receivedByAll(at, hostAwayMs)
     // A replica from before the deletion may still be in flight for this long.
     const receivedBefore = clock.now() - transitMsMax
-    for (let checks = checksMin + this.dead.size / 100; checks > 0; checks--) {
-      this.cursor ??= this.dead.entries()
-      const { value, done } = this.cursor.next()
-      if (done === true) {
-        this.cursor = undefined
-        return
-      }
-      const [key, { revision, diesAt, receivedAt }] = value
+    const isOwn = hosts.shareOf(host, at)
+    let earliest = never
+    for (const [key, { revision, diesAt, receivedAt }] of this.dead) {
+      if (diesAt < earliest) earliest = diesAt
       if (diesAt > diedBefore || revision > receivedByAll || receivedAt > receivedBefore) continue
       if (this.inFlight >= inFlightMax) return
       this.dead.delete(key)
-      if (hosts.isAssignedTo(host, key, at)) void this.purge(key, revision)
+      if (isOwn(key)) void this.purge(key, revision)
     }
+    this.earliest = earliest
   }
 
   private async purge(key: HomeKey, revision: Revision): Promise<void> {

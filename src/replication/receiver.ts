@@ -33,7 +33,8 @@ export class Receiver {
    * with their revisions.
    */
   undelivered: Map<HomedKey, Revision> = new Map()
-  private merging = 0
+  /** The number of entries that were delivered, but are not merged yet. */
+  merging = 0
   private mergingBytes = 0
   private room: { readonly made: Promise<void>; readonly make: () => void } | undefined
 

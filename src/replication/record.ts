@@ -42,6 +42,12 @@ export interface HostRecord extends Identity {
   readonly renewSince?: Timestamp | undefined
   readonly hosts: readonly HostSeen[]
   readonly proofs: readonly Proof[]
+  /** True until the directory has caught up with its home for the first time (readiness.ts). */
+  readonly isIncomplete?: boolean | undefined
+  /** Set if the last heartbeat may have signed off: the other hosts then wait only this long (departure.ts). */
+  readonly awayMs?: Millis | undefined
+  /** True if the home has every write of this directory, whatever `through` says. */
+  readonly isDrained?: boolean | undefined
 }
 
 export function randomName(random: () => number): string {
@@ -87,7 +93,7 @@ export function parseHostText(text: string): HostRecord {
   const isLater = isCount(foundFormat) && foundFormat > format
   const reason = isLater
     ? 'a later version of ringspun wrote the replication checkpoint of this host: use that version'
-    : 'the replication checkpoint of this host is corrupt: delete the file, and open the cluster once with `join: true` in the home settings'
+    : 'the replication checkpoint of this host is corrupt: delete home.json, and open the cluster once with `join: true` in the home settings'
   throw new RingspunError('data-dir-invalid', reason)
 }
 
@@ -109,7 +115,11 @@ const fields = [
 ] as const satisfies readonly (keyof HostRecord)[]
 
 function sumOf(record: HostRecord): number {
-  return crc32(Buffer.from(JSON.stringify(fields.map((field) => record[field] ?? null))))
+  const values = fields.map((field) => record[field] ?? null)
+  // A record without these fields has the checksum that earlier releases compute.
+  const added = [record.isIncomplete, record.awayMs, record.isDrained]
+  const summed = added.every((value) => value === undefined) ? values : [...values, ...added]
+  return crc32(Buffer.from(JSON.stringify(summed)))
 }
 
 function objectOf(text: string): Found {

@@ -1,20 +1,22 @@
 // The replicator uploads this host's writes to the home of its buckets, and merges the home's entries into
 // this host. Each host runs one.
 //
-// Invariant: no request fails or waits because the home is unreachable, unless the request explicitly needs
-// the home (`carried`, `refresh`). Whatever the home is missing stays unsent, even if the process dies.
+// Invariant: once the host is ready, no request fails or waits because the home is unreachable, unless it
+// explicitly needs the home. Whatever the home is missing stays unsent, even if the process dies.
 // docs/internals/homes.md explains the design.
 
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
+import { Departure } from './departure.js'
 import { joinAtStartup } from './handshake.js'
-import type { Home, HomedKey } from './home.js'
+import type { Home, HomedKey, WriteSubscription } from './home.js'
 import { Hosts } from './hosts.js'
 import { KeySync } from './key-sync.js'
 import { KnownEntries } from './known-entries.js'
 import type { ReplicatorOptions, ReplicatorParts } from './parts.js'
 import { Progress, WallWindow } from './progress.js'
 import { Purger } from './purger.js'
+import { Readiness } from './readiness.js'
 import { Receiver } from './receiver.js'
 import { Reconciliation } from './reconciliation.js'
 import { type HostRecord, randomName } from './record.js'
@@ -29,6 +31,8 @@ import { WatchPosition } from './watch-position.js'
 
 export interface ReplicatorStatus {
   readonly connected: boolean
+  readonly ready: boolean
+  readonly pendingEntries: number
   readonly owedKeys: number
   readonly oldestOwedMs: Millis
   readonly behindMs: Millis
@@ -38,20 +42,21 @@ export interface ReplicatorStatus {
 
 /** How long an error stays visible in the status. */
 const errorMs: Millis = 60_000
-const closingPollMs: Millis = 10
-/** The nodes report a write a few milliseconds after acknowledging it, or later on a busy machine. */
-const reportDelayMsMax: Millis = 50
 
 type AllParts = SessionParts & { readonly wallWindow: WallWindow; readonly session: Session }
 
 export class Replicator {
   private readonly parts: AllParts
-  private subscription: { close(): void } | undefined
+  readonly readiness: Readiness
+  private readonly departure: Departure
+  private subscription: WriteSubscription | undefined
   private keptFrom = 0
   private lastError: { readonly text: string; readonly at: Millis } | undefined
 
   constructor(options: ReplicatorOptions) {
     this.parts = newParts(options, (error) => this.failed(error))
+    this.readiness = new Readiness(this.parts, this.parts.session)
+    this.departure = new Departure(this.parts, this.parts.session)
   }
 
   /**
@@ -83,9 +88,10 @@ export class Replicator {
       this.resume(identity.set === record?.set ? record : undefined)
       await progress.write()
     } catch (error) {
-      await this.close(0)
+      await this.close()
       throw error
     }
+    this.readiness.begin()
     void session.run()
     void this.tick()
     return progress.saved
@@ -101,10 +107,16 @@ export class Replicator {
     progress.beatAt = 0
     progress.comparedAt = 0
     progress.proven = 0
+    progress.awayMs = undefined
+    progress.isIncomplete = true
   }
 
   private resume(record: HostRecord | undefined): void {
-    const { receiver, sync, scans, clock } = this.parts
+    const { receiver, sync, scans, clock, progress, wallWindow } = this.parts
+    if (record?.isDrained && record.renewSince === undefined) {
+      progress.proven = wallWindow.least
+      return
+    }
     // If the clock has moved backwards, timestamps cannot identify the new writes.
     if (record === undefined || record.through === 0 || clock.wall() < record.savedAt) {
       receiver.reconciliation = new Reconciliation(0)
@@ -124,9 +136,10 @@ export class Replicator {
       wallWindow.note(clock.wall())
       // Until the host has caught up, the home may turn out to have lost entries that the host knew of.
       if (session.phase === 'caught-up') receiver.position.settle(clock.now())
+      this.readiness.update()
       await progress.saveIfDue()
       const { homeTime } = session
-      if (homeTime !== undefined) purger.purgeDue(homeTime)
+      if (homeTime !== undefined && !progress.isSignedOff) purger.purgeDue(homeTime)
       this.keepTombstones()
     }
   }
@@ -194,17 +207,20 @@ export class Replicator {
 
   status(): ReplicatorStatus {
     const { lastError } = this
-    const { unsent, session, uploader, clock } = this.parts
+    const { unsent, session, uploader, receiver, clock } = this.parts
+    const { isReady, hasCaughtUp } = this.readiness
     const now = clock.now()
     const behindMs = now - session.receivedUntil
     const isRecent = lastError !== undefined && (!session.isOpen || now - lastError.at < errorMs)
     const [large] = uploader.tooLarge
     return {
       connected: session.phase !== 'closed',
-      owedKeys: unsent.size,
+      ready: isReady,
+      pendingEntries: session.pendingEntries + receiver.merging,
+      owedKeys: this.departure.owedKeys(),
       oldestOwedMs: unsent.since === undefined ? 0 : now - unsent.since,
       // A heartbeat normally returns within about two seconds.
-      behindMs: behindMs < 3 * heartbeatEveryMs ? 0 : behindMs,
+      behindMs: isReady && hasCaughtUp && behindMs < 3 * heartbeatEveryMs ? 0 : Math.max(1, behindMs),
       clockSkewMs: session.clockSkewMs,
       lastError: isRecent
         ? lastError.text
@@ -212,14 +228,22 @@ export class Replicator {
     }
   }
 
-  /** Uploads the unsent keys for up to `msMax`, as long as the home responds, and then closes the home. */
-  async close(msMax: Millis): Promise<void> {
-    const { pauses, unsent, uploader, session, progress, clock, home } = this.parts
+  /** Uploads the backlog for up to `msMax`, and resolves to the number of keys that remain (departure.ts). */
+  async drain(msMax: Millis, signsOff: boolean): Promise<number> {
+    return this.subscription === undefined ? 0 : this.departure.drain(this.subscription, msMax, signsOff)
+  }
+
+  /** Ends a sign-off. If it returns true, `keep` was called, and that record must precede the next write. */
+  signOn(): boolean {
+    const wasSignedOff = this.departure.signOn()
+    if (wasSignedOff) void this.parts.progress.save()
+    return wasSignedOff
+  }
+
+  /** Writes the final checkpoint, and closes the home. */
+  async close(): Promise<void> {
+    const { pauses, unsent, uploader, progress, clock, home } = this.parts
     if (pauses.isOver) return
-    const until = clock.now() + msMax
-    if (session.isOpen) await pauses.for(Math.min(msMax, reportDelayMsMax))
-    while (session.isOpen && unsent.size > uploader.tooLarge.size && clock.now() < until)
-      await pauses.for(closingPollMs)
     this.subscription?.close()
     if (this.subscription !== undefined) await progress.end()
     pauses.end()
@@ -242,6 +266,7 @@ function newParts(options: ReplicatorOptions, failed: ReplicatorParts['failed'])
   }
   const shared: ReplicatorParts = {
     ...options,
+    host: options.host ?? record.directory,
     log: (level, text) => options.log(level, `home: ${text}`),
     nextDot: dotsOf(random),
     instanceId: randomName(random),
@@ -281,8 +306,11 @@ const shown = (key: HomedKey) => JSON.stringify(key.slice(0, 60).replace('\0', '
 export interface HomeSettings {
   /** The upstream store. The cluster connects to it, and closes it when the cluster closes. */
   readonly home: Home
-  /** A unique, permanent name for this host: 1 to 32 of the characters A-Z a-z 0-9 _ -. */
-  readonly host: string
+  /**
+   * A name that no other running host has, such as the name of the machine or pod.
+   * @defaultValue a random ID that is stored in the data directory
+   */
+  readonly host?: string | undefined
   /** The name by which log and error messages refer to the home. */
   readonly name?: string | undefined
   /**
@@ -298,9 +326,15 @@ export interface HomeSettings {
    */
   readonly forgetAfterMs?: Millis | undefined
   /**
-   * How long tombstones are retained for an offline host, in milliseconds. A host that returns later
-   * downloads everything from the home again.
+   * How long tombstones are retained for an offline host that has not signed off, in milliseconds. A host
+   * that returns later downloads everything from the home again.
    * @defaultValue 2592000000 (30 days)
    */
   readonly hostAwayMs?: Millis | undefined
+  /**
+   * How long `close` waits for this host's writes to reach the home, in milliseconds. If some remain, `close`
+   * logs a warning, and `status().home.owedKeys` counts them.
+   * @defaultValue 5000
+   */
+  readonly closeTimeoutMs?: Millis | undefined
 }

@@ -36,8 +36,6 @@ const silentMsMax: Millis = 5_000
  */
 const refusalsMax = 20
 const reconcileEveryMs: Millis = 604_800_000
-/** The shorter reconciliation interval that applies when there are more dead keys than fit in memory. */
-const reconcileSoonMs: Millis = 86_400_000
 const pauseMsMin: Millis = 50
 /** Kept short, because writes with `home: true` wait for the session. */
 const pauseMsMax: Millis = 2_000
@@ -73,6 +71,12 @@ export class Session {
   clockSkewMs: Millis = 0
   /** When the latest returned heartbeat was sent. This host has received everything the home had then. */
   receivedUntil: Millis
+  /** The number of entries that the watch has yet to deliver, as of its last delivery. */
+  pendingEntries = 0
+  /** Ends the current pause, so that the next heartbeat or attempt to connect starts now. */
+  wake: () => void = () => {}
+  /** The revision of the heartbeat with which this session caught up. */
+  private caughtUpAt: Revision = 0
   /** If set, the reason why this host must not accept anything from the home. */
   private refusal: Error | undefined = notJoined
   private startedAt: Millis = 0
@@ -96,6 +100,14 @@ export class Session {
     return this.phase === 'open' || this.phase === 'caught-up'
   }
 
+  /** True if this host's buckets reflect everything that the home had when this session started. */
+  get hasMergedAll(): boolean {
+    const { position, reconciliation } = this.parts.receiver
+    if (this.phase !== 'caught-up' || position.merged < this.caughtUpAt) return false
+    if (this.parts.sync.renewSince !== undefined) return false
+    return reconciliation === undefined || (reconciliation.stage === 'scanning' && !reconciliation.isOutdated)
+  }
+
   /** The current time on the home's clock. Undefined unless this host has caught up. */
   get homeTime(): Millis | undefined {
     const { clock, progress } = this.parts
@@ -116,8 +128,15 @@ export class Session {
         if (!pauses.isOver) failed(error)
         if (clock.now() - startedAt > steadyMs) failures = 0
       }
-      await pauses.for(backOff(failures, pauseMsMin, pauseMsMax, random))
+      await this.pause(backOff(failures, pauseMsMin, pauseMsMax, random))
     }
+  }
+
+  private pause(ms: Millis): Promise<void> {
+    return new Promise((resolve) => {
+      this.wake = resolve
+      void this.parts.pauses.for(ms).then(resolve)
+    })
   }
 
   /** Waits for the home to confirm its identity. Rejects if it does not respond, or is a different home. */
@@ -138,9 +157,10 @@ export class Session {
     }
   }
 
-  /** Ends the session within a second, and starts a new one. */
+  /** Ends the session, and starts a new one. */
   restart(): void {
     this.ending = this.isOpen ? 'opening' : 'closed'
+    this.wake()
   }
 
   private async runOnce(): Promise<void> {
@@ -174,7 +194,7 @@ export class Session {
     try {
       while (this.ending === undefined && !pauses.isOver) {
         void this.beat()
-        await pauses.for(heartbeatEveryMs)
+        await this.pause(heartbeatEveryMs)
         this.check()
       }
     } finally {
@@ -188,6 +208,7 @@ export class Session {
   private applyHandshake({ revision, at, isRolledBack, isOldDirectory }: HandshakeResult): void {
     const { hostAwayMs, log, progress, receiver, sync, known } = this.parts
     const awayMs = progress.beatAt === 0 ? 0 : at - progress.beatAt
+    const awayMsMax = (progress.awayMs ?? hostAwayMs) * awayShare
     if (isRolledBack || this.isRolledBack) {
       this.isRolledBack = false
       log(
@@ -195,7 +216,7 @@ export class Session {
         'the home has lost entries: this host is comparing all keys, and will upload the missing ones',
       )
       this.startOver()
-    } else if ((isOldDirectory || awayMs >= hostAwayMs * awayShare) && receiver.reconciliation?.since !== 0) {
+    } else if ((isOldDirectory || awayMs >= awayMsMax) && receiver.reconciliation?.since !== 0) {
       log(
         'warn',
         'this host was offline for too long, or was restored from a backup: it is downloading everything from the home again',
@@ -211,6 +232,7 @@ export class Session {
     const { reconciliation } = receiver
     if (reconciliation !== undefined)
       reconciliation.position = Math.min(reconciliation.position, progress.beat)
+    if (!progress.isSignedOff) progress.awayMs = undefined
     progress.beat = revision
     progress.beatAt = at
     known.latest = Math.max(known.latest, revision)
@@ -230,7 +252,7 @@ export class Session {
 
   private isReconcileDue(at: Millis): boolean {
     const { progress, purger } = this.parts
-    return at - progress.comparedAt >= (purger.isOverfull ? reconcileSoonMs : reconcileEveryMs)
+    return at - progress.comparedAt >= reconcileEveryMs || purger.needsRefill(at, progress.comparedAt)
   }
 
   /** Throws if the session has been lost. */
@@ -248,7 +270,7 @@ export class Session {
     if (this.refusals > refusalsMax) throw new Error('the home refuses the heartbeats of this host')
     const { homeTime } = this
     if (homeTime !== undefined && receiver.reconciliation === undefined && this.isReconcileDue(homeTime))
-      this.ending ??= 'closed'
+      this.ending ??= 'opening'
   }
 
   private heartbeatText(isAfterLoss = false): string {
@@ -261,18 +283,20 @@ export class Session {
         ? this.duplicateHost.position
         : never
     const position = Math.min(saved.position, others)
-    const beat: Heartbeat = { directory, life: instanceId, sent: now, position, through, isAfterLoss }
+    // The checkpoint must record a sign-off before any other host can act on it.
+    const awayMs = progress.isSignedOff && others === never ? saved.awayMs : undefined
+    const beat: Heartbeat = { directory, life: instanceId, sent: now, position, through, isAfterLoss, awayMs }
     return JSON.stringify(beat)
   }
 
   /** Sends a heartbeat, and never rejects. The watch reveals a refusal or a lost response. */
   private async beat(): Promise<void> {
-    const { home, clock, known, progress, failed } = this.parts
+    const { home, clock, known, progress, failed, host } = this.parts
     const { latest } = known
     const { startedAt } = this
     try {
       const response = await withTimeout(clock, 'a heartbeat', () =>
-        home.beat(this.heartbeatText(), progress.beat),
+        home.beat(this.heartbeatText(), progress.beat, host),
       )
       if (startedAt !== this.startedAt) return
       if (response === 'changed') this.refusals++
@@ -289,6 +313,7 @@ export class Session {
   private receive(news: HomeNews): Promise<void> | undefined {
     const { clock, known, receiver, progress } = this.parts
     this.deliveredAt = clock.now()
+    this.pendingEntries = news.pending
     if (news.type === 'entry') {
       const { key, entry } = news
       known.latest = Math.max(known.latest, entry.revision)
@@ -305,7 +330,7 @@ export class Session {
   private receiveHeartbeat({ host, text, revision, at }: Extract<HomeNews, { type: 'beat' }>): void {
     const { instanceId, hosts, progress, clock, host: own } = this.parts
     const beat = parseHeartbeat(text)
-    hosts.recordHeartbeat(host, beat?.position ?? 0, revision, at)
+    hosts.recordHeartbeat(host, beat?.position ?? 0, revision, at, beat?.awayMs)
     if (host !== own) return
     const isLater = revision > progress.beat
     progress.beat = Math.max(progress.beat, revision)
@@ -313,9 +338,10 @@ export class Session {
     if (beat?.life !== instanceId) return
     progress.beatAt = at
     progress.proven = beat.through
+    if (!progress.isSignedOff) progress.awayMs = beat.awayMs
     this.receivedUntil = beat.sent
     this.measureSkew(clock.wall() - (clock.now() - beat.sent), at)
-    if (beat.sent >= this.startedAt && this.phase === 'open') this.caughtUp()
+    if (beat.sent >= this.startedAt && this.phase === 'open') this.caughtUp(revision)
     // The host may have discovered since the heartbeat that the home is missing more.
     const through = Math.min(beat.through, progress.through)
     if (this.phase === 'caught-up') progress.proofs.add(Math.min(at, clock.wall()), through)
@@ -347,9 +373,10 @@ export class Session {
       )
   }
 
-  private caughtUp(): void {
+  private caughtUp(revision: Revision): void {
     const { clock, receiver, known, unsent } = this.parts
     this.phase = 'caught-up'
+    this.caughtUpAt = revision
     // The home has lost every known entry that the new watch did not deliver again.
     for (const key of receiver.undelivered.keys()) {
       known.delete(key)

@@ -93,6 +93,12 @@ export class UnsentKeys {
     return least
   }
 
+  /** Returns the keys that have been unsent since `at` or longer. */
+  *olderThan(at: Millis): Generator<HomedKey> {
+    for (const { key, taken, mark } of this.items.values())
+      if (((taken ?? mark) as Mark).since <= at) yield key
+  }
+
   get nextDue(): Millis | undefined {
     return this.heap.peek()?.due
   }

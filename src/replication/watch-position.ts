@@ -17,7 +17,7 @@ interface Delivery {
 
 export class WatchPosition {
   /** All entries up to this revision have been merged. */
-  private merged: Revision
+  merged: Revision
   private readonly deliveries: Delivery[] = []
   /** Samples of `merged` with the time at which they were taken, oldest first. */
   private readonly marks: { readonly revision: Revision; readonly at: Millis }[] = []

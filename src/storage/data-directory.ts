@@ -4,7 +4,7 @@
 //     DIR/ringspun.json   the cluster's identity: format, needs, id, partitions, nodes, hash, seed
 //     DIR/ring.json       which node owns what; written before the first node starts
 //     DIR/buckets.json    the properties of buckets
-//     DIR/home.json       this host's replication state with its home, if it has one
+//     DIR/home.json       the identity of this host's home, if it has one; home.checkpoint has its progress
 //     DIR/damage.json     the repairs in progress and the ranges of lost keys, once a store was corrupt
 //     DIR/LOCK            locked while a process has the directory open; the kernel releases it on exit
 //     DIR/processes/      the state that processes share when they use the cluster together
@@ -67,8 +67,8 @@ export const lockFileName = 'LOCK'
 const partitionsDefault = 256
 
 /**
- * The files that have a second copy, in addition to each node's owner.json. home.json has its own checksum
- * instead, and is written every second.
+ * The files that have a second copy, in addition to each node's owner.json. The files of the home have
+ * their own checksum instead.
  */
 const copied: readonly string[] = [identityFile, ringFile, bucketsFile, damageFile]
 

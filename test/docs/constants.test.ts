@@ -20,7 +20,11 @@ import { limitDefault as scanLimit } from '../../dist/client/bucket/scan.js'
 import { storeWaitMsMax } from '../../dist/client/cache/batch-stores.js'
 import { CacheSettings } from '../../dist/client/cache/settings.js'
 import { partitionsDefault } from '../../dist/client/cluster/open-cluster.js'
-import { forgetAfterMsDefault, hostAwayMsDefault } from '../../dist/client/home/settings.js'
+import {
+  closeTimeoutMsDefault,
+  forgetAfterMsDefault,
+  hostAwayMsDefault,
+} from '../../dist/client/home/settings.js'
 import { ttlDefault as lockTtl } from '../../dist/client/lock/lease.js'
 import { comparisonMsDefault } from '../../dist/client/operator/compare.js'
 import { memberOf } from '../../dist/client/operator/membership.js'
@@ -28,6 +32,7 @@ import { namesMax } from '../../dist/client/values/pack.js'
 import { monitorPortDefault } from '../../dist/monitor/http-server.js'
 import { lingerMsDefault as linger } from '../../dist/processes/open.js'
 import { provenMs, settledMs } from '../../dist/processes/succession.js'
+import { catchUpMsMax } from '../../dist/replication/readiness.js'
 import { replyBytesMax } from '../../dist/server/commands/batch.js'
 import { connectionsDefault } from '../../dist/server/redis-server.js'
 import {
@@ -79,6 +84,7 @@ test('every default in the API reference, other than 0, is the value in the code
     'ClusterOptions.timeout': cluster.timeout,
     'DataWaitOptions.timeout': timeout,
     'HomeSettings.forgetAfterMs': forgetAfterMsDefault,
+    'HomeSettings.closeTimeoutMs': closeTimeoutMsDefault,
     'HomeSettings.hostAwayMs': hostAwayMsDefault,
     'JetstreamOptions.replicas': replicasDefault,
     'JoinOptions.weight': memberOf({}).weight,
@@ -130,7 +136,10 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['| `retryAfter` | #', cache.retryAfter],
     ['waits up to # ms for the value', storeWaitMsMax],
   ],
-  'docs/guides/hosts.md': [['stream of the last #', entriesMax]],
+  'docs/guides/hosts.md': [
+    ['stream of the last #', entriesMax],
+    ['waits at most # seconds', catchUpMsMax / 1_000],
+  ],
   'docs/guides/jobs-integration.md': [['up to # queues', queuesMax]],
   'docs/guides/ranges.md': [
     ['# by default and at most #, or # with', rangeLimit, limits.walkRowsMax, limits.listedKeysMax],

@@ -8,7 +8,7 @@ import type { Conflicts, Dot, Sibling, StoredObject, Timestamp } from '../../dis
 import { contextOf } from '../../dist/core/versions/read.js'
 import { clockTimestamp, timestampSeconds } from '../../dist/core/versions/timestamp.js'
 import { nextWriteTimestamp, write } from '../../dist/core/versions/write.js'
-import type { HomedKey, LocalCopies } from '../../dist/replication/home.js'
+import type { HomedKey, LocalCopies, WriteSubscription } from '../../dist/replication/home.js'
 import { deathOf } from '../../dist/replication/purger.js'
 import type { VirtualTime } from './virtual-time.js'
 
@@ -176,9 +176,10 @@ export class Copies implements LocalCopies {
   follow(
     wrote: (key: HomedKey, stamp: Timestamp) => void,
     missed: (until?: Promise<void>) => void,
-  ): { close(): void } {
+  ): WriteSubscription {
     this.follower = { wrote, missed }
     return {
+      flush: () => new Promise((resolve) => this.options.time.after(this.tellMsMax + 500, resolve)),
       close: () => {
         this.follower = undefined
       },

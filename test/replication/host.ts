@@ -87,7 +87,8 @@ export class Host {
 
   async close(): Promise<void> {
     const { replicator, copies } = this
-    await replicator?.close(5_000)
+    await replicator?.drain(5_000, true)
+    await replicator?.close()
     if (this.copies !== copies) return
     copies?.syncNow()
     this.die()

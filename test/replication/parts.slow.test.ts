@@ -318,7 +318,7 @@ describe('hosts', () => {
     const counts = names.map(() => 0)
     for (let at = 0; at < 300; at++) {
       const key = homeKeyOf(`b\0${at}`)
-      const tasked = names.map((name) => hosts.isAssignedTo(name, key, 1_000))
+      const tasked = names.map((name) => hosts.shareOf(name, 1_000)(key))
       expect(tasked.filter(Boolean)).toHaveLength(1)
       counts[tasked.indexOf(true)]++
     }

@@ -203,7 +203,7 @@ describe('a process', () => {
       replicator?.whenUploaded(key).catch(() => {})
     }
     Object.defineProperty(one, 'file', { set: keep })
-    await scene.wait(replicator?.close(1_000) as Promise<void>)
+    await scene.wait(replicator?.close() as Promise<void>)
     await scene.time.pass(3_000)
     expect(kept).toHaveLength(1)
   })

@@ -86,6 +86,8 @@ function queueLines({ queues = [], queuesIncomplete }: Queues): string[] {
 /** Describes replication between hosts: the keys not yet uploaded, and how far this host is behind. */
 function homeLines({
   connected,
+  ready,
+  pendingEntries,
   owedKeys,
   oldestOwedMs,
   behindMs,
@@ -95,7 +97,9 @@ function homeLines({
   const since = owedKeys === 0 ? '' : ` (oldest ${duration(oldestOwedMs)})`
   const behind = `this host is ${behindMs} ms behind, its clock is ${Math.abs(clockSkewMs)} ms ${clockSkewMs < 0 ? 'behind' : 'ahead'}`
   const line = `home ${connected ? 'connected' : 'unreachable'}  ${owedKeys.toLocaleString('en')} keys to upload${since}  ${behind}`
-  return lastError === undefined ? [line] : [line, `home: ${lastError}`]
+  // A server of an earlier release does not report readiness.
+  const waiting = ready === false ? [`home: not ready, ${pendingEntries} entries to download`] : []
+  return [line, ...waiting, ...(lastError === undefined ? [] : [`home: ${lastError}`])]
 }
 
 function decisionLines({ decisions }: ClusterStatus): string[] {

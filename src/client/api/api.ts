@@ -458,6 +458,12 @@ export interface Cluster extends AsyncDisposable, Messaging, Locking, Transactin
    * immediately to every `Bucket` object with this name.
    */
   setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties>
+  /**
+   * Resolves when this host serves its replicated buckets, or at once if the cluster has no home. A new host
+   * must first download the home's data. The call has no default timeout. With one, it may fail with
+   * `home-not-ready`.
+   */
+  ready(options?: RequestOptions): Promise<void>
   /** Returns the state and counters of all nodes from shared memory, so a blocked node cannot delay it. */
   status(options?: StatusOptions): ClusterStatus
   /**

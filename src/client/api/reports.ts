@@ -78,7 +78,17 @@ export interface NodeStatus {
 export interface HomeStatus {
   /** Whether the home is responding. */
   readonly connected: boolean
-  /** Keys with writes that have not been replicated to the home, and would be lost with this host. */
+  /**
+   * Whether this host serves its replicated buckets. A new host does so once it has caught up. A host with an
+   * existing directory also does if the home is down or slow, and `behindMs` is then above 0.
+   */
+  readonly ready: boolean
+  /** The number of entries that this host has yet to download, as last reported by the home. */
+  readonly pendingEntries: number
+  /**
+   * Keys with writes that have not been replicated to the home, and would be lost with this host. It is at
+   * least 1 while the host is searching for such keys. After `close`, it counts the keys that remained.
+   */
   readonly owedKeys: number
   /** The age of the oldest unreplicated write, in milliseconds. */
   readonly oldestOwedMs: Millis

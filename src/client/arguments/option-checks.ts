@@ -154,7 +154,7 @@ export function oneOf(...choices: readonly string[]): Check {
   return (name, value) => checkOneOf(name, value, choices)
 }
 
-/** Checks the name of a host, or of a home in NATS. */
+/** Checks the name of a home in NATS. */
 export const shortName: Check = satisfying(
   '1 to 32 characters of A-Z a-z 0-9 _ -',
   (value) => typeof value === 'string' && /^[A-Za-z0-9_-]{1,32}$/.test(value),

@@ -31,6 +31,7 @@ import { memoryUse } from '../catalog/bucket-memory.js'
 import type { Buckets } from '../catalog/buckets.js'
 import type { ClusterCore } from '../cluster/core.js'
 import type { HomeState } from '../home/home-link.js'
+import type { HostHome } from '../home/host-home.js'
 import { settleMsMax } from '../operator/bucket-changes.js'
 import type { Housekeeping } from '../transactions/housekeeping.js'
 import {
@@ -68,6 +69,8 @@ export interface AttachedThreadsOptions {
   readonly buckets: Buckets
   readonly core: ClusterCore
   readonly housekeeping: Housekeeping
+  readonly home: HostHome | undefined
+  readonly isHolder: boolean
   readonly admin: () => Admin
   readonly ring: () => Ring
   readonly view: () => NodesChanged | undefined
@@ -80,6 +83,8 @@ const idleAfterMs: Millis = 1_000
 export class AttachedThreads {
   private readonly name = randomBytes(16).toString('hex')
   private readonly attached = new Map<NodeId, Attached>()
+  /** The attached threads of other processes that have not started to close. */
+  private readonly processes = new Set<NodeId>()
   /** Stops accepting new attachments. */
   private withdraw: (() => void) | undefined
   /** Rings the nodes' doorbells on behalf of all relays. */
@@ -95,6 +100,16 @@ export class AttachedThreads {
 
   get size(): number {
     return this.attached.size
+  }
+
+  get hasProcesses(): boolean {
+    return this.processes.size > 0
+  }
+
+  attachProcess(port: AttachPort, route: Route): void {
+    this.options.home?.signOn()
+    const thread = this.attach(port, route)
+    if (thread !== undefined) this.processes.add(thread)
   }
 
   handle(): ClusterHandle {
@@ -187,8 +202,7 @@ export class AttachedThreads {
   }
 
   private welcome(thread: NodeId, client: Attached): void {
-    const { shared, settings, id, openedAt, messageBytesMax, buckets, core, ring, view } = this.options
-    const { home } = core.current
+    const { shared, settings, id, openedAt, messageBytesMax, buckets, home, ring, view } = this.options
     const { log: _log, ...plain } = settings
     const { mailboxes, memories, partitions: _partitions, ...tables } = shared
     const { relay } = client
@@ -213,7 +227,7 @@ export class AttachedThreads {
       wires: relay === undefined ? wires.filter(({ other }) => other !== 0) : [],
       memories: relay === undefined ? memories : [],
       shared: relay === undefined ? tables : undefined,
-      home: home && { status: home.status(), entryBytesMax: home.entryBytesMax, secret: home.secret },
+      home: home && { ...home.state, secret: home.secret },
       relay: relay?.start(
         wires.map(({ other }) => other),
         randomBytes(8),
@@ -241,6 +255,10 @@ export class AttachedThreads {
     if (wanted.type === 'declare-transactional') return core.current.declareTransactional(wanted.bucket)
     if (wanted.type === 'resume-snapshots')
       return this.options.housekeeping.keeper.resume(thread, wanted.pid, wanted.request)
+    if (wanted.type === 'depart') {
+      this.processes.delete(thread)
+      return this.options.home?.depart(this.options.isHolder && !this.hasProcesses)
+    }
     if (wanted.type === 'admin') {
       const { call } = wanted
       if (!(call.method in admin())) throw unknownFeature(`admin.${call.method}`)
@@ -279,6 +297,7 @@ export class AttachedThreads {
     this.options.housekeeping.detach(thread, isCutOff)
     client.relay?.close()
     this.attached.delete(thread)
+    this.processes.delete(thread)
   }
 
   /** Forwards node and ring changes to all attached threads. */

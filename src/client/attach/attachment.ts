@@ -26,7 +26,7 @@ import { type ClusterSettings, publicOptions } from '../arguments/options.js'
 import { Buckets } from '../catalog/buckets.js'
 import { type GatePorts, refusesWrite } from '../catalog/write-gate.js'
 import { ClientThread } from '../cluster/client-thread.js'
-import type { HomeLink, HomeState } from '../home/home-link.js'
+import type { Departed, HomeLink, HomeState } from '../home/home-link.js'
 import { writesEnded } from '../operator/bucket-changes.js'
 import { BucketFollower } from './bucket-follower.js'
 import type {
@@ -47,6 +47,8 @@ const closeMsMax = 10_000
 const drainMsMax = 50
 /** How long to wait for the owning thread to store a change, which includes waiting for other clients. */
 const ownerMsMax = 30_000
+/** How much longer than `closeTimeoutMs` a closing process waits for the holder's report. */
+const reportMsMax = 2_000
 
 /** The behavior that differs between attaching within a process and attaching to another process. */
 export interface AttachmentOptions {
@@ -115,6 +117,8 @@ export class Attachment {
   private readonly shared: SharedState
   private readonly relay: ClientRelay | undefined
   private homeState: HomeState | undefined
+  /** The replication status that `depart` has received, which later news must not replace. */
+  private finalStatus: Departed['status'] | undefined
   /** The ring at the time of attaching. */
   private readonly firstRing: Ring
   /** The pending calls, by call number. */
@@ -250,8 +254,23 @@ export class Attachment {
       },
       whenUploaded: (key) => this.askOwningThread({ type: 'carry', key }, {}, 'closed'),
       refresh: (key) => this.askOwningThread({ type: 'refresh', key }, {}, 'closed'),
-      status: () => news().status,
+      serves: (bucket) => news().served?.includes(bucket) ?? true,
+      status: () =>
+        this.finalStatus ?? { ...(!home.served && { ready: true, pendingEntries: 0 }), ...news().status },
     }
+  }
+
+  /** Waits for the holder to upload this host's writes, because it may be killed once this process exits. */
+  async depart(): Promise<void> {
+    const { status, closeTimeoutMs } = this.homeState ?? this.welcome.home ?? {}
+    if (status === undefined || closeTimeoutMs === undefined) return
+    const asked = this.askOwningThread<Departed | undefined>({ type: 'depart' }).catch(() => undefined)
+    const departed = (await within(asked, { ms: closeTimeoutMs + reportMsMax })) ?? {
+      status: { ...status, owedKeys: Math.max(1, status.owedKeys) },
+      warning: 'home: the holder process did not confirm that all writes of this host have reached the home',
+    }
+    for (let each: Attachment | undefined = this; each; each = each.next) each.finalStatus = departed.status
+    if (departed.warning !== undefined) this.settings.log('warn', departed.warning)
   }
 
   /** Handles a message from the owning thread. */

@@ -106,6 +106,8 @@ export type OwnerRequest =
   /** The result is a `Resumption` too. */
   | { readonly type: 'resume-snapshots'; readonly pid: number; readonly request: Resumption }
   | { readonly type: 'admin'; readonly call: AdminCall }
+  /** A closing process waits for the host's writes to reach the home. The result is a `Departed`. */
+  | { readonly type: 'depart' }
   /** 'carry' waits until the home has this host's version of the key, and 'refresh' waits for the reverse. */
   | { readonly type: 'carry' | 'refresh'; readonly key: HomedKey }
 
@@ -144,7 +146,7 @@ export type ToAttached =
       readonly result?: unknown
       readonly failure?: Failure
     }
-  /** Sent when the replication status has changed, at most once per second. */
+  /** Sent once per second, and whenever a replicated bucket becomes ready. */
   | { readonly type: 'home-news'; readonly news: HomeState }
   /** `lost` is set if the data directory is gone. Requests then fail with this reason. */
   | { readonly type: 'closing'; readonly lost?: string | undefined }

@@ -9,6 +9,7 @@ import type { PrefixOptions } from '../api/api.js'
 import { prefixText } from '../arguments/keys.js'
 import { checkOptions, checkWaitOptions } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
+import { isCatchingUp } from '../home/catching-up.js'
 import type { BucketIdentity } from './bucket-identity.js'
 import { countReachable } from './count.js'
 import { prefixShape } from './scan.js'
@@ -28,7 +29,8 @@ export async function clear(
 ): Promise<number> {
   checkOptions(options, prefixShape, 'clear')
   const { prefix, signal } = options
-  if (prefixText(prefix) !== '') return clearBucket(bucket, core, options)
+  if (prefixText(prefix) !== '' || isCatchingUp(core.current, bucket.name))
+    return clearBucket(bucket, core, options)
   const timeout = Math.min(checkWaitOptions(options) ?? countMsMax, countMsMax)
   const keys = await countReachable(bucket, core, { ...options, timeout })
   core.current.requests.check(signal)

@@ -2,12 +2,14 @@
 // this without reading any keys.
 
 import { isTemporary } from '../../base/errors.js'
+import { bucketOf } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
-import type { Millis, Partition } from '../../base/units.js'
+import type { Key, Millis, Partition } from '../../base/units.js'
 import type { CountResponse } from '../../core/protocol/count.js'
 import type { BucketProperties, RequestOptions } from '../api/api.js'
 import { timeoutOf } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
+import { isCatchingUp } from '../home/catching-up.js'
 
 /** Nodes respond immediately. If one does not, it is hung, and the partitions are scanned on the others. */
 const countMsMax: Millis = 1_000
@@ -32,7 +34,10 @@ export async function countPartitions(
   options: RequestOptions,
 ): Promise<PartitionCounts> {
   const counts: PartitionCounts = { keys: 0, expires: 0, expirySum: 0, live: [], unknown: [] }
-  const timeoutMs = Math.min(timeoutOf(options, core.current), countMsMax)
+  const givenMs = timeoutOf(options, core.current)
+  const timeoutMs = isCatchingUp(core.current, bucketOf(prefix as Key))
+    ? givenMs
+    : Math.min(givenMs, countMsMax)
   for (let from = 0; from < partitions.length; from += limits.countPartitionsMax) {
     const some = partitions.slice(from, from + limits.countPartitionsMax)
     try {

@@ -7,6 +7,7 @@ import { contextOf } from '../../core/versions/read.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { KeyInput, RequestOptions, WriteResult } from '../api/api.js'
 import { copyKey } from '../arguments/call-arguments.js'
+import { isCatchingUp } from '../home/catching-up.js'
 import { QueuedWrite, timeLeftOf } from '../requests/queued-write.js'
 import type { KeyQueue } from '../requests/write-queue.js'
 import type { Writes } from './parts.js'
@@ -54,7 +55,8 @@ export class QueuedDelete<T> extends QueuedWrite<WriteResult<T>> {
     const { core, bucket, keys } = this.writes
     const { properties } = bucket
     const { key, hash } = this.writes.locate(this.userKey)
-    const found = this.isExplained ? undefined : readShared(core, properties, keys.words)
+    const needsMessages = this.isExplained || isCatchingUp(core.current, bucket.name)
+    const found = needsMessages ? undefined : readShared(core, properties, keys.words)
     const { shared, timeoutMs } = core.current
     const reader = { requests: this.requests.admitted, shared, timeoutMs }
     return (

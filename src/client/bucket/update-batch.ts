@@ -12,6 +12,7 @@ import { contextOf } from '../../core/versions/read.js'
 import { now, wall } from '../../runtime/threads/clock.js'
 import type { ContextToken, KeyInput } from '../api/api.js'
 import { traced } from '../cluster/diagnostics.js'
+import { isCatchingUp } from '../home/catching-up.js'
 import { pace } from '../requests/pace.js'
 import { markUnsent, sendForAll, timeLeftOf } from '../requests/queued-write.js'
 import type { WriteReader } from '../requests/requests.js'
@@ -232,8 +233,8 @@ class UpdateBatch {
   /** Even an exact bucket may be read from shared memory here, because the put checks what was read. */
   private readShared(): Version | undefined {
     const { writes, userKey, isExplained } = this.first
-    if (isExplained) return undefined
     const { core, keys, bucket } = writes
+    if (isExplained || isCatchingUp(core.current, bucket.name)) return undefined
     const begunAt = core.current.meter.beginGets()
     keys.prepare(userKey)
     const found = readUnconfirmed(core, bucket.properties, keys.words)

@@ -8,6 +8,7 @@ import { wall } from '../../runtime/threads/clock.js'
 import type { ObjectCopy } from '../../storage/buffer/object-copy.js'
 import { absent } from '../../storage/buffer/reader.js'
 import type { ClusterCore } from '../cluster/core.js'
+import { isCatchingUp } from '../home/catching-up.js'
 import { isRaw } from '../values/codec.js'
 import { BucketKeys } from './bucket-keys.js'
 
@@ -78,6 +79,7 @@ export class ValueReads {
     const { meter, shared, requests } = core.current
     const { n, r, w, exact } = core.current.propertiesOf(this.name)
     if (shared === undefined || requests.refuses(undefined) || exact === true) return undefined
+    if (isCatchingUp(core.current, this.name)) return undefined
     const begunAt = meter.beginGets()
     const expected = this.takeExpected(key)
     if (expected === undefined) keys.prepare(key)

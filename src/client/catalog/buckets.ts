@@ -44,8 +44,8 @@ import {
 /** The rest of the cluster, as the owning thread's catalog sees it. */
 export interface CatalogOwner extends Pick<GenerationPorts, 'confirm'> {
   demand(): Demand
-  /** Wraps the steps that store that a bucket now has a home. */
-  joinHome(store: DiskSteps): DiskSteps
+  /** Wraps the steps that store that an existing bucket now has a home. */
+  joinHome(name: string, store: DiskSteps): DiskSteps
   /** Called after given properties have been stored. */
   changed(name: string, given: Given): void
   modeChanged(name: string, from: Conflicts, to: Conflicts): void
@@ -381,10 +381,12 @@ export class Buckets {
       { type: 'properties', isExact: effective.exact === true, hasNewIndexes: 'indexes' in wanted },
       { bucket: [name, given], generations },
     )
-    const joinsHome = effective.home === 'all' && this.find(name)?.home !== 'all'
+    // A new bucket has no keys to upload, and this host has skipped none of its entries in the home.
+    const isNew = !this.has(name) && !this.dropped.has(name) && this.coverage !== 'partial'
+    const joinsHome = !isNew && effective.home === 'all' && this.find(name)?.home !== 'all'
     this.storingReplicas = effective.n
     try {
-      yield* joinsHome && this.owner ? this.owner.joinHome(save) : save
+      yield* joinsHome && this.owner ? this.owner.joinHome(name, save) : save
     } finally {
       this.storingReplicas = 0
     }

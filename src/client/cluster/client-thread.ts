@@ -39,6 +39,7 @@ import type { ClusterSettings } from '../arguments/options.js'
 import { DecodedMemory } from '../cache/decoded-values.js'
 import { CacheTables } from '../cache/tables.js'
 import { memoryUse } from '../catalog/bucket-memory.js'
+import { bucketOfRequest, isCatchingUp, progressOf } from '../home/catching-up.js'
 import type { HomeLink } from '../home/home-link.js'
 import { logDecisions } from '../operator/logged-events.js'
 import { Flow } from '../requests/flow.js'
@@ -128,12 +129,17 @@ export class ClientThread {
   }
 
   private createRequests(): Requests {
-    const { thread, intercept, observer } = this.options
+    const { thread, intercept, observer, home } = this.options
     const path: RequestPath = {
       deliver: (envelope) => intercept(envelope) || this.deliver(envelope),
       gateway: () => this.gateway(),
       ended: (gateway, isInTime) => this.gateways.ended(this.dispatcher.gateway, gateway, isInTime, now()),
       passLock: (message, deadline) => passLock(this.core, message, deadline),
+      gate: home && {
+        bucketOf: bucketOfRequest,
+        isCatchingUp: (bucket) => isCatchingUp(this.core.current, bucket),
+        progress: () => progressOf(home),
+      },
     }
     return new Requests(thread, new Meter(this.status.counters, thread), path, observer)
   }
@@ -200,16 +206,21 @@ export class ClientThread {
     return this.gateways.next(this.dispatcher.gateway, now(), isAlive) ?? thread
   }
 
-  /** Refuses new requests, and waits up to `msMax` for those in flight. */
-  async finishRequests(msMax: number): Promise<void> {
+  /**
+   * Refuses new requests, and waits up to `msMax` for those in flight. `finishBackground` runs next, while the
+   * replicator can still send requests and receive events.
+   */
+  async finishRequests(msMax: number, finishBackground?: () => Promise<void>): Promise<void> {
     const { requests } = this.core.current
-    this.events.close()
+    this.events.announceClose()
     let areTiersWritten = false
     const written = () => {
       areTiersWritten = true
     }
     void this.core.current.caches.close(requests.refuseNew()).then(written, written)
     await pollUntil(() => !requests.isBusy && areTiersWritten, msMax)
+    if (finishBackground !== undefined) await finishBackground()
+    this.events.close()
     requests.close()
   }
 

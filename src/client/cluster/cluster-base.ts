@@ -15,6 +15,7 @@ import { type OpenedCache, openCache } from '../cache/open-cache.js'
 import type { Buckets } from '../catalog/buckets.js'
 import { locksBucket } from '../catalog/internal-buckets.js'
 import type { LeftoverOptions } from '../catalog/leftover-options.js'
+import { untilReady } from '../home/catching-up.js'
 import type { HeldLock, LockOptions } from '../lock/api.js'
 import { Locks } from '../lock/lock.js'
 import type { WithCounters } from '../operator/status.js'
@@ -122,6 +123,10 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
     options: Pick<RequestOptions, 'signal'> = {},
   ): Promise<AsyncIterableIterator<ChannelMessage>> {
     return pace.follow(subscribe(this.core, channels, options))
+  }
+
+  ready(options: RequestOptions = {}): Promise<void> {
+    return pace.follow(untilReady(this.core, () => this.catalog.names(), options))
   }
 
   abstract status(options?: StatusOptions): ClusterStatus

@@ -51,6 +51,8 @@ export interface DirectoryHooks {
   readonly unlocking?: (dir: string) => void
   /** Whether a process of an earlier release is connected, and might open the directory next. */
   readonly mayRollBack?: () => boolean
+  /** True in a holder process, which writes only on behalf of the attached processes. */
+  readonly isHolder?: boolean
 }
 
 export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabases {
@@ -110,6 +112,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.attached = new AttachedThreads({
       ...parts,
       housekeeping: this.housekeeping,
+      home,
+      isHolder: hooks.isHolder === true,
       id,
       openedAt: this.openedAt,
       messageBytesMax,
@@ -117,11 +121,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       ring: () => this.dispatcher.gateway.ring ?? this.ring,
       view: () => this.dispatcher.view,
     })
-    home?.serve(
-      this,
-      (bucket) => this.catalog.inspect(bucket),
-      (news) => this.attached.broadcastHome(news),
-    )
+    home?.serve(this, this.catalog, (news) => this.attached.broadcastHome(news))
     this.managed = new ManagedQuorums(parts)
     this.leftovers = new LeftoverOptions(() => this.catalog)
     this.faults = new LocalFaults(machine, new Links(shared.links), nodes)
@@ -133,7 +133,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     return new Buckets(settings, directory && new CatalogFiles(directory, settings), {
       demand: () => this.managed.demand(),
       confirm: () => this.attached.confirm(),
-      joinHome: (store) => home?.joinBucket(store) ?? store,
+      joinHome: (name, store) => home?.joinBucket(name, store) ?? store,
       changed: (name, given) => {
         this.managed.publish(name)
         this.attached.broadcastBucket([name, given])
@@ -302,7 +302,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
 
   /** Attaches the process at the other end of this port. */
   attachProcess(port: AttachPort, route: Route): void {
-    this.attached.attach(port, route)
+    this.attached.attachProcess(port, route)
   }
 
   close(): Promise<void> {
@@ -318,14 +318,16 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.managed.close()
     this.housekeeping.close()
     // 2. Let all threads finish their calls. Replication closes after the writes that the home must receive.
+    const { home } = this
+    const isHandover = this.hooks.isHolder === true && this.attached.hasProcesses
     const detached = this.attached.close(closeMsMax)
-    if (this.home !== undefined) {
-      await Promise.all([detached, this.client.finishSent(sentMsMax)])
+    const closeHome = async () => {
+      await detached
       // A queued change may give a bucket a home, which the replicator's last checkpoint must record.
       await this.catalog.queue.drained()
-      await this.home.close()
+      await home?.close(isHandover)
     }
-    await Promise.all([detached, this.client.finishRequests(closeMsMax)])
+    await Promise.all([detached, this.client.finishRequests(closeMsMax, home && closeHome)])
     await this.admin.finishFlushes(closeMsMax)
     await this.catalog.queue.drained()
     try {
@@ -351,7 +353,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     // A graceful shutdown continues, but no longer waits for requests or restarts that cannot succeed.
     if (this.closing !== undefined) return this.core.current.requests.close(error)
     this.closing = this.abandon(error)
-    void this.home?.close()
+    void this.home?.stop()
     this.reportLoss(error)
   }
 
@@ -371,8 +373,3 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
 const closeMsMax = 10_000
 /** How long a failed open waits for its nodes to stop. */
 const abandonMsMax = 60_000
-/**
- * How long `close` waits for sent requests before it closes replication. It is short because a host that is
- * merging a lot from its home always has requests in flight.
- */
-const sentMsMax = 1_000

@@ -10,6 +10,16 @@ export interface HomeState {
   readonly status: HomeStatus
   /** The largest entry that the home accepts, in bytes, or 0 if this host has not connected yet. */
   readonly entryBytesMax: number
+  /** The buckets with a home that have caught up. A holder of an earlier release sends neither field. */
+  readonly served?: readonly string[]
+  readonly closeTimeoutMs?: number
+}
+
+/** The response to a process that is closing. */
+export interface Departed {
+  readonly status: HomeStatus
+  /** Set if this was the last process, and writes remain that the home is missing. */
+  readonly warning: string | undefined
 }
 
 export interface HomeLink {
@@ -20,5 +30,7 @@ export interface HomeLink {
   whenUploaded(key: HomedKey): Promise<unknown>
   /** Resolves when this host has every version of the key that the home had at the time of the call. */
   refresh(key: HomedKey): Promise<unknown>
+  /** Whether a bucket with a home has caught up, so that the application may use it. */
+  serves(bucket: string): boolean
   status(): HomeStatus
 }

@@ -10,7 +10,7 @@ import { importModule } from '../../base/system/import-module.js'
 import type { Millis } from '../../base/units.js'
 import { replicatorModule } from '../../program.js'
 import type { HomedKey } from '../../replication/home.js'
-import { type HostRecord, hostText, parseHostText } from '../../replication/record.js'
+import type { HostRecord } from '../../replication/record.js'
 import type { Replicator } from '../../replication/replicator.js'
 import {
   clearInterval,
@@ -22,21 +22,22 @@ import {
 } from '../../runtime/threads/clock.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
-import type { BucketProperties } from '../api/api.js'
 import type { HomeStatus } from '../api/reports.js'
 import type { ClusterSettings } from '../arguments/options.js'
 import type { Secret } from '../bucket/context-token.js'
+import type { Buckets } from '../catalog/buckets.js'
+import type { Requests } from '../requests/requests.js'
 import { threadTiming } from '../watch/event-clock.js'
-import type { HomeLink, HomeState } from './home-link.js'
+import { CheckpointFiles } from './checkpoint-files.js'
+import type { Departed, HomeLink, HomeState } from './home-link.js'
 import { ClusterCopies, type HostCluster, partsOf } from './local-copies.js'
 import type { CheckedHomeSettings } from './settings.js'
 
-const file = 'home.json'
 const feature = 'home'
 
-/** How long a closing cluster waits for its remaining writes to reach the home. */
-const closeMsMax: Millis = 5_000
 const publishEveryMs: Millis = 1_000
+/** How often a host that is catching up checks whether it is ready. */
+const readyPollMs: Millis = 10
 
 const clock = {
   now,
@@ -58,11 +59,17 @@ export class HostHome implements HomeLink {
   private served: Served | undefined
   private replicator: Replicator | undefined
   private ownSecret: Secret | undefined
-  /** The replicator's latest record, as JSON. */
-  private record: unknown
+  /** The replicator's latest record. */
+  private record: HostRecord | undefined
+  private readonly files: CheckpointFiles
   /** Set while `joinBucket` runs, and resolves afterwards. */
   private joining: Promise<void> | undefined
-  private isAdopting = false
+  /** The bucket that `joinBucket` has just stored, until `bucketChanged` is called for it. */
+  private joined: string | undefined
+  /** The buckets with a home that have caught up. Undefined while the cluster is opening. */
+  private readyBuckets: ReadonlySet<string> | undefined
+  /** The status at the end of `close`. */
+  private finalStatus: HomeStatus | undefined
   private isClosed = false
   private statusTimer: NodeJS.Timeout | undefined
 
@@ -70,25 +77,32 @@ export class HostHome implements HomeLink {
     private readonly settings: CheckedHomeSettings,
     private readonly directory: DataDirectory,
     private readonly log: ClusterSettings['log'],
-  ) {}
+  ) {
+    this.files = new CheckpointFiles(directory)
+  }
 
   /**
    * Connects the home to its cluster. Call this before the nodes start, because they must know which buckets
-   * have a home. `publish` is called about once per second. Replication follows `storedProperties`, because a
-   * change that requests already see may still fail.
+   * have a home. `publish` is called about once per second. Replication follows the stored properties,
+   * because a change that requests already see may still fail.
    */
-  serve(
-    cluster: HostCluster,
-    storedProperties: (bucket: string) => BucketProperties,
-    publish: (state: HomeState) => void,
-  ): void {
+  serve(cluster: HostCluster, catalog: Buckets, publish: (state: HomeState) => void): void {
+    const storedProperties = (bucket: string) => catalog.inspect(bucket)
+    const { core } = cluster
     const isHomed = (bucket: string) => storedProperties(bucket).home === 'all'
     const host: HostCluster = {
-      core: cluster.core,
+      core: { ...core, current: { ...core.current, requests: core.current.requests.background as Requests } },
       hasBucket: (name) => cluster.hasBucket(name),
       storedNames: () => cluster.storedNames(),
-      storedBucket: (name, options) =>
-        this.adopt(() => cluster.storedBucket(name, { ...options, home: 'all' })),
+      storedBucket: (name, options) => {
+        // The application may already have asked for this bucket, with or without a home.
+        catalog.queue.finish()
+        if (!catalog.has(name) && !catalog.dropped.has(name))
+          cluster.storedBucket(name, { ...options, home: 'all' })
+      },
+      recordBucket: (name) => {
+        if (catalog.needsRecord(name)) catalog.queue.runNow(catalog.record(name))
+      },
     }
     this.served = {
       cluster,
@@ -97,25 +111,12 @@ export class HostHome implements HomeLink {
     }
   }
 
-  /** Creates a bucket that another host has added to the home. It has no local keys to upload. */
-  private adopt<R>(create: () => R): R {
-    // A queued change may give a home to a bucket that does have keys.
-    this.directory.queue.finish()
-    this.isAdopting = true
-    try {
-      return create()
-    } finally {
-      this.isAdopting = false
-    }
-  }
-
   /** Resolves when this host has joined the home. The home only needs to be reachable the first time. */
   async start(transitMsMax: Millis): Promise<void> {
     const { directory, log, settings } = this
-    const { copies, publish } = this.served as Served
+    const { copies } = this.served as Served
     const { name: _name, ...given } = settings
-    const found = directory.readJson(file)
-    const record = found === undefined ? undefined : parseHostText(JSON.stringify(found))
+    const record = this.files.read()
     directory.need(feature)
     const { href } = findProgram(replicatorModule)
     const { createReplicator } = (await importModule(href)) as typeof import('./create-replicator.js')
@@ -134,14 +135,36 @@ export class HostHome implements HomeLink {
     this.replicator = replicator
     const { secret } = await replicator.start()
     this.ownSecret = secret
-    this.statusTimer = setInterval(() => publish(this.state), publishEveryMs).unref()
+    this.publishState()
+  }
+
+  /** Tells all threads the status and the ready buckets, now and whenever the host becomes ready. */
+  private publishState(): void {
+    const { cluster, publish } = this.served as Served
+    const { readiness } = this.replicator as Replicator
+    clearInterval(this.statusTimer)
+    if (this.isClosed) return
+    readiness.update()
+    const { isReady } = readiness
+    const dueAt = now() + publishEveryMs
+    this.readyBuckets = new Set(cluster.core.current.homes.names().filter((name) => readiness.serves(name)))
+    publish(this.state)
+    const review = () => {
+      readiness.update()
+      if (readiness.isReady || now() >= dueAt) this.publishState()
+    }
+    this.statusTimer = setInterval(review, isReady ? publishEveryMs : readyPollMs).unref()
+  }
+
+  serves(bucket: string): boolean {
+    return this.readyBuckets?.has(bucket) ?? true
   }
 
   private async keep(record: HostRecord): Promise<void> {
-    this.record = JSON.parse(hostText(record))
+    this.record = record
     // The reconciliation that a join has recorded must not be marked as done before it covers the bucket.
     while (this.joining !== undefined) await this.joining
-    await this.directory.replaceJson(file, this.record)
+    await this.files.replace(this.record)
   }
 
   get secret(): Secret {
@@ -154,7 +177,13 @@ export class HostHome implements HomeLink {
   }
 
   get state(): HomeState {
-    return { status: this.status(), entryBytesMax: this.entryBytesMax }
+    const { entryBytesMax, readyBuckets = [], settings } = this
+    return {
+      status: this.status(),
+      entryBytesMax,
+      served: [...readyBuckets],
+      closeTimeoutMs: settings.closeTimeoutMs,
+    }
   }
 
   async whenUploaded(key: HomedKey): Promise<void> {
@@ -172,16 +201,17 @@ export class HostHome implements HomeLink {
    * Called when a bucket is about to get a home, which has none of its keys yet. The replicator's record is
    * written before the bucket's properties, because the process may exit between the two.
    */
-  *joinBucket(storeProperties: DiskSteps): DiskSteps {
-    if (this.isAdopting || this.replicator === undefined) return yield* storeProperties
+  *joinBucket(bucket: string, storeProperties: DiskSteps): DiskSteps {
+    if (this.replicator === undefined) return yield* storeProperties
     let joined = () => {}
     this.joining = new Promise((resolve) => {
       joined = resolve
     })
     try {
       this.replicator.bucketJoined()
-      yield* this.directory.steps.writeJson(file, this.record)
+      yield* this.files.write(this.record as HostRecord)
       yield* storeProperties
+      this.joined = bucket
     } finally {
       this.joining = undefined
       joined()
@@ -193,21 +223,61 @@ export class HostHome implements HomeLink {
     const { homes } = cluster.core.current
     const hadHome = homes.has(bucket)
     copies.bucketChanged(bucket)
-    if (!hadHome && homes.has(bucket) && !this.isAdopting) this.replicator?.bucketJoined()
+    if (this.joined === bucket) {
+      this.joined = undefined
+      this.replicator?.bucketJoined()
+      this.replicator?.readiness.begin(bucket)
+    }
+    if (hadHome !== homes.has(bucket) && this.readyBuckets !== undefined) this.publishState()
   }
 
   status(): HomeStatus {
-    const status = this.replicator?.status()
+    const status = this.finalStatus ?? this.replicator?.status()
     if (status === undefined) return notStarted
     const { oldestOwedMs, behindMs, clockSkewMs } = status
     const [owed = 0, behind = 0, skew = 0] = [oldestOwedMs, behindMs, clockSkewMs].map(Math.round)
     return { ...status, oldestOwedMs: owed, behindMs: behind, clockSkewMs: skew }
   }
 
-  /** Uploads the pending writes, for up to `closeMsMax`. The rest are uploaded after the next open. */
-  async close(): Promise<void> {
+  /**
+   * Uploads the backlog on behalf of a process that is closing. Only the last one waits for a home that is
+   * unreachable, and signs the host off.
+   */
+  async depart(isLast: boolean): Promise<Departed> {
+    const { closeTimeoutMs, name } = this.settings
+    const msMax = isLast || this.status().connected ? closeTimeoutMs : 0
+    const owedKeys = (await this.replicator?.drain(msMax, isLast)) ?? 0
+    const status = { ...this.status(), owedKeys }
+    if (owedKeys === 0 || !isLast) return { status, warning: undefined }
+    const cause = status.lastError === undefined ? '' : ` (${status.lastError})`
+    const warning = `home: ${owedKeys} or more keys were not uploaded to ${name} within ${msMax} ms${cause}. Keep ${this.directory.path} and open it again, or their writes may be lost; closeTimeoutMs sets this limit`
+    return { status, warning }
+  }
+
+  /** Called before another process attaches, whose writes make the checkpoint of a sign-off untrue. */
+  signOn(): void {
+    if (!this.replicator?.signOn()) return
+    try {
+      this.directory.queue.runNow(this.files.write(this.record as HostRecord))
+    } catch {
+      // The replicator logs the disk's error, and retries every second.
+    }
+  }
+
+  /** Uploads the backlog, and stops. In a handover, the next holder process continues with this directory. */
+  async close(isHandover: boolean): Promise<void> {
+    // The replicator's timers do not keep the process running.
+    const keepAlive = setInterval(() => {}, publishEveryMs)
+    const { status, warning } = await this.depart(!isHandover)
+    if (warning !== undefined) this.log('warn', warning)
+    this.finalStatus = status
+    await this.stop()
+    clearInterval(keepAlive)
+  }
+
+  async stop(): Promise<void> {
     clearInterval(this.statusTimer)
-    await this.replicator?.close(closeMsMax).catch((error: Error) => {
+    await this.replicator?.close().catch((error: Error) => {
       this.log('warn', `the home ${this.settings.name} was not disconnected cleanly: ${error.message}`)
     })
     this.isClosed = true
@@ -216,6 +286,8 @@ export class HostHome implements HomeLink {
 
 const notStarted: HomeStatus = {
   connected: false,
+  ready: false,
+  pendingEntries: 0,
   owedKeys: 0,
   oldestOwedMs: 0,
   behindMs: 0,

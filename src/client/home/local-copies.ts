@@ -16,7 +16,7 @@ import { merge } from '../../core/versions/merge.js'
 import { conflictsOf, withPlace } from '../../core/versions/mode.js'
 import type { StoredObject, Timestamp } from '../../core/versions/object.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
-import type { HomedKey, LocalCopies } from '../../replication/home.js'
+import type { HomedKey, LocalCopies, WriteSubscription } from '../../replication/home.js'
 import type { BucketOptions, BucketProperties } from '../api/api.js'
 import { isCacheBucket } from '../arguments/keys.js'
 import { noOptions } from '../arguments/option-checks.js'
@@ -33,9 +33,11 @@ import { type Timing, threadTiming } from '../watch/event-clock.js'
 export interface HostCluster {
   readonly core: ClusterCore
   hasBucket(name: string): boolean
-  /** Creates a bucket with these options and a home. */
+  /** Creates a bucket with these options and a home, unless a queued change creates it first. */
   storedBucket(name: string, options: BucketOptions<unknown>): unknown
   storedNames(): readonly string[]
+  /** Stores that a bucket exists. If a later run gives it a home, it then downloads the skipped entries. */
+  recordBucket?(name: string): void
 }
 
 export class ClusterCopies implements LocalCopies {
@@ -69,12 +71,14 @@ export class ClusterCopies implements LocalCopies {
   follow(
     wrote: (key: HomedKey, stamp: Timestamp) => void,
     missed: (until?: Promise<void>) => void,
-  ): { close(): void } {
+  ): WriteSubscription {
     const { events, homes } = this.cluster.core.current
     const watches = new HomedWatches(events, wrote, missed)
     this.watches.add(watches)
     watches.add(homes.names())
     return {
+      // A node sends the changes that it has collected in the same turn as a confirmation, but after it.
+      flush: () => events.watch([]).then(() => events.watch([])),
       close: () => {
         this.watches.delete(watches)
         watches.close()
@@ -147,8 +151,10 @@ export class ClusterCopies implements LocalCopies {
     else if (!cluster.hasBucket(bucket) && cluster.core.current.creationOf(bucket) === undefined)
       reason = "it was dropped on this host. To share it again, open it with home: 'all'"
     else if (!cluster.hasBucket(bucket)) cluster.storedBucket(bucket, { conflicts: conflictsOf(object) })
-    else if (!this.isHomed(bucket))
+    if (reason === undefined && !this.isHomed(bucket)) {
+      cluster.recordBucket?.(bucket)
       reason = "it has no home on this host. To share it, give it home: 'all' here, too"
+    }
     if (reason === undefined) return cluster.core.current.propertiesOf(bucket)
     throw new RingspunError('option-invalid', `bucket ${bucket} ignores writes from other hosts: ${reason}`, {
       bucket,

@@ -1,6 +1,7 @@
 // Validates the settings of a home. They come from the application, or from a separate module that the
 // process with the nodes loads.
 
+import { hash } from 'node:crypto'
 import { pathToFileURL } from 'node:url'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -15,9 +16,9 @@ import {
   checkOptions,
   integer,
   invalidOption,
+  nonEmptyString,
   onUse,
   orNull,
-  shortName,
 } from '../arguments/option-checks.js'
 
 const methods = [
@@ -32,19 +33,21 @@ const methods = [
 
 export const forgetAfterMsDefault: Millis = 604_800_000
 export const hostAwayMsDefault: Millis = 2_592_000_000
+export const closeTimeoutMsDefault: Millis = 5_000
 const time = orNull(integer(1_000, limits.reapAfterMsMax))
 const shape: Shape<HomeSettings> = {
   home: onUse,
-  host: onUse,
+  host: nonEmptyString('a non-empty string'),
   name: onUse,
   join: checkFlag,
   forgetAfterMs: time,
   hostAwayMs: time,
+  closeTimeoutMs: orNull(integer(0, limits.timeoutMsMax)),
 }
 
 export type CheckedHomeSettings = {
-  readonly [Name in keyof HomeSettings]-?: NonNullable<HomeSettings[Name]>
-}
+  readonly [Name in Exclude<keyof HomeSettings, 'host'>]: NonNullable<HomeSettings[Name]>
+} & { readonly host: string | undefined }
 
 /** Returns validated settings. `given` is the settings, or the path of a module exporting them as `home`. */
 export async function readHomeSettings(given: HomeSettings | string): Promise<CheckedHomeSettings> {
@@ -62,22 +65,30 @@ function checkHomeSettings(given: unknown): CheckedHomeSettings {
     join = false,
     forgetAfterMs,
     hostAwayMs,
+    closeTimeoutMs,
   } = given as Partial<HomeSettings>
   const missing = methods.find((method) => typeof home?.[method] !== 'function')
   if (home === undefined || missing !== undefined) {
     const reason = `the home in the home settings must have a ${missing} method, got ${describe(home)}`
     throw new RingspunError('option-invalid', reason, { option: 'home' })
   }
-  shortName('host', host)
   if (typeof name !== 'string') throw invalidOption('name', 'a string that names the home', name)
   return {
     home,
-    host: host as string,
+    host: host && nameInHome(host),
     name,
     join,
     forgetAfterMs: forgetAfterMs ?? forgetAfterMsDefault,
     hostAwayMs: hostAwayMs ?? hostAwayMsDefault,
+    closeTimeoutMs: closeTimeoutMs ?? closeTimeoutMsDefault,
   }
+}
+
+/** Converts any name to 1 to 32 of the characters A-Z a-z 0-9 _ -, and leaves such a name unchanged. */
+function nameInHome(host: string): string {
+  const plain = host.replace(/[^\w-]/g, '_')
+  if (plain === host && host.length <= 32) return host
+  return `${plain.slice(0, 19)}-${hash('sha256', host, 'base64url').slice(0, 12)}`
 }
 
 async function load(path: string): Promise<unknown> {

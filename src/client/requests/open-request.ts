@@ -44,6 +44,8 @@ export class OpenRequest {
   isAbandoned = false
   /** True while the request waits for a transaction to unlock its key. It has had no effect so far. */
   isBlocked = false
+  /** True while the request waits for its bucket to catch up with the home. It has not been sent. */
+  isDeferred = false
   /** The result of `RequestObserver.started`. */
   slot = 0
 

@@ -4,6 +4,7 @@
 
 import { onAbort } from '../../base/abort.js'
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
+import { bucketOf } from '../../base/internal-key.js'
 import { timeLeft } from '../../base/retry.js'
 import type { Key, Millis } from '../../base/units.js'
 import type { Put } from '../../core/protocol/write.js'
@@ -158,7 +159,9 @@ export abstract class QueuedWrite<R> implements Waiter {
   }
 
   private timedOut(): void {
-    if (!this.isSent) this.interrupt('expired', this.lateReason)
+    const catchUp = this.isSent ? undefined : this.requests.catchUpOf(bucketOf(this.key))
+    if (catchUp !== undefined) this.interrupt('home-not-ready', catchUp)
+    else if (!this.isSent) this.interrupt('expired', this.lateReason)
     // Otherwise the request ends at about the same time, and knows more about the outcome.
     else if (this.sentUntil > this.deadline + graceMs)
       this.fail('deadline', {}, 'no response before the deadline')

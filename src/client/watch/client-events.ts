@@ -197,12 +197,17 @@ export class ClientEvents {
     return singleAddress('host', node)
   }
 
-  close(): void {
+  /** Calls the subscribers of `atClose`, which ends the application's watches and subscriptions. */
+  announceClose(): void {
     if (this.isClosed) return
     this.isClosed = true
-    this.endSweeping?.()
     for (const end of [...this.onClose]) end()
     this.onClose.clear()
+  }
+
+  close(): void {
+    this.announceClose()
+    this.endSweeping?.()
     this.follower.stop()
   }
 }

@@ -133,6 +133,7 @@ function homeLines({ home }: ClusterStatus): Lines {
   if (home === undefined) return []
   return [
     ['home_connected', home.connected ? 1 : 0],
+    ['home_ready', home.ready ? 1 : 0],
     ['home_owed_keys', home.owedKeys],
     ['home_oldest_owed_ms', home.oldestOwedMs],
     ['home_behind_ms', home.behindMs],

@@ -117,6 +117,7 @@ export const operationRows = {
     waves: ['first', 'during', 'aborted', 'timed'],
     call: comparison((cluster, waits) => cluster.verify(waits)),
   },
+  ready: { covers: ['Cluster.ready'], isRead: true, call: ({ cluster, waits }) => cluster.ready(waits) },
   'admin.repair': {
     covers: ['Admin.repair'],
     waves: ['first', 'flying', 'aborted', 'timed'],

@@ -249,8 +249,8 @@ class Connection implements Home {
     return this.call(() => this.home.stored.forget(`key ${key}`, revision))
   }
 
-  beat(text: string, expected: Revision): Promise<Revision | 'changed'> {
-    return this.call(() => this.home.replace(`host ${this.host}`, Buffer.from(text), expected))
+  beat(text: string, expected: Revision, host = this.host): Promise<Revision | 'changed'> {
+    return this.call(() => this.home.replace(`host ${host}`, Buffer.from(text), expected))
   }
 
   async close(): Promise<void> {

@@ -17,7 +17,7 @@ import type { GatewayMessage } from '../../../core/protocol/envelope.js'
 import { transitMsOf } from '../../../core/protocol/reap.js'
 import { packAndHash } from '../../../core/ring/ring.js'
 import type { Timestamp } from '../../../core/versions/object.js'
-import type { Home, HomedKey, HomeNews } from '../../../replication/home.js'
+import type { Home, HomedKey, HomeNews, WriteSubscription } from '../../../replication/home.js'
 import { hostText, parseHostText } from '../../../replication/record.js'
 import { Replicator, type ReplicatorStatus } from '../../../replication/replicator.js'
 import { simBucket } from '../client.js'
@@ -46,7 +46,7 @@ export class SimHost {
   /** Undefined while the cluster is not open. */
   replicator: Replicator | undefined
   private incarnation: SimIncarnation
-  /** The contents of home.json. */
+  /** The contents of the checkpoint file. */
   private file: string | undefined
 
   constructor(private readonly options: SimHostOptions) {
@@ -165,7 +165,7 @@ class WakingCopies extends ClusterCopies {
   override follow(
     wrote: (key: HomedKey, stamp: Timestamp) => void,
     missed: (until?: Promise<void>) => void,
-  ): { close(): void } {
+  ): WriteSubscription {
     const { timeline } = this
     const onWrite = (key: HomedKey, stamp: Timestamp) => {
       timeline.wakes()

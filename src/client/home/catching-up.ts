@@ -1,0 +1,52 @@
+// Tells whether the application's calls must wait because a replicated bucket has not caught up with the home
+// (replication/readiness.ts). Reads of such a bucket skip shared memory, and its requests are deferred.
+
+import { RingspunError } from '../../base/errors.js'
+import { bucketOf } from '../../base/internal-key.js'
+import { sleep } from '../../base/retry.js'
+import type { Key, Millis } from '../../base/units.js'
+import type { Message } from '../../core/protocol/envelope.js'
+import { now, threadClock } from '../../runtime/threads/clock.js'
+import type { RequestOptions } from '../api/api.js'
+import { checkOptions, checkWaitOptions, requestShape } from '../arguments/option-checks.js'
+import { writtenBucket } from '../catalog/write-gate.js'
+import type { ClusterCore, CoreParts } from '../cluster/core.js'
+import type { HomeLink } from './home-link.js'
+
+const pollMs: Millis = 10
+
+export function isCatchingUp(parts: CoreParts, bucket: string): boolean {
+  return parts.home !== undefined && !parts.home.serves(bucket) && parts.propertiesOf(bucket).home === 'all'
+}
+
+/** Returns the bucket whose data a request reads or writes. */
+export function bucketOfRequest(message: Message): string | undefined {
+  if (message.type === 'get' || message.type === 'put') return writtenBucket(message.key)
+  const isListing = message.type === 'scan' || message.type === 'tally' || message.type === 'range'
+  return isListing ? bucketOf(message.prefix as Key) : undefined
+}
+
+/** Describes the progress of the catch-up, for the error of a call that has run out of time. */
+export function progressOf(home: HomeLink): string {
+  const { connected, pendingEntries, lastError } = home.status()
+  const left = pendingEntries > 0 ? `${pendingEntries} entries remain` : 'it is waiting for a response'
+  const state = connected ? left : `the home is unreachable${lastError ? `: ${lastError}` : ''}`
+  return `this host has not caught up with its home, and ${state}`
+}
+
+/** Implements `cluster.ready`. `buckets` returns the names of the replicated buckets that this thread knows. */
+export async function untilReady(
+  core: ClusterCore,
+  buckets: () => readonly string[],
+  options: RequestOptions,
+): Promise<void> {
+  checkOptions(options, requestShape, 'ready')
+  const until = now() + (checkWaitOptions(options) ?? Number.POSITIVE_INFINITY)
+  for (const { signal } = options; ; await sleep(threadClock, pollMs)) {
+    const { home, requests } = core.current
+    requests.check(signal)
+    if (home === undefined) return
+    if (home.status().ready && !buckets().some((name) => isCatchingUp(core.current, name))) return
+    if (now() >= until) throw new RingspunError('home-not-ready', progressOf(home))
+  }
+}

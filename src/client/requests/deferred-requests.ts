@@ -1,0 +1,77 @@
+// The requests that wait for their bucket to catch up with the home (home/catching-up.ts).
+//
+// Invariant: the requests of a bucket are sent in the order of their calls, and none after its deadline.
+
+import type { Millis } from '../../base/units.js'
+import type { Message } from '../../core/protocol/envelope.js'
+import { now, setTimeout } from '../../runtime/threads/clock.js'
+import type { OpenRequest } from './open-request.js'
+
+const pollMs: Millis = 5
+
+export interface ReadinessGate {
+  readonly bucketOf: (message: Message) => string | undefined
+  readonly isCatchingUp: (bucket: string) => boolean
+  /** Describes the progress, for an error message. */
+  readonly progress: () => string
+}
+
+interface DeferredPorts {
+  /** False if the request has ended, for example through its signal. */
+  readonly isOpen: (open: OpenRequest) => boolean
+  readonly send: (open: OpenRequest) => void
+  readonly expire: (open: OpenRequest) => void
+}
+
+export class DeferredRequests {
+  private readonly byBucket = new Map<string, OpenRequest[]>()
+
+  constructor(
+    readonly gate: ReadinessGate,
+    private readonly ports: DeferredPorts,
+  ) {}
+
+  /** Returns true if the request has to wait. */
+  defer(open: OpenRequest): boolean {
+    const bucket = this.gate.bucketOf(open.envelope.message)
+    if (bucket === undefined) return false
+    const waiting = this.byBucket.get(bucket)
+    if (waiting === undefined && !this.gate.isCatchingUp(bucket)) return false
+    open.isDeferred = true
+    if (waiting === undefined) this.wait(bucket, [open])
+    else waiting.push(open)
+    return true
+  }
+
+  /** Removes all requests, and returns those that are still open. */
+  takeAll(): OpenRequest[] {
+    const all = [...this.byBucket.values()].flat().filter(this.ports.isOpen)
+    this.byBucket.clear()
+    for (const open of all) open.isDeferred = false
+    return all
+  }
+
+  private wait(bucket: string, requests: OpenRequest[]): void {
+    this.byBucket.set(bucket, requests)
+    setTimeout(() => this.review(bucket), pollMs)
+  }
+
+  private review(bucket: string): void {
+    const { isOpen, send, expire } = this.ports
+    const at = now()
+    const remaining: OpenRequest[] = []
+    const mustWait = this.gate.isCatchingUp(bucket)
+    // A request that ends lets the next write of its key start, which joins the list during this loop.
+    for (const open of this.byBucket.get(bucket) ?? []) {
+      if (!open.isDeferred || !isOpen(open)) continue
+      if (at >= open.envelope.deadline) expire(open)
+      else if (mustWait) remaining.push(open)
+      else {
+        open.isDeferred = false
+        send(open)
+      }
+    }
+    if (remaining.length > 0) this.wait(bucket, remaining)
+    else this.byBucket.delete(bucket)
+  }
+}
