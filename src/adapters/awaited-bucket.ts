@@ -28,6 +28,8 @@ export interface AdapterBucket<T>
   counter(key: string): Pick<Counter, 'add'>
   /** Undefined while the bucket is opening. */
   readonly name: string | undefined
+  /** Undefined while the bucket is opening. */
+  readonly opened: Bucket<T> | undefined
   /** Calls `use` with the bucket's default `ttl`, synchronously if the bucket is already open. */
   withTtl<R>(use: (ttl: number) => Promise<R>): Promise<R>
 }
@@ -59,6 +61,9 @@ export function awaitedBucket<T>(source: Bucket<T> | Promise<Bucket<T>>): Adapte
     counter: (key) => ({ add: (...args) => whenOpen((bucket) => bucket.counter(key).add(...args)) }),
     get name() {
       return opened?.name
+    },
+    get opened() {
+      return opened
     },
     withTtl: (use) => whenOpen((bucket) => use(bucket.properties.ttl)),
   }

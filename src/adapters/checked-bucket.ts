@@ -12,13 +12,17 @@ import { type AdapterBucket, awaitedBucket } from './awaited-bucket.js'
 export type BucketSource = Bucket<unknown> | PromiseLike<Bucket<unknown>>
 
 /** Throws `option-invalid` for an unsuitable bucket. If a promise yields one, every call fails that way. */
-export function checkedBucket<T>(source: BucketSource, adapter: string): AdapterBucket<T> {
-  const check = (bucket: Bucket<unknown>) => checkBucket<T>(bucket, adapter)
+export function checkedBucket<T>(
+  source: BucketSource,
+  adapter: string,
+  needsCounters = false,
+): AdapterBucket<T> {
+  const check = (bucket: Bucket<unknown>) => checkBucket<T>(bucket, adapter, needsCounters)
   const isPromise = typeof (source as Partial<PromiseLike<unknown>> | undefined)?.then === 'function'
   return awaitedBucket(isPromise ? Promise.resolve(source).then(check) : check(source as Bucket<unknown>))
 }
 
-function checkBucket<T>(bucket: Bucket<unknown>, adapter: string): Bucket<T> {
+function checkBucket<T>(bucket: Bucket<unknown>, adapter: string, needsCounters: boolean): Bucket<T> {
   if (typeof bucket?.properties !== 'object') {
     throw new RingspunError('option-invalid', `${adapter} takes a bucket: pass cluster.bucket(name)`)
   }
@@ -26,6 +30,14 @@ function checkBucket<T>(bucket: Bucket<unknown>, adapter: string): Bucket<T> {
     const reason = `${adapter} needs a bucket with conflicts 'last-write-wins', and '${bucket.name}' keeps siblings`
     const error = new RingspunError('option-invalid', reason, { bucket: bucket.name })
     throw withRemedy(error, "pass { conflicts: 'last-write-wins' } to cluster.bucket")
+  }
+  if (needsCounters && bucket.properties.home === 'all' && bucket.properties.exact !== true) {
+    const reason = `${adapter} needs counters, which the replicated bucket '${bucket.name}' does not support`
+    const error = new RingspunError('option-invalid', reason, { bucket: bucket.name })
+    throw withRemedy(
+      error,
+      "use a bucket with { exact: true, home: 'all' }, or with home: 'none' for a limit per host",
+    )
   }
   return bucket as Bucket<T>
 }

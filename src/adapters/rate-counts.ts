@@ -20,7 +20,7 @@ export class RateCounts {
   private readonly prefix: string
 
   constructor(bucket: BucketSource, adapter: string, prefix = '') {
-    this.bucket = checkedBucket<number>(bucket, adapter)
+    this.bucket = checkedBucket<number>(bucket, adapter, true)
     this.prefix = prefix
   }
 

@@ -8,6 +8,7 @@ import { threadWall } from '../runtime/threads/clock.js'
 import type { AdapterBucket } from './awaited-bucket.js'
 import { type BucketSource, checkedBucket } from './checked-bucket.js'
 import { checkPeerVersion } from './peer-versions.js'
+import { SessionHome } from './session-home.js'
 
 export type { BucketSource }
 
@@ -184,6 +185,22 @@ async function replaceSession(
   if (!written) throw Object.assign(new Error('the session was destroyed or regenerated'), { code: 'ENOENT' })
 }
 
+/** Implements `touch`. It also stores the cookie, which holds the expiry, and which the request may change. */
+async function renewSession(
+  bucket: AdapterBucket<string>,
+  id: string,
+  { cookie }: Any,
+  expiresAt: Millis,
+  isCurrent: boolean,
+): Promise<unknown> {
+  if (!isCurrent) {
+    // Rewriting a stale copy would undo a logout on another host, so it waits until half the timeout has passed.
+    const storedUntil = (await bucket.get(id)).expiresAt
+    if (expiresAt - storedUntil < storedUntil - threadWall()) return undefined
+  }
+  return bucket.update(id, (text) => text && JSON.stringify({ ...JSON.parse(text), cookie }), { expiresAt })
+}
+
 /**
  * Creates a session store: `session({ store: sessionStore(cluster.bucket('sessions')), secret })`. A session
  * is stored as JSON under its id, and expires with its cookie. If the cookie has no expiry date, the session
@@ -195,13 +212,20 @@ export function sessionStore(of: BucketSource): SessionStore {
   const bucket = checkedBucket<string>(of, 'sessionStore')
   const withIdleMs = <R>(use: (idleMs: Millis) => Promise<R>) =>
     bucket.withTtl((ttl) => use(ttl || browserSessionMs))
-  const write = (id: string, session: Any, put: (expiry: { expiresAt: Millis }) => Promise<unknown>) =>
+  const home = new SessionHome(bucket)
+  const write = (
+    id: string,
+    session: Any,
+    put: (expiresAt: Millis, isCurrent: boolean) => Promise<unknown>,
+  ) =>
     withIdleMs((idleMs) => {
       const expiresAt = expiryOf(session, idleMs)
-      return expiresAt > threadWall() ? put({ expiresAt }) : bucket.delete(id)
+      return home.write(id, (isCurrent) =>
+        expiresAt > threadWall() ? put(expiresAt, isCurrent) : bucket.delete(id),
+      )
     })
   const read = async (id: string, idleMs: Millis) => {
-    const { value, expiresAt } = await bucket.get(id)
+    const { value, expiresAt } = await home.read(id, () => bucket.get(id))
     if (value === undefined) return null
     const session = JSON.parse(value)
     // @fastify/session does not call `touch`, so a read renews the session. Waiting until half the timeout
@@ -218,24 +242,24 @@ export function sessionStore(of: BucketSource): SessionStore {
       ),
     set: (id, session, callback) =>
       callBack(
-        write(id, session, (expiry) => bucket.put(id, JSON.stringify(session), expiry)),
+        write(id, session, (expiresAt) => bucket.put(id, JSON.stringify(session), { expiresAt })),
         callback,
       ),
     compareAndSet: (id, generation, session, callback) =>
       callBack(
-        withIdleMs((idleMs) => replaceSession(bucket, id, generation, session, idleMs)),
+        withIdleMs((idleMs) => home.write(id, () => replaceSession(bucket, id, generation, session, idleMs))),
         callback,
       ),
-    // Also store the cookie, because it holds the session's expiry and the request may have changed it.
-    touch: (id, session, callback) => {
-      const { cookie } = session
-      const renewed = (text?: string) => text && JSON.stringify({ ...JSON.parse(text), cookie })
+    touch: (id, session, callback) =>
       callBack(
-        write(id, session, (expiry) => bucket.update(id, renewed, expiry)),
+        write(id, session, (expiresAt, isCurrent) => renewSession(bucket, id, session, expiresAt, isCurrent)),
         callback,
-      )
-    },
-    destroy: (id, callback) => callBack(bucket.delete(id), callback),
+      ),
+    destroy: (id, callback) =>
+      callBack(
+        withIdleMs(() => home.write(id, () => bucket.delete(id))),
+        callback,
+      ),
     all: (callback) => callBack(readAll(bucket), callback),
     length: (callback) => callBack(bucket.count(), callback),
     clear: (callback) => callBack(bucket.clear(), callback),
