@@ -41,7 +41,7 @@ function reach(file, step, isOptional = file === 'options.json') {
   throw Object.assign(new Error(`EIO: i/o error, ${step} ${file}`), { code: 'EIO' })
 }
 
-const fileOf = (path) => /(\w+\.json)\.new$/.exec(String(path))?.[1]
+const fileOf = (path) => /(\w+\.(?:json|checkpoint))\.new$/.exec(String(path))?.[1]
 
 fs.openSync = (path, flags, ...rest) => {
   const file = flags === 'w' && rest[0] === 0o600 && !isCopying ? fileOf(path) : undefined
@@ -96,7 +96,7 @@ fs.renameSync = (from, to) => {
   if (fileOf(from) !== undefined) {
     reach(current.file, 'rename')
     current.isRenamed = true
-  } else if (String(from).endsWith('.json.next')) reach(basename(to), 'background-rename', true)
+  } else if (String(from).endsWith('.next')) reach(basename(to), 'background-rename', true)
   real.renameSync(from, to)
 }
 

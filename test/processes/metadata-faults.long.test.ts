@@ -21,7 +21,7 @@ const using = [
   ),
   ...['exact', 'types'].map((operation) => `${operation} ringspun.json`),
   'indexes indexes.json',
-  'home home.json',
+  'home home.checkpoint',
 ]
 
 test.skipIf(process.platform === 'win32').each([

@@ -66,6 +66,8 @@ async function runOperations(cluster) {
   await openBucket(cluster, 'exact', { exact: true })
   await openBucket(cluster, 'indexes', { indexes: { age: ['age'] } })
   assert.ok(stored('indexes.json').indexes.age)
+  // Only a bucket that already exists changes the replicator's checkpoint when it is given a home.
+  await cluster.setBucket('home', { ttl: 3_600_000 })
   await openBucket(cluster, 'home', { home: 'all' })
 
   const bucket = cluster.bucket('properties')
