@@ -49,7 +49,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       },
     found: wrongEnd,
     only: ['deaths'],
-    near: 133,
+    near: 210,
   },
   {
     name: 'tombstones are forgotten before every host has heard of them',
@@ -110,7 +110,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     plant: () => () => Number.POSITIVE_INFINITY,
     found: wrongEnd,
     only: ['deaths', 'cuts'],
-    near: 138,
+    near: 146,
   },
   {
     name: 'the record forgets writes that are under way',
@@ -134,7 +134,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       },
     found: wrongEnd,
     only: ['faults'],
-    near: 71,
+    near: 84,
   },
   {
     name: 'a host believes what it knew, whatever the home says',
