@@ -32,6 +32,7 @@ export type {
   BucketEvent,
   ChannelMessage,
   Messaging,
+  PublishOptions,
   Watchable,
   WatchedKeys,
   WatchOptions,
@@ -125,5 +126,13 @@ export { checkMerge, type Merge } from './core/versions/merge-function.js'
 export type { Conflicts } from './core/versions/object.js'
 export type { OpenedCluster, OpenOptions, SharedClusterOptions } from './processes/api.js'
 export { Cluster } from './processes/open.js'
-export type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from './replication/home.js'
+export type {
+  Home,
+  HomeEntry,
+  HomeKey,
+  HomeMessages,
+  HomeNews,
+  HomeWatch,
+  Revision,
+} from './replication/home.js'
 export type { HomeSettings } from './replication/replicator.js'

@@ -84,6 +84,26 @@ export async function objects() {
   }
 }
 
+export async function bus() {
+  const { InvalidationLog } = await load('client/bus/invalidation-log')
+  const { HostBus } = await load('client/bus/host-bus')
+  const { invalidationsBucket } = await load('client/catalog/internal-buckets')
+  const { tagSlot, wholeSlot } = await load('runtime/shared/invalidations')
+  const samples = {}
+  const put = (name, segment) => {
+    samples['home: invalidation key'] = `${invalidationsBucket} ${name.replace(/\/.+\//, '/WRITER/')}`
+    samples['home: invalidations'] = segment
+  }
+  const log = new InvalidationLog('pages', { now: () => 0, valueBytesMax: () => 1_000, put })
+  for (const each of ['\0clé', ['stale', tagSlot('name')], ['gone', wholeSlot('name')]])
+    await log.append(each)
+  const send = (message) => {
+    samples['home: message'] = message
+  }
+  new HostBus({ messages: { send } }, console.error, Buffer.alloc(8, 9)).broadcast('news', bytes)
+  return inHex(samples)
+}
+
 export async function nodeRows() {
   const { objectRow } = await load('storage/row-keys')
   const { hintKey } = await load('core/protocol/hint')

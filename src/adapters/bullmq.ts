@@ -1,13 +1,14 @@
 // The entry point `ringspun/bullmq`: a backend for BullMQ 6 that stores queues in a bucket.
 
 import type { BackendFactory } from 'bullmq'
-import { RingspunError } from '../base/errors.js'
+import { RingspunError, withRemedy } from '../base/errors.js'
 import type { Cluster } from '../client/api/api.js'
 import { connectionThatRefusesRedis, markAsGuarded, warnOfDefaultRedis } from './bullmq-connection.js'
 import { RingspunBackend } from './bullmq-queue/backend.js'
 import { openStore } from './bullmq-queue/open-bucket.js'
 import { SharedQueues } from './bullmq-queue/shared-queue.js'
 import { Wire } from './bullmq-queue/wire.js'
+import { warnUnlessReplicated } from './checked-bucket.js'
 import { checkPeerVersion } from './peer-versions.js'
 
 /**
@@ -19,6 +20,8 @@ export const connection: { readonly host?: never } = connectionThatRefusesRedis(
 export interface BullmqOptions {
   /** The bucket that holds all queues. Defaults to 'bullmq'. */
   readonly bucket?: string
+  /** Queues exist on one host. In a cluster with a home, `'none'` confirms that and silences the warning. */
+  readonly home?: 'none' | undefined
 }
 
 /** BullMQ requires a `connection` option, which ringspun ignores. Pass the exported {@link connection}. */
@@ -43,7 +46,13 @@ export async function bullmq(
   const cluster = await given
   if (typeof cluster?.subscribe !== 'function')
     throw new RingspunError('option-invalid', 'bullmq takes a cluster: pass what Cluster.open returns')
+  if (settings?.home !== undefined && settings.home !== 'none') {
+    const reason = "queues cannot span hosts, so the home option of bullmq must be 'none'"
+    const error = new RingspunError('option-invalid', reason, { option: 'home' })
+    throw withRemedy(error, "use BullMQ's Redis backend for a queue that several hosts share")
+  }
   const store = await openStore(cluster, settings?.bucket ?? 'bullmq')
+  if (settings?.home === undefined) warnUnlessReplicated(store.bucket, 'queue')
   const wire = new Wire(cluster, store.tag)
   await wire.open()
   const queues = new SharedQueues(store, wire)

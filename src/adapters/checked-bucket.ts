@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import { RingspunError, withRemedy } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import type { Bucket } from '../client/api/api.js'
+import type { ClusterBucket } from '../client/bucket/bucket.js'
 import { expiresMax } from '../client/bucket/change.js'
 import { threadWall } from '../runtime/threads/clock.js'
 import { type AdapterBucket, awaitedBucket } from './awaited-bucket.js'
@@ -40,6 +41,12 @@ function checkBucket<T>(bucket: Bucket<unknown>, adapter: string, needsCounters:
     )
   }
   return bucket as Bucket<T>
+}
+
+/** Warns if the cluster has a home, but the bucket does not. An application's wrapper may lack the method. */
+export function warnUnlessReplicated(bucket: object, kind: 'limiter' | 'queue'): void {
+  const own: Partial<ClusterBucket<unknown>> = bucket
+  own.warnUnlessReplicated?.(kind)
 }
 
 /**

@@ -3,7 +3,7 @@
 //
 // The home NAME is the stream `NAME-0`. It has one subject per key (`NAME.0.k.KEY`), one per host for
 // heartbeats (`NAME.0.h.HOST`), and one for the home's descriptor (`NAME.0.m`). 0 is the part number, and a
-// home has only one part.
+// home has only one part. Published messages use the subject `NAME.messages`.
 
 import { Buffer } from 'node:buffer'
 import type { StreamConfig } from '@nats-io/jetstream'
@@ -22,6 +22,7 @@ import type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from '..
 import type { HomeSettings } from '../replication/replicator.js'
 import { now, threadClock } from '../runtime/threads/clock.js'
 import { Link, type Session } from './jetstream-home/link.js'
+import { NatsMessages } from './jetstream-home/messages.js'
 import { type Headers, headersFrom } from './jetstream-home/publisher.js'
 import { warnOfOldServer } from './jetstream-home/server-warning.js'
 import {
@@ -89,6 +90,7 @@ const joinPollMs: Millis = 100
 
 class JetstreamHome implements Home {
   entryBytesMax = 0
+  readonly messages: NatsMessages
   private readonly stream: string
   /** The common prefix of all subjects. */
   private readonly prefix: string
@@ -109,7 +111,8 @@ class JetstreamHome implements Home {
   ) {
     this.stream = `${name}-0`
     this.prefix = `${name}.0.`
-    this.link = new Link(connect, async (session) => {
+    this.messages = new NatsMessages(`${name}.messages`)
+    this.link = new Link(connect, this.messages, async (session) => {
       const subjects = `${this.prefix}>`
       const { config, created } = await prepareStream(session.manager, this.stream, subjects, replicas)
       this.learnLimits(session.connection, config)

@@ -7,7 +7,13 @@ import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import { threadWall } from '../runtime/threads/clock.js'
 import type { AdapterBucket } from './awaited-bucket.js'
-import { type BucketSource, boundedKey, checkedBucket, expiryAfter } from './checked-bucket.js'
+import {
+  type BucketSource,
+  boundedKey,
+  checkedBucket,
+  expiryAfter,
+  warnUnlessReplicated,
+} from './checked-bucket.js'
 
 export interface Count {
   readonly hits: number
@@ -22,6 +28,10 @@ export class RateCounts {
   constructor(bucket: BucketSource, adapter: string, prefix = '') {
     this.bucket = checkedBucket<number>(bucket, adapter, true)
     this.prefix = prefix
+    // If the bucket does not open, every call reports that.
+    Promise.resolve(bucket)
+      .then((opened) => warnUnlessReplicated(opened, 'limiter'))
+      .catch(() => {})
   }
 
   private keyOf(key: string): string {

@@ -41,6 +41,12 @@ export const limits = {
   homedBucketsMax: 1024,
   /** How long the owner of a lock with `home: 'all'` relies on one renewal, whatever the lock's `ttl`. */
   homeLeaseMsMax: 30_000,
+  /** The size at which a segment of a cache's invalidation log is full. */
+  invalidationSegmentBytes: 2048,
+  /** Segments per thread and cache. A host that falls further behind empties its copy of the cache. */
+  invalidationSegmentsMax: 64,
+  /** Maximum bytes of published messages on their way to the home. Further messages stay on this host. */
+  unsentMessageBytesMax: 32 * MiB,
   /** Maximum number of threads attached to a cluster at the same time. */
   clientsMax: 128,
   /** Maximum number of partitions in the ring. */

@@ -44,10 +44,24 @@ export interface HomeWatch {
   close(): void
 }
 
+/** The part of a home that passes messages between hosts without storing them. */
+export interface HomeMessages {
+  /**
+   * Sends up to `entryBytesMax` bytes to every listening host, in order and at most once. The sender may
+   * receive them too. Throws if they cannot be sent now.
+   */
+  send(bytes: Uint8Array): void
+  /** Delivers messages until the home is closed. It is called before `join`. `failed` logs a problem. */
+  listen(receive: (bytes: Uint8Array) => void, failed: (error: Error) => void): void
+}
+
 /** The interface of an upstream store through which hosts replicate buckets. */
 export interface Home {
   /** The maximum size of an entry in bytes. It is known after `join`. */
   readonly entryBytesMax: number
+
+  /** Without this property, `cluster.publish` refuses `home: 'all'`. */
+  readonly messages?: HomeMessages | undefined
 
   /**
    * Connects, and returns the home's descriptor (record.ts). If the home has none, and gets none within

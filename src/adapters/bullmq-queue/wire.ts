@@ -9,6 +9,7 @@ import type { Cluster } from '../../client/api/api.js'
 import { isDue } from './clock.js'
 
 const announcements = 'bullmq'
+const onThisHost = { home: 'none' } as const
 /** A channel without subscribers is tried again after this time, because an announcement may be lost. */
 const mutedMs: Millis = 5_000
 const fragmentBytesMax = 256 * 1024
@@ -50,7 +51,7 @@ export class Wire {
     const end = await this.follow(channel, receive)
     this.changes++
     this.subscribed.add(channel)
-    await this.cluster.publish(announcements, this.encode([channel])).catch(() => {})
+    await this.cluster.publish(announcements, this.encode([channel]), onThisHost).catch(() => {})
     return () => {
       this.subscribed.delete(channel)
       end()
@@ -139,7 +140,9 @@ export class Wire {
 
   private async publish(channel: string, message: Buffer): Promise<void> {
     const { changes } = this
-    const subscribers = await this.cluster.publish(channel, message).catch(() => Number.POSITIVE_INFINITY)
+    const subscribers = await this.cluster
+      .publish(channel, message, onThisHost)
+      .catch(() => Number.POSITIVE_INFINITY)
     // The count says nothing about a subscriber that has joined since.
     if (changes === this.changes && subscribers <= (this.subscribed.has(channel) ? 1 : 0))
       this.mutedUntil.set(channel, Date.now() + mutedMs)

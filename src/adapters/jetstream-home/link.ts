@@ -10,6 +10,7 @@ import type { Millis } from '../../base/units.js'
 import { describe } from '../../client/arguments/keys.js'
 import { backOff } from '../../replication/timing.js'
 import { clearTimeout, setTimeout } from '../../runtime/threads/clock.js'
+import type { NatsMessages } from './messages.js'
 import { Puts } from './publisher.js'
 import { type NatsConnection, newInbox } from './stream.js'
 
@@ -51,6 +52,7 @@ export class Link {
   /** `prepare` readies the server for calls. It throws a `RingspunError` if a problem needs an operator. */
   constructor(
     private readonly connect: () => NatsConnection | Promise<NatsConnection>,
+    private readonly messages: NatsMessages,
     private readonly prepare: (session: Session) => Promise<void>,
   ) {}
 
@@ -108,6 +110,7 @@ export class Link {
   async close(): Promise<void> {
     this.isClosed = true
     this.current = undefined
+    await this.messages.close()
     await this.connection?.close()
   }
 
@@ -143,6 +146,7 @@ export class Link {
       throw new RingspunError('closed', 'the home is closed')
     }
     this.connection = connection
+    this.messages.connectionChanged(connection)
     void this.follow(connection)
     void connection.closed().then(() => {
       this.connection = undefined
@@ -173,12 +177,16 @@ export class Link {
         // a new host joins.
         this.session().catch(() => {})
       }
-      if (status.type === 'error') this.puts?.refused(status.error)
+      if (status.type === 'error') {
+        this.puts?.refused(status.error)
+        this.messages.refused(status.error)
+      }
     }
   }
 
   private setLost(isLost: boolean): void {
     this.isLost = isLost
+    this.messages.connectionChanged(isLost ? undefined : this.connection)
     this.changes++
     this.current = undefined
     this.puts?.fail(new Error('the connection to NATS was lost'))

@@ -57,17 +57,27 @@ export interface ChannelMessage {
   readonly message: Uint8Array
 }
 
+/** Options for `cluster.publish`. */
+export interface PublishOptions {
+  /** How long to wait for the message to be relayed on this host, in milliseconds. */
+  readonly timeout?: number | undefined
+  /** Stops waiting when it is aborted. */
+  readonly signal?: AbortSignal | undefined
+  /**
+   * With `'all'`, the message also reaches the subscribers on the other hosts that are connected to the
+   * cluster's home. The result counts only this host's subscribers.
+   * @defaultValue 'none', with a warning if the cluster has a home
+   */
+  readonly home?: 'all' | 'none' | undefined
+}
+
 /** The publish/subscribe methods of a cluster. */
 export interface Messaging {
   /**
    * Sends a message to all subscribers of a channel, including other threads and Redis clients, and resolves
    * to their number. Delivery is at most once: the message is lost if a node crashes while relaying it.
    */
-  publish(
-    channel: string,
-    message: string | Uint8Array,
-    options?: { readonly timeout?: number | undefined; readonly signal?: AbortSignal | undefined },
-  ): Promise<number>
+  publish(channel: string, message: string | Uint8Array, options?: PublishOptions): Promise<number>
   /**
    * Subscribes to channels, and resolves once the subscription is active. The iterator ends when you leave
    * the loop, abort the signal or close the cluster. It fails with `overloaded` if it falls 16,384 messages

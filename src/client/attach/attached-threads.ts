@@ -144,6 +144,7 @@ export class AttachedThreads {
     const generation = machine.status.startIncarnation(thread)
     const client: Attached = { generation, port, memories: [], relay: undefined, unconfirmed: new Set() }
     this.attached.set(thread, client)
+    const bus = this.options.core.current.home?.bus
     port.on('close', () => this.detach(thread, client))
     port.on('message', (message: FromAttached) => {
       if (this.attached.get(thread) !== client) return
@@ -151,6 +152,8 @@ export class AttachedThreads {
       // The port also carries the switchboard's messages (runtime/threads/port-router.ts).
       else if (message.type === 'ask') void this.respond(thread, port, message.call, message.wanted)
       else if (message.type === 'bucket-confirmed') client.unconfirmed.delete(message.call)
+      else if (message.type === 'bus-message') bus?.broadcast(message.channel, message.message)
+      else if (message.type === 'bus-warning') bus?.warn(message.kind, message.text)
     })
     addClient(shared, thread)
     this.requests.reset(thread)

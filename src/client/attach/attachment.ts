@@ -23,6 +23,7 @@ import type { Activity } from '../../transactions/activity.js'
 import type { AttachedCluster, BucketProperties } from '../api/api.js'
 import { timeoutMsDefault } from '../arguments/option-checks.js'
 import { type ClusterSettings, publicOptions } from '../arguments/options.js'
+import { attachedBus } from '../bus/bus-link.js'
 import { Buckets } from '../catalog/buckets.js'
 import { type GatePorts, refusesWrite } from '../catalog/write-gate.js'
 import { ClientThread } from '../cluster/client-thread.js'
@@ -186,7 +187,7 @@ export class Attachment {
         declareTransactional: (bucket) => this.declareTransactional(bucket),
       },
       activity: options.activity,
-      home: this.homeOf(welcome),
+      home: this.homeOf(welcome, options),
       intercept: (envelope) => this.intercept(gate, envelope),
       observer: this.published,
       relay,
@@ -244,11 +245,12 @@ export class Attachment {
     })
   }
 
-  private homeOf({ home }: Welcome): HomeLink | undefined {
+  private homeOf({ home }: Welcome, { activity, log }: AttachmentOptions): HomeLink | undefined {
     if (home === undefined) return undefined
     const news = () => this.homeState ?? home
     return {
       secret: home.secret,
+      bus: attachedBus(() => news().bus, this.port, activity && log),
       get entryBytesMax() {
         return news().entryBytesMax
       },

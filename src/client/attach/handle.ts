@@ -14,6 +14,7 @@ import type { BucketProperties, ClusterHandle } from '../api/api.js'
 import { describe } from '../arguments/keys.js'
 import type { ClusterSettings } from '../arguments/options.js'
 import type { Secret } from '../bucket/context-token.js'
+import type { ToBus } from '../bus/bus-link.js'
 import type { HomeState } from '../home/home-link.js'
 
 /** The channel between an attached thread and the owning thread: a MessagePort or an interprocess socket. */
@@ -160,4 +161,5 @@ export type ToAttached =
 export type FromAttached =
   | { readonly type: 'ask'; readonly call: number; readonly wanted: OwnerRequest }
   | { readonly type: 'bucket-confirmed'; readonly call: number }
+  | ToBus
   | RelayToHolder

@@ -11,6 +11,8 @@ import { checkOneOf, checkOptions, noOptions, unsupported } from '../arguments/o
 import { checkBatch } from '../bucket/batch.js'
 import type { ClusterBucket } from '../bucket/bucket.js'
 import { printed } from '../bucket/results.js'
+import type { Invalidation } from '../bus/invalidation-log.js'
+import { sendInvalidation } from '../bus/invalidation-sender.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { invalidated, traced } from '../cluster/diagnostics.js'
 import { explainLoad } from '../requests/explain.js'
@@ -178,6 +180,13 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     return result
   }
 
+  /** Waits for a local change. With `home: 'all'`, it also logs the invalidation for the other hosts. */
+  private onAllHosts<R>(invalidation: Invalidation, local: R): R | Promise<Awaited<R>> {
+    if (this.context.settings.home !== 'all') return local
+    const sent = sendInvalidation(this.cluster, this.name, invalidation)
+    return Promise.all([local, sent]).then(([result]) => result)
+  }
+
   set(key: KeyInput, value: T, options: CacheSetOptions = noOptions): Promise<void> {
     const run = async () => {
       checkOptions(options, setShape, 'set')
@@ -216,7 +225,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
           // A load that started in the meantime may have read the old value from the tier.
           await leases.forbidStoring(leaseKey)
         }
-        await context.entries.set(stored, entry)
+        await this.onAllHosts(text, context.entries.set(stored, entry))
       })
     }
     return pace.follow(traced('cache', this, 'set', run, key))
@@ -235,7 +244,10 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
           await tier.remove(text)
           await leases.forbidStoring(leaseKey)
         }
-        const [existed] = await Promise.all([entries.remove(stored), entries.removeOutcome(text)])
+        const [existed] = await this.onAllHosts(
+          text,
+          Promise.all([entries.remove(stored), entries.removeOutcome(text)]),
+        )
         return existed
       })
     }
@@ -284,7 +296,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       // A load that started in the meantime may have read an old value from the tier.
       invalidations.raise(slots, how, cacheWall())
     }
-    await tables.sync()
+    await this.onAllHosts([how, ...slots], tables.sync())
     // Drop the entries before persisting the invalidation numbers, which are rows of the same bucket.
     if (names === undefined && prefix === '' && how === 'gone') await context.entries.dropAll()
     await context.numbers()?.keep(slots)

@@ -11,6 +11,8 @@ export class CacheSettings {
   readonly codec: 'auto' | 'bytes'
   readonly uncacheable: 'throw' | 'return'
   private readonly row: number
+  /** The `home` that this object was given, because a holder of an earlier release does not store it. */
+  private ownHome: CacheOptions<never>['home']
 
   constructor(
     private readonly table: CacheOptionsTable,
@@ -30,6 +32,8 @@ export class CacheSettings {
     }
     if (options.keep !== undefined) this.table.set(this.row, 'keep', options.keep === 'restart' ? 2 : 1)
     if (options.tier !== undefined) this.table.set(this.row, 'tier', 1)
+    if (options.home !== undefined) this.table.set(this.row, 'home', options.home === 'all' ? 2 : 1)
+    this.ownHome = options.home
   }
 
   private given(field: CacheField): number | undefined {
@@ -68,6 +72,11 @@ export class CacheSettings {
   get keep(): 'process' | 'restart' | undefined {
     const given = this.given('keep')
     return given === undefined ? undefined : given === 2 ? 'restart' : 'process'
+  }
+
+  get home(): 'all' | 'none' | undefined {
+    const given = this.given('home')
+    return given === undefined ? this.ownHome : given === 2 ? 'all' : 'none'
   }
 
   /** Whether any thread has opened the cache with a tier. */

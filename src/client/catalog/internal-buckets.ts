@@ -16,6 +16,14 @@ export const locksBucket = 'ringspun.locks'
 /** Holds the locks with `home: 'all'`. It is an exact bucket with a home. */
 export const homeLocksBucket = 'ringspun.home-locks'
 
+/** Holds the logs of bus/invalidation-log.ts. Earlier releases replicate it as an application's bucket. */
+export const invalidationsBucket = 'ringspun.invalidations'
+export const invalidationProperties = {
+  conflicts: 'last-write-wins',
+  durability: 'disk',
+  home: 'all',
+} as const
+
 /** The application names the bucket of its queues, so this index is what identifies it. */
 export const queueIndexes = { places: ['queue', 'list', 'rank', 'turn'] }
 
@@ -38,6 +46,8 @@ interface InternalBucket {
 const internalBuckets: readonly InternalBucket[] = [
   // A lost entry can be loaded again.
   { matches: isCacheBucket, replicas: 'single', isBackedUp: true },
+  // A restored segment would count as applied, although the backup may have older cache entries.
+  { matches: (name) => name === invalidationsBucket, replicas: 'home', isBackedUp: false },
   // No owner would release a restored lock.
   { matches: (name) => name === locksBucket, replicas: 'cluster', isBackedUp: false },
   { matches: (name) => name === homeLocksBucket, replicas: 'home', isBackedUp: false },

@@ -4,12 +4,13 @@
 import type { Ring } from '../../core/ring/ring.js'
 import type { Counters } from '../../runtime/shared/counters.js'
 import type { AttachedCluster, Bucket, BucketOptions, BucketProperties, RequestOptions } from '../api/api.js'
-import type { ChannelMessage } from '../api/events.js'
+import type { ChannelMessage, PublishOptions } from '../api/events.js'
 import type { ClusterStatus, Comparison, StatusOptions } from '../api/reports.js'
 import { checkBucketName } from '../arguments/keys.js'
 import { checkBucketOptions } from '../arguments/options.js'
 import { ClusterBucket } from '../bucket/bucket.js'
 import { printed } from '../bucket/results.js'
+import { noteBucketScope } from '../bus/host-scope.js'
 import type { CacheOptions } from '../cache/api.js'
 import { type OpenedCache, openCache } from '../cache/open-cache.js'
 import type { Buckets } from '../catalog/buckets.js'
@@ -45,6 +46,7 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
     checkBucketName(name)
     const bucket = this.storedBucket(name, options)
     this.leftovers?.noteOptions(name, options)
+    noteBucketScope(this.core, name, options)
     return bucket
   }
 
@@ -114,7 +116,7 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
     properties: Partial<BucketProperties>,
   ): Promise<BucketProperties>
 
-  publish(channel: string, message: string | Uint8Array, options: RequestOptions = {}): Promise<number> {
+  publish(channel: string, message: string | Uint8Array, options: PublishOptions = {}): Promise<number> {
     return pace.follow(publish(this.core, channel, message, options))
   }
 

@@ -4,6 +4,7 @@
 import type { HomedKey } from '../../replication/home.js'
 import type { HomeStatus } from '../api/reports.js'
 import type { Secret } from '../bucket/context-token.js'
+import type { BusLink, BusState } from '../bus/bus-link.js'
 
 /** The home's state that changes while the cluster is open. */
 export interface HomeState {
@@ -13,6 +14,8 @@ export interface HomeState {
   /** The buckets with a home that have caught up. A holder of an earlier release sends neither field. */
   readonly served?: readonly string[]
   readonly closeTimeoutMs?: number
+  /** Missing if the holder process runs a release without a bus. */
+  readonly bus?: BusState | undefined
 }
 
 /** The response to a process that is closing. */
@@ -25,6 +28,7 @@ export interface Departed {
 export interface HomeLink {
   /** The secret that signs contexts which are valid on all hosts. */
   readonly secret: Secret
+  readonly bus: BusLink
   readonly entryBytesMax: number
   /** Resolves when the home has every version of the key that this host had at the time of the call. */
   whenUploaded(key: HomedKey): Promise<unknown>

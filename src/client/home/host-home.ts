@@ -25,12 +25,15 @@ import type { DiskSteps } from '../../storage/disk-steps.js'
 import type { HomeStatus } from '../api/reports.js'
 import type { ClusterSettings } from '../arguments/options.js'
 import type { Secret } from '../bucket/context-token.js'
+import { HostBus } from '../bus/host-bus.js'
+import { InvalidatingCopies } from '../bus/invalidation-receiver.js'
+import type { CacheCluster } from '../cache/cache.js'
 import type { Buckets } from '../catalog/buckets.js'
 import type { Requests } from '../requests/requests.js'
 import { threadTiming } from '../watch/event-clock.js'
 import { CheckpointFiles } from './checkpoint-files.js'
 import type { Departed, HomeLink, HomeState } from './home-link.js'
-import { ClusterCopies, type HostCluster, partsOf } from './local-copies.js'
+import { type ClusterCopies, type HostCluster, partsOf } from './local-copies.js'
 import type { CheckedHomeSettings } from './settings.js'
 
 const feature = 'home'
@@ -56,6 +59,7 @@ interface Served {
 }
 
 export class HostHome implements HomeLink {
+  readonly bus: HostBus
   private served: Served | undefined
   private replicator: Replicator | undefined
   private ownSecret: Secret | undefined
@@ -79,6 +83,7 @@ export class HostHome implements HomeLink {
     private readonly log: ClusterSettings['log'],
   ) {
     this.files = new CheckpointFiles(directory)
+    this.bus = new HostBus(settings.home, (level, text) => this.isClosed || log(level, text))
   }
 
   /**
@@ -86,7 +91,7 @@ export class HostHome implements HomeLink {
    * have a home. `publish` is called about once per second. Replication follows the stored properties,
    * because a change that requests already see may still fail.
    */
-  serve(cluster: HostCluster, catalog: Buckets, publish: (state: HomeState) => void): void {
+  serve(cluster: HostCluster & CacheCluster, catalog: Buckets, publish: (state: HomeState) => void): void {
     const storedProperties = (bucket: string) => catalog.inspect(bucket)
     const { core } = cluster
     const isHomed = (bucket: string) => storedProperties(bucket).home === 'all'
@@ -107,17 +112,18 @@ export class HostHome implements HomeLink {
     this.served = {
       cluster,
       publish,
-      copies: new ClusterCopies(host, isHomed, threadTiming, storedProperties),
+      copies: new InvalidatingCopies(cluster, host, isHomed, threadTiming, storedProperties),
     }
   }
 
   /** Resolves when this host has joined the home. The home only needs to be reachable the first time. */
   async start(transitMsMax: Millis): Promise<void> {
     const { directory, log, settings } = this
-    const { copies } = this.served as Served
+    const { cluster, copies } = this.served as Served
     const { name: _name, ...given } = settings
     const record = this.files.read()
     directory.need(feature)
+    this.bus.listen(cluster.core)
     const { href } = findProgram(replicatorModule)
     const { createReplicator } = (await importModule(href)) as typeof import('./create-replicator.js')
     const replicator = createReplicator({
@@ -183,6 +189,7 @@ export class HostHome implements HomeLink {
       entryBytesMax,
       served: [...readyBuckets],
       closeTimeoutMs: settings.closeTimeoutMs,
+      bus: this.bus.state,
     }
   }
 

@@ -20,6 +20,7 @@ import {
   requestShape,
   timeoutOf,
 } from '../arguments/option-checks.js'
+import { warnOfHostScope } from '../bus/host-scope.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { transactionsOf } from '../transactions/ports.js'
 import { Acquisition } from './acquisition.js'
@@ -64,6 +65,7 @@ export class Locks {
     const timeoutDefault = timeoutOf({ signal }, core.current)
     const refusal = core.current.requests.admit(undefined, signal)
     if (refusal !== undefined) return refusal
+    if (options.home === undefined) warnOfHostScope(core, 'lock', name)
     this.openBucket(scope)
     const lease = new LockLease(transactionsOf(core).keys, name, ttl, scope)
     const ticket = this.waiters.join([`${scope.bucket}\0${name}`])

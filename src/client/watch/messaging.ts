@@ -5,10 +5,12 @@ import { onAbort } from '../../base/abort.js'
 import { copyBytes, isBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import type { Cluster, RequestOptions } from '../api/api.js'
-import type { BucketEvent, ChannelMessage, WatchedKeys, WatchOptions } from '../api/events.js'
+import type { Cluster } from '../api/api.js'
+import type { BucketEvent, ChannelMessage, PublishOptions, WatchedKeys, WatchOptions } from '../api/events.js'
 import { describe, prefixText } from '../arguments/keys.js'
 import { abortSignal, checkOptions, oneOf, onUse, requestShape } from '../arguments/option-checks.js'
+import { messageBytesMaxOf } from '../bus/bus-link.js'
+import { busOf, warnOfHostScope } from '../bus/host-scope.js'
 import type { ClusterCore } from '../cluster/core.js'
 import type { BucketWatch } from './bucket-watches.js'
 import type { ClientEvents } from './client-events.js'
@@ -22,13 +24,15 @@ function channelName(channel: unknown): string {
   throw new RingspunError('option-invalid', reason, { option: 'channel' })
 }
 
+const publishShape = { ...requestShape, home: oneOf('all', 'none') }
+
 export async function publish(
   core: ClusterCore,
   channel: string,
   message: string | Uint8Array,
-  options: RequestOptions,
+  options: PublishOptions,
 ): Promise<number> {
-  checkOptions(options, requestShape, 'publish')
+  checkOptions(options, publishShape, 'publish')
   const name = channelName(channel)
   if (typeof message !== 'string' && !isBytes(message)) {
     const reason = `a message must be a string or a Uint8Array, got ${describe(message)}`
@@ -37,7 +41,14 @@ export async function publish(
   const bytes = typeof message === 'string' ? Buffer.from(message) : message
   checkMessageBytes(bytes, core.current.valueBytesMax)
   core.current.requests.check(undefined)
-  return core.current.events.publish(name, bytes, options)
+  if (options.home === undefined) warnOfHostScope(core, 'channel', channel)
+  if (options.home !== 'all') return core.current.events.publish(name, bytes, options)
+  checkMessageBytes(bytes, messageBytesMaxOf(busOf(core, 'publish'), name))
+  const own = new Uint8Array(bytes)
+  // This host comes first, so that a refused call has reached no subscriber anywhere.
+  const receivers = await core.current.events.publish(name, own, options)
+  core.current.home?.bus.broadcast(name, own)
+  return receivers
 }
 
 export function checkMessageBytes({ length }: Uint8Array, bytesMax: number): void {

@@ -9,7 +9,10 @@ import { limits } from '../../base/limits.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import { hashKey } from '../../core/ring/hash.js'
 
-/** `keep` is 1 for 'process' and 2 for 'restart'. `tier` is 1 if a thread has configured a tier. */
+/**
+ * `keep` is 1 for 'process' and 2 for 'restart'. `tier` is 1 if a thread has configured a tier. `home` is 1
+ * for 'none' and 2 for 'all'.
+ */
 const fields = [
   'ttl',
   'stale',
@@ -20,6 +23,7 @@ const fields = [
   'retryAfter',
   'keep',
   'tier',
+  'home',
 ] as const
 export type CacheField = (typeof fields)[number]
 

@@ -61,6 +61,10 @@ export function keySlot(name: string): number {
   return wholeSlots + tagSlots + (hashKey(seed, name) % keySlots)
 }
 
+export function isSlot(slot: unknown): slot is number {
+  return typeof slot === 'number' && Number.isInteger(slot) && slot >= 0 && slot < slotsAll
+}
+
 /** Reinterprets a double's bits as an integer. Positive doubles sort in the same order as these integers. */
 const double = new Float64Array(1)
 const bits = new BigInt64Array(double.buffer)

@@ -14,6 +14,7 @@ import type { Cache } from '../../client/cache/api.js'
 import type { ClusterCache } from '../../client/cache/cache.js'
 import { type CacheContext, stateOf } from '../../client/cache/context.js'
 import { CacheEntry, type EntryState } from '../../client/cache/entry.js'
+import { openInternally } from '../../client/cache/open-cache.js'
 import type { LocalCluster } from '../../client/cluster/cluster.js'
 import { storedBuckets } from '../../client/operator/backup.js'
 import { textJson } from '../../import-export/format-entry.js'
@@ -68,7 +69,7 @@ async function find(
   if (!isCache(name)) return { name }
   const cache = namespaces.reduce(
     (outer, each) => outer.namespace(each),
-    cluster.cache<unknown>(shortName(name)) as Cache,
+    openInternally(cluster, shortName(name)) as Cache,
   )
   return { name, cache: (cache as ClusterCache<unknown>).context }
 }
