@@ -6,7 +6,7 @@ import { expect, test } from 'vitest'
 import { rows } from './rows/all.mjs'
 
 /** The types whose methods the application implements, and the error class. */
-const notCalled = ['ByteStream', 'Home', 'HomeWatch', 'Tier', 'RingspunError']
+const notCalled = ['ByteStream', 'Home', 'HomeMessages', 'HomeWatch', 'Tier', 'RingspunError']
 
 function publicMethods(): string[] {
   const reference = readFileSync(new URL('../../docs/reference/api.md', import.meta.url), 'utf8')
