@@ -24,7 +24,7 @@ import { now, threadClock } from '../runtime/threads/clock.js'
 import { Link, type Session } from './jetstream-home/link.js'
 import { NatsMessages } from './jetstream-home/messages.js'
 import { type Headers, headersFrom } from './jetstream-home/publisher.js'
-import { warnOfOldServer } from './jetstream-home/server-warning.js'
+import { refuseOldServer, warnOfOldServer } from './jetstream-home/server-warning.js'
 import {
   isRevisionConflict,
   type NatsConnection,
@@ -100,6 +100,8 @@ class JetstreamHome implements Home {
   private headers: Headers | undefined
   /** When the stream was created, according to its server. */
   private createdAt: string | undefined
+  /** The server version that `checkAtomicPuts` last accepted. */
+  private atomicVersion: string | undefined
   private readonly link: Link
   private readonly watches = new Set<StreamWatch>()
 
@@ -145,6 +147,13 @@ class JetstreamHome implements Home {
     const { headers } = this
     if (headers === undefined) return this.publish(subject, bytes, expected)
     return this.call(({ puts }) => puts.send(subject, bytes, headers, expected))
+  }
+
+  checkAtomicPuts(): void {
+    const version = this.link.serverVersion
+    if (version === undefined) throw new Error('this host has no connection to its home in NATS')
+    if (version !== this.atomicVersion) refuseOldServer(version)
+    this.atomicVersion = version
   }
 
   get(key: HomeKey): Promise<HomeEntry | undefined> {

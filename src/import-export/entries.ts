@@ -38,6 +38,8 @@ export interface BucketRules {
   readonly conflicts: Conflicts
   /** False for a bucket with a home, which cannot hold counters, maps and sets. */
   readonly allowsDataTypes: boolean
+  /** An exact bucket with a home accepts counters, but no other data type. */
+  readonly allowsCounters?: boolean
   /** The fields of each index. Servers of earlier versions do not report them. */
   readonly indexes?: Readonly<Record<string, readonly string[]>>
 }
@@ -180,8 +182,9 @@ function bytesOrString(json: Json, what: string): Buffer {
 }
 
 function replacing(type: DataType, items: readonly Item[], rules: BucketRules): Operation {
-  const { allowsDataTypes, valueBytesMax } = rules
-  if (!allowsDataTypes) refuse('a bucket with a home cannot hold counters, maps or sets')
+  const { allowsDataTypes, allowsCounters, valueBytesMax } = rules
+  if (!allowsDataTypes && !(allowsCounters && type === dataTypes.counter))
+    refuse(`a bucket with a home cannot hold ${allowsCounters ? '' : 'counters, '}maps or sets`)
   const operation = { ...replacement(type, items), valueBytesMax }
   const { length } = encodeOperation(operation)
   if (length > valueBytesMax) throw tooLarge('the value', length, valueBytesMax)

@@ -49,7 +49,7 @@ export function propertiesIn(cluster: ImportTarget, name: string): BucketPropert
 }
 
 export function rulesOf(cluster: ImportTarget, name: string): BucketRules {
-  const { conflicts, home, indexes } = propertiesIn(cluster, name)
+  const { conflicts, exact, home, indexes } = propertiesIn(cluster, name)
   const { memory, valueBytesMax } = cluster.options
   const hasHome = home === 'all'
   return {
@@ -57,6 +57,7 @@ export function rulesOf(cluster: ImportTarget, name: string): BucketRules {
     objectBytesMax: objectBytesMaxOf(memory),
     conflicts,
     allowsDataTypes: !hasHome,
+    ...(hasHome && exact && { allowsCounters: true }),
     ...(indexes !== undefined && { indexes }),
   }
 }

@@ -200,6 +200,8 @@ interface Joined {
   readonly identity: Identity
   /** False if the host is starting without its home. */
   readonly hasResponded: boolean
+  /** True if this host has just created the home. */
+  readonly isFounder?: boolean
 }
 
 /**
@@ -207,7 +209,7 @@ interface Joined {
  * required but does not respond.
  */
 export async function joinAtStartup(parts: ReplicatorParts, known: Identity | undefined): Promise<Joined> {
-  if (known === undefined) return { identity: await joinFirstTime(parts), hasResponded: true }
+  if (known === undefined) return joinFirstTime(parts)
   let found: Identity
   try {
     found = await identityOf(parts, known, againMsMax)
@@ -221,15 +223,16 @@ export async function joinAtStartup(parts: ReplicatorParts, known: Identity | un
   throw mismatch('the data directory belongs to another home')
 }
 
-async function joinFirstTime(parts: ReplicatorParts): Promise<Identity> {
+async function joinFirstTime(parts: ReplicatorParts): Promise<Joined> {
   const { clock, random, pauses, local, home, join } = parts
   const proposed = newIdentity(random)
   const until = clock.now() + firstMsMax
   for (let failures = 0; ; failures++) {
     try {
       const found = await identityOf(parts, proposed, until - clock.now(), joinWaitMs)
-      if (found.set === proposed.set || join || !(await hasKeys(local)) || !(await hasEntries(home, clock)))
-        return found
+      const isFounder = found.set === proposed.set
+      if (isFounder || join || !(await hasKeys(local)) || !(await hasEntries(home, clock)))
+        return { identity: found, hasResponded: true, isFounder }
       throw mismatch('both the data directory and the home have data, and they have never been connected')
     } catch (error) {
       if (error instanceof RingspunError) throw error

@@ -73,6 +73,13 @@ export interface Home {
   /** Stores an entry if the key's latest revision is `expected`. Pass 0 if the key should have no entry. */
   put(key: HomeKey, bytes: Uint8Array, expected: Revision): Promise<Revision | 'changed'>
 
+  /**
+   * Exact buckets and locks need this method. By returning, it promises that the home never accepts two puts
+   * or heartbeats for one revision, and that its watches deliver only accepted ones. It throws `home-invalid`
+   * if the server cannot promise that, or another error while the server is unreachable.
+   */
+  checkAtomicPuts?(): void
+
   /** Returns the latest entry of a key, if there is one. */
   get(key: HomeKey): Promise<HomeEntry | undefined>
 

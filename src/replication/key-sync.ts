@@ -9,6 +9,7 @@ import { conflictsOf } from '../core/versions/mode.js'
 import type { StoredObject, Timestamp } from '../core/versions/object.js'
 import { covers } from '../core/versions/vector.js'
 import { encodeEntry, homeKeyOf, type KeyedObject, leastTimestamp, readEntry, versionsOf } from './entry.js'
+import { isExactName } from './exact-names.js'
 import type { HomedKey, HomeKey, Revision } from './home.js'
 import type { KnownEntry } from './known-entries.js'
 import { OwnPuts } from './own-puts.js'
@@ -53,7 +54,8 @@ export class KeySync {
     if (object === undefined) return 'uploaded'
     const versions = versionsOf(object)
     if (before?.versions === versions) return 'uploaded'
-    if (!mustFetch && before !== undefined && !hasSeen(object, before)) return 'fetch'
+    // An exact key is always merged with its entry first, so that an upload never takes a decision back.
+    if (!mustFetch && before !== undefined && (isExactName(key) || !hasSeen(object, before))) return 'fetch'
     const bytes = encodeEntry(key, object)
     if (bytes.length > home.entryBytesMax) return 'too-large'
     if (this.ownPuts.bytesInFlight >= sentBytesMax) return 'full'

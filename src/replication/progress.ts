@@ -12,6 +12,7 @@ import type { KeySync } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
 import type { Receiver } from './receiver.js'
 import type { HostRecord, Identity } from './record.js'
+import type { SessionObserver } from './session-observer.js'
 import type { UnsentScans } from './unsent-scans.js'
 
 /** The checkpoint interval while nothing is being written or received. */
@@ -44,6 +45,9 @@ export class Progress {
   isSignedOff = false
   /** Set from a sign-off until the home has stored an ordinary heartbeat again. */
   awayMs: Millis | undefined
+  /** True if this run of the replicator has created the home. */
+  isFounder = false
+  observer: SessionObserver | undefined
   /** The checkpoint that is on disk. */
   saved: HostRecord
   /** True if something was written or received since the last checkpoint. */
@@ -81,6 +85,7 @@ export class Progress {
     const { clock, receiver, sync, hosts, hostAwayMs } = this.parts
     const { set, secret } = this.identity
     const { beat, beatAt, comparedAt, directory, proven, proofs } = this
+    const exact = this.observer?.checkpoint
     return {
       set,
       secret,
@@ -94,6 +99,7 @@ export class Progress {
       ...(sync.renewSince !== undefined && { renewSince: sync.renewSince }),
       hosts: hosts.list(beatAt, hostAwayMs),
       proofs: proofs.list,
+      ...(exact !== undefined && { exact }),
       ...(this.isIncomplete && { isIncomplete: true }),
       ...(this.awayMs !== undefined && { awayMs: this.awayMs }),
       // `through` is 0 if the home has turned out to be missing entries since the sign-off.

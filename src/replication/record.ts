@@ -42,6 +42,8 @@ export interface HostRecord extends Identity {
   readonly renewSince?: Timestamp | undefined
   readonly hosts: readonly HostSeen[]
   readonly proofs: readonly Proof[]
+  /** The pauses of exact buckets that are in progress (session-observer.ts). */
+  readonly exact?: object | undefined
   /** True until the directory has caught up with its home for the first time (readiness.ts). */
   readonly isIncomplete?: boolean | undefined
   /** Set if the last heartbeat may have signed off: the other hosts then wait only this long (departure.ts). */
@@ -117,7 +119,7 @@ const fields = [
 function sumOf(record: HostRecord): number {
   const values = fields.map((field) => record[field] ?? null)
   // A record without these fields has the checksum that earlier releases compute.
-  const added = [record.isIncomplete, record.awayMs, record.isDrained]
+  const added = [record.isIncomplete, record.awayMs, record.isDrained, record.exact]
   const summed = added.every((value) => value === undefined) ? values : [...values, ...added]
   return crc32(Buffer.from(JSON.stringify(summed)))
 }

@@ -43,10 +43,10 @@ export interface ReplicatorStatus {
 /** How long an error stays visible in the status. */
 const errorMs: Millis = 60_000
 
-type AllParts = SessionParts & { readonly wallWindow: WallWindow; readonly session: Session }
+export type AllParts = SessionParts & { readonly wallWindow: WallWindow; readonly session: Session }
 
 export class Replicator {
-  private readonly parts: AllParts
+  readonly parts: AllParts
   readonly readiness: Readiness
   private readonly departure: Departure
   private subscription: WriteSubscription | undefined
@@ -67,7 +67,7 @@ export class Replicator {
     const { clock, local, record, unsent, known, uploader, scans, wallWindow, progress, session } = this.parts
     try {
       local.keepFrom(0)
-      const { identity, hasResponded } = await joinAtStartup(this.parts, record)
+      const { identity, hasResponded, isFounder } = await joinAtStartup(this.parts, record)
       if (hasResponded) session.phase = 'opening'
       this.subscription = local.follow(
         (key, stamp) => {
@@ -85,6 +85,7 @@ export class Replicator {
       )
       if (identity.set !== record?.set) this.forgetHome()
       progress.identity = identity
+      progress.isFounder = isFounder === true
       this.resume(identity.set === record?.set ? record : undefined)
       await progress.write()
     } catch (error) {

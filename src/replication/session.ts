@@ -87,7 +87,7 @@ export class Session {
   private fullUntil: Millis = 0
   private refusals = 0
   /** True if the home has reused a revision number. */
-  private isRolledBack = false
+  isRolledBack = false
   /** The phase to enter when the open session ends, or undefined while it should continue. */
   private ending: 'closed' | 'opening' | undefined
   private duplicateHost: { readonly position: Revision; readonly receivedAt: Millis } | undefined
@@ -98,6 +98,11 @@ export class Session {
 
   get isOpen(): boolean {
     return this.phase === 'open' || this.phase === 'caught-up'
+  }
+
+  /** True if the session is open, and nothing suggests that the home has lost entries. */
+  get isSteady(): boolean {
+    return this.isOpen && this.ending !== 'closed' && !this.isRolledBack
   }
 
   /** True if this host's buckets reflect everything that the home had when this session started. */
@@ -193,7 +198,8 @@ export class Session {
     if (sync.renewSince === undefined) uploader.open()
     try {
       while (this.ending === undefined && !pauses.isOver) {
-        void this.beat()
+        if (progress.observer === undefined) void this.beat()
+        else progress.observer.heartbeatDue()
         await this.pause(heartbeatEveryMs)
         this.check()
       }
@@ -209,6 +215,7 @@ export class Session {
     const { hostAwayMs, log, progress, receiver, sync, known } = this.parts
     const awayMs = progress.beatAt === 0 ? 0 : at - progress.beatAt
     const awayMsMax = (progress.awayMs ?? hostAwayMs) * awayShare
+    progress.observer?.handshaken(revision, at, isRolledBack || this.isRolledBack)
     if (isRolledBack || this.isRolledBack) {
       this.isRolledBack = false
       log(
@@ -286,11 +293,14 @@ export class Session {
     // The checkpoint must record a sign-off before any other host can act on it.
     const awayMs = progress.isSignedOff && others === never ? saved.awayMs : undefined
     const beat: Heartbeat = { directory, life: instanceId, sent: now, position, through, isAfterLoss, awayMs }
-    return JSON.stringify(beat)
+    return JSON.stringify({ ...beat, exact: progress.observer?.announcement })
   }
 
-  /** Sends a heartbeat, and never rejects. The watch reveals a refusal or a lost response. */
-  private async beat(): Promise<void> {
+  /**
+   * Sends a heartbeat, and resolves to its revision if the home has accepted it. Never rejects: the watch
+   * reveals a refusal or a lost response.
+   */
+  async beat(): Promise<Revision | undefined> {
     const { home, clock, known, progress, failed, host } = this.parts
     const { latest } = known
     const { startedAt } = this
@@ -298,22 +308,25 @@ export class Session {
       const response = await withTimeout(clock, 'a heartbeat', () =>
         home.beat(this.heartbeatText(), progress.beat, host),
       )
-      if (startedAt !== this.startedAt) return
+      if (startedAt !== this.startedAt) return undefined
       if (response === 'changed') this.refusals++
       else if (response <= latest) this.isRolledBack = true
       else {
         this.refusals = 0
         progress.beat = Math.max(progress.beat, response)
+        return response
       }
     } catch (error) {
       failed(error)
     }
+    return undefined
   }
 
   private receive(news: HomeNews): Promise<void> | undefined {
     const { clock, known, receiver, progress } = this.parts
     this.deliveredAt = clock.now()
     this.pendingEntries = news.pending
+    progress.observer?.delivered(news)
     if (news.type === 'entry') {
       const { key, entry } = news
       known.latest = Math.max(known.latest, entry.revision)

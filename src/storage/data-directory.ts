@@ -57,6 +57,7 @@ const featuresKnown: readonly string[] = [
   'sqlite',
   'transactions',
   'repair',
+  'exact-home',
 ]
 const identityFile = 'ringspun.json'
 export const ringFile = 'ring.json'

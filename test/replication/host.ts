@@ -1,11 +1,11 @@
 // A minimal host with a real replicator. It can crash at any moment, and restarts from the contents of its
 // disk.
 
-import { createReplicator } from '../../dist/client/home/create-replicator.js'
+import { withoutDataTypes } from '../../dist/client/home/create-replicator.js'
 import type { StoredObject } from '../../dist/core/versions/object.js'
 import type { Home, HomedKey } from '../../dist/replication/home.js'
 import { hostText, parseHostText } from '../../dist/replication/record.js'
-import type { Replicator } from '../../dist/replication/replicator.js'
+import { Replicator } from '../../dist/replication/replicator.js'
 import { Copies, type CopiesOptions, transitMsMax } from './copies.js'
 import type { VirtualTime } from './virtual-time.js'
 
@@ -53,9 +53,9 @@ export class Host {
     const { wall, disk, stampFloor } = this
     const troubles = () => this.troubles
     const copies = new Copies({ time, random, wall, disk, stampFloor, syncMsMax, troubles, seen })
-    const replicator = createReplicator({
+    const replicator = new Replicator({
       home: whileAlive(copies, connect()),
-      local: copies,
+      local: withoutDataTypes(copies, (_level, text) => this.logged.push(text)),
       host: name,
       record: this.file === undefined ? undefined : parseHostText(this.file),
       keep: (record) => {

@@ -7,7 +7,7 @@
 
 import { copyBytes } from '../../base/bytes.js'
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
-import type { NodeId } from '../../base/units.js'
+import type { Millis, NodeId } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import { isInquiry, isRead, type Put, type PutFailed, type PutResponse } from '../../core/protocol/write.js'
@@ -77,15 +77,24 @@ function conditionFailure(
   local: StoredObject | undefined,
   turn: VnodeTurn,
 ): PutFailed | undefined {
-  const { condition, change, exact } = message
   // The condition concerns the stored value, which this replica may be missing. For an exact bucket, the
   // gateway has read enough other replicas.
-  if (!state.complete && !exact) return failed('recovering', { node: state.self.node })
+  if (!state.complete && !message.exact) return failed('recovering', { node: state.self.node })
   if (isVoid(message, turn)) return failed('condition-failed', { cleared: true })
   if (isLockedOut(message, local, turn)) return failed('condition-failed', { locked: true })
+  return unmetCondition(message, local, turn.wall)
+}
+
+/** Returns the refusal of a put whose own condition does not hold for the stored object. */
+export function unmetCondition(
+  message: Put,
+  local: StoredObject | undefined,
+  wall: Millis,
+): PutFailed | undefined {
+  const { condition, change } = message
   if (condition === 'unchanged' && !isUnchanged(message, local))
     return failed('condition-failed', { changed: true })
-  const live = local === undefined ? [] : liveSiblings(local, turn.wall)
+  const live = local === undefined ? [] : liveSiblings(local, wall)
   if (condition === 'absent' && live.length > 0) return failed('condition-failed', { exists: true })
   const mustExist = condition === 'present' || change === 'touch'
   if (mustExist && live.length === 0) return failed('condition-failed', { exists: false })
@@ -99,8 +108,11 @@ function conditionFailure(
  * client sends any other put again once the key is unlocked (client/transactions/locked-keys.ts).
  */
 function isLockedOut(message: Put, local: StoredObject | undefined, turn: VnodeTurn): boolean {
-  if (!isLocked(local) || isRead(message) || turn.objects.isCleared(message.key)) return false
-  return message.condition !== 'unchanged' || !isUnchanged(message, local)
+  return isBlockedByLock(message, local) && !isRead(message) && !turn.objects.isCleared(message.key)
+}
+
+export function isBlockedByLock(message: Put, local: StoredObject | undefined): boolean {
+  return isLocked(local) && (message.condition !== 'unchanged' || !isUnchanged(message, local))
 }
 
 /**

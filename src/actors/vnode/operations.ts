@@ -71,6 +71,6 @@ export const refusalCodes: Readonly<Record<Refused['refused'], ErrorCode>> = {
   unchanged: 'condition-failed',
 }
 
-function refusalOf({ refused, count }: Refused): Refusal {
+export function refusalOf({ refused, count }: Refused): Refusal {
   return { code: refusalCodes[refused], details: { refused, number: count.toString() } }
 }

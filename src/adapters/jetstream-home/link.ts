@@ -56,6 +56,11 @@ export class Link {
     private readonly prepare: (session: Session) => Promise<void>,
   ) {}
 
+  /** The version of the connected server, or undefined while there is no connection. */
+  get serverVersion(): string | undefined {
+    return this.isLost ? undefined : this.connection?.info?.version
+  }
+
   session(): Promise<Session> {
     if (this.current !== undefined) return this.current
     const opening = withTimeout(waitMsMax, this.begin())

@@ -1,6 +1,8 @@
 // Warns about NATS servers that may accept two puts for one revision. ringspun detects and repairs the
 // difference, but until then a put that waited for the home may be missing from it.
 
+import { RingspunError } from '../../base/errors.js'
+
 const good = [2, 10, 23]
 const warned = new Set<string>()
 
@@ -12,8 +14,15 @@ export function warnOfOldServer(version: string): void {
   process.emitWarning(text, { type: 'RingspunWarning', code: 'old-nats-server' })
 }
 
+/** Exact buckets and locks cannot repair such a loss, so they refuse the server. */
+export function refuseOldServer(version: string): void {
+  if (!isOldServer(version)) return
+  const reason = `nats-server ${version} may lose an acknowledged write, so it cannot decide exact buckets or locks: use ${good.join('.')} or later`
+  throw new RingspunError('home-invalid', reason)
+}
+
 /** Whether the server is older than the first version that ringspun supports. */
-export function isOldServer(version: string): boolean {
+function isOldServer(version: string): boolean {
   return isBefore(version, good)
 }
 

@@ -98,6 +98,7 @@ const shapes: Readonly<Record<string, Check>> = {
   'RS.IMPORT rules': record('valueBytesMax objectBytesMax', {
     conflicts: string,
     allowsDataTypes: boolean,
+    allowsCounters: optional(boolean),
     indexes: optional(dictionary(list(string))),
   }),
   'RS.FIGURES': record('', {

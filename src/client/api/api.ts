@@ -131,7 +131,9 @@ export interface BucketProperties {
   readonly exact?: boolean
   /**
    * `'all'` replicates the whole bucket to every host that shares the cluster's `home`. Such a bucket must be
-   * stored on disk, and does not support counters, maps or sets.
+   * stored on disk, and does not support maps, sets or transactions. With `exact`, the home decides every
+   * write, so conditions, updates and counters hold across hosts, and calls fail while the home is down.
+   * Without it, the bucket does not support counters either.
    * @defaultValue 'none'
    */
   readonly home?: 'all' | 'none'

@@ -95,12 +95,8 @@ function isHomed(home: unknown): boolean {
  * changes, so those changes must be on disk too.
  */
 function checkHomed(properties: BucketProperties): BucketProperties {
-  const { exact, durability } = properties
-  let reason: string | undefined
-  if (exact)
-    reason = 'an exact bucket cannot have a home, because each key is decided by one node on one host'
-  else if (durability === 'memory') reason = "a bucket with a home needs durability 'os' or 'disk'"
-  if (reason === undefined) return { ...properties, home: 'all' }
+  if (properties.durability !== 'memory') return { ...properties, home: 'all' }
+  const reason = "a bucket with a home needs durability 'os' or 'disk'"
   throw new RingspunError('option-invalid', reason, { option: 'home' })
 }
 

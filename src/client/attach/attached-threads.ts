@@ -258,6 +258,7 @@ export class AttachedThreads {
     if (wanted.type === 'declare-transactional') return core.current.declareTransactional(wanted.bucket)
     if (wanted.type === 'resume-snapshots')
       return this.options.housekeeping.keeper.resume(thread, wanted.pid, wanted.request)
+    if (wanted.type === 'decide') return this.options.home?.decide(wanted.request, wanted.deadline)
     if (wanted.type === 'depart') {
       this.processes.delete(thread)
       return this.options.home?.depart(this.options.isHolder && !this.hasProcesses)

@@ -256,6 +256,7 @@ export class Attachment {
       },
       whenUploaded: (key) => this.askOwningThread({ type: 'carry', key }, {}, 'closed'),
       refresh: (key) => this.askOwningThread({ type: 'refresh', key }, {}, 'closed'),
+      decide: (request, deadline) => this.askOwningThread({ type: 'decide', request, deadline }),
       serves: (bucket) => news().served?.includes(bucket) ?? true,
       status: () =>
         this.finalStatus ?? { ...(!home.served && { ready: true, pendingEntries: 0 }), ...news().status },
@@ -395,6 +396,8 @@ export class Attachment {
     requests.moveTo(core.current.requests, (message) => renewedMessage(message, generations))
     for (const call of this.calls.values()) {
       if (call.wanted.type === 'set-bucket' || call.wanted.type === 'resume-snapshots') continue
+      // The table of requests has already failed such a write, or moved such a read.
+      if (call.wanted.type === 'decide') continue
       if (!isUnrepeatable(call)) next.pass(call)
       else
         call.reject(

@@ -15,6 +15,7 @@ import { describe } from '../arguments/keys.js'
 import type { ClusterSettings } from '../arguments/options.js'
 import type { Secret } from '../bucket/context-token.js'
 import type { ToBus } from '../bus/bus-link.js'
+import type { ExactRequest } from '../home/exact/route.js'
 import type { HomeState } from '../home/home-link.js'
 
 /** The channel between an attached thread and the owning thread: a MessagePort or an interprocess socket. */
@@ -109,6 +110,8 @@ export type OwnerRequest =
   | { readonly type: 'admin'; readonly call: AdminCall }
   /** A closing process waits for the host's writes to reach the home. The result is a `Departed`. */
   | { readonly type: 'depart' }
+  /** A request of an exact bucket with a home. The result is an `ExactResponse`. */
+  | { readonly type: 'decide'; readonly request: ExactRequest; readonly deadline: number }
   /** 'carry' waits until the home has this host's version of the key, and 'refresh' waits for the reverse. */
   | { readonly type: 'carry' | 'refresh'; readonly key: HomedKey }
 

@@ -10,9 +10,11 @@ import { ClientPut, type Put, type PutFailed, type PutResponse } from '../../cor
 import type { Context } from '../../core/versions/object.js'
 import { contextOf } from '../../core/versions/read.js'
 import { now, wall } from '../../runtime/threads/clock.js'
+import { isSameVersion } from '../../transactions/exact-keys.js'
 import type { ContextToken, KeyInput } from '../api/api.js'
 import { traced } from '../cluster/diagnostics.js'
 import { isCatchingUp } from '../home/catching-up.js'
+import { isDecidedByHome } from '../home/exact/route.js'
 import { pace } from '../requests/pace.js'
 import { markUnsent, sendForAll, timeLeftOf } from '../requests/queued-write.js'
 import type { WriteReader } from '../requests/requests.js'
@@ -58,6 +60,7 @@ class UpdateBatch {
   private readonly waitlist: UpdateWaitlist
   private updates: Update[]
   private hasConflicted = false
+  private wasStale = false
 
   constructor(
     private readonly first: Update,
@@ -127,10 +130,19 @@ class UpdateBatch {
         return this.setAside(update)
       }
       const step = this.stepOf(update, outcome, input)
-      if (steps.length === 0 && !step.isWrite) this.deliver(step, this.tokenOf(base.context, base))
+      const isUnchecked = steps.length === 0 && !step.isWrite
+      if (isUnchecked && base.mayBeStale && !(await this.confirm(base))) return
+      if (isUnchecked) this.deliver(step, this.tokenOf(base.context, base))
       else if (steps.push(step) === 1) closesAt = now() + gatherMsMax
     }
     if (steps.length > 0) await this.write(steps, base)
+  }
+
+  /** Whether this host's copy is current. An update that writes nothing has no put to check that. */
+  private async confirm(base: Version): Promise<boolean> {
+    this.wasStale = !isSameVersion(base.object, (await this.readByMessages()).object)
+    base.mayBeStale = this.wasStale
+    return !this.wasStale
   }
 
   /** Runs the function on `input` unless it is already running. Returns undefined until it has returned. */
@@ -235,13 +247,16 @@ class UpdateBatch {
     const { writes, userKey, isExplained } = this.first
     const { core, keys, bucket } = writes
     if (isExplained || isCatchingUp(core.current, bucket.name)) return undefined
+    const mayBeStale = isDecidedByHome(bucket.properties)
+    if (mayBeStale && (this.wasStale || this.updates.some(({ triesLeft }) => triesLeft <= 1)))
+      return undefined
     const begunAt = core.current.meter.beginGets()
     keys.prepare(userKey)
     const found = readUnconfirmed(core, bucket.properties, keys.words)
     if (found === undefined) return undefined
     core.current.meter.countSharedGet(keys.counts, valuesIn(found.object))
     core.current.meter.endGets(begunAt)
-    return versionOf(found)
+    return mayBeStale ? { ...versionOf(found), mayBeStale } : versionOf(found)
   }
 
   private async readByMessages(): Promise<Version> {

@@ -13,6 +13,7 @@ import {
 import type { DiskQueue, DiskSteps } from '../../storage/disk-steps.js'
 import { isReservedName, isStoredName } from '../arguments/keys.js'
 import { type ClusterSettings, checkBucketOptions } from '../arguments/options.js'
+import { isDecidedByHome } from '../home/exact/route.js'
 import { type Given, resolveProperties } from './given-properties.js'
 
 /** The key of the `FileSummary`. It is not a valid bucket name. */
@@ -26,6 +27,8 @@ const generationsFeature = 'generations'
 const indexesFile = 'indexes.json'
 /** The feature a directory requires once it has an exact bucket, which older versions would see as plain. */
 const exactFeature = 'exact'
+/** Required once an exact bucket has a home. Older versions would report such a bucket as corrupt. */
+const exactHomeFeature = 'exact-home'
 
 /** What the catalog knows of every bucket with objects. Earlier releases left it `partial` (migration.ts). */
 export type Coverage = 'partial' | 'names' | 'modes'
@@ -144,6 +147,7 @@ export class CatalogFiles implements CatalogStore {
     const { directory } = this
     if (write.type !== 'properties') yield* this.prepareGenerations(write.isRoutine)
     else if (write.isExact) yield* directory.steps.need(exactFeature)
+    if ([...catalog.given.values()].some(isDecidedByHome)) yield* directory.steps.need(exactHomeFeature)
     // A new bucket with the name of a dropped one must not find that bucket's indexes after a crash.
     if (this.hasDroppedIndexes) yield* this.saveIndexes(catalog)
     yield* directory.steps.writeJson(file, jsonOf(catalog))

@@ -356,7 +356,8 @@ export class Buckets {
     const given = withoutNone({ ...(isUnused ? first : (before ?? first)), ...wanted })
     const effective = resolveProperties(this.settings, name, given)
     // An exact bucket stores all its properties, so that its quorums do not change with later defaults.
-    return { wanted, given: effective.exact ? effective : given, effective, startsOver }
+    const hasFixedQuorums = effective.exact && effective.home !== 'all'
+    return { wanted, given: hasFixedQuorums ? effective : given, effective, startsOver }
   }
 
   /** The steps of `set`. */

@@ -37,10 +37,10 @@ export function fitDefaults(defaults: BucketProperties, given: Given): BucketPro
   const isExact = given.exact === true
   const r = Math.min(isExact ? Math.max(defaults.r, n - (given.w ?? w) + 1) : defaults.r, n)
   const durability = given.durability ?? defaults.durability
-  if (isExact) return { ...defaults, n, r, w, dw: given.w ?? w, durability }
+  const level = given.home === 'all' && durability === 'memory' ? 'disk' : durability
+  if (isExact) return { ...defaults, n, r, w, dw: given.w ?? w, durability: level }
   if (given.home === 'all') {
     const clockEntries = Math.max(defaults.clockEntries, limits.clockEntriesMaxHomed)
-    const level = durability === 'memory' ? 'disk' : durability
     const dw = Math.min(defaults.durability === 'memory' ? 1 : defaults.dw, given.w ?? w)
     return { ...defaults, n, r, w, dw, durability: level, clockEntries }
   }
@@ -52,6 +52,10 @@ export function resolveProperties(settings: ClusterSettings, name: string, given
   const { defaults, nodes, diskless } = settings
   const conflicts = name === 'default' || given.exact === true ? 'last-write-wins' : 'siblings'
   const base = isCacheBucket(name) ? cacheProperties : fitDefaults({ ...defaults, conflicts }, given)
+  if (given.home === 'all' && isManaged(name, given)) {
+    const reason = `bucket ${name} cannot have a home, because it holds the queues or locks of one host: for queues across hosts, use BullMQ with Redis, and for locks, pass home: 'all' to cluster.lock`
+    throw new RingspunError('option-invalid', reason, { option: 'home' })
+  }
   // A managed bucket also uses the nodes that have joined since the cluster was opened.
   const nMax = isManaged(name, given) ? limits.nodesMax : nodes
   // The object is frozen because callers receive it, and modifying it would affect later requests.
@@ -64,24 +68,32 @@ export function exactVersionOf(
   name: string,
   current: BucketProperties,
 ): BucketProperties {
-  const { n, r, w } = current
+  const { n, r, w, home } = current
+  if (home === 'all') {
+    const reason = `bucket ${name} cannot be converted, because other hosts may be writing to it: copy its keys to a new bucket with { exact: true, home: 'all' }`
+    throw new RingspunError('option-invalid', reason, { option: 'home' })
+  }
   return resolveProperties(settings, name, { ...current, exact: true, r: Math.max(r, n - w + 1), dw: w })
 }
 
 /**
  * Refuses changes to `exact` and to the quorums of an exact bucket, which are fixed at first use. A thread
- * that learned of such a change late would bypass the decider.
+ * that learned of such a change late would bypass the decider. If the home decides, the quorums may change.
  */
 export function checkExact(settings: ClusterSettings, name: string, known: Given, properties: Given): void {
   const { exact = false } = known
-  const fixed = exact ? (['exact', 'n', 'w', 'dw', 'conflicts', 'durability'] as const) : (['exact'] as const)
+  const fixed =
+    exact && known.home !== 'all'
+      ? (['exact', 'n', 'w', 'dw', 'conflicts', 'durability'] as const)
+      : (['exact'] as const)
   for (const option of fixed) {
     const wanted = properties[option]
     if (wanted === undefined || wanted === (option === 'exact' ? exact : known[option])) continue
     // Without a directory, an exact bucket that asks for 'memory' is stored with 'os'.
     if (wanted === 'memory' && settings.dir === undefined) continue
     const how = exact ? 'is exact' : 'was used before, and is not exact'
-    const convert = exact ? '' : `, or convert it with cluster.admin.makeExact('${name}')`
+    const convert =
+      exact || known.home === 'all' ? '' : `, or convert it with cluster.admin.makeExact('${name}')`
     const reason = `bucket ${name} ${how}: ${option} can no longer be changed. Use another bucket name${convert}`
     throw new RingspunError('option-invalid', reason, { option })
   }

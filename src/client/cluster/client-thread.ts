@@ -40,6 +40,7 @@ import { DecodedMemory } from '../cache/decoded-values.js'
 import { CacheTables } from '../cache/tables.js'
 import { memoryUse } from '../catalog/bucket-memory.js'
 import { bucketOfRequest, isCatchingUp, progressOf } from '../home/catching-up.js'
+import { routeToHome } from '../home/exact/route.js'
 import type { HomeLink } from '../home/home-link.js'
 import { logDecisions } from '../operator/logged-events.js'
 import { Flow } from '../requests/flow.js'
@@ -185,8 +186,9 @@ export class ClientThread {
     this.loop.wake()
   }
 
-  /** Sends an envelope to an actor in this thread or on a node. */
+  /** Sends an envelope to an actor in this thread or on a node, or to the home if that decides it. */
   deliver(envelope: Envelope): void {
+    if (this.options.home !== undefined && routeToHome(this.core.current, envelope)) return
     this.transport.endIdle()
     if (envelope.to.node === this.options.thread) this.dispatcher.receive(envelope)
     else this.dispatcher.send(envelope)

@@ -1,18 +1,28 @@
-// Creates the replicator. Only clusters with a home load this module and its dependencies.
+// Creates the replicator, and the decider of exact buckets. Only clusters with a home load this module and
+// its dependencies.
 
 import type { LocalCopies } from '../../replication/home.js'
 import type { ReplicatorOptions } from '../../replication/parts.js'
 import { Replicator } from '../../replication/replicator.js'
+import { ExactCopies } from './exact/copies.js'
+import { HomeDecider } from './exact/decider.js'
+import type { ClusterCopies } from './local-copies.js'
 
-export function createReplicator(options: ReplicatorOptions): Replicator {
-  return new Replicator({ ...options, local: withoutDataTypes(options.local, options.log) })
+/** `options.local` serves the ordinary buckets, and `copies` the exact ones. */
+export function createReplicator(
+  options: ReplicatorOptions,
+  copies: ClusterCopies,
+): { replicator: Replicator; decider: HomeDecider } {
+  const local = new ExactCopies(withoutDataTypes(options.local, options.log), copies, options)
+  const replicator = new Replicator({ ...options, local })
+  return { replicator, decider: new HomeDecider(replicator.parts, local) }
 }
 
 /**
  * Wraps the local copies to hide counters, maps and sets, which other hosts could not accept. A bucket may
  * still have some from before it got its home.
  */
-function withoutDataTypes(copies: LocalCopies, log: ReplicatorOptions['log']): LocalCopies {
+export function withoutDataTypes(copies: LocalCopies, log: ReplicatorOptions['log']): LocalCopies {
   const logged = new Set<string>()
   return {
     follow: (wrote, missed) => copies.follow(wrote, missed),

@@ -1,10 +1,12 @@
 // The interface through which one thread's buckets use the cluster's home. The owning thread runs the
 // replicator (host-home.ts), and other threads forward their calls to it (attach/attachment.ts).
 
+import type { Millis } from '../../base/units.js'
 import type { HomedKey } from '../../replication/home.js'
 import type { HomeStatus } from '../api/reports.js'
 import type { Secret } from '../bucket/context-token.js'
 import type { BusLink, BusState } from '../bus/bus-link.js'
+import type { ExactRequest, ExactResponse } from './exact/route.js'
 
 /** The home's state that changes while the cluster is open. */
 export interface HomeState {
@@ -34,6 +36,8 @@ export interface HomeLink {
   whenUploaded(key: HomedKey): Promise<unknown>
   /** Resolves when this host has every version of the key that the home had at the time of the call. */
   refresh(key: HomedKey): Promise<unknown>
+  /** Lets the home decide a request of an exact bucket. */
+  decide(request: ExactRequest, deadline: Millis): Promise<ExactResponse>
   /** Whether a bucket with a home has caught up, so that the application may use it. */
   serves(bucket: string): boolean
   status(): HomeStatus

@@ -130,6 +130,8 @@ export class HomeWaits {
   }
 
   private ask(what: 'refresh' | 'whenUploaded'): Promise<unknown>[] {
+    // Every request of an exact bucket goes through the home anyway.
+    if (this.core.current.propertiesOf(this.name).exact) return []
     const home = this.core.current.home as HomeLink
     return this.keys.map((key) => home[what](`${this.name}\0${keyText(key)}`))
   }

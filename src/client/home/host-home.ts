@@ -32,6 +32,8 @@ import type { Buckets } from '../catalog/buckets.js'
 import type { Requests } from '../requests/requests.js'
 import { threadTiming } from '../watch/event-clock.js'
 import { CheckpointFiles } from './checkpoint-files.js'
+import type { HomeDecider } from './exact/decider.js'
+import type { ExactRequest, ExactResponse } from './exact/route.js'
 import type { Departed, HomeLink, HomeState } from './home-link.js'
 import { type ClusterCopies, type HostCluster, partsOf } from './local-copies.js'
 import type { CheckedHomeSettings } from './settings.js'
@@ -62,6 +64,7 @@ export class HostHome implements HomeLink {
   readonly bus: HostBus
   private served: Served | undefined
   private replicator: Replicator | undefined
+  private decider: HomeDecider | undefined
   private ownSecret: Secret | undefined
   /** The replicator's latest record. */
   private record: HostRecord | undefined
@@ -126,18 +129,22 @@ export class HostHome implements HomeLink {
     this.bus.listen(cluster.core)
     const { href } = findProgram(replicatorModule)
     const { createReplicator } = (await importModule(href)) as typeof import('./create-replicator.js')
-    const replicator = createReplicator({
-      ...given,
-      local: copies,
-      record,
-      keep: (changed) => this.keep(changed),
-      clock,
-      random: () => randomBytes(4).readUInt32LE(0) / 2 ** 32,
-      // Work in flight fails when the cluster closes. That is not logged, because it is replicated after the
-      // next open.
-      log: (level, text) => this.isClosed || log(level, text),
-      transitMsMax,
-    })
+    const { replicator, decider } = createReplicator(
+      {
+        ...given,
+        local: copies,
+        record,
+        keep: (changed) => this.keep(changed),
+        clock,
+        random: () => randomBytes(4).readUInt32LE(0) / 2 ** 32,
+        // Work in flight fails when the cluster closes. That is not logged, because it is replicated after the
+        // next open.
+        log: (level, text) => this.isClosed || log(level, text),
+        transitMsMax,
+      },
+      copies,
+    )
+    this.decider = decider
     this.replicator = replicator
     const { secret } = await replicator.start()
     this.ownSecret = secret
@@ -193,6 +200,12 @@ export class HostHome implements HomeLink {
     }
   }
 
+  async decide(request: ExactRequest, deadline: Millis): Promise<ExactResponse> {
+    if (this.decider === undefined)
+      throw new RingspunError('unavailable', 'the cluster has not joined its home')
+    return this.decider.decide(request, deadline)
+  }
+
   async whenUploaded(key: HomedKey): Promise<void> {
     await this.replicator?.whenUploaded(key)
   }
@@ -215,6 +228,7 @@ export class HostHome implements HomeLink {
       joined = resolve
     })
     try {
+      this.seedIfExact(bucket)
       this.replicator.bucketJoined()
       yield* this.files.write(this.record as HostRecord)
       yield* storeProperties
@@ -225,6 +239,10 @@ export class HostHome implements HomeLink {
     }
   }
 
+  private seedIfExact(bucket: string): void {
+    if ((this.served as Served).copies.isExact(bucket)) this.decider?.seed(bucket)
+  }
+
   bucketChanged(bucket: string): void {
     const { cluster, copies } = this.served as Served
     const { homes } = cluster.core.current
@@ -232,6 +250,7 @@ export class HostHome implements HomeLink {
     copies.bucketChanged(bucket)
     if (this.joined === bucket) {
       this.joined = undefined
+      this.seedIfExact(bucket)
       this.replicator?.bucketJoined()
       this.replicator?.readiness.begin(bucket)
     }

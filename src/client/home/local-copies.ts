@@ -11,6 +11,7 @@ import { limits } from '../../base/limits.js'
 import { queueMicrotask } from '../../base/system/real-time.js'
 import type { Key } from '../../base/units.js'
 import { keysIn } from '../../core/protocol/key-list.js'
+import type { GetResponse } from '../../core/protocol/read.js'
 import type { KeyWords } from '../../core/ring/hash.js'
 import { merge } from '../../core/versions/merge.js'
 import { conflictsOf, withPlace } from '../../core/versions/mode.js'
@@ -22,7 +23,7 @@ import { isCacheBucket } from '../arguments/keys.js'
 import { noOptions } from '../arguments/option-checks.js'
 import { BucketKeys } from '../bucket/bucket-keys.js'
 import { mergeObject } from '../bucket/make-put.js'
-import { type FoundObject, readObject, readShared } from '../bucket/read-object.js'
+import { type FoundObject, readObject, readUnconfirmed } from '../bucket/read-object.js'
 import { pagesWithRetries } from '../bucket/scan.js'
 import type { ClusterCore } from '../cluster/core.js'
 import type { BucketWatch, KeyEvent } from '../watch/bucket-watches.js'
@@ -107,28 +108,54 @@ export class ClusterCopies implements LocalCopies {
     const { core } = this.cluster
     core.current.requests.check(undefined)
     const { internal, words } = this.prepare(key)
-    return (
-      readShared(core, properties, words) ??
-      readObject(core.current, properties, words.hash, internal, noOptions)
-    )
+    const found = readUnconfirmed(core, properties, words)
+    if (found !== undefined) return found
+    if (!properties.exact) return readObject(core.current, properties, words.hash, internal, noOptions)
+    // An exact get would go to the home.
+    const { conflicts, n, r } = properties
+    const get = { type: 'get', key: internal, hash: words.hash, conflicts, n, r, pr: 0 } as const
+    return core.current.requests.send(get, core.current.timeoutMs, undefined) as Promise<GetResponse>
   }
 
-  async merge(key: HomedKey, object: StoredObject): Promise<StoredObject> {
+  /** Reads a key of an exact bucket as the application would, which ends a transaction's lock on it. */
+  async readExactly(key: HomedKey): Promise<StoredObject | undefined> {
+    const { internal, words } = this.prepare(key)
+    const properties = this.storedProperties(partsOf(key).bucket)
+    return (await readObject(this.cluster.core.current, properties, words.hash, internal, noOptions)).object
+  }
+
+  isUnknown(bucket: string): boolean {
+    return !this.cluster.hasBucket(bucket) && this.cluster.core.current.creationOf(bucket) !== undefined
+  }
+
+  isExact(bucket: string): boolean {
+    return this.cluster.hasBucket(bucket) && this.storedProperties(bucket).exact === true
+  }
+
+  exactBuckets(): string[] {
+    return this.cluster.core.current.homes.names().filter((bucket) => this.isExact(bucket))
+  }
+
+  async merge(key: HomedKey, object: StoredObject, isExact = false): Promise<StoredObject> {
     const { core } = this.cluster
-    const properties = this.propertiesFor(partsOf(key).bucket, object)
+    const isDataType = object.siblings.some(({ type }) => type !== undefined)
+    const kind = isExact ? { exact: true } : { conflicts: conflictsOf(object) }
+    const properties = this.accept(partsOf(key).bucket, kind, isDataType)
+    if (isDataType) await core.current.declareTypes()
     const { conflicts, n, r, w, durability, clockEntries } = properties
     const isVolatile = durability === 'memory'
     const incoming = withPlace(object, isVolatile, n)
     core.current.requests.check(undefined)
     const { internal, words } = this.prepare(key)
-    const stored = readShared(core, properties, words)?.object
+    const stored = readUnconfirmed(core, properties, words)?.object
     // Most of the versions that a comparison with the home delivers are already on this host.
     if (stored !== undefined && merge(stored, incoming, conflictsOf(incoming, stored)) === stored)
       return withoutBytes(stored)
     const { hash } = words
     const value = encodeObject(withoutBytes(incoming), hash)
     // The replicator will not fetch this object from the home again, so it must survive a power failure.
-    const dw = isVolatile ? 0 : Math.max(1, properties.dw)
+    // Exact writes wait for this merge, so they rely on the delay of the position (watch-position.ts) instead.
+    const dw = isVolatile || isExact ? 0 : Math.max(1, properties.dw)
     const level = isVolatile ? 'memory' : 'disk'
     const needs = { conflicts, n, r, w, dw, level, clockEntriesMax: clockEntries } as const
     await mergeObject(core, { key: internal, hash }, value, needs)
@@ -139,22 +166,27 @@ export class ClusterCopies implements LocalCopies {
   }
 
   /**
-   * Returns the properties of a bucket, or throws if it cannot accept this object. A bucket that is new on
-   * this host gets the object's mode.
+   * Returns the properties of a bucket, or throws if it cannot accept entries of this kind. A bucket that is
+   * new on this host is created with `kind` as its options.
    */
-  private propertiesFor(bucket: string, object: StoredObject): BucketProperties {
+  accept(
+    bucket: string,
+    kind: Pick<BucketOptions<unknown>, 'conflicts' | 'exact'>,
+    isDataType = false,
+  ): BucketProperties {
     const { cluster } = this
     let reason: string | undefined
     if (isCacheBucket(bucket)) reason = 'it belongs to a cache, and caches have no home'
-    else if (object.siblings.some(({ type }) => type !== undefined))
-      reason = 'a counter, map or set cannot come from another host'
+    else if (isDataType && !kind.exact) reason = 'a counter, map or set cannot come from another host'
     else if (!cluster.hasBucket(bucket) && cluster.core.current.creationOf(bucket) === undefined)
       reason = "it was dropped on this host. To share it again, open it with home: 'all'"
-    else if (!cluster.hasBucket(bucket)) cluster.storedBucket(bucket, { conflicts: conflictsOf(object) })
+    else if (!cluster.hasBucket(bucket)) cluster.storedBucket(bucket, kind)
     if (reason === undefined && !this.isHomed(bucket)) {
       cluster.recordBucket?.(bucket)
       reason = "it has no home on this host. To share it, give it home: 'all' here, too"
     }
+    if (reason === undefined && this.isExact(bucket) !== (kind.exact === true))
+      reason = `it is exact ${kind.exact ? 'on another host, but not here' : 'here, but not on another host'}. Use the same options and release on all hosts, or another bucket name`
     if (reason === undefined) return cluster.core.current.propertiesOf(bucket)
     throw new RingspunError('option-invalid', `bucket ${bucket} ignores writes from other hosts: ${reason}`, {
       bucket,

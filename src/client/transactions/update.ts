@@ -104,6 +104,10 @@ function membersOf(core: ClusterCore, keys: unknown): Member[] {
       throw invalid(`a transaction needs buckets from this cluster object, got ${describe(bucket)}`)
     if (bucket.identity.checkWritable().exact !== true)
       throw invalid(`bucket ${bucket.name} is not exact: a transaction needs buckets with exact: true`)
+    if (bucket.properties.home === 'all')
+      throw invalid(
+        `bucket ${bucket.name} has a home, and transactions do not span hosts: keep the values under one key and use bucket.update, or use cluster.lock with home: 'all'`,
+      )
     const text = keyText(key)
     const name = `${bucket.name}\0${text}`
     if (names.has(name)) throw invalid(`key ${describe(key)} of bucket ${bucket.name} is listed twice`)

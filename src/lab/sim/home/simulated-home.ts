@@ -2,6 +2,7 @@
 // `Home` interface permits: it may lose responses, accept two puts for one revision, stop responding, or be
 // rolled back.
 
+import { RingspunError } from '../../../base/errors.js'
 import type { Random } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
 import type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from '../../../replication/home.js'
@@ -223,6 +224,11 @@ class Connection implements Home {
   put(key: HomeKey, bytes: Uint8Array, expected: Revision): Promise<Revision | 'changed'> {
     if (bytes.length > this.home.entryBytesMax) return Promise.reject(new Error('the entry is too large'))
     return this.call(() => this.home.replace(`key ${key}`, bytes, expected))
+  }
+
+  checkAtomicPuts(): void {
+    if (this.home.faults.twice > 0)
+      throw new RingspunError('home-invalid', 'the home may accept two puts for one revision')
   }
 
   get(key: HomeKey): Promise<HomeEntry | undefined> {

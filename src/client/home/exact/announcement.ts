@@ -1,0 +1,34 @@
+// The state that a host's decider sends to the other hosts with each heartbeat.
+
+import type { HomeKey, Revision } from '../../../replication/home.js'
+import type { Heartbeat } from '../../../replication/hosts.js'
+
+export interface Announcement {
+  /** The home has lost entries, and this host is uploading its copy or waiting for other hosts. */
+  readonly isRestoring?: true
+  /** The home has lost entries so recently that an owner may still rely on a lost lease. */
+  readonly areLocksPaused?: true
+  /** This host has just joined a home that shows no history, so it cannot vouch for that home. */
+  readonly isNew?: true
+  /** The buckets that had data on this host before they had a home, and are still being uploaded. */
+  readonly seeding?: readonly string[]
+  /** The contended keys that this host is waiting for, with the revision at which it started to wait. */
+  readonly waiting?: Readonly<Record<HomeKey, Revision>>
+}
+
+/** Extracts the announcement from a heartbeat. It is empty for a host of an earlier release. */
+export function announcementIn(heartbeat: string): Announcement {
+  try {
+    const { exact, isAfterLoss, awayMs } = JSON.parse(heartbeat) as Heartbeat & { exact?: Announcement }
+    // The handshake that finds a loss sends its heartbeat before the decider knows of it.
+    const loss: Announcement = isAfterLoss === true ? { isRestoring: true, areLocksPaused: true } : {}
+    // A host signs off only after it has uploaded everything.
+    return { ...exact, ...loss, seeding: awayMs === undefined ? namesIn(exact?.seeding) : [] }
+  } catch {
+    return {}
+  }
+}
+
+export function namesIn(list: unknown): string[] {
+  return Array.isArray(list) ? list.filter((name) => typeof name === 'string') : []
+}
