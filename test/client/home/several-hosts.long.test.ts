@@ -222,7 +222,7 @@ describe('invalid use of a home is refused', () => {
     const refused: readonly (readonly [object, string])[] = [
       [{ home: 'used' }, 'does not exist yet'],
       [{ home: true }, 'must be one of all, none'],
-      [{ home: 'all', exact: true }, 'exact'],
+      [{ home: 'all', exact: true, conflicts: 'siblings' }, 'exact'],
       [{ home: 'all', durability: 'memory' }, 'durability'],
     ]
     for (const [options, words] of refused) {
