@@ -18,6 +18,7 @@ export interface TestNats {
   connect(options?: ConnectionOptions): Promise<NatsConnection>
   /** Kills a server with SIGKILL. `server` is a zero-based index. */
   kill(server: number): Promise<void>
+  signal(server: number, signal: 'SIGSTOP' | 'SIGCONT'): void
   restart(server: number): Promise<void>
 }
 
@@ -56,6 +57,7 @@ export async function startNats(count = 1, settings: readonly string[] = []): Pr
     servers,
     connect: open,
     kill: (server) => endProcess(running[server] as ChildProcess),
+    signal: (server, signal) => void running[server]?.kill(signal),
     async restart(server) {
       running[server] = await start(files[server] as string)
     },
