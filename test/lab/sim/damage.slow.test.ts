@@ -57,7 +57,7 @@ const bugs = [
   },
 ]
 
-it.each(bugs)('the damage simulation fails if $name', { timeout: 300_000 }, ({ plant, check, near }) => {
+it.each(bugs)('the damage simulation fails if $name', ({ plant, check, near }) => {
   plant()
   const tried = Array.from({ length: 200 }, (_, at) => near + at)
   const found = tried.find((seed) => runDamage(seed).violations.some((each) => each.check === check))

@@ -13,7 +13,7 @@ function run(seed: number, options: Partial<HostsPlanOptions> = {}): Promise<Hos
   return runHosts(hostsPlanOf(seed, { hosts: 2 + (seed % 2), ...options }), { settle })
 }
 
-describe('hosts with one home', { timeout: 300_000 }, () => {
+describe('hosts with one home', () => {
   it('lose no write, converge, and purge dead objects', async () => {
     let carried = 0
     for (const seed of seeds(1, 120)) {

@@ -50,7 +50,7 @@ const took: number[] = []
 describe('planted bugs', { retry: 0 }, () => {
   for (const bug of bugs) {
     const { name, breaks } = bug
-    it(breaks === undefined ? name : `${breaks}: ${name}`, { timeout: 900_000 }, async () => {
+    it(breaks === undefined ? name : `${breaks}: ${name}`, async () => {
       for (const seeds of searchesFor(bug)) {
         const found = await hunt(seeds, name)
         const rule = `found within ${seeds.length} seeds from ${seeds[0]}; what else was seen: ${JSON.stringify(found.seen)}`

@@ -22,7 +22,7 @@ afterAll(async () => {
 })
 
 for (const { name, near } of transactionBugs) {
-  it(`detects that ${name}`, { retry: 0, timeout: 900_000 }, async () => {
+  it(`detects that ${name}`, { retry: 0 }, async () => {
     hunter.postMessage(name)
     const [{ seed }] = await once(hunter, 'message')
     expect(seed, `detected within ${seeds} seeds`).toBeDefined()

@@ -34,7 +34,7 @@ const bugs = [
 
 const start = Number(process.env['RINGSPUN_SEED'] ?? 1_000)
 
-it.each(bugs)('any 20 consecutive seeds fail if $name', { timeout: 120_000 }, ({ plant, check }) => {
+it.each(bugs)('any 20 consecutive seeds fail if $name', ({ plant, check }) => {
   plant()
   const tried = Array.from({ length: 20 }, (_, at) => start + at)
   expect(tried.some((seed) => runShortRuns(seed).violations.some((each) => each.check === check))).toBe(true)

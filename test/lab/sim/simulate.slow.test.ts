@@ -113,7 +113,7 @@ describe('a run', () => {
     expect(runPlan(planOf(2809, { triggers: false })).violations).toEqual([])
   })
 
-  it('finds no violation for the first seeds', { timeout: 900_000 }, () => {
+  it('finds no violation for the first seeds', () => {
     const { failures } = simulate({ seeds: firstSeeds })
     expect(failures.map(({ command, violations }) => `${command}: ${violations[0]?.text}`)).toEqual([])
   })

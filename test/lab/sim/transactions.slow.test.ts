@@ -6,7 +6,7 @@ import { type Call, checkHistory } from '../../../dist/lab/sim/transactions/hist
 import { runTransactions } from '../../../dist/lab/sim/transactions/run-transactions.js'
 import { seeds } from '../../support/runs.js'
 
-describe('transactions', { timeout: 300_000 }, () => {
+describe('transactions', () => {
   it('are strictly serializable, keep the total, and are whole in snapshots', async () => {
     let succeeded = 0
     for (const seed of seeds(1, 40)) {

@@ -305,7 +305,7 @@ describe('buckets with fewer replicas than others', () => {
 describe('one differing key', () => {
   const count = runs(20_000)
 
-  it(`among ${count} equal keys costs a few messages and one transfer`, { timeout: 600_000 }, () => {
+  it(`among ${count} equal keys costs a few messages and one transfer`, () => {
     const world = startWorld({
       seed: 8,
       nodes: 2,

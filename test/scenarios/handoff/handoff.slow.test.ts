@@ -107,7 +107,7 @@ describe('when a node joins', () => {
       world.runUntil(() => {
         if (tries().length > 0) most = tries()
         return world.ring.change === undefined
-      }, 300_000)
+      })
       untilMoved(world)
       expect(Math.max(...most)).toBe(1)
       world.pass(1_000)

@@ -167,7 +167,6 @@ describe('a list', () => {
 
   it.each(Array.from({ length: runs(8) }, (_, seed) => seed + 1))(
     'is built from rows while clients write (seed %i)',
-    { timeout: 60_000 },
     (seed) => {
       // Half of the objects fit in memory.
       const world = new World({ seed, nodes: 2, partitions: 2, memoryBytes: 1024 * 1024 }).start()
