@@ -1,5 +1,5 @@
 // `cluster.update` on real threads: its results and errors, and what every other request does with a key that
-// a transaction has locked. The simulator checks the protocol itself (test/lab/sim/transactions.slow.test.ts).
+// a transaction has locked. The simulator checks the protocol (test/lab/sim/transactions.slow.test.ts).
 
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

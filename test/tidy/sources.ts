@@ -81,7 +81,7 @@ export function visit(
   field = '',
 ): void {
   see(node, parent, field)
-  for (const name of Object.keys(node)) {
+  for (const name in node) {
     const value = node[name]
     if (Array.isArray(value)) {
       for (const item of value) if (isNode(item)) visit(item, see, node, name)
@@ -103,9 +103,14 @@ export interface Import {
   readonly isExport: boolean
 }
 
+const knownImports = new Map<Source, Import[]>()
+
 /** Returns all dependencies of a file: `import`, `export from` and `import()`. */
 export function importsOf(source: Source): Import[] {
+  const cached = knownImports.get(source)
+  if (cached !== undefined) return cached
   const found: Import[] = []
+  knownImports.set(source, found)
   visit(source.program, (node) => {
     const isExport = node.type === 'ExportNamedDeclaration' || node.type === 'ExportAllDeclaration'
     if (node.type !== 'ImportDeclaration' && node.type !== 'ImportExpression' && !isExport) return

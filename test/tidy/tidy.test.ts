@@ -116,15 +116,11 @@ const documents = [
 
 describe('comments', () => {
   it(`no comment is wider than ${lineWidthMax} columns`, () => {
+    const wideLine = new RegExp(`^.{${lineWidthMax + 1},}`, 'gm')
     const faults = everything.flatMap((source) =>
-      proseOf(source)
-        .replaceAll('¦', (blot, at) => (source.text[at] === '\n' ? '\n' : blot))
-        .split('\n')
-        .flatMap((line, index) =>
-          line.length > lineWidthMax && /[^¦\s]/.test(line)
-            ? `${source.path}:${index + 1} is too wide: wrap it`
-            : [],
-        ),
+      [...source.text.matchAll(wideLine)]
+        .filter(({ index, 0: line }) => /[^¦\s]/.test(proseOf(source).slice(index, index + line.length)))
+        .map(({ index }) => `${place(source, index)} is too wide: wrap it`),
     )
     expectNone(faults)
   })
@@ -241,11 +237,11 @@ describe('style', () => {
   })
 })
 
-it('no system test scales its runs, because only long tests run in full', () => {
+it('no system test scales its runs, because repeated rounds belong to the long tests', () => {
   const repeating = everything.filter(
-    ({ path, text }) => path.includes('.system.') && /\/runs\.js/.test(text),
+    ({ path, text }) => /\.(smoke|system)\./.test(path) && /\/runs\.js/.test(text),
   )
-  expectNone(repeating.map(({ path }) => `${path} never runs in full: rename it to *.long.test.ts`))
+  expectNone(repeating.map(({ path }) => `${path} scales its runs: rename it to *.long.test.ts`))
 })
 
 /** Earlier releases send these type strings, so they could not be renamed along with their interfaces. */
