@@ -1,0 +1,12 @@
+// A few whole runs of the simulator, with random faults and every check. simulate.slow.test.ts runs the first
+// seeds, and `ringspun sim` any others.
+
+import { expect, it } from 'vitest'
+import { planOf } from '../../../dist/lab/sim/plan.js'
+import { runPlan } from '../../../dist/lab/sim/run.js'
+
+it.each([9, 10, 11])('a simulated cluster keeps its guarantees under the faults of seed %i', (seed) => {
+  const { violations, faults } = runPlan(planOf(seed))
+  expect(violations).toEqual([])
+  expect(faults.size).toBeGreaterThan(0)
+})
