@@ -22,6 +22,9 @@ export const privateCopy = /^home\/\.cache\/ringspun\//
 /** The files that the tools write for themselves. */
 const toolFiles = [/^home\/\.npm\//, /^home\/\.config\//, /^tmp\/(node-compile-cache|jest_\w+)\//]
 
+/** The documented advice to an application that runs more than three nodes in its own process. */
+const poolAdvice = /^ringspun warn: \d+ nodes share the 4 threads that Node\.js uses for files/
+
 export const program = (name) =>
   readFileSync(new URL(`../../scripts/package/journeys/${name}`, import.meta.url), 'utf8')
 
@@ -49,7 +52,8 @@ export class Project {
 
   /** Starts a command line in a process group of its own. `stderr` matches the lines that it may log. */
   start(command, { stderr = /^$/ } = {}) {
-    const { user, env } = this.#installation
+    const { user, env, cores } = this.#installation
+    const isExpected = (line) => line === '' || stderr.test(line) || (cores > 3 && poolAdvice.test(line))
     const child = spawn('sh', ['-c', `exec ${command}`], {
       ...user,
       cwd: this.dir,
@@ -73,9 +77,7 @@ export class Project {
       output,
       exited,
       unexpected: () =>
-        output.stderr
-          .split('\n')
-          .flatMap((line) => (line === '' || stderr.test(line) ? [] : `${command}: ${line}`)),
+        output.stderr.split('\n').flatMap((line) => (isExpected(line) ? [] : `${command}: ${line}`)),
       async printed(pattern) {
         await vi.waitFor(() => expect(output.stdout, output.stderr).toMatch(pattern), 60_000)
         return pattern.exec(output.stdout)
