@@ -1,12 +1,13 @@
 // Upgrades and rolls back three workers under PM2, with traffic (shop.mjs, traffic.mjs). No request may
 // fail, except for the writes in flight when a holder is killed, and nothing acknowledged may be lost.
 //
-//     node scripts/upgrades/check-upgrades.mjs [SCENARIO ...] [--commit HASH] [--timeout MS]
+//     node scripts/upgrades/check-upgrades.mjs [SCENARIO ...] [--commit HASH]... [--timeout MS]
 //
 // A scenario is a release with any modifiers, such as layout+socket+kill:
 //     patch, layout   a new version number; also another memory layout and message encoding
-//     commit          from the build of --commit, by default the oldest compatible one
+//     commit          from the build of each --commit, by default the oldest compatible one
 //     socket          shared: { memory: 'socket' }
+//     cores           the default number of nodes on a machine with 8 cores, instead of 3 nodes
 //     kill, absent    the holder is killed between the install and the reload, or while the package is absent
 
 import { execFile } from 'node:child_process'
@@ -17,6 +18,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
 import {
   buildCommit,
+  fakeCores,
   install,
   nextVersion,
   oldestCompatibleCommit,
@@ -26,11 +28,12 @@ import {
 } from './releases.mjs'
 import { Traffic } from './traffic.mjs'
 
-const options = { commit: { type: 'string' }, timeout: { type: 'string' } }
+const options = { commit: { type: 'string', multiple: true }, timeout: { type: 'string' } }
 const { values: given, positionals } = parseArgs({ options, allowPositionals: true })
 const all = ['patch', 'layout'].flatMap((release) =>
-  ['', '+socket', '+kill', '+absent'].map((more) => release + more),
+  ['', '+socket', '+kill', '+absent', '+cores'].map((more) => release + more),
 )
+const cores = 8
 const home = mkdtempSync(join(tmpdir(), 'ringspun-upgrades-'))
 const env = {
   ...process.env,
@@ -49,7 +52,12 @@ async function until(isDone) {
   return false
 }
 
-async function startShop(app, memory) {
+async function startShop(app, modifiers) {
+  const settings = {
+    memory: modifiers.includes('socket') ? 'socket' : undefined,
+    nodes: modifiers.includes('cores') ? undefined : 3,
+    timeout: given.timeout && Number(given.timeout),
+  }
   cpSync(new URL('shop.mjs', import.meta.url), join(app, 'shop.mjs'))
   const shop = {
     name: 'shop',
@@ -60,7 +68,7 @@ async function startShop(app, memory) {
     wait_ready: true,
     kill_timeout: 60_000,
     listen_timeout: 60_000,
-    env: { SHOP: JSON.stringify({ memory, timeout: given.timeout && Number(given.timeout) }) },
+    env: { SHOP: JSON.stringify(settings) },
   }
   writeFileSync(join(app, 'pm2.json'), JSON.stringify({ apps: [shop] }))
   await pm2('start', join(app, 'pm2.json'))
@@ -97,6 +105,8 @@ async function deploy(app, traffic, modifiers, replacements, from) {
   await expect(`the holder runs ${version}`, () => holders().at(-1)[2] === version)
   if (!modifiers.includes('socket'))
     await expect('the workers share memory', async () => (await traffic.ask('sharesMemory')).result)
+  if (modifiers.includes('cores'))
+    await expect(`the holder has ${cores} nodes`, async () => (await traffic.ask('nodesUp')).result === cores)
   const sums = () => readFileSync(join(app, 'loops'), 'utf8').split('\n').slice(0, -1)
   await expect('a loop continues after the handover', () => sums().length > 0)
   await sleep(1_000)
@@ -104,21 +114,21 @@ async function deploy(app, traffic, modifiers, replacements, from) {
     if (sum !== '0') traffic.problems.push(`a loop across the handover ended with: ${sum}`)
 }
 
-async function check(scenario) {
+async function check(scenario, commit) {
   const [release, ...modifiers] = scenario.split('+')
   const isKnown =
     ['patch', 'layout', 'commit'].includes(release) &&
-    modifiers.every((each) => /^(socket|kill|absent)$/.test(each))
+    modifiers.every((each) => /^(socket|cores|kill|absent)$/.test(each))
   if (!isKnown) throw new Error(`there is no scenario ${scenario}`)
   const app = mkdtempSync(join(home, 'app-'))
-  const commit = release === 'commit' ? (given.commit ?? oldestCompatibleCommit()) : undefined
   const old = commit === undefined ? root : buildCommit(commit, join(app, 'earlier'))
-  install(app, releases.current, old)
-  const traffic = await startShop(app, modifiers.includes('socket') ? 'socket' : undefined)
+  const machine = modifiers.includes('cores') ? [fakeCores(cores)] : []
+  install(app, machine, old)
+  const traffic = await startShop(app, modifiers)
   try {
     await sleep(2_000)
-    await deploy(app, traffic, modifiers, releases[commit === undefined ? release : 'current'], root)
-    await deploy(app, traffic, modifiers, releases.current, old)
+    await deploy(app, traffic, modifiers, [...machine, ...(releases[release] ?? [])], root)
+    await deploy(app, traffic, modifiers, machine, old)
   } finally {
     await traffic.stop()
   }
@@ -139,7 +149,10 @@ async function check(scenario) {
 try {
   await run('npm', ['install', '--no-audit', '--no-fund', '--prefix', join(home, 'tools'), 'pm2@6'])
   try {
-    for (const scenario of positionals.length > 0 ? positionals : [...all, 'commit']) await check(scenario)
+    for (const scenario of positionals.length > 0 ? positionals : [...all, 'commit']) {
+      if (!scenario.startsWith('commit')) await check(scenario)
+      else for (const commit of given.commit ?? [oldestCompatibleCommit()]) await check(scenario, commit)
+    }
   } finally {
     await pm2('kill')
   }

@@ -43,6 +43,15 @@ export const releases = {
   incompatible: [newVersion, raise('clientProtocol'), [/@snapshots/g, '@images']],
 }
 
+/**
+ * The replacement that makes a build see this many cores. A preloaded module could not do that, because
+ * holder processes and node threads drop the application's preloads.
+ */
+export const fakeCores = (count) => [
+  /\(0, [\w$]+\.availableParallelism\)\(\)|(?<![.\w])availableParallelism\(\)/g,
+  String(count),
+]
+
 /** Replaces APP/node_modules/ringspun as a package manager would, and returns its folder. */
 export function install(app, replacements = [], from = root) {
   const modules = join(app, 'node_modules')
@@ -64,7 +73,8 @@ export function uninstall(app) {
   rmSync(join(app, 'node_modules'), { recursive: true })
 }
 
-function patch(folder, replacements) {
+/** Applies replacements to a build. Throws if one of them matches nothing in the bundles. */
+export function patch(folder, replacements) {
   const unused = new Set(replacements.map(([pattern]) => pattern))
   for (const name of readdirSync(folder, { recursive: true }).filter((each) => /\.(c?js|json)$/.test(each))) {
     const original = readFileSync(join(folder, name), 'latin1')
@@ -99,6 +109,10 @@ export function buildCommit(commit, folder) {
   const input = execFileSync('git', ['archive', commit, ...inputs], { cwd: root, maxBuffer: 2 ** 28 })
   execFileSync('tar', ['-x'], { cwd: folder, input })
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'junction')
+  // The commit's own CI run checked its types, which takes half of the build's time.
+  const config = JSON.parse(readFileSync(join(folder, 'tsconfig.json'), 'utf8'))
+  Object.assign(config.compilerOptions, { noCheck: true, declaration: false, sourceMap: false })
+  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(config))
   execFileSync(process.execPath, ['scripts/build.mjs'], { cwd: folder, stdio: 'inherit' })
   return folder
 }

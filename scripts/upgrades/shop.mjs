@@ -7,9 +7,9 @@ import { withBackend } from 'bullmq'
 import { Cluster } from 'ringspun'
 import { bullmq, connection } from 'ringspun/bullmq'
 
-const { memory, timeout } = JSON.parse(process.env.SHOP)
+const { memory, nodes, timeout } = JSON.parse(process.env.SHOP)
 const waits = { timeout }
-const cluster = await Cluster.open({ dir: './data', nodes: 3, shared: { lingerMs: 0, memory } })
+const cluster = await Cluster.open({ dir: './data', nodes, shared: { lingerMs: 0, memory } })
 const [accounts, totals] = ['accounts', 'totals'].map((name) => cluster.bucket(name, { exact: true }))
 const [orders, jobs, visits] = ['orders', 'jobs', 'visits'].map((name) =>
   cluster.bucket(name, { conflicts: 'last-write-wins' }),
@@ -79,6 +79,7 @@ const actions = {
       set: (await set.all(waits)).map(Number),
     }
   },
+  nodesUp: () => cluster.status().nodes.filter(({ state }) => state === 'up').length,
   sharesMemory: () => orders.getSync('0') !== undefined,
 }
 

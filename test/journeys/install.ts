@@ -1,11 +1,13 @@
 // Runs once before the journeys: packs the build, and installs the tarball and the everyday tools as an
-// ordinary user. RINGSPUN_BUILD selects the build of another checkout.
+// ordinary user. RINGSPUN_BUILD selects the build of another checkout, and RINGSPUN_CORES makes the installed
+// package see that many cores.
 
 import { randomInt } from 'node:crypto'
 import { chownSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { emptyFolder, installing, pack, run } from '../../scripts/package/tools.mjs'
+import { fakeCores, patch } from '../../scripts/upgrades/releases.mjs'
 
 const tools = [
   'typescript@7',
@@ -38,6 +40,9 @@ export default function install({ provide }) {
     cwd: installed,
     env: { ...env, HOME: folder, TMPDIR: folder },
   })
-  provide('installation', { folder, modules: join(installed, 'node_modules'), user, env })
+  const modules = join(installed, 'node_modules')
+  const cores = Number(process.env.RINGSPUN_CORES ?? availableParallelism())
+  if (cores !== availableParallelism()) patch(join(modules, 'ringspun/dist'), [fakeCores(cores)])
+  provide('installation', { folder, modules, user, env, cores })
   return () => rmSync(folder, { recursive: true, force: true, maxRetries: 20 })
 }

@@ -2,7 +2,7 @@
 // commands. Only the ports differ, because the servers take free ones.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { expect, test } from 'vitest'
+import { expect, inject, test } from 'vitest'
 import { blocksOf, promisedOutput, textOf } from '../docs/pages.js'
 import { Project, privateCopy } from './project.js'
 
@@ -27,6 +27,13 @@ test("the README's program runs on a new, an open and a closed directory", async
     if (state === 'closed') await project.run('ringspun stop --dir ./data')
     expect(linesOf(await project.run('node first.mjs')), state).toEqual(promisedOutput(first))
   }
+})
+
+test("the holder of the README's program runs a node per core, from 3 to 16", async () => {
+  const project = new Project({ 'first.mjs': first }, privateCopy)
+  await project.run('node first.mjs')
+  const { nodes } = JSON.parse(await project.run('ringspun status --json --dir ./data'))
+  expect(nodes).toHaveLength(Math.max(3, Math.min(inject('installation').cores, 16)))
 })
 
 test("without its directory, the README's program writes no file", async () => {
