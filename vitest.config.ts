@@ -4,12 +4,15 @@ import { defineConfig } from 'vitest/config'
 
 const named = (kind: string) => `test/**/*.${kind}.test.ts`
 const suffixed = named('{slow,smoke,system,long}')
+const simulated = 'test/{scenarios,lab/sim}/**/*.slow.test.ts'
+const planted = 'test/lab/sim/planted-*.long.test.ts'
 const journeys = 'test/journeys/*.test.ts'
 /** The checks of the manual read the declaration files of the build. */
 const manual = 'test/docs/+([a-z-]).test.ts'
 const testFiles = readdirSync('test', { recursive: true, encoding: 'utf8' }).map(
   (file) => `test/${file.replaceAll('\\', '/')}`,
 )
+const hourMs = 3_600_000
 /** CI retries a test on real threads only after a timeout. test/support/setup.ts adds that condition. */
 const retry = process.env.CI === undefined ? 0 : 2
 
@@ -60,11 +63,14 @@ export default defineConfig({
         exclude: [suffixed, manual, journeys],
         isolate: false,
       }),
-      singleThreaded({ name: 'slow', include: [named('slow')], isolate: false }),
+      singleThreaded({ name: 'slow', include: [named('slow')], exclude: [simulated], isolate: false }),
+      // CI runs these two projects at low priority, so a test may wait for a core most of the time.
+      singleThreaded({ name: 'simulated', include: [simulated], isolate: false, testTimeout: hourMs }),
+      fromBuild({ name: 'planted', include: [planted], testTimeout: hourMs }),
       ...onRealThreads('smoke', manual),
       ...onRealThreads('system'),
       // Each file gets its own process, because a test that times out can leave its load running.
-      fromBuild({ name: 'long', include: [named('long')], retry }),
+      fromBuild({ name: 'long', include: [named('long')], exclude: [planted], retry }),
       // The journeys use default timeouts and look for stray files, so they run one at a time.
       fromBuild(
         { name: 'journeys', include: [journeys], fileParallelism: false },

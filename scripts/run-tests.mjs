@@ -12,15 +12,15 @@ const projects = (...names) => names.map((name) => `--project=${name}`)
 // The flag --maxWorkers would not override the value that the projects inherit from the configuration.
 const suites = {
   short: { args: projects('unit', 'smoke*'), env: { VITEST_MAX_WORKERS: '3' } },
-  slow: { args: projects('slow') },
+  simulated: { args: projects('simulated', 'planted') },
   system: { args: projects('system*') },
   // Most long tests keep several threads busy. With more files at once, requests time out on two cores.
-  long: { args: projects('long'), env: { RINGSPUN_RUNS: '1', VITEST_MAX_WORKERS: '3' } },
+  long: { args: projects('long', 'slow'), env: { RINGSPUN_RUNS: '1', VITEST_MAX_WORKERS: '3' } },
   all: { args: projects('!journeys'), env: { RINGSPUN_RUNS: '1', VITEST_MAX_WORKERS: '3' } },
   // Measures how much of the actors and their dependencies the simulator covers.
   coverage: {
     args: [
-      ...projects('unit', 'slow'),
+      ...projects('unit', 'slow', 'simulated'),
       ...['test/scenarios', 'test/lab/sim/simulate', 'test/lab/paper'],
       ...['--coverage.enabled', '--coverage.include=src/{actors,base,core}/**/*.ts'],
     ],

@@ -1,17 +1,19 @@
-# `quick` gives a first result within minutes, and `platforms` tests its package on other systems. `check` calls
-# .ci/run, so that the full checks run the same way here and on a maintainer's machine.
+# `quick` gives a first result within minutes, and `platforms` runs `npm test` and tests the package on other
+# systems. `check` calls .ci/run, so that the full checks run the same way here and on a maintainer's machine.
 name: CI
 
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: '17 2 * * *'
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
@@ -26,8 +28,9 @@ jobs:
           cache: npm
       - run: npm ci
       - run: npm run check
-      - run: npm run test:unit
       - run: npm pack && mv ringspun-*.tgz ringspun.tgz
+      - name: Run the unit tests from the source
+        run: rm -r dist && npm run test:unit
       - uses: actions/upload-artifact@v4
         with:
           name: package
@@ -55,7 +58,7 @@ jobs:
     container:
       image: ${{ matrix.image }}
       options: --init
-    timeout-minutes: 15
+    timeout-minutes: 25
     steps:
       - uses: actions/checkout@v5
       # This action installs a build for glibc, so Alpine keeps the Node.js of its image.
@@ -67,10 +70,13 @@ jobs:
         with:
           name: package
       - run: node scripts/package/check-platforms.mjs --tarball ringspun.tgz native
+      # The tests need RocksDB, which has no build for Alpine.
+      - run: npm ci && npm test
+        if: ${{ !matrix.image }}
 
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: ${{ github.event_name == 'schedule' && 300 || 90 }}
     # The script installs Debian packages as root. Its rounds for power failures and full disks mount images,
     # which needs privileges and the host's loop devices.
     container:
@@ -79,7 +85,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The rolling upgrade builds an earlier commit.
+          # The rolling upgrades build earlier commits.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       # A container sees only the loop devices that existed when it started.
@@ -93,4 +99,4 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
           generate-run-shell: false
-      - run: bash .ci/run
+      - run: bash .ci/run ${{ github.event_name == 'schedule' && 'short nightly' || '' }}

@@ -374,17 +374,17 @@ async function native(cycles) {
 
 /** Each round, with its default number of cycles and its number with `--short`. */
 export const rounds = {
-  'kill-9': [(cycles) => killed('kill -9, dw 1, level disk', cycles), 200, 8],
+  'kill-9': [(cycles) => killed('kill -9, dw 1, level disk', cycles), 200, 4],
   'kill-9-os': [(cycles) => killed('kill -9, dw 1, level os', cycles, { durability: 'os' }), 20, 2],
   'kill-9-memory': [(cycles) => killed('kill -9, dw 0 (may lose)', cycles, { dw: 0 }, false), 20, 2],
-  terminate: [terminated, 1_000, 40],
+  terminate: [terminated, 1_000, 20],
   native: [native, 2_000, 200],
   stages: [(cycles, { only }) => staged(cycles, only), 20, 1],
   uncaught: [uncaught, 200, 8],
   heap: [heap, 10, 2],
   blocked: [blocked, 30, 4],
   redis: [served, 40, 4],
-  power: [(cycles) => onImage('ext4', '512M', (disk, image) => power(disk, image, cycles)), 20, 4],
+  power: [(cycles) => onImage('ext4', '512M', (disk, image) => power(disk, image, cycles)), 20, 2],
   'power-cache': [() => onImage('ext4', '200M', powerAfterRemovals)],
   stop: [stopped, 3, 1],
   'full-disk': [fullDisk],

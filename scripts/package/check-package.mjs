@@ -119,8 +119,8 @@ function tryLine(line, home) {
   // One assumption shares memory between this Node and the one that runs this script.
   const env = { ...process.env, OTHER_NODE: process.execPath }
   const assumed = run(node, [join(root, 'test', 'assumptions', 'run.mjs'), dist], { env })
-  // How threads find and wake each other differs most between versions. `npm test` already runs the short
-  // files on the version that runs this script.
+  // How threads find and wake each other differs most between versions. CI already runs the system
+  // tests on the version that runs this script.
   const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs')
   const isOwn = line === process.versions.node.split('.')[0]
   const isOuter = line === lines[0] || line === lines.at(-1)
