@@ -39,10 +39,12 @@ async function startLoad(nats: TestNats, skipsSequenceCheck = false) {
     const before = new Map(load.decided)
     const served = () =>
       hosts.filter((host) => (load.decided.get(host) ?? 0) >= (before.get(host) ?? 0) + 100)
-    return vi.waitFor(
+    const done = vi.waitFor(
       () => expect(served().length, JSON.stringify(load.errors)).toBeGreaterThanOrEqual(count),
       patience,
     )
+    // A caller that gets an unexpected error fails the test at once.
+    return Promise.race([done, ...callers])
   }
   return { hosts: hosts as [RemoteHost, RemoteHost, RemoteHost], load, stop, progress }
 }

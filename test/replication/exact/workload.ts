@@ -25,6 +25,8 @@ interface Counter {
 /** The checker takes 30 requests per key. The rest are for visits after later faults, and the final read. */
 const hotRequestsMax = 22
 const requestsMax = 29
+const expectedCodes =
+  /^(condition-failed|unavailable|expired|deadline|coordinator-lost|home-not-ready|lock-\w+|killed|down)$/
 
 export class Workload {
   readonly errors: Record<string, number> = {}
@@ -48,6 +50,7 @@ export class Workload {
   private async call<R>(host: Caller, method: string, ...args: unknown[]): Promise<Reply<R>> {
     const reply = await host.call<R>(method, ...args)
     if (reply.error) this.errors[reply.error.code] = (this.errors[reply.error.code] ?? 0) + 1
+    if (reply.error && !expectedCodes.test(reply.error.code)) throw new Error(reply.error.message)
     return reply
   }
 
