@@ -136,7 +136,12 @@ export class ClusterCopies implements LocalCopies {
     return this.cluster.core.current.homes.names().filter((bucket) => this.isExact(bucket))
   }
 
-  async merge(key: HomedKey, object: StoredObject, isExact = false): Promise<StoredObject> {
+  merge(key: HomedKey, object: StoredObject): Promise<StoredObject> {
+    return this.store(key, object, false)
+  }
+
+  /** Merges an entry of an ordinary or an exact bucket. */
+  async store(key: HomedKey, object: StoredObject, isExact: boolean): Promise<StoredObject> {
     const { core } = this.cluster
     const isDataType = object.siblings.some(({ type }) => type !== undefined)
     const kind = isExact ? { exact: true } : { conflicts: conflictsOf(object) }

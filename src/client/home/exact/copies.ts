@@ -3,6 +3,7 @@
 //
 // Invariant: `readCopy` includes every entry that was passed to `merge` before the call, or fails.
 
+import { RingspunError } from '../../../base/errors.js'
 import { isLocked } from '../../../core/versions/lock-version.js'
 import { latestOf, merge } from '../../../core/versions/merge.js'
 import type { StoredObject, Timestamp } from '../../../core/versions/object.js'
@@ -71,8 +72,14 @@ export class ExactCopies implements LocalCopies {
 
   async readCopy(key: HomedKey): Promise<StoredObject | undefined> {
     const pending = this.merging.get(key)
-    if (pending !== undefined) await this.mergeExact(key, pending.object)
-    return this.copies.read(plainName(key))
+    if (pending === undefined) return this.copies.read(plainName(key))
+    try {
+      return await this.mergeExact(key, pending.object)
+    } catch (error) {
+      // A value that does not fit into this host's nodes can still be read, replaced and deleted.
+      if (error instanceof RingspunError && error.code === 'value-too-large') return pending.object
+      throw error
+    }
   }
 
   merge(key: HomedKey, object: StoredObject): Promise<StoredObject> {
@@ -99,7 +106,7 @@ export class ExactCopies implements LocalCopies {
     const earlier = this.merging.get(key)
     const object = merge(earlier?.object, incoming, 'last-write-wins')
     if (earlier?.done !== undefined && object === earlier.object) return earlier.done
-    const done = this.copies.merge(plainName(key), object, true)
+    const done = this.copies.store(plainName(key), object, true)
     const merging: Merging = { object, done }
     this.merging.set(key, merging)
     try {

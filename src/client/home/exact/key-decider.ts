@@ -10,7 +10,7 @@
 
 import { isTemporary, RingspunError } from '../../../base/errors.js'
 import type { Millis } from '../../../base/units.js'
-import { latestOf } from '../../../core/versions/merge.js'
+import { latestOf, merge } from '../../../core/versions/merge.js'
 import type { StoredObject, VersionVector } from '../../../core/versions/object.js'
 import { liveSiblings } from '../../../core/versions/read.js'
 import { encodeEntry, homeKeyOf, readEntry, versionsOf } from '../../../replication/entry.js'
@@ -161,8 +161,9 @@ export class KeyDecider {
     const remote = entry && readEntry(entry.bytes)
     if (entry !== undefined && remote?.key !== key)
       throw new RingspunError('unreadable', `the home has a corrupt entry, with revision ${revision}`)
-    if (remote !== undefined) await sync.receive(name, revision, remote, true)
-    const object = withoutPlaceholder((await this.parts.readCopy(key)) ?? remote?.object)
+    if (remote !== undefined) await sync.receive(name, revision, remote, true).catch(this.parts.failed)
+    const copy = await this.parts.readCopy(key)
+    const object = withoutPlaceholder(remote ? merge(copy, remote.object, 'last-write-wins') : copy)
     return { revision, writers: remote?.object.clock ?? [], object, confirmation }
   }
 
