@@ -438,14 +438,8 @@ function* makeNodeDirectory(
     yield* writeJsonSteps(join(path, ownerFile), { cluster: id, node }, true)
 }
 
-/**
- * The files that a directory may contain and still count as empty: leftovers of an interrupted first open,
- * and files that file systems, file managers and Git repositories put into new directories.
- */
-const ignored: readonly string[] = [
-  lockFileName,
-  `${identityFile}.new`,
-  processesFolder,
+/** The files that file systems, file managers and Git repositories put into new directories. */
+export const incidentalFiles: readonly string[] = [
   'lost+found',
   '.gitkeep',
   '.keep',
@@ -454,6 +448,8 @@ const ignored: readonly string[] = [
   'Thumbs.db',
   'desktop.ini',
 ]
+/** A directory with only these files counts as empty. An interrupted first open leaves the last three. */
+const ignored = [...incidentalFiles, lockFileName, `${identityFile}.new`, processesFolder]
 
 /** Creates the directory if it is missing. Returns true if it contains no cluster. */
 function prepareDirectory(dir: string): boolean {

@@ -10,11 +10,10 @@ import { existsSync, mkdirSync, readdirSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { RingspunError } from '../../base/errors.js'
 import { renameWithRetry } from '../../base/system/rename.js'
+import { incidentalFiles } from '../../storage/data-directory.js'
 import { makeDirectory, removeDirectory, syncDirectory } from '../../storage/directories.js'
 
 const stageName = 'restore.part'
-/** A newly formatted volume contains this directory. */
-const lostAndFound = 'lost+found'
 /** The identity file and its second copy. Either one is enough to open the directory. */
 const isIdentity = (name: string): boolean => name.startsWith('ringspun.json')
 
@@ -43,7 +42,7 @@ export function checkDestination(dir: string, ownEntry?: string): void {
   withTypedError(dir, () => {
     if (!existsSync(dir)) return
     if (!statSync(dir).isDirectory()) throw invalid(dir, 'exists and is not a directory')
-    const names = readdirSync(dir).filter((name) => name !== lostAndFound && name !== ownEntry)
+    const names = readdirSync(dir).filter((name) => !incidentalFiles.includes(name) && name !== ownEntry)
     if (names.includes(stageName) && !names.some(isIdentity))
       throw invalid(dir, 'holds a restore that is running or was interrupted: empty it if none is running')
     if (names.length > 0) throw invalid(dir, 'is not empty: restore into a new directory or an empty one')
