@@ -5,6 +5,7 @@
 //
 // Invariant: an incarnation's number is on disk before it issues its first dot.
 
+import { assert } from '../../base/assert.js'
 import { copyBytes, isBytes } from '../../base/bytes.js'
 import type { Incarnation, Key, Millis, Partition } from '../../base/units.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
@@ -120,6 +121,7 @@ function startIncarnation(sources: RecoverySources, done: Recovery): void {
   if (full !== undefined && (verdict.amnesia || sources.meta === undefined)) return fail('to write', full)
   if (adopted === undefined) memory.hasAllRows = sources.newborn || sources.isMemoryAlone
   if (verdict.lacksSince !== undefined) memory.isNodeComplete = false
+  assertSucceeds(sources, verdict, meta)
 
   const writeRows: Done = (error) => {
     if (error !== undefined) fail('to write', error)
@@ -149,6 +151,25 @@ function startIncarnation(sources: RecoverySources, done: Recovery): void {
   if (sources.repair !== undefined) sources.repair.run(sources, rewrite)
   else if (adopted !== undefined && verdict.amnesia) rewrite(undefined)
   else writeRows(undefined)
+}
+
+/** Checks the meta row of a new incarnation against everything that the earlier ones left. */
+function assertSucceeds(sources: RecoverySources, { amnesia }: Verdict, next: Meta): void {
+  const { meta, adopted, highWater = 0, peersSaw, full, isMemoryAlone, newborn } = sources
+  const known = Math.max(meta?.sequence ?? 0, highWater, peersSaw)
+  assert(full !== undefined || next.sequence > known, 'a batch number is never reused')
+  assert(
+    next.stampFloor >= Math.max(sources.latestStamp, adopted?.latestStamp ?? 0),
+    'a new incarnation issues timestamps above all stored ones',
+  )
+  assert((next.purgedUntil ?? 0) >= (meta?.purgedUntil ?? 0), 'a node never forgets how far it has reaped')
+  assert(!amnesia || next.lacksSince === 0, 'a node that has lost rows compares all objects with its peers')
+  if (meta === undefined || isMemoryAlone || newborn) return
+  assert(amnesia || meta.sequence === known, 'a store that ends before an acknowledged batch has lost rows')
+  assert(
+    adopted !== undefined || next.lacksSince !== undefined || (meta.clean && meta.lacksSince === undefined),
+    'without its memory, a node starts complete only if it was complete at a graceful shutdown',
+  )
 }
 
 /** Determines which acknowledged writes the node may be missing. */
