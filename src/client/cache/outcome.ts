@@ -110,6 +110,7 @@ export async function storeOutcome<T>(
 ): Promise<void> {
   const { entries, tables, settings } = context
   const { leases } = tables
+  if (outcome.type === 'entry' && mayOutliveInvalidation(context, outcome.entry)) return
   if (outcome.type === 'entry' && (await tables.beginStoring(lease, 2 * writeMsMax))) {
     const removed = hasFailedBefore ? entries.removeOutcome(text) : undefined
     const written = entries.write(key, outcome.entry)
@@ -129,6 +130,15 @@ export async function storeOutcome<T>(
   const isAbandoned = outcome.error instanceof RingspunError && outcome.error.code === 'aborted'
   if (isAbandoned || !(isAwaited || settings.retryAfter > 0)) return
   await entries.writeOutcome(text, failureOf(context, outcome.error))
+}
+
+/** A repair may clear the stored invalidations during a load, so a removed entry is not stored. */
+function mayOutliveInvalidation<T>(
+  { settings, tables, scopeSlots }: LoadContext<T>,
+  entry: CacheEntry,
+): boolean {
+  if (settings.keep !== 'restart') return false
+  return entry.freshUntil(cacheWall(), tables.invalidations, scopeSlots) === Number.NEGATIVE_INFINITY
 }
 
 /**
