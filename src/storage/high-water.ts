@@ -26,6 +26,7 @@ import {
   fstatSync,
   openSync,
   readSync,
+  statSync,
   writeSync,
 } from 'node:fs'
 import { crc32 } from 'node:zlib'
@@ -102,6 +103,11 @@ export function readHighWater(path: string): Slot | undefined {
   }
 }
 
+/** Returns `HighWaterFile.isUnused` without opening the file. */
+export function isHighWaterUnused(path: string): boolean {
+  return existsSync(path) && statSync(path).size === 0
+}
+
 /** Returns a batch that is known to have been fsynced. A store that ends before it is corrupt. */
 export function syncedBatchOf(slot: Slot | undefined, meta: Meta | undefined): number {
   if (slot === undefined || meta === undefined) return slot?.synced ?? 0
@@ -122,7 +128,7 @@ function explained<T>(path: string, task: () => T): T {
 function open(path: string): HighWaterFile {
   const isMissing = !existsSync(path)
   const file = openSync(path, openFlags, 0o600)
-  const isUnused = !isMissing && fstatSync(file).size === 0
+  const isUnused = !isMissing && isHighWaterUnused(path)
   const first = readSlot(file, 0)
   const second = readSlot(file, secondSlotAt)
   const firstIsLast = first !== undefined && (second === undefined || first.sequence >= second.sequence)

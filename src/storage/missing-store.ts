@@ -38,6 +38,11 @@ export function storeFoldersIn(dir: string): string[] {
   return [...names.filter((name) => name === objectsFolder), ...asideNumbers(names).map(asideName)]
 }
 
+/** Returns the names of a node's set-aside stores, oldest first, except for those in `except`. */
+export function olderStoresIn(dir: string, except: readonly string[] = []): string[] {
+  return storeFoldersIn(dir).filter((name) => name !== objectsFolder && !except.includes(name))
+}
+
 /** Whether any node of the data directory has a store, including one that was set aside. */
 export function hasStores(dir: string): boolean {
   const hasAny = (node: string) =>
@@ -76,7 +81,9 @@ export function isDrained(folder: string): boolean {
 }
 
 export function markDrained(folder: string): void {
-  if (existsSync(folder)) writeFileSync(join(folder, drainedFile), '', { mode: 0o600 })
+  if (!existsSync(folder)) return
+  writeFileSync(join(folder, drainedFile), '', { mode: 0o600 })
+  syncDirectory(folder)
 }
 
 /** Deletes the drained stores in a node's directory that exceed the limit. */

@@ -5,6 +5,7 @@
 
 import { existsSync, realpathSync } from 'node:fs'
 import { dirname, join, resolve, sep } from 'node:path'
+import { isBackedUp } from '../../client/catalog/internal-buckets.js'
 import type { BucketLoss, KeyRange } from '../../client/operator/salvage/closed-buckets.js'
 import {
   type DirectoryReport,
@@ -37,7 +38,7 @@ Verifies every store and log in a closed data directory, without changing it. It
 of each node, and whether every key still has an intact copy. For a running cluster, use verify.
 
 The exit code is 0 if the directory is intact, 1 if it has faults but every key has an intact copy,
-and 2 if keys may be lost.
+and 2 if keys may be lost or the directory does not open.
 
 Options:
 ${optionLines(options)}
@@ -71,7 +72,7 @@ async function runCheck(args: readonly string[]): Promise<number> {
   const conclusions = {
     intact: `The directory is intact: ${keys}`,
     repairable: `Every key has an intact copy: ${keys}. A running node repairs its store when it meets a fault`,
-    lost: `Keys may be lost. Restore a backup, or save the readable ${keys} with ringspun salvage`,
+    lost: `${report.losses.length > 0 ? 'Keys may be lost. ' : ''}Restore a backup, or save the readable ${keys} with ringspun salvage`,
   }
   printReport(given, report, conclusions[report.verdict])
   return exitCodes[report.verdict]
@@ -89,7 +90,7 @@ async function runSalvage(args: readonly string[]): Promise<number> {
     const { report, head, buckets } = await readWithProgress(dir, { onObject: spool.add.bind(spool) })
     await writeAtomically(file, spool.frames(head, buckets))
     const isLost = report.verdict === 'lost'
-    const caveat = isLost ? 'Keys may be lost in the ranges above' : 'No key is lost'
+    const caveat = report.losses.length > 0 ? 'Keys may be lost in the ranges above' : 'No key is lost'
     printReport(given, report, `Saved ${describeKeys(report)} to ${file}. ${caveat}`)
     return isLost ? exitCodes.lost : 0
   } finally {
@@ -122,10 +123,19 @@ function printReport(given: Arguments, report: DirectoryReport, conclusion: stri
     `node ${node}: ${faults.length === 0 ? 'intact' : 'corrupt'}, ${plural(objects, 'readable object')}`,
     ...faults.map(({ file, reason }) => `  ${file}: ${reason}`),
   ])
-  print([...nodes, ...report.losses.flatMap(describeLoss), conclusion])
+  const { losses, refusal } = report
+  const saved = losses.filter(({ bucket }) => isBackedUp(bucket))
+  print([
+    ...nodes,
+    ...saved.flatMap(describeLoss),
+    ...(saved.length < losses.length ? ['locks and unfinished transactions may be lost'] : []),
+    ...(refusal ? [`The directory does not open: ${refusal.message}`, `Remedy: ${refusal.remedy}`] : []),
+    conclusion,
+  ])
 }
 
-function describeLoss({ bucket, ranges }: BucketLoss): string[] {
+function describeLoss({ bucket, isTotal, ranges }: BucketLoss): string[] {
+  if (isTotal) return [`bucket ${bucket}: any key may be missing or outdated, and deleted keys may be back`]
   const more = ranges.length - rangesShownMax
   return [
     `bucket ${bucket}: in ${plural(ranges.length, 'range')}, keys may be missing or outdated, and deleted keys may be back`,

@@ -77,6 +77,12 @@ export class BucketGenerations {
     return new Promise((resolve, reject) => this.waiting.push({ bucket, resolve, reject }))
   }
 
+  /** Clears the buckets without waiting for clients without shared memory. It must run in the queue. */
+  *beginUnconfirmed(buckets: readonly string[]): DiskSteps {
+    yield* this.beginGenerations(new Set(buckets))
+    void this.ports.confirm()
+  }
+
   private *beginAll(): DiskSteps {
     const { waiting } = this
     this.waiting = []

@@ -17,14 +17,14 @@ import { isDecidedByHome } from '../home/exact/route.js'
 import { type Given, resolveProperties } from './given-properties.js'
 
 /** The key of the `FileSummary`. It is not a valid bucket name. */
-export const everyBucket = '*'
+const everyBucket = '*'
 /** The feature that a directory requires after its first clear. It then always has a buckets.json. */
 const generationsFeature = 'generations'
 /**
  * The indexes of each bucket. They have their own file so that earlier versions, which do not support
  * indexes, can ignore it and still open the directory.
  */
-const indexesFile = 'indexes.json'
+export const indexesFile = 'indexes.json'
 /** The feature a directory requires once it has an exact bucket, which older versions would see as plain. */
 const exactFeature = 'exact'
 /** Required once an exact bucket has a home. Older versions would report such a bucket as corrupt. */
@@ -54,7 +54,7 @@ export interface CatalogStore {
   save(catalog: StoredCatalog, write: CatalogWrite): DiskSteps
 }
 
-export interface FileSummary {
+interface FileSummary {
   /** The file has the mode of every bucket with objects. */
   readonly named?: true
   /** The file lists every bucket with objects. Releases that do not maintain the list remove this field. */
@@ -69,18 +69,15 @@ interface StoredBucket extends Given {
   readonly generation?: number
 }
 
-export class CatalogFiles implements CatalogStore {
+/** Loads the catalog. The commands that read a closed directory use it without `CatalogFiles`. */
+export class CatalogReader {
   /** True while indexes.json may still have the indexes of a dropped bucket. */
-  private hasDroppedIndexes = false
+  protected hasDroppedIndexes = false
 
   constructor(
-    private readonly directory: DataDirectory,
-    private readonly settings: ClusterSettings,
+    protected readonly directory: DirectoryFiles & { readonly created?: boolean },
+    protected readonly settings: ClusterSettings,
   ) {}
-
-  get queue(): DiskQueue {
-    return this.directory.queue
-  }
 
   load(): StoredCatalog {
     const { directory, settings } = this
@@ -99,11 +96,6 @@ export class CatalogFiles implements CatalogStore {
       else given.set(name, this.checkStored(name, properties))
     }
     this.loadIndexes(given, dropped)
-    const homed = [...given].find(([, { home }]) => home === 'all')
-    if (settings.home === undefined && homed !== undefined) {
-      const reason = `${directory.path} has buckets with a home (${homed[0]}): open it with the same home option as before`
-      throw new RingspunError('option-invalid', reason, { option: 'home' })
-    }
     const creations = Object.entries(summary.creations ?? {}).filter(([, each]) => Number.isInteger(each))
     const { created } = directory
     const hasModes = summary.named === true || (created && settings.defaults.conflicts === 'last-write-wins')
@@ -141,6 +133,27 @@ export class CatalogFiles implements CatalogStore {
     } catch (error) {
       throw corruptFile(this.directory.path, indexesFile, '', error)
     }
+  }
+}
+
+export class CatalogFiles extends CatalogReader implements CatalogStore {
+  constructor(
+    protected override readonly directory: DataDirectory,
+    settings: ClusterSettings,
+  ) {
+    super(directory, settings)
+  }
+
+  get queue(): DiskQueue {
+    return this.directory.queue
+  }
+
+  override load(): StoredCatalog {
+    const catalog = super.load()
+    const homed = [...catalog.given].find(([, { home }]) => home === 'all')
+    if (this.settings.home !== undefined || homed === undefined) return catalog
+    const reason = `${this.directory.path} has buckets with a home (${homed[0]}): open it with the same home option as before`
+    throw new RingspunError('option-invalid', reason, { option: 'home' })
   }
 
   *save(catalog: StoredCatalog, write: CatalogWrite): DiskSteps {
@@ -199,7 +212,7 @@ function hasQuorums({ n, r, w, dw }: Given): boolean {
  * Reads the stored properties. A malformed file is refused, because falling back to defaults could weaken the
  * guarantees of writes.
  */
-export function readBuckets(directory: DirectoryFiles): Readonly<Record<string, StoredBucket>> {
+function readBuckets(directory: DirectoryFiles): Readonly<Record<string, StoredBucket>> {
   const stored = directory.readJson(file)
   if (stored === undefined) {
     if (!directory.identity.needs.includes(generationsFeature)) return {}

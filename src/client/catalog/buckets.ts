@@ -106,11 +106,15 @@ export class Buckets {
     private readonly owner?: CatalogOwner,
   ) {
     this.queue = store?.queue ?? new DiskQueue()
-    if (store === undefined) return
-    const { coverage, given, generations, creations, dropped } = store.load()
+    if (store !== undefined) this.load(store)
+  }
+
+  /** Fills an empty catalog. */
+  load(source: Pick<CatalogStore, 'load'>): void {
+    const { coverage, given, generations, creations, dropped } = source.load()
     this.coverage = coverage
-    this.creations = new Map(creations)
-    this.dropped = new Set(dropped)
+    for (const [name, creation] of creations) this.creations.set(name, creation)
+    for (const name of dropped) this.dropped.add(name)
     this.recorded = new Set(given.keys())
     for (const [name, generation] of generations) this.generations.stored.set(name, generation)
     for (const [name, properties] of given) this.apply(name, properties)

@@ -22,17 +22,33 @@ export function repairOptionsOf(directory: DataDirectory, buckets: Buckets): Rep
     write: (record) => writeRecord(directory, record),
     nodeDirectory: (node) => directory.nodeDirectory(node),
     isCleared: (prefix) => generationOfPrefix(prefix.slice(0, -1)) < generationOf(bucketOf(prefix as Key)),
-    buckets() {
-      const durable = buckets.names().flatMap((name): DurableBucket[] => {
-        const { n, durability } = buckets.inspect(name)
-        const prefix = bucketPrefix(name, generationOf(name))
-        return isCacheBucket(name) || durability === 'memory' ? [] : [{ prefix, n }]
-      })
-      // The first releases did not list every bucket that has objects.
-      const mayHaveOthers = missingFrom(buckets) !== undefined && directory.identity.createdBy === '0.1.0'
-      return mayHaveOthers ? [...durable, { prefix: '', n: buckets.settings.defaults.n }] : durable
+    buckets: () => durableBuckets(directory, buckets),
+    clearCaches(matches) {
+      const names = persistentCaches(buckets, matches)
+      if (names.length > 0) buckets.queue.runNow(buckets.generations.beginUnconfirmed(names))
     },
   }
+}
+
+/** Returns the prefix of the bucket's keys on disk. */
+export function storedPrefix(buckets: Buckets, name: string): string {
+  return bucketPrefix(name, buckets.generations.stored.get(name) ?? 0)
+}
+
+export function durableBuckets({ identity }: DirectoryFiles, buckets: Buckets): DurableBucket[] {
+  const durable = buckets.names().flatMap((name): DurableBucket[] => {
+    const { n, durability } = buckets.inspect(name)
+    return isCacheBucket(name) || durability === 'memory' ? [] : [{ prefix: storedPrefix(buckets, name), n }]
+  })
+  // The first releases did not list every bucket that has objects.
+  const mayHaveOthers = missingFrom(buckets) !== undefined && identity.createdBy === '0.1.0'
+  return mayHaveOthers ? [...durable, { prefix: '', n: buckets.settings.defaults.n }] : durable
+}
+
+/** Returns the buckets of the caches with `keep: 'restart'` whose prefixes match. */
+export function persistentCaches(buckets: Buckets, matches: (prefix: string) => boolean): string[] {
+  const isPersistent = (name: string) => isCacheBucket(name) && buckets.inspect(name).durability !== 'memory'
+  return buckets.names().filter((name) => isPersistent(name) && matches(storedPrefix(buckets, name)))
 }
 
 export function readDamageRecord(directory: DirectoryFiles): DamageRecord {

@@ -4,13 +4,14 @@
 // Invariants: a change takes effect only once it is stored. A gap is recorded together with the loss that it
 // causes. No gap ends while any node has yet to read its sources.
 
+import { assert } from '../../base/assert.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { DamageRecord, Loss, Repair, RepairSource } from '../../storage/damage-record.js'
-import { purgedUntilOf } from '../../storage/meta.js'
-import { everyRow, includesAll } from '../../storage/row-ranges.js'
+import { type Meta, purgedUntilOf } from '../../storage/meta.js'
+import { everyRow, includesAll, type RowRanges } from '../../storage/row-ranges.js'
 import { unionOf } from '../../storage/salvage/gaps.js'
-import { uncoveredRows } from './coverage.js'
+import { type Origin, touchesCache, uncoveredRows } from './coverage.js'
 import { LostKeys } from './lost-keys.js'
 import type { Survey } from './survey.js'
 
@@ -25,6 +26,8 @@ export interface LedgerPorts {
   readonly buckets: () => readonly DurableBucket[]
   /** Needed only for stores that an earlier release wrote. */
   readonly reapAfterMs?: Millis
+  /** Durably clears the persistent caches whose prefixes match, or throws. */
+  readonly clearCaches?: (matches: (prefix: string) => boolean) => void
   /** Stores the record durably, or throws. */
   readonly write: (record: DamageRecord) => void
 }
@@ -33,6 +36,8 @@ export interface Damage extends Survey {
   readonly node: NodeId
   /** The name that the store will get when it is set aside, or undefined if it is missing. */
   readonly source: string | undefined
+  /** The stores that version 0.1.0 set aside without copying them. */
+  readonly abandoned?: readonly string[]
 }
 
 export class RepairLedger {
@@ -45,15 +50,34 @@ export class RepairLedger {
     return this.record.repairs.find((repair) => repair.node === node)
   }
 
-  /** Whether these damages leave no store that can vouch for anything, although there was data to keep. */
+  sourcesOf(node: NodeId): string[] {
+    return this.repairOf(node)?.sources.map(({ name }) => name) ?? []
+  }
+
+  /**
+   * Whether these damages leave no store that can vouch for anything, although there was data to keep. Hidden
+   * damage does not count, so the result does not depend on how much of each store has been read.
+   */
   isTotalLoss(damages: readonly Damage[]): boolean {
     const isLost = (node: NodeId) =>
-      damages.some((damage) => damage.node === node && includesAll(damage.gaps, everyRow))
+      damages.some((damage) => damage.node === node && damage.isEvident && includesAll(damage.gaps, everyRow))
     return this.ports.ring().nodes.every(isLost) && this.ports.buckets().length > 0
+  }
+
+  /** Updates the record from the stores of a cluster that is opening. Call it before `noteDamage`. */
+  noteOpened(stores: readonly { readonly node: NodeId; readonly meta: Meta | undefined }[]): void {
+    for (const { node } of this.record.repairs) if (!this.ports.ring().nodes.includes(node)) this.finish(node)
+    for (const { node, meta } of stores) {
+      // An earlier release was refilling this store, which cannot vouch for any row yet.
+      const isRefilling = meta?.lacksSince === 0 && meta.purgedUntil === undefined
+      if (isRefilling && this.repairOf(node) === undefined) this.noteRefill(node)
+    }
   }
 
   /** Call this before the stores are set aside. */
   noteDamage(damages: readonly Damage[]): void {
+    if (damages.length === 0) return
+    this.clearCaches(unionOf(damages.flatMap(({ gaps }) => gaps)))
     const repairs = this.repairsWith(damages.map((damage) => this.repairFor(damage)))
     let { purgedUntil, stampFloor } = this.record
     for (const { meta, latestStamp } of damages) {
@@ -66,17 +90,25 @@ export class RepairLedger {
   /** Records that a node needs all its data from its peers, without recording a loss. */
   noteRefill(node: NodeId): void {
     const repair: Repair = { node, gaps: everyRow, sources: [], stage: 'copying', discardedCopies: 0 }
+    this.clearCaches(everyRow)
     this.store({ repairs: this.repairsWith([repair]) })
   }
 
-  private repairFor({ node, gaps, source }: Damage): Repair {
+  /** This precedes the record, because a gap is not found again once it is recorded. */
+  private clearCaches(gaps: RowRanges): void {
+    this.ports.clearCaches?.((prefix) => touchesCache(gaps, prefix, this.ports.ring().partitions))
+  }
+
+  private repairFor({ node, gaps, source, abandoned = [] }: Damage): Repair {
+    assert(!this.sourcesOf(node).some((name) => name === source), 'a store is set aside under an unused name')
     const earlier = this.repairOf(node)
     const sources: RepairSource[] = (earlier?.sources ?? []).map((each) => ({
       ...each,
       gaps: unionOf([...each.gaps, ...gaps]),
     }))
+    sources.unshift(...abandoned.map((name) => ({ name, gaps: everyRow })))
     if (source !== undefined) sources.push({ name: source, gaps })
-    const allGaps = unionOf([...(earlier?.gaps ?? []), ...gaps])
+    const allGaps = abandoned.length > 0 ? everyRow : unionOf([...(earlier?.gaps ?? []), ...gaps])
     return { node, gaps: allGaps, sources, stage: 'copying', discardedCopies: 0 }
   }
 
@@ -152,12 +184,47 @@ export class RepairLedger {
 
   private store(change: Partial<DamageRecord>): void {
     const record = { ...this.record, ...change }
+    this.assertFollows(record)
     this.ports.write(record)
     this.record = record
+  }
+
+  private assertFollows(next: DamageRecord): void {
+    const { purgedUntil, stampFloor, repairs } = this.record
+    assert(
+      next.purgedUntil >= purgedUntil && next.stampFloor >= stampFloor,
+      'the recorded timestamps never decrease',
+    )
+    for (const node of this.ports.ring().nodes) {
+      const before = this.repairOf(node)
+      const after = next.repairs.find((repair) => repair.node === node)
+      if (before === undefined || after?.gaps === before.gaps) continue
+      if (after === undefined)
+        assert(
+          repairs.every(({ stage }) => stage === 'syncing'),
+          'no gap ends while a node has yet to read its sources',
+        )
+      else assert(includesAll(after.gaps, unionOf(before.gaps)), 'a gap never shrinks before its repair ends')
+    }
   }
 }
 
 /** Returns the node's repair if the node must read its sources before it starts. */
 export function pendingRepairOf({ repairs }: DamageRecord, node: NodeId): Repair | undefined {
   return repairs.find((repair) => repair.node === node && repair.stage !== 'syncing')
+}
+
+/** Returns the stores that the node must read before it starts, newest first. `setAside` is oldest first. */
+export function sourcesToRead(
+  record: DamageRecord,
+  node: NodeId,
+  setAside: readonly string[],
+): (RepairSource & Origin)[] {
+  const sources = pendingRepairOf(record, node)?.sources
+  if (sources === undefined) return []
+  const isWanted = (name: string) => record.losses.length > 0 && !sources.some((each) => each.name === name)
+  return [
+    ...setAside.filter(isWanted).map((name) => ({ name, gaps: everyRow, isLastResort: true })),
+    ...sources.map((source) => ({ ...source, isLastResort: false })),
+  ].reverse()
 }

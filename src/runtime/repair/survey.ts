@@ -14,6 +14,10 @@ import type { Row, RowKey } from '../../storage/store.js'
 
 export interface Survey {
   readonly gaps: RowRanges
+  /** True if every start notices the damage. Other damage stays hidden until its rows are read. */
+  readonly isEvident: boolean
+  /** The number of objects that were already corrupt when the store wrote them. */
+  readonly corruptObjects: number
   readonly meta: Meta | undefined
   readonly latestStamp: Timestamp
   /**
@@ -38,6 +42,7 @@ export class Surveyor {
     private readonly ring: Ring,
     gaps: RowRanges,
     private readonly meta: Meta | undefined,
+    private readonly isEvident = true,
   ) {
     this.gaps = meta === undefined ? everyRow : gaps
   }
@@ -59,9 +64,11 @@ export class Surveyor {
   }
 
   result(): Survey {
-    const { meta, latestStamp, fewestCopies } = this
+    const { isEvident, meta, latestStamp, fewestCopies } = this
     return {
       gaps: unionOf([...this.gaps, ...this.corruptRows.map(onlyRow)]),
+      isEvident,
+      corruptObjects: this.corruptRows.length,
       meta,
       latestStamp,
       fewestCopies,
@@ -71,5 +78,5 @@ export class Surveyor {
 
 /** Returns the survey of a store that is known to have lost a batch, which may have changed any row. */
 export function asOutdated(survey: Survey): Survey {
-  return { ...survey, gaps: everyRow, fewestCopies: new Map() }
+  return { ...survey, gaps: everyRow, isEvident: true, fewestCopies: new Map() }
 }

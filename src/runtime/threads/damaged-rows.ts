@@ -1,14 +1,14 @@
-// Reads the objects and hints of a corrupt store in a node's thread. It yields to the event loop between
-// pages, because the thread may be shared.
+// Reads the objects and hints of a corrupt store for a survey or a repair. It yields to the event loop
+// between pages, because the thread may be shared.
 
-import { RingspunError } from '../../base/errors.js'
-import type { Ring } from '../../core/ring/ring.js'
-import type { Meta } from '../../storage/meta.js'
+import type { Slot } from '../../storage/high-water.js'
 import { allHintBounds, allObjectBounds } from '../../storage/row-keys.js'
 import { everyRow, includesAll, type RowRanges } from '../../storage/row-ranges.js'
-import { openStoreReader, type StoreReader } from '../../storage/salvage/store-reader.js'
+import { openJudgedStore, openRecoverable } from '../../storage/salvage/judged-store.js'
+import { openStoreReader, type ReaderOptions, type StoreReader } from '../../storage/salvage/store-reader.js'
 import type { Row } from '../../storage/store.js'
 import type { RowSource } from '../repair/copy-rows.js'
+import type { Origin } from '../repair/coverage.js'
 import { type Survey, Surveyor } from '../repair/survey.js'
 import { setImmediate } from './clock.js'
 
@@ -16,30 +16,40 @@ const pageRows = 1024
 const pageBytes = 2 * 1024 * 1024
 
 export class DamagedRows {
-  readonly gaps: RowRanges
-  readonly meta: Meta | undefined
   private readonly rows: Iterator<Row>
 
-  /** Reading fails once `hasEnded` returns true. */
-  static async open(folder: string, ring: Ring, hasEnded: () => boolean): Promise<DamagedRows> {
-    const checkRunning = () => {
-      if (hasEnded()) throw new RingspunError('closed', 'the node was stopped while it repaired its store')
-    }
-    return new DamagedRows(await openStoreReader(folder, { ring, onProgress: checkRunning }), checkRunning)
+  /** `mark` is the last update of the node's high-water file. `onProgress` may also cancel any later page. */
+  static async open(folder: string, mark: Slot | undefined, options: ReaderOptions): Promise<DamagedRows> {
+    return new DamagedRows(await openJudgedStore(folder, mark, options), options)
+  }
+
+  /** Opens a store for which `gaps` have been recorded. */
+  static async openSource(
+    folder: string,
+    gaps: RowRanges,
+    mark: Slot | undefined,
+    options: ReaderOptions,
+  ): Promise<DamagedRows> {
+    // The files alone may look intact. Within a gap, the reader also searches the obsolete logs.
+    if (includesAll(gaps, everyRow))
+      return new DamagedRows(
+        await openStoreReader(folder, { ...options, outdated: 'it was set aside' }),
+        options,
+      )
+    // The high-water file may belong to the new store by now, so it is consulted only about a broken log.
+    return new DamagedRows(await openRecoverable(folder, mark, options), options)
   }
 
   private constructor(
-    private readonly reader: StoreReader,
-    private readonly checkRunning: () => void,
+    readonly reader: StoreReader,
+    private readonly options: ReaderOptions,
   ) {
-    this.gaps = reader.gaps
-    this.meta = reader.meta
     this.rows = objectsAndHints(reader)
   }
 
   private async nextPage(): Promise<Row[]> {
     await new Promise((resolve) => setImmediate(resolve))
-    this.checkRunning()
+    this.options.onProgress?.(0)
     const page: Row[] = []
     for (let bytes = 0; page.length < pageRows && bytes < pageBytes; ) {
       const next = this.rows.next()
@@ -50,18 +60,16 @@ export class DamagedRows {
     return page
   }
 
-  async survey(ring: Ring): Promise<Survey> {
-    const surveyor = new Surveyor(ring, this.gaps, this.meta)
+  async survey(): Promise<Survey> {
+    const { gaps, meta, isEvident } = this.reader
+    const surveyor = new Surveyor(this.options.ring, gaps, meta, isEvident)
     for (let page = await this.nextPage(); page.length > 0; page = await this.nextPage()) surveyor.add(page)
     return surveyor.result()
   }
 
-  /** `gaps` are those that were recorded for this store. */
-  asSource(gaps: RowRanges): RowSource {
-    // The files alone may look intact. Within a gap, the reader also searches the obsolete logs.
-    if (includesAll(gaps, everyRow)) this.reader.expectBatch(Number.POSITIVE_INFINITY)
+  asSource(origin: Origin): RowSource {
     return {
-      gaps,
+      ...origin,
       nextPage: (done) =>
         void this.nextPage().then(
           (rows) => done(undefined, rows),

@@ -17,30 +17,26 @@ import { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import type { Compaction } from '../../storage/compaction.js'
 import { syncDirectoryAsync } from '../../storage/directories.js'
 import { createFaultyStore, type Fault } from '../../storage/faulty-store.js'
-import {
-  type HighWaterFile,
-  highWaterFile,
-  openHighWater,
-  type Slot,
-  syncedBatchOf,
-} from '../../storage/high-water.js'
+import { type HighWaterFile, highWaterFile, openHighWater, type Slot } from '../../storage/high-water.js'
 import type { Meta } from '../../storage/meta.js'
-import { objectsFolder } from '../../storage/missing-store.js'
+import { objectsFolder, olderStoresIn } from '../../storage/missing-store.js'
 import type { Adopted, Verdict } from '../../storage/recovery.js'
 import { checkpointStore, compactionOf } from '../../storage/redo-log/logged-store.js'
 import { includesAll } from '../../storage/row-ranges.js'
+import type { ReaderOptions } from '../../storage/salvage/store-reader.js'
 import { isCorruption, isDiskFull, type Store, StoreCorruption } from '../../storage/store.js'
 import type { BucketMode } from '../background/bucket-modes.js'
 import type { IncarnationInfo, NodeStorage } from '../ports.js'
 import { RowCopy, type RowSource } from '../repair/copy-rows.js'
-import { pendingRepairOf } from '../repair/ledger.js'
+import { coverageOf } from '../repair/coverage.js'
+import { pendingRepairOf, sourcesToRead } from '../repair/ledger.js'
 import { asOutdated, type Survey } from '../repair/survey.js'
 import { adoptMemory, type NotRecovered, type Recovered, recover } from '../restart/recover.js'
 import { setTimeout, nodeWall as wall } from './clock.js'
 import type { OpenReport, StartFacts } from './control.js'
 import { DamagedRows } from './damaged-rows.js'
 import { newIncarnation } from './incarnation.js'
-import { inspectStore, type StoreFault } from './inspect-store.js'
+import { inspectStore } from './inspect-store.js'
 import { ioThreads } from './io-threads.js'
 import { isPoolShared } from './libuv-pool.js'
 import type { NodeTask } from './node-task.js'
@@ -94,7 +90,9 @@ export class NodeData {
   /** Set if part or all of the store was lost to corruption. */
   private corruption: Error | undefined
   /** Set while the store is too corrupt to be opened. */
-  private fault: StoreFault | undefined
+  private fault: string | undefined
+  /** True if a store that was set aside has more gaps than were recorded for it. */
+  private hasDecayedSource = false
   /** True if every unflushed object in memory is in the store's redo log. */
   private isLogged: boolean
   private objects: SharedArrayBuffer
@@ -184,7 +182,7 @@ export class NodeData {
         if (this.fault === undefined) await this.openIn(dir)
       } catch (error) {
         if (!isCorruption(error as Error)) throw error
-        this.fault = { reason: (error as Error).message, isOutdated: false }
+        this.fault = (error as Error).message
       }
     }
     await ioStarted
@@ -194,7 +192,7 @@ export class NodeData {
     return {
       threadId,
       meta,
-      damage: fault?.reason,
+      damage: fault,
       mayBeEmpty,
       isUnused,
       latestStamp,
@@ -225,19 +223,24 @@ export class NodeData {
     const { store } = this
     this.store = undefined
     if (store !== undefined) await closeStore(store)
-    const rows = await this.readDamaged(objectsFolder)
-    const survey = await rows.survey(this.ring).finally(() => rows.close())
-    const synced = syncedBatchOf(this.highWaterFound, survey.meta)
-    return this.fault?.isOutdated || (survey.meta?.sequence ?? 0) < synced ? asOutdated(survey) : survey
+    const folder = join(this.task.dir as string, objectsFolder)
+    const rows = await DamagedRows.open(folder, this.highWaterFound, this.readerOptions)
+    const survey = await rows.survey().finally(() => rows.close())
+    return this.hasDecayedSource ? asOutdated(survey) : survey
   }
 
-  private readDamaged(folder: string): Promise<DamagedRows> {
-    return DamagedRows.open(join(this.task.dir as string, folder), this.ring, this.hasEnded)
+  private get readerOptions(): ReaderOptions {
+    const onProgress = () => {
+      if (this.hasEnded())
+        throw new RingspunError('closed', 'the node was stopped while it repaired its store')
+    }
+    return { ring: this.ring, onProgress }
   }
 
   /** Opens the store after a survey, or a new one if it has been set aside. */
   reopen(): Promise<void> {
     this.fault = undefined
+    this.hasDecayedSource = false
     this.full = undefined
     return this.openIn(this.task.dir as string)
   }
@@ -259,21 +262,31 @@ export class NodeData {
     const { damage, purgedUntil } = facts
     const repair = pendingRepairOf(damage, this.task.node)
     if (repair === undefined) return this.recoverWith(facts, undefined)
+    const dir = this.task.dir as string
+    const older = olderStoresIn(
+      dir,
+      repair.sources.map(({ name }) => name),
+    )
     const opened: DamagedRows[] = []
     const sources: RowSource[] = []
     try {
-      for (const { name, gaps } of repair.sources) {
-        const rows = await this.readDamaged(name)
+      for (const { name, ...origin } of sourcesToRead(damage, this.task.node, older)) {
+        const rows = await DamagedRows.openSource(
+          join(dir, name),
+          origin.gaps,
+          this.highWaterFound,
+          this.readerOptions,
+        )
         opened.push(rows)
-        if (!includesAll(gaps, rows.gaps)) {
-          this.fault = { reason: `${name} was corrupted further during the repair`, isOutdated: true }
-          throw new StoreCorruption(this.fault.reason)
+        if (!includesAll(origin.gaps, rows.reader.gaps)) {
+          this.hasDecayedSource = true
+          throw new StoreCorruption(`${name} was corrupted further during the repair`)
         }
-        sources.push(rows.asSource(gaps))
+        sources.push(rows.asSource(origin))
       }
       this.isLogged = false
-      const coverage = { ring: this.ring, repairs: damage.repairs, purgedUntil }
-      return await this.recoverWith(facts, new RowCopy(sources, coverage))
+      const coverage = coverageOf(this.ring, damage, purgedUntil)
+      return await this.recoverWith(facts, new RowCopy(sources, coverage, older.length > 0))
     } finally {
       for (const rows of opened) rows.close()
     }

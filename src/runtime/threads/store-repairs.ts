@@ -5,7 +5,7 @@
 // the node that caused it starts.
 
 import { join } from 'node:path'
-import { RingspunError, withRemedy } from '../../base/errors.js'
+import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { Ring } from '../../core/ring/ring.js'
@@ -20,16 +20,22 @@ import {
   setAside,
   spaceMissingToCopy,
 } from '../../storage/missing-store.js'
-import { lastSeenOf, rollbackOf } from '../../storage/recovery.js'
 import { isDiskFull, StoreCorruption } from '../../storage/store.js'
-import { type Damage, pendingRepairOf, RepairLedger } from '../repair/ledger.js'
+import { pendingRepairOf, RepairLedger } from '../repair/ledger.js'
 import { LostKeys } from '../repair/lost-keys.js'
-import { asOutdated, type Survey } from '../repair/survey.js'
 import type { StatusTable } from '../shared/status-table.js'
 import { now } from './clock.js'
 import type { OpenReport } from './control.js'
 import type { CorruptionReports } from './corrupt-store.js'
+import { examineStores } from './examine-stores.js'
 import type { MachineEvents, NodeIncarnation, RepairOptions } from './machine-options.js'
+import {
+  describeDamages,
+  type FoundDamage,
+  type FoundStore,
+  judgeStores,
+  refusalOf,
+} from './store-verdict.js'
 
 /** A repair takes as long as the store is large, so this limit only has to fit a timer. */
 export const repairMsMax: Millis = 2 ** 31 - 1
@@ -47,12 +53,6 @@ interface MachineParts {
   readonly reports: CorruptionReports
   readonly kill: (node: NodeId, reason: Error) => void
 }
-
-export interface OpenedNode extends Pick<OpenReport, 'meta' | 'damage' | 'mayBeEmpty' | 'isUnused'> {
-  readonly node: NodeId
-}
-
-type FoundDamage = Damage & { readonly reason: string }
 
 export class StoreRepairs {
   readonly ledger: RepairLedger
@@ -127,22 +127,26 @@ export class StoreRepairs {
   }
 
   /**
-   * Like `replaceDamaged`, for all nodes of a cluster that is opening. Throws if no store is usable, unless
-   * the operator accepts losses. In that case all stores are read in full, so that no loss surfaces later.
+   * Reads all stores in full and sets the corrupt ones aside, so that no loss surfaces later. Call it before
+   * any store is opened, because an engine discards the parts that it cannot recover.
    */
-  async replaceAtOpen(opened: readonly (OpenedNode & OpenReport)[], acceptsLoss: boolean): Promise<void> {
-    const { ledger } = this
-    const checked = acceptsLoss ? await Promise.all(opened.map((own) => this.scrub(own))) : opened
-    const damages = await this.findDamage(checked)
-    if (!acceptsLoss && ledger.isTotalLoss(damages)) throw noUsableStore(damages)
-    for (const { node } of ledger.record.repairs)
-      if (!this.machine.incarnations.has(node)) ledger.finish(node)
+  async scrub(): Promise<void> {
+    const ring = this.machine.ring()
+    const { stores, damages } = await examineStores(this.options.nodeDirectory, this.ledger, { ring })
+    this.ledger.noteOpened(stores)
+    this.setDamagedAside(damages)
+  }
+
+  /**
+   * Like `replaceDamaged`, for all nodes of a cluster that is opening. Throws if no store is usable, unless
+   * the operator accepts losses.
+   */
+  async replaceAtOpen(opened: readonly (FoundStore & OpenReport)[], acceptsLoss: boolean): Promise<void> {
+    const damages = await this.findDamage(opened)
+    const refusal = refusalOf(this.ledger, damages)
+    if (refusal !== undefined && !acceptsLoss) throw refusal
     const isFull = opened.some(({ onlyReads }) => onlyReads)
-    for (const { node, meta } of opened) {
-      // An earlier release was refilling this store, which cannot vouch for any row yet.
-      const isRefilling = meta?.lacksSince === 0 && meta.purgedUntil === undefined
-      if (isRefilling && !isFull && ledger.repairOf(node) === undefined) ledger.noteRefill(node)
-    }
+    this.ledger.noteOpened(isFull ? [] : opened)
     try {
       await this.replace(damages)
     } catch (error) {
@@ -158,61 +162,43 @@ export class StoreRepairs {
     }
   }
 
-  private async scrub(own: OpenedNode): Promise<OpenedNode> {
-    if (own.meta === undefined) return own
-    const { gaps } = await this.survey(own.node)
-    if (gaps.length > 0) return { ...own, damage: unreadableRows }
-    await this.reopen(own.node)
-    return own
-  }
-
   /** Gives each of these nodes a new store if its store is corrupt. Call it between `open` and `start`. */
-  async replaceDamaged(opened: readonly OpenedNode[]): Promise<void> {
+  async replaceDamaged(opened: readonly FoundStore[]): Promise<void> {
     await this.replace(await this.findDamage(opened))
   }
 
   private async replace(damages: readonly FoundDamage[]): Promise<void> {
+    this.setDamagedAside(damages)
+    await this.announceLosses()
+    await Promise.all(damages.map(({ node }) => this.reopen(node)))
+  }
+
+  private setDamagedAside(damages: readonly FoundDamage[]): void {
+    if (damages.length === 0) return
     const { ledger, machine, options } = this
-    if (damages.length > 0) {
-      const nodes = damages.map(({ node }) => node)
-      this.requireSpace(nodes, `a store is corrupt (${listOf(damages)})`)
-      ledger.noteDamage(damages)
-    }
+    const nodes = damages.map(({ node }) => node)
+    this.requireSpace(nodes, `a store is corrupt (${describeDamages(damages)})`)
+    ledger.noteDamage(damages)
     for (const { node, source, reason } of damages) {
       this.resume(node)
       machine.reports.forget(node)
       machine.events.storeDamaged(node, reason, source && join(options.nodeDirectory(node), source))
     }
-    await this.announceLosses()
-    await Promise.all(damages.map(({ node }) => this.reopen(node)))
   }
 
-  private async findDamage(opened: readonly OpenedNode[]): Promise<FoundDamage[]> {
+  private findDamage(opened: readonly FoundStore[]): Promise<FoundDamage[]> {
     const { status } = this.machine
-    const surveyed = await Promise.all(
-      opened.map(async (own) => {
-        const reason = this.takeCorruption(own.node) ?? own.damage
-        const survey = reason === undefined ? undefined : await this.survey(own.node)
-        return { ...own, reason, survey, meta: survey?.meta ?? own.meta }
-      }),
-    )
-    const damages = surveyed.map(async (own) => {
-      const { node } = own
-      // The other nodes store this number with their batches. They must not forget it while the node starts.
-      const seen = Math.max(status.counter(node, 'sequence'), lastSeenOf(node, surveyed))
-      status.setCounter(node, 'sequence', seen)
-      const rollback = rollbackOf(
-        { ...own, mayBeEmpty: own.mayBeEmpty || (own.isUnused && seen === 0) },
-        seen,
-      )
-      const reason = own.reason ?? rollback
-      if (reason === undefined) return []
-      const survey = own.survey ?? (await this.survey(node))
-      const taken = this.ledger.repairOf(node)?.sources.map(({ name }) => name) ?? []
-      const source = nextAsideName(this.options.nodeDirectory(node), taken)
-      return { ...(rollback === undefined ? survey : asOutdated(survey)), node, source, reason }
+    const stores = opened.map((own) => ({ ...own, damage: this.takeCorruption(own.node) ?? own.damage }))
+    return judgeStores(stores, {
+      survey: (node) => this.controlOf(node).call((control) => control.survey(), repairMsMax),
+      lastSynced(node, remembered) {
+        // The other nodes store this number with their batches, and must not forget it while the node starts.
+        const synced = Math.max(status.counter(node, 'sequence'), remembered)
+        status.setCounter(node, 'sequence', synced)
+        return synced
+      },
+      asideName: (node) => nextAsideName(this.options.nodeDirectory(node), this.ledger.sourcesOf(node)),
     })
-    return (await Promise.all(damages)).flat()
   }
 
   /** Returns the corruption that the node's last incarnation met, if there is space to repair it. */
@@ -239,10 +225,6 @@ export class StoreRepairs {
   private lackOfSpace(nodes: readonly NodeId[]): string | undefined {
     const bytes = spaceMissingToCopy(nodes.map(this.options.nodeDirectory))
     return bytes === 0 ? undefined : `the repair needs ${Math.ceil(bytes / 2 ** 20)} MiB more free space`
-  }
-
-  private survey(node: NodeId): Promise<Survey> {
-    return this.controlOf(node).call((control) => control.survey(), repairMsMax)
   }
 
   private reopen(node: NodeId): Promise<void> {
@@ -341,21 +323,10 @@ export class StoreRepairs {
     if (!this.mayFinish(repair)) return
     const { node, sources } = repair
     const dir = this.options.nodeDirectory(node)
+    // A store that is neither a source nor drained counts as one that was never copied.
+    for (const { name } of sources) markDrained(join(dir, name))
     this.ledger.finish(node)
     this.machine.events.storeRepaired(node)
-    for (const { name } of sources) markDrained(join(dir, name))
     if (this.ledger.record.losses.length === 0) removeOldStores(dir)
   }
-}
-
-function listOf(damages: readonly FoundDamage[]): string {
-  return damages.map(({ node, reason }) => `node ${node}: ${reason}`).join('; ')
-}
-
-function noUsableStore(damages: readonly FoundDamage[]): RingspunError {
-  const problem = `every store is corrupt, missing or out of date (${listOf(damages)})`
-  return withRemedy(
-    new RingspunError('storage-unavailable', `${problem}; see \`ringspun accept-loss --help\``),
-    'put the missing files back or restore a backup; otherwise run `ringspun check`, and then `ringspun accept-loss` to continue with the data that is still readable',
-  )
 }

@@ -10,7 +10,7 @@ import { RingspunError } from '../../base/errors.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { Range } from '../redo-log/logged-store.js'
 import type { Row } from '../store.js'
-import { unionOf } from './gaps.js'
+import { allRows, unionOf } from './gaps.js'
 import type { Scan } from './sorted-changes.js'
 
 export interface Fault {
@@ -37,6 +37,11 @@ const readAheadBytes = 256 * 1024
 
 export class Inspection {
   readonly faults: Fault[] = []
+  /** True if a fault keeps the store from opening, so that every start notices it. */
+  isEvident = false
+  hasBrokenLog = false
+  /** True if the redo log proves that fsynced batches are missing. */
+  hasLostBatches = false
   private readonly ranges: Range[] = []
   private readonly faultCounts = new Map<string, number>()
   private readonly descriptors = new Map<string, number>()
@@ -44,6 +49,10 @@ export class Inspection {
   constructor(
     readonly dir: string,
     readonly ring: Ring,
+    /** Whether to end the write-ahead log at its first break, as the engines do. */
+    readonly stopsAtBreak = false,
+    /** True if the store is already known to have lost batches. */
+    readonly isOutdated = false,
   ) {}
 
   /** `gap` holds the rows that the fault may have affected. */
@@ -53,6 +62,17 @@ export class Inspection {
     this.faultCounts.set(file, count + 1)
     if (count < faultsPerFileMax) this.faults.push({ file, reason })
     if (count === faultsPerFileMax) this.faults.push({ file, reason: 'further faults are not listed' })
+  }
+
+  reportEvident(file: string, reason: string, gap?: Range): void {
+    this.isEvident = true
+    this.report(file, reason, gap)
+  }
+
+  /** Reports that the engine's write-ahead log is missing, or corrupt from some point on. */
+  reportBreak(file: string, reason: string): void {
+    this.hasBrokenLog = true
+    if (!this.stopsAtBreak) this.report(file, reason, allRows)
   }
 
   gaps(): Range[] {

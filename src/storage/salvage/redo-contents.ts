@@ -35,9 +35,10 @@ export function inspectRedoLog(inspection: Inspection, engine: Contents): Conten
     marks,
     readEntryNote,
   )
-  if (found.some(({ note }) => note.rowBatches > marks.rowBatches))
-    inspection.report('', 'the rows are older than the redo log', allRows)
-  else if (isCorrupt) inspection.report(logFolder, 'entries of the redo log are missing', allRows)
+  const hasOldRows = found.some(({ note }) => note.rowBatches > marks.rowBatches)
+  inspection.hasLostBatches = hasOldRows || isCorrupt
+  if (hasOldRows) inspection.reportEvident('', 'the rows are older than the redo log', allRows)
+  else if (isCorrupt) inspection.reportEvident(logFolder, 'entries of the redo log are missing', allRows)
   const meta = entries.findLast(({ number, note }) => number > marks.metaTo && note.meta !== undefined)
   const changes = new SortedChanges((visit) => {
     if (meta !== undefined) visit({ row: metaRow, sequence: 0, value: meta.note.meta })

@@ -30,6 +30,10 @@ export interface ReaderOptions {
   readonly ring: Ring
   /** The last batch that the store is known to have had. See `StoreReader.expectBatch`. */
   readonly acknowledged?: number | undefined
+  /** The reason why the whole store is a gap, if that is known. More of its files are then searched. */
+  readonly outdated?: string
+  /** Ends the write-ahead log at its first break, as the engines do, and reports no fault for that. */
+  readonly stopsAtBreak?: boolean
   /** Receives the number of bytes verified since the previous call. It may throw to cancel the opening. */
   readonly onProgress?: ((bytes: number) => void) | undefined
 }
@@ -46,10 +50,11 @@ const bytesPerTurn = 1024 * 1024
  * for a failure of the environment, such as a missing permission.
  */
 export async function openStoreReader(dir: string, options: ReaderOptions): Promise<StoreReader> {
-  const inspection = new Inspection(dir, options.ring)
+  const inspection = new Inspection(dir, options.ring, options.stopsAtBreak, options.outdated !== undefined)
   try {
     const engine = await complete(inspectEngine(inspection), options)
     const reader = new StoreReader(inspection, engine, inspectRedoLog(inspection, engine))
+    if (options.outdated !== undefined) reader.reject(options.outdated)
     reader.expectBatch(options.acknowledged ?? 0)
     return reader
   } finally {
@@ -99,6 +104,19 @@ export class StoreReader {
     return this.inspection.faults
   }
 
+  /** Whether a fault keeps the store from opening, so that every start notices it. */
+  get isEvident(): boolean {
+    return this.inspection.isEvident
+  }
+
+  get hasBrokenLog(): boolean {
+    return this.inspection.hasBrokenLog
+  }
+
+  get hasLostBatches(): boolean {
+    return this.inspection.hasLostBatches
+  }
+
   /**
    * Makes the whole store a gap if it ends before this batch. The files alone cannot reveal that they are an
    * older copy, or that a log has lost its end. Call it before `rows`.
@@ -106,7 +124,13 @@ export class StoreReader {
   expectBatch(acknowledged: number): void {
     const last = this.meta?.sequence ?? 0
     if (last < acknowledged)
-      this.distrust(`the store ends at batch ${last}, but batch ${acknowledged} was acknowledged`)
+      this.reject(`the store ends at batch ${last}, but batch ${acknowledged} was acknowledged`)
+  }
+
+  /** Makes the whole store a gap, for a reason that every start notices. Call it before `rows`. */
+  reject(reason: string): void {
+    this.inspection.isEvident = true
+    this.distrust(reason)
   }
 
   private distrust(reason: string): void {

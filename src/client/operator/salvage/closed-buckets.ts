@@ -2,9 +2,9 @@
 //
 // Invariant: the keys of cleared and dropped buckets are ignored, even if the nodes have not purged them yet.
 
-import { bucketOf, bucketPrefix } from '../../../base/internal-key.js'
+import { RingspunError } from '../../../base/errors.js'
+import { bucketOf } from '../../../base/internal-key.js'
 import type { Key, Partition } from '../../../base/units.js'
-import { type Coverage, uncoveredRows } from '../../../runtime/repair/coverage.js'
 import type { Loss } from '../../../storage/damage-record.js'
 import type { ClosedDirectory } from '../../../storage/data-directory.js'
 import { bucketBounds } from '../../../storage/row-keys.js'
@@ -12,19 +12,16 @@ import { intersectionOf, type RowRanges } from '../../../storage/row-ranges.js'
 import { unionOf } from '../../../storage/salvage/gaps.js'
 import type { BucketProperties } from '../../api/api.js'
 import { isCacheBucket } from '../../arguments/keys.js'
-import { everyBucket, type FileSummary, readBuckets } from '../../catalog/buckets-file.js'
-import { fitDefaults } from '../../catalog/given-properties.js'
+import type { ClusterSettings } from '../../arguments/options.js'
+import { Buckets } from '../../catalog/buckets.js'
+import { CatalogReader, indexesFile } from '../../catalog/buckets-file.js'
+import { persistentCaches, storedPrefix } from '../repair-options.js'
 
 export interface ClosedBucket {
   readonly name: string
   readonly prefix: string
   /** The properties that were set explicitly. */
   readonly properties: Partial<BucketProperties>
-  readonly isPersistent: boolean
-  /**
-   * The number of replicas that can vouch for the bucket. It is below n until a higher n has taken effect.
-   */
-  replicaCount: number
   /** The number of live keys. */
   keys: number
 }
@@ -39,32 +36,42 @@ export interface KeyRange {
 /** In these ranges, keys may be missing or outdated, and deleted keys may be back. */
 export interface BucketLoss {
   readonly bucket: string
+  /** True if the ranges cover the whole bucket. */
+  readonly isTotal: boolean
   readonly ranges: readonly KeyRange[]
 }
 
 export class ClosedBuckets {
+  readonly catalog: Buckets
+  /** Set if indexes.json is corrupt. The cluster does not open then, but the keys can still be saved. */
+  readonly refusal: RingspunError | undefined
   private readonly byName = new Map<string, ClosedBucket>()
-  private readonly dropped: ReadonlySet<string>
+  private readonly clearedCaches = new Set<string>()
 
-  constructor(
-    directory: ClosedDirectory,
-    private readonly defaults: BucketProperties,
-  ) {
-    const { [everyBucket]: summary, ...stored } = readBuckets(directory)
-    this.dropped = new Set((summary as FileSummary | undefined)?.dropped)
-    for (const [name, { generation, ...properties }] of Object.entries(stored))
-      if (!this.dropped.has(name)) this.add(name, properties, generation)
+  constructor(directory: ClosedDirectory, settings: ClusterSettings) {
+    this.catalog = new Buckets(settings)
+    try {
+      this.catalog.load(new CatalogReader(directory, settings))
+    } catch (error) {
+      if (!(error instanceof RingspunError)) throw error
+      const readJson = (file: string) => (file === indexesFile ? undefined : directory.readJson(file))
+      this.catalog.load(new CatalogReader({ ...directory, readJson }, settings))
+      this.refusal = error
+    }
+    for (const name of this.catalog.names()) this.add(name)
   }
 
-  private add(name: string, properties: Partial<BucketProperties>, generation = 0): ClosedBucket {
-    const { n, durability } = { ...fitDefaults(this.defaults, properties), ...properties }
-    const isPersistent = durability !== 'memory' && (!isCacheBucket(name) || 'durability' in properties)
+  /** Leaves out the keys of the caches that a repair would clear. */
+  clearCaches(matches: (prefix: string) => boolean): void {
+    for (const name of persistentCaches(this.catalog, matches)) this.clearedCaches.add(name)
+  }
+
+  private add(name: string): ClosedBucket {
+    const { catalog } = this
     const bucket = {
       name,
-      prefix: bucketPrefix(name, generation),
-      properties,
-      isPersistent,
-      replicaCount: n,
+      prefix: storedPrefix(catalog, name),
+      properties: catalog.givenOf(name) ?? {},
       keys: 0,
     }
     this.byName.set(name, bucket)
@@ -79,28 +86,19 @@ export class ClosedBuckets {
   /** Returns undefined if the key's bucket has been cleared or dropped. */
   of(key: Key): ClosedBucket | undefined {
     const name = bucketOf(key)
-    if (this.dropped.has(name)) return undefined
-    const bucket = this.byName.get(name) ?? this.add(name, {})
+    if (this.catalog.dropped.has(name) || this.clearedCaches.has(name)) return undefined
+    const bucket = this.byName.get(name) ?? this.add(name)
     return key.startsWith(bucket.prefix) ? bucket : undefined
   }
 
-  /** Returns the ranges for which no replica vouches, together with the losses that the cluster recorded. */
-  losses(coverage: Coverage, recorded: readonly Loss[]): BucketLoss[] {
-    const durable = this.all().filter(
-      ({ name, isPersistent, keys }) => (isPersistent || keys > 0) && !isCacheBucket(name),
-    )
-    const counts = [...new Set(durable.map(({ replicaCount }) => replicaCount))]
-    const uncovered = new Map(
-      counts.map((replicaCount) => [replicaCount, uncoveredRows(coverage, replicaCount)]),
-    )
-    return durable.flatMap(({ name, prefix, replicaCount }) => {
-      const earlier = recorded.filter(({ prefixes }) => prefixes.some((each) => prefix.startsWith(each)))
-      const rows = unionOf([
-        ...(uncovered.get(replicaCount) ?? []),
-        ...earlier.flatMap((loss) => loss.ranges),
-      ])
-      const ranges = rows.length === 0 ? [] : keyRanges(rows, prefix, coverage.ring.partitions)
-      return ranges.length === 0 ? [] : { bucket: name, ranges }
+  /** Translates the recorded losses into the key ranges of each bucket. */
+  losses(recorded: readonly Loss[], partitions: number): BucketLoss[] {
+    return this.all().flatMap(({ name, prefix }) => {
+      const own = recorded.filter(({ prefixes }) => prefixes.some((each) => prefix.startsWith(each)))
+      if (own.length === 0 || isCacheBucket(name)) return []
+      const ranges = keyRanges(unionOf(own.flatMap((loss) => loss.ranges)), prefix, partitions)
+      const isTotal = ranges.filter(({ from, to }) => from === null && to === null).length === partitions
+      return ranges.length === 0 ? [] : { bucket: name, isTotal, ranges }
     })
   }
 }

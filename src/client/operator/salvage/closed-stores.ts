@@ -1,101 +1,50 @@
-// Opens every store in a closed data directory with the tolerant reader, and determines the rows for which
-// each node can vouch. It consults the same witnesses as a starting cluster (docs/internals/repair.md).
-//
-// Invariant: a store that has been replaced, or whose node has left, vouches for nothing.
+// Opens the stores of a closed directory that the nodes would read if they started with a given record of
+// damage: their own stores, and the sources of their repairs (docs/internals/repair.md).
 
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { limits } from '../../../base/limits.js'
 import type { NodeId } from '../../../base/units.js'
-import type { DamageRecord, Repair } from '../../../storage/damage-record.js'
+import type { Origin } from '../../../runtime/repair/coverage.js'
+import { sourcesToRead } from '../../../runtime/repair/ledger.js'
+import { DamagedRows } from '../../../runtime/threads/damaged-rows.js'
+import type { Examination } from '../../../runtime/threads/examine-stores.js'
+import type { DamageRecord } from '../../../storage/damage-record.js'
 import type { ClosedDirectory } from '../../../storage/data-directory.js'
-import { highWaterFile, readHighWater, syncedBatchOf } from '../../../storage/high-water.js'
-import { isDrained, objectsFolder, storeFoldersIn } from '../../../storage/missing-store.js'
-import { lastSeenOf } from '../../../storage/recovery.js'
-import { everyRow, type RowRanges } from '../../../storage/row-ranges.js'
-import { unionOf } from '../../../storage/salvage/gaps.js'
-import type { Fault } from '../../../storage/salvage/inspection.js'
-import {
-  openStoreReader,
-  type ReaderOptions,
-  type StoreReader,
-} from '../../../storage/salvage/store-reader.js'
+import { objectsFolder, olderStoresIn, storeFoldersIn } from '../../../storage/missing-store.js'
+import { everyRow } from '../../../storage/row-ranges.js'
+import type { ReaderOptions, StoreReader } from '../../../storage/salvage/store-reader.js'
 
-export interface ClosedStore {
-  /** The store's folder in the node's directory. */
-  readonly name: string
-  readonly reader: StoreReader
-  /** The rows that may be outdated in this store, or deleted since. */
-  readonly gaps: RowRanges
-}
-
-export interface ClosedNode {
+export interface ClosedStore extends Origin {
   readonly node: NodeId
-  readonly stores: readonly ClosedStore[]
-  readonly gaps: RowRanges
-  /** The paths are relative to the node's directory. */
-  readonly faults: readonly Fault[]
+  readonly reader: StoreReader
 }
 
-type Readers = ReadonlyMap<string, StoreReader>
-
-export async function openNodes(
+/** `record` includes the damages of the examination. */
+export async function openStores(
   directory: ClosedDirectory,
-  damage: DamageRecord,
+  { stores, damages }: Examination,
+  record: DamageRecord,
   options: ReaderOptions,
-): Promise<ClosedNode[]> {
-  const { nodes } = options.ring
-  const opened = new Map<NodeId, Readers>()
+): Promise<ClosedStore[]> {
+  const opened: ClosedStore[] = []
   for (let node = 1; node <= limits.nodesMax; node++) {
     const dir = directory.nodePath(node)
-    const readers = new Map<string, StoreReader>()
-    for (const name of new Set([...(nodes.includes(node) ? [objectsFolder] : []), ...storeFoldersIn(dir)]))
-      readers.set(name, await openStoreReader(join(dir, name), options))
-    if (readers.size > 0) opened.set(node, readers)
+    const own = stores.find((each) => each.node === node)
+    const isKept = own?.reader !== undefined && !damages.some((each) => each.node === node)
+    if (isKept) opened.push({ node, reader: own.reader, gaps: [], isLastResort: false })
+    // A node that has left the cluster may still have its folder.
+    const sources =
+      own === undefined
+        ? storeFoldersIn(dir).map((name) => ({ name, gaps: everyRow, isLastResort: true }))
+        : sourcesToRead(record, node, olderStoresIn(dir))
+    for (const { name, ...origin } of sources) {
+      // Nothing is renamed here, so the newest source may still be in the place of the node's store.
+      const isInPlace = !isKept && name === sources[0]?.name && !existsSync(join(dir, name))
+      const folder = join(dir, isInPlace ? objectsFolder : name)
+      const { reader } = await DamagedRows.openSource(folder, origin.gaps, own?.mark, options)
+      opened.push({ node, reader, ...origin })
+    }
   }
-  const witnesses = nodes.map((node) => opened.get(node)?.get(objectsFolder) as StoreReader)
-  return [...opened].map(([node, readers]) => {
-    if (!nodes.includes(node)) return { node, stores: storesOf(readers), gaps: everyRow, faults: [] }
-    const repair = damage.repairs.find((each) => each.node === node)
-    return assessNode(directory, node, readers, repair, lastSeenOf(node, witnesses))
-  })
-}
-
-/** Only the store named `current` can be trusted outside `gaps`. */
-function storesOf(readers: Readers, current?: string, gaps = everyRow): ClosedStore[] {
-  return [...readers].map(([name, reader]) => ({ name, reader, gaps: name === current ? gaps : everyRow }))
-}
-
-function assessNode(
-  directory: ClosedDirectory,
-  node: NodeId,
-  readers: Readers,
-  repair: Repair | undefined,
-  peersSaw: number,
-): ClosedNode {
-  const dir = directory.nodePath(node)
-  const isCopying = repair?.stage === 'copying'
-  // Until its rows have been copied, the store that was just set aside is still the node's newest.
-  const source = isCopying ? repair.sources.at(-1)?.name : undefined
-  const current = source !== undefined && readers.has(source) ? source : objectsFolder
-  const reader = readers.get(current) as StoreReader
-  if (!isCopying)
-    reader.expectBatch(
-      Math.max(1, peersSaw, syncedBatchOf(readHighWater(join(dir, highWaterFile)), reader.meta)),
-    )
-  const faults = reader.faults.map(({ file, reason }) => ({ file: join(current, file), reason }))
-  if (repair !== undefined) faults.push({ file: objectsFolder, reason: 'a repair has not finished yet' })
-  const isAbandoned = (name: string) =>
-    name !== objectsFolder &&
-    !isDrained(join(dir, name)) &&
-    !repair?.sources.some((each) => each.name === name)
-  const abandoned = [...readers.keys()].filter(isAbandoned)
-  for (const file of abandoned)
-    faults.push({ file, reason: 'the store was set aside, and may hold keys that were never copied from it' })
-  const pending = repair?.gaps ?? []
-  return {
-    node,
-    stores: storesOf(readers, current, unionOf([...reader.gaps, ...(isCopying ? pending : [])])),
-    gaps: abandoned.length > 0 ? everyRow : unionOf([...reader.gaps, ...pending]),
-    faults,
-  }
+  return opened
 }

@@ -7,14 +7,22 @@
 import { RingspunError } from '../../../base/errors.js'
 import type { Key, NodeId } from '../../../base/units.js'
 import { version } from '../../../base/version.js'
+import { createRing, type Ring } from '../../../core/ring/ring.js'
 import { isLocked, type LockVersion, lockIn } from '../../../core/versions/lock-version.js'
-import { replicaCountOf } from '../../../core/versions/mode.js'
 import type { StoredObject } from '../../../core/versions/object.js'
 import { decodeVerified, encodeObject } from '../../../core/versions/object-codec.js'
 import { liveSiblings } from '../../../core/versions/read.js'
-import type { Coverage } from '../../../runtime/repair/coverage.js'
+import { coverageOf } from '../../../runtime/repair/coverage.js'
+import { RepairLedger } from '../../../runtime/repair/ledger.js'
 import { wall } from '../../../runtime/threads/clock.js'
+import {
+  type Examination,
+  type ExaminedStore,
+  examineStores,
+} from '../../../runtime/threads/examine-stores.js'
+import { refusalOf } from '../../../runtime/threads/store-verdict.js'
 import type { BackupBucket, BackupHead } from '../../../storage/backup/contents.js'
+import type { DamageRecord } from '../../../storage/damage-record.js'
 import {
   type ClosedDirectory,
   corruptFile,
@@ -22,10 +30,8 @@ import {
   ringFile,
 } from '../../../storage/data-directory.js'
 import { purgedUntilOf } from '../../../storage/meta.js'
-import { bytesIn, objectsFolder } from '../../../storage/missing-store.js'
-import type { Range } from '../../../storage/redo-log/logged-store.js'
+import { bytesIn, hasStores, objectsFolder } from '../../../storage/missing-store.js'
 import { partitionOfRow } from '../../../storage/row-keys.js'
-import { onlyRow, unionOf } from '../../../storage/salvage/gaps.js'
 import type { Fault } from '../../../storage/salvage/inspection.js'
 import { valueIn } from '../../../transactions/exact-keys.js'
 import { recordsBucket } from '../../../transactions/ports.js'
@@ -36,14 +42,14 @@ import { isBackedUp } from '../../catalog/internal-buckets.js'
 import { lastOptionsOf } from '../../cluster/last-options.js'
 import { keptOptions } from '../backup.js'
 import { readRing } from '../membership.js'
-import { readDamageRecord } from '../repair-options.js'
+import { durableBuckets, readDamageRecord } from '../repair-options.js'
 import { type BucketLoss, type ClosedBucket, ClosedBuckets } from './closed-buckets.js'
-import { type ClosedNode, openNodes } from './closed-stores.js'
+import { openStores } from './closed-stores.js'
 import { type MergedObject, mergedObjects } from './merged-objects.js'
 
 export interface NodeFindings {
   readonly node: NodeId
-  /** The number of keys with an intact object or hint in any store of the node, including tombstones. */
+  /** The number of keys with an intact object or hint in the stores that were read, including tombstones. */
   readonly objects: number
   readonly faults: readonly Fault[]
 }
@@ -51,6 +57,11 @@ export interface NodeFindings {
 export interface DirectoryReport {
   /** `repairable` means that there are faults, but that a replica vouches for every key. */
   readonly verdict: 'intact' | 'repairable' | 'lost'
+  /** Whether `Cluster.open` accepts the directory, given enough free space for its repairs. */
+  readonly opens: boolean
+  /** The error of `Cluster.open`, if the directory does not open. The verdict is then `lost`. */
+  readonly refusal?: { readonly message: string; readonly remedy: string }
+  /** The number of live keys that `salvage` saves, and that `accept-loss` keeps. */
   readonly keys: number
   readonly buckets: number
   readonly nodes: readonly NodeFindings[]
@@ -83,30 +94,76 @@ export async function salvageDirectory(path: string, listener: SalvageListener):
   }
 }
 
-async function salvage(directory: ClosedDirectory, listener: SalvageListener): Promise<Salvaged> {
-  const { path: dir } = directory
-  const ring = readRing(directory)?.ring
-  if (ring === undefined) throw corruptFile(dir, ringFile, ': it is missing')
-  const { application } = lastOptionsOf(dir, ring.copies)
-  const settings = checkClusterOptions({ ...application, dir })
-  const buckets = new ClosedBuckets(directory, settings.defaults)
-  const damage = readDamageRecord(directory)
-  const allBytes = bytesIn(dir)
+/** Without any store, the first open was interrupted before it had placed the partitions. */
+function ringOf(directory: ClosedDirectory): Ring {
+  const { path, identity } = directory
+  const found = readRing(directory)?.ring
+  if (found !== undefined) return found
+  if (hasStores(path)) throw corruptFile(path, ringFile, ': it is missing')
+  const nodes = Array.from({ length: identity.nodes }, (_, index) => index + 1)
+  return createRing({ ...identity, epoch: 1, copies: 1, nodes })
+}
+
+interface Judged extends Examination {
+  readonly refusal: RingspunError | undefined
+  /** The contents of damage.json, now and as `accept-loss` would write them. */
+  readonly before: DamageRecord
+  readonly after: DamageRecord
+}
+
+/** Takes the first steps of a repair, with a ledger that writes nothing. */
+async function judge(
+  directory: ClosedDirectory,
+  ring: Ring,
+  buckets: ClosedBuckets,
+  listener: SalvageListener,
+): Promise<Judged> {
+  const before = readDamageRecord(directory)
+  const ledger = new RepairLedger(before, {
+    ring: () => ring,
+    buckets: () => durableBuckets(directory, buckets.catalog),
+    reapAfterMs: buckets.catalog.settings.reapAfterMs,
+    clearCaches: (matches) => buckets.clearCaches(matches),
+    write() {},
+  })
+  const allBytes = bytesIn(directory.path)
   let verified = 0
   const onProgress = (bytes: number) => {
     verified += bytes
     listener.onProgress?.('verifying files', Math.min(1, verified / allBytes))
   }
-  const nodes = await openNodes(directory, damage, { ring, onProgress })
-  const readers = nodes.flatMap(({ stores }) => stores.map(({ reader }) => reader))
+  const { stores, damages } = await examineStores(directory.nodePath, ledger, { ring, onProgress })
+  const refusal = buckets.refusal ?? refusalOf(ledger, damages)
+  ledger.noteOpened(stores)
+  ledger.noteDamage(damages)
+  return { stores, damages, refusal, before, after: ledger.record }
+}
+
+function faultsOf({ node, faults }: ExaminedStore, { damages, before }: Judged): Fault[] {
+  // A store whose files are intact may still be older than its peers remember.
+  const rollbacks = faults.length > 0 ? [] : damages.filter((damage) => damage.node === node)
+  const reasons = rollbacks.map(({ reason }) => reason)
+  if (before.repairs.some((repair) => repair.node === node)) reasons.push('a repair has not finished yet')
+  return [...faults, ...reasons.map((reason) => ({ file: objectsFolder, reason }))]
+}
+
+async function salvage(directory: ClosedDirectory, listener: SalvageListener): Promise<Salvaged> {
+  const { path: dir, identity } = directory
+  const ring = ringOf(directory)
+  const { application } = lastOptionsOf(dir, ring.copies)
+  const settings = checkClusterOptions({ ...application, dir, nodes: identity.nodes })
+  const buckets = new ClosedBuckets(directory, settings)
+  const judged = await judge(directory, ring, buckets, listener)
+  const { refusal, after: record } = judged
+  const stores = await openStores(directory, judged, record, { ring })
+  const readers = stores.map(({ reader }) => reader)
   const purgedUntil = Math.max(
-    damage.purgedUntil,
-    ...readers.map(({ meta }) => purgedUntilOf(meta, settings.reapAfterMs)),
+    record.purgedUntil,
+    ...judged.stores.map(({ meta }) => purgedUntilOf(meta, settings.reapAfterMs)),
   )
-  const coverage: Coverage = { ring, repairs: nodes, purgedUntil }
   const census = new Census(buckets, listener)
   try {
-    for (const merged of mergedObjects(nodes, coverage)) {
+    for (const merged of mergedObjects(stores, coverageOf(ring, record, purgedUntil))) {
       census.add(merged)
       listener.onProgress?.('merging replicas', partitionOfRow(merged.row) / ring.partitions)
     }
@@ -114,21 +171,27 @@ async function salvage(directory: ClosedDirectory, listener: SalvageListener): P
     for (const reader of readers) reader.close()
   }
   census.resolveLocks()
-  const assessed = nodes.map((node) => census.findingsOf(node))
-  const losses = buckets.losses({ ...coverage, repairs: assessed }, damage.losses)
+  const nodes = judged.stores.map((store) => ({
+    node: store.node,
+    objects: census.objectsByNode[store.node] ?? 0,
+    faults: faultsOf(store, judged),
+  }))
+  const losses = buckets.losses(record.losses, ring.partitions)
   const saved = buckets.all().filter(({ name }) => isBackedUp(name))
   const keys = saved.reduce((sum, bucket) => sum + bucket.keys, 0)
-  const isIntact = assessed.every(({ faults }) => faults.length === 0)
+  const isIntact = nodes.every(({ faults }) => faults.length === 0)
   const options = keptOptions({ ...publicOptions(settings, ring), nodes: ring.nodes.length })
   const { hash, seed } = ring
   const storedUntil = Math.max(0, ...readers.map(({ meta }) => meta?.storedUntil ?? 0))
   const begun = new Date(Math.min(storedUntil, wall())).toISOString()
   return {
     report: {
-      verdict: losses.length > 0 ? 'lost' : isIntact ? 'intact' : 'repairable',
+      verdict: losses.length > 0 || refusal !== undefined ? 'lost' : isIntact ? 'intact' : 'repairable',
+      opens: refusal === undefined,
+      ...(refusal && { refusal: { message: refusal.message, remedy: refusal.remedy } }),
       keys,
       buckets: saved.length,
-      nodes: assessed.map(({ node, objects, faults }) => ({ node, objects, faults })),
+      nodes,
       losses,
     },
     head: { by: version, begun, keys, hash, seed, options: { ...options } },
@@ -144,8 +207,7 @@ interface Found {
 
 /** Counts the merged objects, and passes the live ones on. Only transactions in flight stay in memory. */
 class Census {
-  private readonly objectsByNode: number[] = []
-  private readonly corruptRows: (Range & { readonly node: NodeId })[] = []
+  readonly objectsByNode: number[] = []
   private readonly locked: (Found & { readonly object: StoredObject })[] = []
   private readonly records = new Map<Key, CommitRecord>()
   private readonly startedAt = wall()
@@ -155,14 +217,12 @@ class Census {
     private readonly listener: SalvageListener,
   ) {}
 
-  add({ row, key, hash, value, intact, corrupt }: MergedObject): void {
-    for (const node of new Set(intact.map((copy) => copy.node)))
+  add({ key, hash, value, intact }: MergedObject): void {
+    for (const node of new Set(intact.map((copy) => copy.store.node)))
       this.objectsByNode[node] = (this.objectsByNode[node] ?? 0) + 1
-    for (const { node } of corrupt) this.corruptRows.push({ node, ...onlyRow(row) })
     const bucket = this.buckets.of(key)
     if (bucket === undefined || value === undefined) return
     const object = decodeVerified(value)
-    bucket.replicaCount = Math.min(bucket.replicaCount, replicaCountOf(object))
     const record = bucket.name === recordsBucket ? valueIn(object) : undefined
     // The bytes are copied, because a view would keep a whole read buffer alive.
     if (record !== undefined) this.records.set(key, decodeRecord(Buffer.from(record.bytes)))
@@ -183,16 +243,5 @@ class Census {
     if (!isBackedUp(bucket.name) || liveSiblings(object, this.startedAt).length === 0) return
     bucket.keys++
     this.listener.onObject?.(bucket.name, key.slice(bucket.prefix.length), encodeObject(object, hash))
-  }
-
-  findingsOf({ node, gaps, faults }: ClosedNode): NodeFindings & Pick<ClosedNode, 'gaps'> {
-    const rows = this.corruptRows.filter((each) => each.node === node)
-    const fault = { file: objectsFolder, reason: `the checksum is wrong in ${rows.length} of the objects` }
-    return {
-      node,
-      objects: this.objectsByNode[node] ?? 0,
-      gaps: unionOf([...gaps, ...rows]),
-      faults: rows.length === 0 ? faults : [...faults, fault],
-    }
   }
 }

@@ -6,7 +6,13 @@ import { onlyMalformed } from '../../../base/bytes.js'
 import type { Millis, NodeId } from '../../../base/units.js'
 import { partitionOf, type Ring } from '../../../core/ring/ring.js'
 import { RowCopy, type RowSource } from '../../../runtime/repair/copy-rows.js'
-import { type DurableBucket, pendingRepairOf, RepairLedger } from '../../../runtime/repair/ledger.js'
+import { coverageOf, type Origin } from '../../../runtime/repair/coverage.js'
+import {
+  type DurableBucket,
+  pendingRepairOf,
+  RepairLedger,
+  sourcesToRead,
+} from '../../../runtime/repair/ledger.js'
 import { asOutdated, Surveyor } from '../../../runtime/repair/survey.js'
 import { noDamage, type Repair, type RepairSource } from '../../../storage/damage-record.js'
 import type { MemoryStore } from '../../../storage/memory-store.js'
@@ -76,7 +82,7 @@ export class SimRepairs {
     const rows = readableRows(disk, ring)
     const surveyor = new Surveyor(ring, damage.badRows, meta)
     surveyor.add(rows)
-    const source = disk.size === 0 ? undefined : `store-${this.setAside.size + 1}`
+    const source = disk.size === 0 ? undefined : `node-${node}/store-${this.setAside.size + 1}`
     if (source !== undefined) this.setAside.set(source, rows)
     const survey = surveyor.result()
     this.ledger.noteDamage([{ ...(isOutdated ? asOutdated(survey) : survey), node, source }])
@@ -86,15 +92,19 @@ export class SimRepairs {
   /** Returns the copy that the node must make before it starts, if any. */
   copyFor(node: NodeId): RowCopy | undefined {
     const { record } = this.ledger
-    const sources = pendingRepairOf(record, node)?.sources.map((source) => this.open(node, source))
-    const { ring } = this.world
-    return sources && new RowCopy(sources, { ring, repairs: record.repairs, purgedUntil: this.purgedUntil })
+    if (pendingRepairOf(record, node) === undefined) return undefined
+    const current = this.ledger.sourcesOf(node)
+    const older = [...this.setAside.keys()].filter(
+      (name) => name.startsWith(`node-${node}/`) && !current.includes(name),
+    )
+    const sources = sourcesToRead(record, node, older).map((source) => this.open(node, source))
+    return new RowCopy(sources, coverageOf(this.world.ring, record, this.purgedUntil), older.length > 0)
   }
 
-  private open(node: NodeId, { name, gaps }: RepairSource): RowSource {
+  private open(node: NodeId, { name, ...origin }: RepairSource & Origin): RowSource {
     const rows = [...(this.setAside.get(name) ?? [])]
     return {
-      gaps,
+      ...origin,
       nextPage: (done) => this.world.scheduleFor(node, 0, () => done(undefined, rows.splice(0, pageRows))),
     }
   }

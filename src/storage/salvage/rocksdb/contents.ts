@@ -35,7 +35,7 @@ export function* inspectRocksDB(inspection: Inspection): Steps<Contents> {
 }
 
 /** Returns the files with this extension by number, in ascending order. */
-function numberedFiles(inspection: Inspection, extension: string): Map<number, StoreFile> {
+export function numberedFiles(inspection: Inspection, extension: string): Map<number, StoreFile> {
   const names = inspection.list().filter((name) => /^\d+(\.\w+)$/.exec(name)?.[1] === extension)
   const files = names.map((name) => [Number.parseInt(name, 10), inspection.file(name)] as const)
   return new Map(files.sort(([a], [b]) => a - b))
@@ -48,14 +48,20 @@ function selectTables(inspection: Inspection, manifest: Manifest | undefined, lo
   for (const [number, listed] of manifest?.tables ?? []) {
     const file = files.get(number)
     if (file === undefined) {
-      inspection.report(`${String(number).padStart(6, '0')}.sst`, 'the table is missing', listed)
+      inspection.reportEvident(`${String(number).padStart(6, '0')}.sst`, 'the table is missing', listed)
       isCurrent = false
     } else if (file.size !== listed.size)
-      inspection.report(file.name, `the table has ${file.size} bytes instead of ${listed.size}`, listed)
+      inspection.reportEvident(
+        file.name,
+        `the table has ${file.size} bytes instead of ${listed.size}`,
+        listed,
+      )
   }
   return [...files].reverse().flatMap(([number, file]) => {
     const listed = manifest?.tables.get(number)
-    if (listed === undefined && isCurrent) return []
+    // If the store has lost batches, they may be in a table whose record the manifest has lost.
+    const mayBeNewer = inspection.isOutdated && number >= (manifest?.firstLog ?? 0)
+    if (listed === undefined && isCurrent && !mayBeNewer) return []
     if (listed === undefined && manifest !== undefined)
       inspection.report(file.name, 'the manifest does not list the table', allRows)
     return [new Table(inspection, file, listed)]

@@ -32,15 +32,15 @@ const endOfTableFields = 1
 export function findManifest(inspection: Inspection): Manifest | undefined {
   const names = inspection.list().filter((name) => /^MANIFEST-\d+$/.test(name))
   const newest = names.sort((a, b) => a.length - b.length || (a < b ? -1 : 1)).at(-1)
-  const pointer = inspection.file('CURRENT').read(0, 64).toString('latin1')
+  const pointer = pointerOf(inspection)
   const current = names.find((name) => pointer === `${name}\n`)
   if (newest === undefined) {
-    inspection.report('', 'the manifest is missing', allRows)
+    inspection.reportEvident('', 'the manifest is missing', allRows)
     return undefined
   }
-  if (current === undefined) inspection.report('CURRENT', 'the file is missing, or names no manifest')
+  if (current === undefined) inspection.reportEvident('CURRENT', 'the file is missing, or names no manifest')
   const manifest = readManifest(inspection.file(current ?? newest))
-  if (manifest === undefined) inspection.report(current ?? newest, 'the manifest is corrupt', allRows)
+  if (manifest === undefined) inspection.reportEvident(current ?? newest, 'the manifest is corrupt', allRows)
   if (manifest === undefined || (current ?? newest) === newest) return manifest
   const later = readManifest(inspection.file(newest))
   if (later === undefined || later.firstLog <= manifest.firstLog) return manifest
@@ -49,9 +49,13 @@ export function findManifest(inspection: Inspection): Manifest | undefined {
     name.endsWith('.log') &&
     Number.parseInt(name, 10) >= later.firstLog &&
     inspection.file(name).size > emptyLogBytes
-  if (!inspection.list().some(isUsed)) return manifest
+  if (!inspection.list().some(isUsed) && !hasOldManifest(inspection)) return manifest
   inspection.report('CURRENT', `the file names ${current}, which is older than ${newest}`)
   return later
+}
+
+function pointerOf(inspection: Inspection): string {
+  return inspection.file('CURRENT').read(0, 64).toString('latin1')
 }
 
 /** RocksDB may start the log that follows a recovery with an empty batch. */
@@ -103,4 +107,15 @@ function readTable(edit: Reader): ListedTable {
     from: first.row,
     to: last.type === changeType.rangeDeletion ? last.row : successorOf(last.row),
   }
+}
+
+/** Whether CURRENT is older than the last time that the store was opened. */
+export function hasOldManifest(inspection: Inspection): boolean {
+  const current = Number(/^MANIFEST-(\d+)\n$/.exec(pointerOf(inspection))?.[1])
+  const names = inspection.list()
+  const numbersOf = (pattern: RegExp) => names.flatMap((name) => pattern.exec(name)?.[1] ?? []).map(Number)
+  // An open writes a manifest, then CURRENT, and then an options file. A crash can leave a manifest that is
+  // newer than CURRENT, but not the options file that follows it.
+  const lastOptions = Math.max(...numbersOf(/^OPTIONS-(\d+)$/))
+  return numbersOf(/^MANIFEST-(\d+)$/).some((manifest) => manifest > current && manifest < lastOptions)
 }

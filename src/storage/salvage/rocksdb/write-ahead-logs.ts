@@ -11,7 +11,7 @@ import type { Inspection, Steps, StoreFile } from '../inspection.js'
 import { carveObjects } from '../remnants.js'
 import type { RowChange, Scan } from '../sorted-changes.js'
 import { changeType, type RangeDeletion } from './internal-keys.js'
-import { lazyPayload, readLog } from './log-records.js'
+import { lazyPayload, readLog, type Stretch } from './log-records.js'
 
 const batchHeaderBytes = 12
 
@@ -34,34 +34,33 @@ export function* inspectLogs(
   let expected = flushedTo + 1
   let first: number | undefined
   let records = 0
-  for (const file of files)
-    for (const stretch of readLog(file)) {
-      if (stretch.kind !== 'record') {
-        broken.push({ file, ...stretch })
-        if (stretch.kind === 'torn') continue
-        inspection.report(file.name, `the log is corrupt after byte ${stretch.position}`, allRows)
-        expected = Number.POSITIVE_INFINITY
-        continue
-      }
-      const start = stretch.bytes.readUIntLE(0, 6)
-      first ??= start
-      records++
-      if (start > expected) inspection.report(file.name, 'earlier batches are missing from the log', allRows)
-      expected = readBatch(file, stretch, undefined, deletions)
-      yield stretch.bytes.length
+  for (const { file, stretch } of stretchesOf(files, inspection.stopsAtBreak)) {
+    if (stretch.kind !== 'record') {
+      broken.push({ file, ...stretch })
+      if (stretch.kind === 'torn') continue
+      inspection.reportBreak(file.name, `the log is corrupt after byte ${stretch.position}`)
+      expected = Number.POSITIVE_INFINITY
+      continue
     }
-  if (files.length === 0) inspection.report('', 'the write-ahead log is missing', allRows)
+    const start = stretch.bytes.readUIntLE(0, 6)
+    first ??= start
+    records++
+    if (start > expected) inspection.report(file.name, 'earlier batches are missing from the log', allRows)
+    inspection.hasBrokenLog ||= start > expected && broken.length > 0
+    expected = readBatch(file, stretch, undefined, deletions)
+    yield stretch.bytes.length
+  }
+  if (files.length === 0) inspection.reportBreak('', 'the write-ahead log is missing')
   return {
     deletions,
     followTables: first !== undefined && first <= flushedTo + 1,
     changes(visit) {
       let left = records
-      for (const file of files)
-        for (const stretch of readLog(file)) {
-          if (stretch.kind !== 'record') continue
-          readBatch(file, stretch, visit, [])
-          left--
-        }
+      for (const { file, stretch } of stretchesOf(files, inspection.stopsAtBreak)) {
+        if (stretch.kind !== 'record') continue
+        readBatch(file, stretch, visit, [])
+        left--
+      }
       if (left !== 0) throw (files.at(-1) as StoreFile).changedError()
     },
     remnants(visit) {
@@ -71,6 +70,26 @@ export function* inspectLogs(
         )
     },
   }
+}
+
+/** After a break, RocksDB continues only with a later log that starts at the very next change. */
+function* stretchesOf(
+  files: readonly StoreFile[],
+  stopsAtBreak: boolean,
+): Generator<{ file: StoreFile; stretch: Stretch }> {
+  let next: number | undefined
+  let isAfterBreak = false
+  for (const file of files)
+    for (const stretch of readLog(file)) {
+      if (stretch.kind === 'record') {
+        const start = stretch.bytes.readUIntLE(0, 6)
+        if (isAfterBreak && start !== next) return
+        next = start + stretch.bytes.readUInt32LE(8)
+      }
+      isAfterBreak = stopsAtBreak && stretch.kind !== 'record'
+      if (isAfterBreak) break
+      yield { file, stretch }
+    }
 }
 
 /** Returns the sequence number that follows the batch. */

@@ -7,7 +7,6 @@
 // Invariant: only intact frames up to the last intact commit replace the pages of the database file.
 
 import { databaseFile, pageBytes } from '../../sqlite/row-table.js'
-import { allRows } from '../gaps.js'
 import type { Inspection, Steps, StoreFile } from '../inspection.js'
 
 const walHeader = { bytes: 32, saltAt: 16, checksumAt: 24 } as const
@@ -31,16 +30,18 @@ export class Pages {
   }
 
   *applyWal(inspection: Inspection): Steps<void> {
+    if (this.database.size === 0) inspection.reportEvident(databaseFile, 'the file is missing or empty')
     if (this.frameCount === 0) return
     const read = this.wal.sequential()
     const header = read(0, walHeader.bytes)
     const salt = header.subarray(walHeader.saltAt, walHeader.checksumAt)
     let previous = header.subarray(walHeader.checksumAt)
     const hasHeader = previous.equals(checksum(Buffer.alloc(8), header.subarray(0, walHeader.checksumAt)))
-    if (!hasHeader) inspection.report(this.wal.name, 'the header is corrupt', allRows)
+    if (!hasHeader) inspection.reportBreak(this.wal.name, 'the header is corrupt')
     const uncommitted: [page: number, frame: number][] = []
     let bad: number | undefined
     for (let number = 0; number < this.frameCount; number++) {
+      if (inspection.stopsAtBreak && (!hasHeader || bad !== undefined)) return
       const frame = read(walHeader.bytes + number * frameBytes, frameBytes)
       const sum = checksum(previous, frame.subarray(0, frameHeader.saltAt), frame.subarray(frameHeader.bytes))
       previous = frame.subarray(frameHeader.checksumAt, frameHeader.bytes)
@@ -53,7 +54,7 @@ export class Pages {
       uncommitted.push([frame.readUInt32BE(0), number])
       if (frame.readUInt32BE(frameHeader.commitAt) === 0) continue
       for (const [page, at] of uncommitted.splice(0)) this.frames.set(page, at)
-      if (bad !== undefined) inspection.report(this.wal.name, `frame ${bad + 1} is corrupt`, allRows)
+      if (bad !== undefined) inspection.reportBreak(this.wal.name, `frame ${bad + 1} is corrupt`)
       bad = undefined
     }
   }
