@@ -28,6 +28,7 @@ export function runDamage(seed: number, options: DamageOptions = {}) {
   run.disturbRepair()
   run.finishRepair()
   run.checkAllKeys()
+  run.damageAgain()
   const { violations } = oracle
   const isStated = world.repairs.ledger.record.losses.length > 0
   const outcomes = {
@@ -138,6 +139,16 @@ class DamageRun {
       data.responsesTo(this.partitions.map((partition) => this.list(partition)))
       this.readAll((key, response) => this.oracle.checkEarlyGet(key, response))
     }
+  }
+
+  /** In some runs, the repaired stores get bad blocks, so that a drained store may hold the last copy. */
+  damageAgain(): void {
+    if (this.random() >= 0.3 || this.oracle.violations.length > 0) return
+    this.world.crashAndRestart('process', 0)
+    for (const node of this.nodes) this.inflict(node, this.pick(['flipped bits', 'missing table']))
+    this.disturbRepair()
+    this.finishRepair()
+    this.checkAllKeys()
   }
 
   checkAllKeys(): void {

@@ -35,19 +35,12 @@ export class Survivors {
     private readonly data: AgedData,
   ) {}
 
-  /** Call this after each damage. A drained store does not count, because it may be deleted. */
+  /** Call this after each damage. */
   takeStock(): void {
     const { ring, nodes, repairs } = this.world
-    // If the new store has bad blocks after the copy, the old one may be drained before a read finds them.
-    const sources = repairs.ledger.record.repairs.flatMap((repair) => {
-      const damage = nodes.get(repair.node)?.damage
-      const isHidden =
-        damage !== undefined && damage.badRows.length > 0 && !damage.isKnown && !damage.isOutdated
-      return repair.stage === 'syncing' && isHidden ? [] : repair.sources
-    })
     const rows = [
       ...[...nodes.values()].flatMap(({ disk }) => readableRows(disk, ring)),
-      ...sources.flatMap(({ name }) => repairs.setAside.get(name) ?? []),
+      ...[...repairs.setAside.values()].flat(),
     ]
     this.values = new Set(
       rows.flatMap(({ row, value }) => textsOf(decodeObject(value, hashOf(ring, objectKeyOf(row))))),
