@@ -1,10 +1,9 @@
 // Corrupts any subset of the nodes of a directory.
 
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { randomBelow, shuffled } from '../../../dist/base/random.js'
 import { copyFolder, corruptFiles, filesIn, tableFiles } from '../file-faults.mjs'
-import { nodes } from './oracle.mjs'
 
 const logFiles = /\.log$|-wal$|redo-/
 const remove = (path) => rmSync(path, { recursive: true })
@@ -47,6 +46,9 @@ const faults = [
 /** Returns a description for each node that was corrupted. `older` is an earlier copy of the directory. */
 export function corruptNodes(dir, older, random) {
   const below = (limit) => randomBelow(random, limit)
+  const nodes = readdirSync(dir)
+    .filter((name) => name.startsWith('node-'))
+    .sort()
   const victims = shuffled(nodes, random).slice(0, [1, 2, 2, 3, 3, 3][below(6)])
   const chosen = victims.map(() => faults[below(faults.length)])
   // If all witnesses went back in time or were destroyed, the directory would be a valid older one.
