@@ -95,10 +95,9 @@ export const limits = {
   transitMsMax: 60_000 as Millis,
   /** How long tombstones and expired values are kept, unless the `reapAfterMs` option changes it. */
   reapAfterMsDefault: 600_000 as Millis,
-  /** How long a graceful shutdown may spend on deleting cleared and dead objects. */
-  cleanupMsMax: 5_000 as Millis,
-  /** How long after its last batch a store that is closing may still start a compaction. */
-  compactionMsMax: 2_000 as Millis,
+  /** How long after `close` a shutdown may still free disk space. PM2 kills a process after 1.6 seconds. */
+  cleanupMsDefault: 750 as Millis,
+  cleanupMsMax: 3_600_000 as Millis,
   /** Highest allowed `reapAfterMs`. */
   reapAfterMsMax: 31_536_000_000 as Millis,
   /** Maximum number of tombstones and expired values that one node removes at the same time. */

@@ -136,6 +136,7 @@ const commonNames = [
   'memory',
   'valueBytesMax',
   'reapAfterMs',
+  'cleanupMs',
   'gossipEveryMs',
   ...defaultNames,
   'home',

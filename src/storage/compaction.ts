@@ -30,7 +30,8 @@ export interface Compactor {
 
 export interface CompactionRun {
   readonly isClosing: boolean
-  mayContinue(): boolean
+  /** Whether there is time for a step that takes this long and cannot be cancelled. */
+  mayContinue(stepMs?: Millis): boolean
   /** Commits a batch in order with the node's own batches. */
   commit(writes: readonly Write[], level: CommitLevel): Promise<void>
   pause(): Promise<void>
@@ -49,7 +50,6 @@ const pause = () => new Promise<void>((resolve) => setTimeout(resolve, pollMs))
 export class Compaction {
   private permit: CompactionPermit | undefined
   private shrunkBytes = 0
-  private hasDeleted = false
   private timer: NodeJS.Timeout | undefined
   private running: Promise<void> | undefined
   private isInBackground = false
@@ -72,7 +72,6 @@ export class Compaction {
     for (const { row, value, replacedBytes = 0 } of writes) {
       if (!isObjectRow(row)) continue
       shrunk += replacedBytes - (value === undefined ? 0 : rowBytes(row, value.length))
-      if (value === undefined || replacedBytes > 0) this.hasDeleted = true
     }
     this.shrunkBytes = Math.max(0, this.shrunkBytes + shrunk)
     if (shrunk > 0) this.arm(checkAfterMs)
@@ -85,17 +84,15 @@ export class Compaction {
       this.timer = undefined
       if (this.running !== undefined || this.shrunkBytes > shrunkBytes * inProgressFactor)
         this.arm(checkAfterMs)
-      else if (this.shrunkBytes >= garbageBytesMin) void this.run(false, () => this.isInBackground)
+      else if (this.shrunkBytes >= garbageBytesMin)
+        void this.run(false, () => (this.isInBackground ? Number.POSITIVE_INFINITY : 0))
     }, delay)
   }
 
-  /** Compacts the store after its last batch, if that is due. No step starts once `hasTime` is false. */
-  async finish(hasTime: () => boolean): Promise<void> {
+  /** Compacts the store after its last batch, if that is due and fits in the time that is left. */
+  async finish(timeLeft: () => Millis): Promise<void> {
     await this.stop()
-    if (!hasTime()) return
-    // Otherwise, the next open removes the spare log files.
-    if (this.hasDeleted) this.store.trimLog()
-    await this.run(true, hasTime)
+    if (timeLeft() > 0) await this.run(true, timeLeft)
   }
 
   /** Ends background compactions. The store must stay open until this has resolved. */
@@ -105,21 +102,21 @@ export class Compaction {
     await this.running
   }
 
-  private run(isClosing: boolean, hasTime: () => boolean): Promise<void> {
+  private run(isClosing: boolean, timeLeft: () => Millis): Promise<void> {
     const ended = (isDone: boolean) => {
       this.running = undefined
       if (!isDone) this.arm(retryMs)
     }
     // After an error, the store fails its next commit with the same reason, and the node handles that.
-    this.running = this.compactIfDue(isClosing, hasTime).then(ended, () => ended(true))
+    this.running = this.compactIfDue(isClosing, timeLeft).then(ended, () => ended(true))
     return this.running
   }
 
   /** Resolves to false if a compaction is still due. */
-  private async compactIfDue(isClosing: boolean, hasTime: () => boolean): Promise<boolean> {
+  private async compactIfDue(isClosing: boolean, timeLeft: () => Millis): Promise<boolean> {
     const { permit, compactor, store, shrunkBytes } = this
     if (permit === undefined || !(await compactor.isDue(shrunkBytes, isClosing))) return true
-    const mayContinue = () => hasTime() && permit.isHealthy()
+    const mayContinue = (stepMs = 0) => timeLeft() > stepMs && permit.isHealthy()
     for (; ; await pause()) {
       if (!mayContinue()) return false
       if (permit.tryLock()) break

@@ -80,6 +80,7 @@ test('every default in the API reference, other than 0, is the value in the code
     'ClusterOptions.valueBytesMax': cluster.valueBytesMax,
     'ClusterOptions.decodedBytesMax': cluster.decodedBytesMax,
     'ClusterOptions.reapAfterMs': cluster.reapAfterMs,
+    'ClusterOptions.cleanupMs': cluster.cleanupMs,
     'ClusterOptions.gossipEveryMs': cluster.gossipEveryMs,
     'ClusterOptions.timeout': cluster.timeout,
     'DataWaitOptions.timeout': timeout,
@@ -115,10 +116,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['process has run for #', provenMs],
     ['unused for #', unusedMsMax],
   ],
-  'docs/internals/reaping.md': [
-    ['spends up to # on cleared', limits.cleanupMsMax],
-    ['# is only flushed', manualBytesMax],
-  ],
+  'docs/internals/reaping.md': [['# is only flushed', manualBytesMax]],
   'docs/concepts.md': [
     ['of each key | #', n],
     ['to a read | #', r],

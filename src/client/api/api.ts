@@ -369,6 +369,13 @@ export interface ClusterOptions extends Partial<Omit<BucketProperties, 'exact' |
    */
   readonly reapAfterMs?: Millis
   /**
+   * How long `close` may spend on freeing the disk space of cleared, deleted and expired keys, in
+   * milliseconds, up to one hour. Later runs continue the work. Raise it in a batch job that leaves many such
+   * keys.
+   * @defaultValue 750
+   */
+  readonly cleanupMs?: Millis
+  /**
    * The interval at which a node gossips about membership, in milliseconds, from 10 to 3,600,000.
    * @defaultValue 1000
    */
@@ -487,7 +494,7 @@ export interface Cluster extends AsyncDisposable, Messaging, Locking, Transactin
   /**
    * Shuts the cluster down gracefully: waits up to 10 seconds for in-flight requests, syncs everything to
    * disk, and stops the threads. The process cannot exit on its own until this is called. Fails with
-   * `storage-failed` if a node could not sync its data. Reclaiming disk space can add several seconds.
+   * `storage-failed` if a node could not sync its data. Freeing disk space adds up to `cleanupMs`.
    */
   close(): Promise<void>
 }

@@ -211,6 +211,7 @@ const clusterShape: Shape<ClusterOptions & { readonly shared: unknown }> = {
   timeout: integer(1, limits.timeoutMsMax),
   log: callable(),
   reapAfterMs: orNull(integer(0, limits.reapAfterMsMax)),
+  cleanupMs: integer(0, limits.cleanupMsMax),
   gossipEveryMs: orNull(integer(10, 3_600_000)),
   home: onUse,
   ...defaultsShape,
@@ -230,6 +231,8 @@ export interface ClusterSettings {
   readonly valueBytesMax: number
   readonly decodedBytesMax: number
   readonly reapAfterMs: Millis
+  /** Undefined in the settings that a holder of an earlier release sends. */
+  readonly cleanupMs?: Millis
   readonly gossipEveryMs: Millis
   readonly routing: 'client' | 'server'
   readonly timeout: Millis
@@ -287,6 +290,7 @@ export function checkClusterOptions(options: ClusterOptions): ClusterSettings {
     valueBytesMax,
     decodedBytesMax: options.decodedBytesMax ?? limits.decodedBytesDefault,
     reapAfterMs: options.reapAfterMs ?? limits.reapAfterMsDefault,
+    cleanupMs: options.cleanupMs ?? limits.cleanupMsDefault,
     gossipEveryMs: options.gossipEveryMs ?? 1_000,
     routing: options.routing ?? 'client',
     timeout: options.timeout ?? timeoutMsDefault,
@@ -331,6 +335,7 @@ export function publicOptions(settings: ClusterSettings, ring: Ring): Cluster['o
     valueBytesMax,
     decodedBytesMax,
     reapAfterMs,
+    cleanupMs: settings.cleanupMs ?? limits.cleanupMsDefault,
     gossipEveryMs,
     routing,
     timeout,

@@ -313,6 +313,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   }
 
   private async shutDown(): Promise<void> {
+    // Requests and uploads come first. The cleanup gets only the time that they leave.
+    const cleanupDeadline = now() + this.options.cleanupMs
     // 1. Stop the background work.
     this.nodes.membership.close()
     this.managed.close()
@@ -332,7 +334,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     await this.catalog.queue.drained()
     try {
       // 3. Flush and stop the nodes.
-      const errors = await this.machine.drainAll(() => !this.hasLostDirectory)
+      const errors = await this.machine.drainAll(() => !this.hasLostDirectory, cleanupDeadline)
       if (errors.length === 0) return
       const reason = `${errors.length} of the nodes could not close their store: ${errors[0]?.message}`
       throw new RingspunError('storage-failed', reason, { nodes: errors.length }, errors[0])

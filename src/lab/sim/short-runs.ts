@@ -23,6 +23,8 @@ import { World } from './world.js'
 
 const disturbedRuns = 8
 const keysPerRun = 8
+/** Enough time for any cleanup. */
+const ampleMs: Millis = 5_000
 const day: Millis = 86_400_000
 /** So short that a run can reap its own tombstones while older copies are still in flight. */
 const reapAfterMs: Millis = 20
@@ -81,7 +83,8 @@ class ShortRuns {
     }
     world.jam(lagging, 0)
     world.pass(200 * random())
-    this.shutDown(this.happens('interrupted shutdown', 0.3) ? 10 * random() : undefined)
+    const cleanupMs = this.happens('early deadline', 0.2) ? 10 * random() : ampleMs
+    this.shutDown(this.happens('interrupted shutdown', 0.3) ? 10 * random() : undefined, cleanupMs)
     this.restart()
     // Reads would repair the replicas that the next shutdown must find to differ.
     if (random() < 0.3) this.checkValues()
@@ -110,14 +113,15 @@ class ShortRuns {
     else this.dead.add(key)
   }
 
-  private shutDown(interruptedAfter: Millis | undefined): void {
+  private shutDown(interruptedAfter: Millis | undefined, cleanupMs: Millis = ampleMs): void {
     const { world, nodes } = this
     const reaped = () => nodes.reduce((sum, node) => sum + (node.dispatcher?.actors.reaper.reaped ?? 0), 0)
     const reapedBefore = reaped()
+    const deadline = world.now() + cleanupMs
     const runnerOf =
       ({ dispatcher }: SimNode): StepRunner =>
       (step, done) =>
-        world.schedule(this.random(), () => dispatcher?.cleanup.run(step, () => false, done))
+        world.schedule(this.random(), () => dispatcher?.cleanup.run(step, deadline, () => false, done))
     let isCleanedUp = false
     cleanUp(nodes.map(runnerOf), () => {
       isCleanedUp = true

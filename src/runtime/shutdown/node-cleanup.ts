@@ -6,7 +6,6 @@
 
 import { hasNoHints } from '../../actors/hinted-handoff/state.js'
 import { continueFinalRound, startFinalRound } from '../../actors/reaper/reaper.js'
-import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import type { Envelope, Message } from '../../core/protocol/envelope.js'
 import type { NodeActors } from '../node-actors.js'
@@ -21,7 +20,7 @@ const shortRunMsMax: Millis = 600_000
 /** Hints that take longer than this may not be deliverable at all. */
 const settleMsMax: Millis = 2_000
 /** How long votes may still arrive after the time is up. */
-const graceMs: Millis = 1_000
+const graceMs: Millis = 100
 const pollMs: Millis = 5
 
 const acceptedWhenSealed: ReadonlySet<Message['type']> = new Set([
@@ -65,8 +64,9 @@ export class NodeCleanup {
     this.overdue = new Overdue(ports)
   }
 
-  /** Starts a step in the next turn. */
-  run(step: CleanupStep, isCancelled: () => boolean, done: (result: boolean) => void): void {
+  /** Starts a step in the next turn. Only `seal` ignores the deadline, as every shutdown needs its flush. */
+  run(step: CleanupStep, deadline: Millis, isCancelled: () => boolean, done: (result: boolean) => void): void {
+    this.deadline = deadline
     this.running = { step, isCancelled, done }
     this.ports.wake()
   }
@@ -106,7 +106,6 @@ export class NodeCleanup {
     const { engine, turn, actors } = this.parts
     const { drops, rowCensus, warming } = engine
     warming.isOver = true
-    this.deadline = turn.now + limits.cleanupMsMax
     const reaps = turn.reapAfterMs > 0 && turn.now - this.startedAt < shortRunMsMax
     const sweeps = drops.isPending(turn.now) && this.overdue.hasClearedObjects()
     let isSampling = false
@@ -149,19 +148,13 @@ export class NodeCleanup {
   }
 
   private seal(): Progress {
-    const { engine, turn } = this.parts
-    const sealedAt = turn.now
+    const { engine } = this.parts
     let isFlushed = false
     this.isSealed = true
     engine.journal.flushAll(() => {
       isFlushed = true
     })
-    return () => {
-      if (!isFlushed) return undefined
-      // Every shutdown needs this flush, so it does not count against the time limit.
-      this.deadline += turn.now - sealedAt
-      return this.isFreeOfHints()
-    }
+    return () => (isFlushed ? this.isFreeOfHints() : undefined)
   }
 
   private reap(): Progress {

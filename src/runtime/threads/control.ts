@@ -80,9 +80,9 @@ export interface NodeControl {
   /** Replaces the ranges in which keys may be lost. */
   setLosses(losses: readonly Loss[]): Promise<void>
   /** Runs one step of the cleanup that precedes `drain` when the whole cluster shuts down. */
-  cleanUp(step: CleanupStep): Promise<boolean>
+  cleanUp(step: CleanupStep, deadline: Millis): Promise<boolean>
   /** Flushes and closes the store. The thread then exits. */
-  drain(): Promise<void>
+  drain(cleanupDeadline: Millis): Promise<void>
   /** Connects the node to a new thread. */
   connect(wire: Wire): Promise<void>
   /**

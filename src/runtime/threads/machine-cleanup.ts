@@ -1,9 +1,9 @@
 // Decides whether a graceful shutdown includes the cleanup (runtime/shutdown/cleanup.ts), and runs its steps
 // over the nodes' control channels.
 //
-// Invariant: the cleanup is optional, so no failure of a step fails the shutdown.
+// Invariant: the cleanup is optional, so no failure of a step fails the shutdown. All steps and the
+// last compactions share one deadline.
 
-import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { Generations } from '../shared/generations.js'
 import type { StatusTable } from '../shared/status-table.js'
@@ -15,8 +15,11 @@ import type { MachineOptions, NodeIncarnation } from './machine-options.js'
 import type { SharedState } from './shared-state.js'
 import { SilenceMeter } from './silence-meter.js'
 
-/** The nodes keep their own time limit. This one is for a node whose disk hangs. */
-const stepMsMax = 2 * limits.cleanupMsMax
+/** The share of the time that is reserved for the compactions, without which deletions free no space. */
+const compactionShare = 1 / 3
+/** The nodes keep the deadline themselves. A node that misses it by this much is hung, or its disk is. */
+const lateMsMax: Millis = 200
+const sealMsMax: Millis = 10_000
 /** A node without a heartbeat for this long is hung. Shorter pauses are common on a busy machine. */
 const silentMsMax: Millis = 2_000
 const checkEveryMs: Millis = 100
@@ -25,6 +28,8 @@ export class MachineCleanup {
   readonly state = new CleanupState()
   /** Once true, all nodes have flushed. None may restart, because a new incarnation would not be sealed. */
   hasSealedAll = false
+  /** When the last compactions must end. It is 0 if the shutdown includes no cleanup. */
+  deadline: Millis = 0
   private readonly generations: Generations
   private readonly clearsAtOpen: number
 
@@ -39,28 +44,41 @@ export class MachineCleanup {
   }
 
   /** Call it when nodes are no longer restarted. `isIntact` is false during a repair, or if a node hangs. */
-  async run(isIntact: boolean): Promise<void> {
+  async run(isIntact: boolean, deadline: Millis): Promise<void> {
     const { state, incarnations } = this
     const isWanted = !state.isCommand || this.generations.changes !== this.clearsAtOpen
-    if (!isWanted || !isIntact || !this.isHealthy()) state.cancel()
+    if (!isWanted || !isIntact || !this.isHealthy() || now() >= deadline) state.cancel()
     if (state.isCancelled) return
+    this.deadline = deadline
+    const reservedMs = (deadline - now()) * compactionShare
     const nodes = [...incarnations].map(
       ([node, incarnation]): StepRunner =>
         (step, done) => {
           if (step === 'reap') this.hasSealedAll = true
-          void this.runStep(node, incarnation, step).then(done)
+          const startedAt = now()
+          void this.runStep(node, incarnation, step, this.deadline - reservedMs).then((result) => {
+            // Every shutdown needs this flush, so it does not count against the time limit.
+            if (step === 'seal') this.deadline = deadline + now() - startedAt
+            done(result)
+          })
         },
     )
     await new Promise<void>((resolve) => cleanUp(nodes, resolve))
   }
 
   /** A node that fails or hangs cancels the cleanup, which would delay the final flush of the others. */
-  private async runStep(node: NodeId, incarnation: NodeIncarnation, step: CleanupStep): Promise<boolean> {
+  private async runStep(
+    node: NodeId,
+    incarnation: NodeIncarnation,
+    step: CleanupStep,
+    until: Millis,
+  ): Promise<boolean> {
     if (this.state.isCancelled) return false
+    const msMax = step === 'seal' ? sealMsMax : Math.max(0, until - now()) + lateMsMax
     let timer: NodeJS.Timeout | undefined
     const result = await new Promise<boolean | 'failed'>((resolve) => {
       const fail = () => resolve('failed')
-      incarnation.control.call((control) => control.cleanUp(step), stepMsMax).then(resolve, fail)
+      incarnation.control.call((control) => control.cleanUp(step, until), msMax).then(resolve, fail)
       if (!incarnation.isInOwningThread) timer = this.watchHeartbeat(node, fail)
     })
     clearInterval(timer)

@@ -385,7 +385,6 @@ export class NodeData {
 
   /** Empties the store's logs after its last batch. A failure loses nothing, because they are fsynced. */
   async checkpoint(): Promise<void> {
-    await this.compaction?.stop()
     await checkpointStore(this.store).catch(() => {})
   }
 

@@ -25,6 +25,9 @@ export const manualBytesMax = 512 * 1024 * 1024
 const decayAfterBytes = 64 * 1024 * 1024
 /** This exceeds 1, so that the estimate falls to zero if objects are deleted as fast as they are written. */
 const decayPerByte = 2
+/** The assumed speed of a manual compaction, which reads all rows and writes the live ones. */
+const readBytesPerMs = 512 * 1024
+const writtenBytesPerMs = 128 * 1024
 
 export class TableCompactor implements Compactor {
   private garbage = 0
@@ -99,7 +102,11 @@ export class TableCompactor implements Compactor {
       // The next few shutdowns wait again, but not all of them.
       this.subtract(isCutShort ? half : garbage)
     } else if (garbage >= tables * garbageShare) {
-      if (!run.mayContinue()) return false
+      if (!run.mayContinue(tables / readBytesPerMs + Math.max(0, tables - garbage) / writtenBytesPerMs)) {
+        // RocksDB's own compactions may use the remaining time, because closing cancels them.
+        await this.awaitOwnCompactions(run)
+        return false
+      }
       // A failure, for example under a quota, restarts the node. Halving first bounds the number of retries.
       this.subtract(half)
       await this.save(run)

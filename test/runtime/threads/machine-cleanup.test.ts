@@ -6,10 +6,10 @@ import { createGenerations } from '../../../dist/runtime/shared/generations.js'
 import { now } from '../../../dist/runtime/threads/clock.js'
 import { MachineCleanup } from '../../../dist/runtime/threads/machine-cleanup.js'
 
-type Step = (step: string) => Promise<boolean>
+type Step = (step: string, until: number) => Promise<boolean>
 
 /** Runs the cleanup on a healthy node and the given one. Returns the steps of the healthy node. */
-async function cleanUpBeside(other: Step, lastBeat = now) {
+async function cleanUpBeside(other: Step, lastBeat = now, deadline = now() + 60_000) {
   const steps: string[] = []
   const healthy: Step = async (step) => steps.push(step) > 0
   const incarnations = [healthy, other].map(
@@ -22,7 +22,7 @@ async function cleanUpBeside(other: Step, lastBeat = now) {
     { state: () => 'up', counter: () => 0, startCount: () => 1, lastBeat } as never,
     new Map(incarnations) as never,
   )
-  await cleanup.run(true)
+  await cleanup.run(true, deadline)
   return { steps, isCancelled: cleanup.state.isCancelled }
 }
 
@@ -35,6 +35,18 @@ test('a node without heartbeats cancels the cleanup before its step times out', 
     () => stalledAt,
   )
   expect(result).toEqual({ steps: ['sweep'], isCancelled: true })
+})
+
+test('the cleanup is skipped if requests and uploads have used up its time', async () => {
+  expect(await cleanUpBeside(async () => true, now, now())).toEqual({ steps: [], isCancelled: true })
+})
+
+test('the steps share one deadline, which leaves time for the compactions', async () => {
+  const deadline = now() + 3_000_000
+  const given: number[] = []
+  await cleanUpBeside(async (_, until) => given.push(until) > 0, now, deadline)
+  expect(new Set(given.slice(0, 3)).size).toBe(1)
+  expect(Math.max(...given)).toBeLessThan(deadline - 500_000)
 })
 
 test('a step that times out cancels the cleanup', async () => {

@@ -252,8 +252,8 @@ class Trace {
     }
     const { cleanup } = host
     const { run } = cleanup
-    cleanup.run = (step, ...rest) =>
-      this.enter({ t: 'cleanup', step }, () => run.call(cleanup, step, ...rest))
+    cleanup.run = (step, deadline, ...rest) =>
+      this.enter({ t: 'cleanup', step, deadline }, () => run.call(cleanup, step, deadline, ...rest))
     // The repair of a wiped node ends with a flush.
     journal.flushAll = (done) => this.enter({ t: 'flush' }, () => flushAll.call(journal, done))
     journal.drain = (done) => {

@@ -259,6 +259,7 @@ export class Replay implements SimNodeWorld {
     else if (line.t === 'cleanup')
       host.cleanup.run(
         line.step,
+        line.deadline,
         () => false,
         () => {},
       )

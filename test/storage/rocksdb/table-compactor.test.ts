@@ -15,6 +15,7 @@ function storeAfterDeleting({
   isHealthy = true,
   isLocked = false,
   fails = false,
+  timeLeft = 750,
 }) {
   const calls: string[] = []
   const synced: (Uint8Array | undefined)[] = []
@@ -45,7 +46,7 @@ function storeAfterDeleting({
     const unlock = () => void calls.push('unlock')
     compaction.start({ isHealthy: () => isHealthy, tryLock: () => !isLocked, unlock }, false)
     let checks = 0
-    await compaction.finish(() => checks++ < 5)
+    await compaction.finish(() => (checks++ < 5 ? timeLeft : 0))
     return calls
   }
   return { compactor, row, synced, close }
@@ -56,6 +57,12 @@ test.each([
   ['is mostly live', { tables: 13 * mib }, []],
   ['has under a megabyte of garbage', { deleted: mib / 2, tables: mib }, []],
   ['is large', { deleted: manualBytesMax, tables: 2 * manualBytesMax }, ['flush', 'unlock']],
+  ['has too little time', { deleted: 200 * mib, tables: 400 * mib }, ['flush', 'unlock']],
+  [
+    'was given more time',
+    { deleted: 200 * mib, tables: 400 * mib, timeLeft: 60_000 },
+    ['flush', 'compact', 'unlock'],
+  ],
   ['is corrupt', { isHealthy: false }, []],
   ['never gets the lock', { isLocked: true }, []],
   ['has too little free space', { unflushed: 2 ** 60 }, ['unlock']],
