@@ -95,6 +95,10 @@ export const limits = {
   transitMsMax: 60_000 as Millis,
   /** How long tombstones and expired values are kept, unless the `reapAfterMs` option changes it. */
   reapAfterMsDefault: 600_000 as Millis,
+  /** A shorter run reaps at its shutdown, and does not trust its clock alone to say what has expired. */
+  shortRunMsMax: 600_000 as Millis,
+  /** If the wall clock gains or loses more than this against the monotonic clock, it has been set. */
+  clockJumpMs: 10_000 as Millis,
   /** How long after `close` a shutdown may still free disk space. PM2 kills a process after 1.6 seconds. */
   cleanupMsDefault: 750 as Millis,
   cleanupMsMax: 3_600_000 as Millis,

@@ -1,6 +1,6 @@
 // One seed of the simulation of short runs (`ringspun sim --short-runs`). The cluster never runs long enough
 // for the reaper's usual rounds, so only its shutdowns can reap. Replicas miss writes, hints stay
-// undelivered, old copies arrive during the shutdown, and crashes interrupt it.
+// undelivered, old copies arrive during the shutdown, crashes interrupt it, and a run's clock is wrong.
 //
 // It checks that no deleted value returns, that no live value is lost, and that an undisturbed shutdown
 // removes every overdue object on which the replicas agree.
@@ -26,6 +26,7 @@ const keysPerRun = 8
 /** Enough time for any cleanup. */
 const ampleMs: Millis = 5_000
 const day: Millis = 86_400_000
+const year: Millis = 365 * day
 /** So short that a run can reap its own tombstones while older copies are still in flight. */
 const reapAfterMs: Millis = 20
 
@@ -33,6 +34,7 @@ export function runShortRuns(seed: number, options: DamageOptions = {}) {
   const runs = new ShortRuns(seed, options)
   for (let run = 0; run < disturbedRuns; run++) runs.runDisturbed()
   runs.runUndisturbed()
+  runs.runWithWrongClock()
   const { world, violations, outcomes, faults } = runs
   const { lines, digest } = world.transcript
   return { violations, outcomes, faults, lines, digest, virtualMs: world.now(), events: world.happened }
@@ -85,7 +87,7 @@ class ShortRuns {
     world.pass(200 * random())
     const cleanupMs = this.happens('early deadline', 0.2) ? 10 * random() : ampleMs
     this.shutDown(this.happens('interrupted shutdown', 0.3) ? 10 * random() : undefined, cleanupMs)
-    this.restart()
+    this.restart(random() < 0.3 ? day : 0)
     // Reads would repair the replicas that the next shutdown must find to differ.
     if (random() < 0.3) this.checkValues()
   }
@@ -100,12 +102,22 @@ class ShortRuns {
     this.checkValues()
   }
 
+  runWithWrongClock(): void {
+    this.restart(2 * year)
+    this.shutDown(undefined)
+    this.restart(-2 * year)
+    this.shutDown(undefined)
+    this.restart()
+    this.checkValues()
+  }
+
   /** `death` makes the write delete the key, or replace its value with one that expires. */
   private write(key: string, death: SimWrite | undefined): void {
     const { client, copies } = this.world
     const w = (copies >> 1) + 1
     const context = this.live.get(key)
-    const options = { w, dw: w, conflicts: conflictsOf(key), ...(context && { context }), ...death } as const
+    const change = death ?? { expires: Math.ceil(this.world.wall()) + year }
+    const options = { w, dw: w, conflicts: conflictsOf(key), ...(context && { context }), ...change } as const
     const response = this.responseTo(client.put(key, death === undefined ? key : '', options))
     this.live.delete(key)
     if (response?.type !== 'put-answered') return
@@ -141,10 +153,10 @@ class ShortRuns {
       this.report('a shutdown hangs', `${drained} nodes have stopped`)
   }
 
-  private restart(): void {
+  private restart(clockChange: Millis = day): void {
     const { world } = this
     world.crashAndRestart('power', this.random())
-    world.wallOffset += day
+    world.wallOffset += clockChange
     this.copies = []
     world.runUntil(() => world.whole)
     world.pass(5)

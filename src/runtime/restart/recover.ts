@@ -7,6 +7,7 @@
 
 import { assert } from '../../base/assert.js'
 import { copyBytes, isBytes } from '../../base/bytes.js'
+import { limits } from '../../base/limits.js'
 import type { Incarnation, Key, Millis, Partition } from '../../base/units.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { latestTimestamp as latestStampOf, modeOf } from '../../core/versions/encoded-object.js'
@@ -79,6 +80,7 @@ export interface Recovered extends Summaries {
   readonly incarnationInfo: IncarnationInfo
   readonly sequence: number
   readonly purgedUntil: Timestamp
+  readonly confirmedWall: Millis | undefined
   readonly keyStats: StoredKeyStats | undefined
   readonly indexes?: NodeStorage['indexes']
 }
@@ -245,13 +247,20 @@ function readKeyStats(
   })
 }
 
+/** A predecessor that left its memory belongs to the same run, so the time that it stored confirms nothing. */
+function confirmedWallOf({ newborn, meta, adopted }: RecoverySources): Millis | undefined {
+  if (newborn) return undefined
+  return meta === undefined || adopted !== undefined ? 0 : meta.storedUntil + limits.clockJumpMs
+}
+
 function recoveredOf(
-  { replicaCount }: RecoverySources,
+  sources: RecoverySources,
   verdict: Verdict,
   { incarnation, stampFloor, sequence, purgedUntil = 0 }: Meta,
   summaries: Summaries,
   keyStats: StoredKeyStats | undefined,
 ): Recovered {
+  const { replicaCount } = sources
   const { lacksSince } = verdict
   const catchUp = lacksSince === undefined ? undefined : { since: lacksSince, replicaCount }
   return {
@@ -260,6 +269,7 @@ function recoveredOf(
     ...summaries,
     sequence,
     purgedUntil,
+    confirmedWall: confirmedWallOf(sources),
     keyStats,
   }
 }

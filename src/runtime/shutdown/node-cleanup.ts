@@ -6,6 +6,7 @@
 
 import { hasNoHints } from '../../actors/hinted-handoff/state.js'
 import { continueFinalRound, startFinalRound } from '../../actors/reaper/reaper.js'
+import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import type { Envelope, Message } from '../../core/protocol/envelope.js'
 import type { NodeActors } from '../node-actors.js'
@@ -15,8 +16,6 @@ import type { NodeTurn } from '../turn.js'
 import type { CleanupStep } from './cleanup.js'
 import { Overdue } from './overdue.js'
 
-/** A node that has run for this long leaves its dead objects to the reaper's usual rounds. */
-const shortRunMsMax: Millis = 600_000
 /** Hints that take longer than this may not be deliverable at all. */
 const settleMsMax: Millis = 2_000
 /** How long votes may still arrive after the time is up. */
@@ -51,21 +50,22 @@ export class NodeCleanup {
   isSealed = false
   private running: RunningStep | undefined
   private deadline: Millis = 0
-  private readonly startedAt: Millis
-  private readonly startWall: Millis
   private readonly overdue: Overdue
 
   constructor(
     private readonly ports: NodePorts,
     private readonly parts: CleanupParts,
   ) {
-    this.startedAt = parts.turn.now
-    this.startWall = parts.turn.wall
     this.overdue = new Overdue(ports)
   }
 
   /** Starts a step in the next turn. Only `seal` ignores the deadline, as every shutdown needs its flush. */
-  run(step: CleanupStep, deadline: Millis, isCancelled: () => boolean, done: (result: boolean) => void): void {
+  run(
+    step: CleanupStep,
+    deadline: Millis,
+    isCancelled: () => boolean,
+    done: (result: boolean) => void,
+  ): void {
     this.deadline = deadline
     this.running = { step, isCancelled, done }
     this.ports.wake()
@@ -96,17 +96,17 @@ export class NodeCleanup {
     running.done(result)
   }
 
-  /** Objects that died by this time are overdue. A clock that was set forward during this run is ignored. */
+  /** Objects that died by this time are overdue, even if the clock of this run is wrong. */
   private get diedBy(): Millis {
-    const { now, wall, reapAfterMs } = this.parts.turn
-    return Math.min(wall, this.startWall + now - this.startedAt) - reapAfterMs
+    const { confirmedWall, reapAfterMs } = this.parts.turn
+    return confirmedWall - reapAfterMs
   }
 
   private sweep(): Progress {
     const { engine, turn, actors } = this.parts
     const { drops, rowCensus, warming } = engine
     warming.isOver = true
-    const reaps = turn.reapAfterMs > 0 && turn.now - this.startedAt < shortRunMsMax
+    const reaps = turn.reapAfterMs > 0 && turn.uptimeMs < limits.shortRunMsMax
     const sweeps = drops.isPending(turn.now) && this.overdue.hasClearedObjects()
     let isSampling = false
     let isOverdue: boolean | undefined

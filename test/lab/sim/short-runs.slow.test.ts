@@ -4,6 +4,7 @@ import { afterEach, expect, it, vi } from 'vitest'
 import { runShortRuns } from '../../../dist/lab/sim/short-runs.js'
 import { NodeCleanup } from '../../../dist/runtime/shutdown/node-cleanup.js'
 import { Overdue } from '../../../dist/runtime/shutdown/overdue.js'
+import { NodeTurn } from '../../../dist/runtime/turn.js'
 import { seeds } from '../../support/runs.js'
 
 afterEach(() => void vi.restoreAllMocks())
@@ -15,6 +16,14 @@ it.each([...seeds(1, 60)])('seed %i reaps at shutdown, and resurrects nothing', 
 })
 
 const bugs = [
+  {
+    name: 'a shutdown trusts the clock of its own run',
+    plant: () =>
+      vi.spyOn(NodeTurn.prototype, 'confirmedWall', 'get').mockImplementation(function (this: NodeTurn) {
+        return this.wall
+      }),
+    check: 'an acknowledged write is lost',
+  },
   {
     name: 'a sealed node stores late copies',
     plant: () => vi.spyOn(NodeCleanup.prototype, 'blocks').mockReturnValue(false),
