@@ -18,6 +18,8 @@ export interface Objects {
   get(key: Key, hash: number): StoredObject | undefined | typeof unreadable
   /** Like `get`, but returns the bytes without decoding or verifying them. */
   getEncoded(key: Key, hash: number): Uint8Array | undefined | typeof unreadable
+  /** True if the current message had to wait for a read of the store. */
+  readonly wasCold: boolean
   /** Like `getEncoded`, but allocates no view. The result is valid until the next put, get or locate. */
   locate(key: Key, hash: number): Located | undefined | typeof unreadable
   /**

@@ -72,6 +72,10 @@ export class NodeObjects implements Objects {
     return memory.hasAllRows && memory.objects === 0
   }
 
+  get wasCold(): boolean {
+    return this.fetched !== undefined
+  }
+
   markIncomplete(): void {
     this.storage.memory.isNodeComplete = false
   }

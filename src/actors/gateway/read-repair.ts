@@ -26,7 +26,7 @@ export function settleRepair(
 ): void {
   const { n, complete, incomplete, failed } = pending.tally
   const all = (1 << n) - 1
-  if ((complete | incomplete | failed) !== all && state.pending.size <= pendingMax) return
+  if ((complete | incomplete | failed | pending.spare) !== all && state.pending.size <= pendingMax) return
   endRead(state, request, pending, turn)
 }
 

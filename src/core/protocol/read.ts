@@ -57,6 +57,8 @@ export interface Fetched {
   readonly intact: boolean
   /** Set if the replica has no object, and the key lies in a range whose replicas were all corrupt. */
   readonly mayBeLost?: true | undefined
+  /** True if the replica had to read its store. */
+  readonly wasCold: boolean
 }
 
 export interface FetchFailed {

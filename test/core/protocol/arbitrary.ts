@@ -173,6 +173,7 @@ export const generators = {
     object: optional(bytes),
     complete: fc.boolean(),
     intact: fc.boolean(),
+    wasCold: fc.boolean(),
   }),
   'fetch-failed': fc.record({ type: fc.constant('fetch-failed'), code }),
   'fetch-logged': fc.record({ type: fc.constant('fetch-logged'), key, hash: u32, n: small, epoch: whole }),

@@ -57,7 +57,7 @@ export interface LifeLine {
 
 type Line =
   | { readonly t: 'declare'; readonly declared: DeclaredIndexes; readonly wall: number }
-  | { readonly t: 'cleanup'; readonly step: CleanupStep }
+  | { readonly t: 'cleanup'; readonly step: CleanupStep; readonly deadline: number }
   | { readonly t: 'new' | 'step' | 'flush' | 'drain' | 'end' }
   | { readonly t: 'receive'; readonly bytes: string }
   | ({ readonly t: 'answer' } & Answer)
