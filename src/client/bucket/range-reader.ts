@@ -1,5 +1,6 @@
 // Reads a range page by page. The nodes propose keys in order (core/protocol/range.ts), and the client reads
-// each key as a get would. Entries that the read does not confirm are left out.
+// each key as a get would. Entries that the read does not confirm are left out. If no values are wanted and the
+// replicas agree on the page, no key is read.
 //
 // Invariant: each entry is placed by the value that was read, so a page is in order despite concurrent
 // writes.
@@ -32,6 +33,8 @@ import type { Scanned } from './scan.js'
 export interface Ranged<T> extends Indexed {
   valuesOf(object: StoredObject, owned: boolean): readonly T[]
 }
+
+type Proposal = Page & Pick<RangeResponse, 'isCertain'>
 
 export class RangeReader<T, K extends keyof KeyTypes> {
   private readonly inSnapshot: SnapshotRange | undefined
@@ -80,11 +83,14 @@ export class RangeReader<T, K extends keyof KeyTypes> {
 
   /** Returns the next entries if a get would confirm each of them, so that their keys need not be read. */
   private async certainPage(limit: number): Promise<Page | undefined> {
-    // The nodes list locked keys that have no value.
-    if (this.view.mayHaveLocks || this.inSnapshot !== undefined) return undefined
-    const query = { ...this.query, ...this.rest, isSkipped: true }
-    const page = await fetchEntries(this.bucket, this.core, query, limit, query.isReverse, query.waits)
+    if (!this.trustsLists) return undefined
+    const page = await this.fetch(this.rest, limit, this.query.waits, true)
     return page.isCertain ? page : undefined
+  }
+
+  /** The nodes list locked keys that have no value, and know nothing of snapshots. */
+  private get trustsLists(): boolean {
+    return !this.view.mayHaveLocks && this.inSnapshot === undefined
   }
 
   /** Reads the next page. If the view is outdated, the page is incomplete, and the caller must discard it. */
@@ -93,31 +99,47 @@ export class RangeReader<T, K extends keyof KeyTypes> {
     const { limit, isReverse, waits } = query
     const until = now() + timeoutOf(waits, core.current)
     const entries: ListedEntry<T, K>[] = []
+    const { n, r, w } = bucket.properties
+    // Unless the quorums overlap, only a get is sure to see this thread's own writes.
+    const skipsKeys = !query.hasValues && this.trustsLists && r + w > n
     // A step does not fill the page if some of the proposed keys were deleted or have changed.
     for (;;) {
       const left = { ...waits, timeout: timeLeft(threadClock, until) }
-      const { entries: proposed, isCut } = await this.propose(limit - entries.length, left)
+      const {
+        entries: proposed,
+        isCut,
+        isCertain,
+      } = await this.propose(limit - entries.length, left, skipsKeys)
       if (view.isOutdated()) return { entries, cursor: undefined }
       const last = isCut ? proposed.at(-1) : undefined
       const span = last === undefined ? this.rest : boundsThrough(this.rest, last, isReverse)
-      for (const { listed } of await confirm<T, K>(bucket, core, query, proposed, span, left, view.snapshot))
-        entries.push(listed)
+      const confirmed = isCertain
+        ? await pace.map(proposed, (entry) => withoutValue<T, K>(query, entry))
+        : await confirm<T, K>(bucket, core, query, proposed, span, left, view.snapshot)
+      for (const { listed } of confirmed) entries.push(listed)
       if (last === undefined) return { entries, cursor: undefined }
       this.rest = boundsAfter(this.rest, last, isReverse)
       if (entries.length >= limit) return { entries, cursor: cursorOf(last) }
     }
   }
 
-  private async propose(limit: number, waits: RequestOptions): Promise<Page> {
+  private async propose(limit: number, waits: RequestOptions, isSkipped: boolean): Promise<Proposal> {
     if (this.inSnapshot !== undefined) return this.inSnapshot.take(limit)
     if (this.mayLag) await completeCommitted(this.core, this.bucket.prefix, waits)
     this.mayLag = false
-    return this.fetch(this.rest, limit, waits)
+    return this.fetch(this.rest, limit, waits, isSkipped)
   }
 
-  private fetch(bounds: Bounds, limit: number, waits: RequestOptions): Promise<Page> {
+  private fetch(bounds: Bounds, limit: number, waits: RequestOptions, isSkipped = false): Promise<Proposal> {
     const { query } = this
-    return fetchEntries(this.bucket, this.core, { ...query, ...bounds }, limit, query.isReverse, waits)
+    return fetchEntries(
+      this.bucket,
+      this.core,
+      { ...query, ...bounds, isSkipped },
+      limit,
+      query.isReverse,
+      waits,
+    )
   }
 }
 
@@ -141,6 +163,18 @@ export async function fetchEntries(
 interface Confirmed<T, K extends keyof KeyTypes> {
   readonly entry: string
   readonly listed: ListedEntry<T, K>
+}
+
+function publicKey<K extends keyof KeyTypes>(key: string, isText: boolean): KeyTypes[K] {
+  const bytes = Buffer.from(key, 'latin1')
+  return (isText ? bytes.toString() : bytes) as KeyTypes[K]
+}
+
+function withoutValue<T, K extends keyof KeyTypes>(
+  { fields, isText }: PageQuery,
+  entry: string,
+): Confirmed<T, K> {
+  return { entry, listed: listedEntry(publicKey<K>(entry.slice(keyAt(entry, fields.length)), isText), []) }
 }
 
 /** Reads the proposed keys, and returns in order those whose current value lies within the span. */
@@ -167,8 +201,7 @@ async function confirm<T, K extends keyof KeyTypes>(
       if (present !== entry) hasMoved = true
       entry = present
     }
-    const bytes = Buffer.from(key, 'latin1')
-    const named = (isText ? bytes.toString() : bytes) as KeyTypes[K]
+    const named = publicKey<K>(key, isText)
     found.set(key, { entry, listed: listedEntry(named, hasValues ? bucket.valuesOf(object, true) : []) })
   }
   if (snapshot === undefined) await readKeys(bucket, core, keys, waits, visit)

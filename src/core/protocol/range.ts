@@ -30,7 +30,7 @@ export interface EntriesQuery {
 export interface Range extends EntriesQuery {
   readonly type: 'range'
   readonly r: number
-  /** Set if the client wants to skip the entries without reading their keys. See `isCertain`. */
+  /** Set if the client wants to skip or list the entries without reading their keys. See `isCertain`. */
   readonly isSkipped?: boolean
 }
 
