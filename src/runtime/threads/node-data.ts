@@ -134,6 +134,7 @@ export class NodeData {
     return {
       kind,
       writeBufferBytes,
+      cachedBytes: this.memory.capacityBytes,
       ...storeOptions(ring.nodes.length, availableParallelism()),
       ...(sharesThread && smallFootprint),
     }
