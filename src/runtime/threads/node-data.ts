@@ -21,7 +21,7 @@ import { type HighWaterFile, highWaterFile, openHighWater, type Slot } from '../
 import type { Meta } from '../../storage/meta.js'
 import { objectsFolder, olderStoresIn } from '../../storage/missing-store.js'
 import type { Adopted, Verdict } from '../../storage/recovery.js'
-import { checkpointStore, compactionOf } from '../../storage/redo-log/logged-store.js'
+import { checkpointStore, compactionOf, type LogScan } from '../../storage/redo-log/logged-store.js'
 import { includesAll } from '../../storage/row-ranges.js'
 import type { ReaderOptions } from '../../storage/salvage/store-reader.js'
 import { isCorruption, isDiskFull, type Store, StoreCorruption } from '../../storage/store.js'
@@ -177,10 +177,11 @@ export class NodeData {
       this.isUnused = highWater.isUnused
       this.highWater = highWater
       if (highWater.wasMissing) await syncDirectoryAsync(dir)
+      const scan: LogScan = {}
       if (!mayBeEmpty && !this.isUnused)
-        this.fault = await inspectStore(dir, this.storeOptions, highWater.last, this.ring)
+        this.fault = await inspectStore(dir, { ...this.storeOptions, scan }, highWater.last, this.ring)
       try {
-        if (this.fault === undefined) await this.openIn(dir)
+        if (this.fault === undefined) await this.openIn(dir, scan)
       } catch (error) {
         if (!isCorruption(error as Error)) throw error
         this.fault = (error as Error).message
@@ -202,10 +203,11 @@ export class NodeData {
     }
   }
 
-  private async openIn(dir: string): Promise<void> {
+  private async openIn(dir: string, scan: LogScan = {}): Promise<void> {
     const options = {
       ...withStaggeredSizes(this.storeOptions, this.task.node),
       ...(this.usesIoThread && { io: ioThreads }),
+      scan,
     }
     const opened = await openStore(dir, options).catch((error) => this.openToRead(dir, error))
     this.corruption = opened.corruption

@@ -16,6 +16,7 @@ import { writeProbe } from '../free-space.js'
 import { guarded } from '../native-guard.js'
 import { logFolder, openLogFiles } from '../redo-log/log-files.js'
 import {
+  type LogScan,
   type OpenedStore,
   openLoggedStore,
   openToRead,
@@ -34,6 +35,7 @@ export interface SqliteOptions {
   readonly logFileBytes?: number
   /** Runs the redo log's writes and the fsyncs of commits. Default: libuv's pool. */
   readonly io?: FileIo
+  readonly scan?: LogScan
 }
 
 /** A larger WAL writes frequently changed pages to the database less often, but checkpoints take longer. */
@@ -77,7 +79,12 @@ export async function openSqliteStore(dir: string, options: SqliteOptions): Prom
     // The redo log is created last, so its folder proves that the schema was on disk.
     await rows.sync()
     await syncDirectoryAsync(dir)
-    return await openLoggedStore(rows, openLogFiles(join(dir, logFolder), options.io), options.logFileBytes)
+    return await openLoggedStore(
+      rows,
+      openLogFiles(join(dir, logFolder), options.io),
+      options.logFileBytes,
+      options.scan,
+    )
   } catch (error) {
     await rows?.close()
     if (error instanceof RingspunError) throw error
@@ -102,7 +109,7 @@ export async function openSqliteStoreToRead(
   // A read-only connection would have to create the shared-memory file, for which there is no space.
   const rows = openRows(dir, options, false)
   try {
-    return await openToRead(rows, openLogFiles(join(dir, logFolder)), full)
+    return await openToRead(rows, openLogFiles(join(dir, logFolder)), full, options.scan)
   } catch (error) {
     await rows.close()
     throw error
