@@ -28,7 +28,7 @@ describe.each(availableStores)('on %s', { timeout: 120_000 }, (store) => {
 
   async function open(dir: string, command?: object): Promise<LocalCluster> {
     const cluster = await openCluster(
-      { ...options, dir, conflicts: 'last-write-wins' },
+      { ...options, dir, conflicts: 'last-write-wins', cleanupMs: 7_500 },
       undefined,
       undefined,
       command,
