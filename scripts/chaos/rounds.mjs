@@ -162,6 +162,39 @@ async function power(here, image, cycles) {
   return tally.done()
 }
 
+/**
+ * Interrupts graceful shutdowns that sweep, reap, compact and flush. Each cycle cuts the power of a copy of
+ * the image, and kills the process at the same moment. The first cycle measures how long a close takes.
+ */
+async function closing(here, image, cycles) {
+  const tally = new Tally('kill -9 and power cuts during close')
+  const [copy, there] = [join(folder(), 'copy'), folder()]
+  const place = new Place(tally, { dir: join(here, 'data'), settings: { reapAfterMs: 1 } })
+  let closeMs
+  try {
+    for (let cycle = 0; cycle <= cycles; cycle++) {
+      await place.begin()
+      await place.progress(2_000)
+      place.life.child.kill('SIGINT')
+      await place.next()
+      if (cycle === 0) closeMs = (await place.next()).closeMs
+      else await sleep((closeMs * (cycle - Math.random())) / cycles)
+      place.life.child.kill('SIGSTOP')
+      copyAtOnce(image, copy)
+      await place.end()
+      const left = new Place(tally, { dir: join(there, 'data') })
+      cpSync(place.notes, left.notes)
+      must('mount', '-o', 'loop', copy, there)
+      await left.read().finally(() => must('umount', there))
+    }
+    await place.last()
+  } finally {
+    place.life?.child.kill('SIGKILL')
+    await place.life?.exit
+  }
+  return tally.done()
+}
+
 /** Cuts the power right after a backup to the same disk, and after removals from a cache that is kept. */
 async function powerAfterRemovals(here, image) {
   const { Cluster } = await import('../../dist/index.js')
@@ -385,6 +418,7 @@ export const rounds = {
   blocked: [blocked, 30, 4],
   redis: [served, 40, 4],
   power: [(cycles) => onImage('ext4', '512M', (disk, image) => power(disk, image, cycles)), 20, 2],
+  closing: [(cycles) => onImage('ext4', '512M', (disk, image) => closing(disk, image, cycles)), 20, 2],
   'power-cache': [() => onImage('ext4', '200M', powerAfterRemovals)],
   stop: [stopped, 3, 1],
   'full-disk': [fullDisk],

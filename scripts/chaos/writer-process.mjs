@@ -63,7 +63,22 @@ if (writes) {
 const wasClosed = lines.some((line) => line.includes(': was shut down gracefully'))
 say(JSON.stringify({ lost, strange, wasClosed }))
 
+/** Leaves work for every step of the shutdown, and closes. The process stays alive until it is killed. */
+async function closeWithGarbage() {
+  const entries = Array.from({ length: 40 }, (_, at) => [`g${at}`, Buffer.alloc(20_000)])
+  const [timeout, conflicts] = [60_000, 'last-write-wins']
+  await cluster.bucket('expired', { conflicts }).putMany(entries, { ttl: 1, timeout })
+  await cluster.bucket('cleared', { conflicts }).putMany(entries, { timeout })
+  await load.stop()
+  await cluster.bucket('cleared').clear()
+  say(JSON.stringify({ isClosing: true }))
+  const startedAt = performance.now()
+  await cluster.close()
+  say(JSON.stringify({ closeMs: performance.now() - startedAt }))
+}
+
 if (writes) {
+  process.once('SIGINT', closeWithGarbage)
   process.on('SIGUSR2', () => say(JSON.stringify({ errors: load.errors })))
   let counted = 0
   setInterval(() => {
