@@ -57,7 +57,9 @@ test('nodes that share a thread have small log files and no block cache', async 
   const cluster = await openCluster({ dir, threads: 1 })
   for (let round = 0; round < 20; round++) await write(cluster, 'x'.repeat(500))
   const store = join(dir, 'node-1', 'objects')
-  const sizes = readdirSync(join(store, 'redo')).map((name) => statSync(join(store, 'redo', name), { throwIfNoEntry: false })?.size ?? 0)
+  const sizes = readdirSync(join(store, 'redo')).map(
+    (name) => statSync(join(store, 'redo', name), { throwIfNoEntry: false })?.size ?? 0,
+  )
   expect(sizes).not.toEqual([])
   expect(Math.max(...sizes)).toBeLessThanOrEqual(2 ** 20)
   const options = readdirSync(store).find((name) => name.startsWith('OPTIONS'))
