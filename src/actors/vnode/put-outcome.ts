@@ -5,8 +5,6 @@
 // Invariant: a write is reported as unconfirmed only after its term has ended.
 
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
-import { isCommutative } from '../../core/crdt/commutative.js'
-import { decodeOperation } from '../../core/crdt/operation.js'
 import type { Address } from '../../core/protocol/address.js'
 import type { Put, PutResponse, UnconfirmedWrite } from '../../core/protocol/write.js'
 import { countBits } from '../../core/quorum/tally.js'
@@ -19,8 +17,9 @@ import type { PendingPut } from './pending.js'
 import type { VnodeState } from './state.js'
 import { isInTerm, notePutEnded, refuseAsNonDecider, releaseWord } from './term.js'
 
+/** Even an increment needs its term: two deciders would both count, but return the same number. */
 export function quorumReached(state: VnodeState, pending: PendingPut, turn: VnodeTurn): void {
-  if (isInTerm(state, pending.term, turn) || isMergeable(pending)) respondToAll(state, pending, turn)
+  if (isInTerm(state, pending.term, turn)) respondToAll(state, pending, turn)
   else reportEndedTerm(state, pending, turn)
 }
 
@@ -33,17 +32,6 @@ export function quorumMissed(state: VnodeState, pending: PendingPut, turn: Vnode
     return failPut(state, pending, 'quorum-lost', turn)
   if (isInTerm(state, pending.term, turn)) releaseWord(state, turn)
   reportEndedTerm(state, pending, turn)
-}
-
-/**
- * Outside exact buckets, a commutative operation counts even if the next decider has not seen it. That
- * includes an operation that creates the key, or concurrent first increments would fail. A put on the
- * condition `absent` can therefore succeed as well, and replace it.
- */
-function isMergeable({ envelope, response }: PendingPut): boolean {
-  const { exact, condition, change, value } = envelope.message as Put
-  if (exact || condition !== 'none' || change !== 'operation' || response !== undefined) return false
-  return isCommutative(decodeOperation(value))
 }
 
 function versionOf({ encoded, envelope }: PendingPut): Sibling {
