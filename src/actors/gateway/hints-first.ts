@@ -14,18 +14,23 @@ import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
 import { addPending, isPastDeadline, type RequestKind } from './pending-requests.js'
 import type { GatewayState, HintQuery, HintResponse, HintSource, PendingHints } from './state.js'
 
-/** Returns the hints that a read of r of these replicas must collect first. Usually there are none. */
+/**
+ * Returns the hints that a read of r of these replicas must collect first. Usually there are none. `paused`
+ * lists the primaries whose writes the read must find without their response.
+ */
 export function hintSources(
   state: GatewayState,
   ring: Ring,
   replicas: readonly NodeId[],
   r: number,
   turn: GatewayTurn,
+  paused: readonly NodeId[] = [],
 ): HintSource[] {
   const owners = replicas.filter((node) => turn.hasHintsBeside(node, replicas))
   if (!owners.some((node) => isAlive(state, node))) return []
-  const unhinted = replicas.filter((node) => isAlive(state, node) && !owners.includes(node)).length
-  if (unhinted >= (hasFullDisk(state, owners) ? r : 1)) return []
+  const unhinted = replicas.filter((node) => isAlive(state, node) && !owners.includes(node))
+  const needed = paused.length > 0 || hasFullDisk(state, owners) ? r : 1
+  if (unhinted.filter((node) => !paused.includes(node)).length >= needed) return []
   const keepers = ring.nodes.filter((node) => !replicas.includes(node) && isAlive(state, node))
   return sourcesAmong(ring, keepers, owners, turn)
 }
@@ -59,10 +64,14 @@ export function collectHints(
   askNext(state, { type: 'hints', envelope, sources, query, responses: [], startCount: 0 }, turn)
 }
 
+function isAwaited(state: GatewayState, { query }: PendingHints, keeper: NodeId): boolean {
+  return query.awaitsUnhealthy ? isAlive(state, keeper) : isReadable(state, keeper)
+}
+
 function askNext(state: GatewayState, pending: PendingHints, turn: GatewayTurn): void {
   const { envelope, sources, query, responses } = pending
   for (const { keeper, owner } of sources.slice(responses.length)) {
-    if (!isReadable(state, keeper)) {
+    if (!isAwaited(state, pending, keeper)) {
       responses.push(undefined)
       continue
     }
@@ -105,7 +114,7 @@ export const hintsKind: RequestKind<PendingHints> = {
   /** Stops waiting for a node that is unresponsive or has restarted. */
   nodesChanged(state, request, pending, turn) {
     const { keeper } = pending.sources[pending.responses.length] as HintSource
-    if (!isReadable(state, keeper) || startCountOf(state, keeper) !== pending.startCount)
+    if (!isAwaited(state, pending, keeper) || startCountOf(state, keeper) !== pending.startCount)
       noteResponse(state, request, pending, undefined, turn)
   },
 

@@ -15,6 +15,7 @@ import { type GatewayTurn, nextRequest } from '../actor.js'
 import { putForRead } from './ask-decider.js'
 import { deciderResponded, retry } from './decided.js'
 import { addPending, fail, isPastDeadline, type RequestKind } from './pending-requests.js'
+import { healthyQuorum, outcomeWaitMs } from './silent-decider.js'
 import type { GatewayState, PendingDecision, PendingInquiry } from './state.js'
 
 export function inquire(
@@ -29,7 +30,7 @@ export function inquire(
   const put = envelope.message as Put
   const { exact, dw, pw, level } = put
   const inquiry = nextRequest(state)
-  addPending(state, inquiry, { type: 'inquiry', envelope, decision, write }, turn)
+  addPending(state, inquiry, { type: 'inquiry', envelope, decision, write, startedAt: turn.now }, turn)
   const message = { ...putForRead(put), returnPrevious: true, exact, dw, pw, level }
   turn.send(state.self, message, inquiry, envelope.deadline)
 }
@@ -70,4 +71,19 @@ function detailsOf({ decision }: PendingInquiry) {
   return { coordinator: decision.choice.decider }
 }
 
-export const inquiryKind: RequestKind<PendingInquiry> = { nodesChanged() {}, details: detailsOf }
+export const inquiryKind: RequestKind<PendingInquiry> = {
+  nodesChanged() {},
+
+  /** Outside exact buckets, an inquiry reads every live primary. A hung one must not block the key. */
+  due(state, request, pending, turn) {
+    const put = pending.envelope.message as Put
+    if (put.exact || state.ring === undefined || turn.now < pending.startedAt + outcomeWaitMs) return false
+    const { length } = healthyQuorum(state, state.ring, put)
+    if (length === 0 || length === put.n) return false
+    state.pending.delete(request)
+    fail(pending, 'coordinator-lost', detailsOf(pending), turn)
+    return true
+  },
+
+  details: detailsOf,
+}

@@ -1,7 +1,7 @@
-// Stops waiting for an exact write whose decider hangs. The gateway waits for such a decider until the
-// deadline, because it cannot repeat the write. Locks and transactions can, so they need the error earlier. A
-// shorter timeout would also fail writes on nodes that are merely slow. Instead, a late write is followed by
-// a read of its key, which waits behind the write unless another node takes over as the decider.
+// Stops waiting for an exact write whose gateway runs on a node that hangs. Other writes wait for such a
+// gateway until the deadline, because they cannot be repeated. Locks and transactions can repeat theirs, so
+// they need the error earlier. A shorter timeout would also fail writes on nodes that are merely slow.
+// Instead, a late write is followed by a read of its key, which goes to a healthy gateway.
 //
 // Invariant: the wait ends early only after a later read of the key has succeeded.
 
@@ -21,7 +21,7 @@ export function unlessOvertaken<R>(
 ): Promise<R> {
   return new Promise((resolve, reject) => {
     let isSettled = false
-    const giveUp = () => reject(new RingspunError('coordinator-lost', "the write's decider is unresponsive"))
+    const giveUp = () => reject(new RingspunError('coordinator-lost', "the write's node is unresponsive"))
     const overtaken = () => {
       if (!isSettled) cancelTimer = clock.after(graceMs, giveUp)
     }

@@ -74,6 +74,8 @@ class ClientPorts implements TransactionPorts {
 
   put(message: Put, deadline: Millis): Promise<PutResponse | PutFailed> {
     const write = this.core.current.requests.sendRaw(message, deadline) as Promise<PutResponse | PutFailed>
+    // A thread that reads shared memory has its own gateway, which leaves a hung decider by itself.
+    if (this.core.current.shared !== undefined) return write
     return unlessOvertaken(this, write, () => transactionsOf(this.core).keys.read(message.key, deadline))
   }
 
