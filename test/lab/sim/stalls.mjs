@@ -1,9 +1,10 @@
 // A short simulation in which nothing fails, but nodes, links and disks keep stalling while clients contend
 // for a few keys. Besides the simulator's own checks, no request may fail. The only exception is a decided
-// write whose outcome a concurrent request to its key has hidden.
+// write whose outcome is hidden by a concurrent request to its key, or by a stall of more than a second.
 
 const spanMs = 3_000
 const timeoutMs = 120_000
+const outcomeWaitMs = 1_000
 const stalls = ['pause', 'pause', 'pause', 'clog', 'clog', 'stalled-disk']
 /** The gateway's notes about writes whose decider was replaced. */
 const paths = /former decider \d+:? (won|lost|hidden|never started)$/
@@ -24,7 +25,10 @@ export async function stallRunner(load) {
       counts[name] = (counts[name] ?? 0) + 1
     }
     const extend = (sessions, checks, nemesis) => {
-      sessions.world.observers.push(failureChecker(checks, count), deciderStalls(sessions, nemesis, below))
+      sessions.world.observers.push(
+        failureChecker(sessions.world, checks, count),
+        deciderStalls(sessions, nemesis, below),
+      )
       sessions.world.note = (line) => paths.test(line) && count(paths.exec(line)[1])
       addClaims(sessions, checks, plan, nothingSeen)
     }
@@ -98,22 +102,24 @@ function deciderStalls({ world }, { counts }, below) {
   }
 }
 
-function failureChecker(checks, count) {
+function failureChecker(world, checks, count) {
   const open = new Map()
   return {
-    sent({ from, request, message: { key, exact, condition = 'none' } }) {
+    sent({ from, request, message: { key, exact, change, condition = 'none' } }) {
       if (from.kind !== 'client' || key === undefined) return
       const rivals = [...open.values()].filter((other) => other.key === key)
       for (const rival of rivals) rival.isContended = true
-      open.set(request, { key, isContended: rivals.length > 0, mayBeHidden: exact || condition !== 'none' })
+      const mayBeHidden = exact || change === 'operation' || condition !== 'none'
+      open.set(request, { key, isContended: rivals.length > 0, mayBeHidden, sentAt: world.now() })
     },
     arrived({ to, request, message: { code } }) {
       if (to.kind !== 'client' || !open.has(request)) return
-      const { key, isContended, mayBeHidden } = open.get(request)
+      const { key, isContended, mayBeHidden, sentAt } = open.get(request)
       open.delete(request)
       count(isContended ? 'contended' : 'uncontended')
       if (code === undefined || code === 'condition-failed') return
-      if (code === 'coordinator-lost' && isContended && mayBeHidden) count('indeterminate')
+      const isLate = world.now() - sentAt >= outcomeWaitMs
+      if (code === 'coordinator-lost' && mayBeHidden && (isContended || isLate)) count('indeterminate')
       else checks.fail('an invariant is broken', `${key} failed with ${code}, although no node has failed`)
     },
   }

@@ -7,7 +7,7 @@ import { stallRunner } from './stalls.mjs'
 
 const first = Number(process.env['RINGSPUN_SEED'] ?? 1)
 
-it('stalls fail no uncontended request, and apply no write twice', async () => {
+it('brief stalls fail no uncontended request, and apply no write twice', async () => {
   const run = await stallRunner((path: string) => vi.importActual(`../../../dist/${path}`))
   const counts: Record<string, number> = {}
   const all = seeds(first, first + 399)

@@ -68,10 +68,37 @@ describe.each(buckets)('in %s bucket', (_name, options) => {
     expect(resultOf(add())).toBe(4)
   })
 
+  it('a lone write replaces a hung decider', () => {
+    const { world, add, resultOf, decider } = scenario(options)
+    const hungAt = world.now()
+    world.pause(decider(), 10_000)
+    expect(resultOf(add())).toBe(2)
+    expect(world.now() - hungAt).toBeLessThan(500)
+    world.pass(11_000)
+    expect(resultOf(add())).toBe(3)
+  })
+
+  it('a write that a hung decider has started is indeterminate a second after the takeover', () => {
+    const { world, add, resultOf, stallAfterWrite } = scenario(options)
+    const sentAt = world.now()
+    const first = add()
+    stallAfterWrite(60_000)
+    expect([resultOf(first), resultOf(add())]).toEqual(['coordinator-lost', 3])
+    expect(world.now() - sentAt).toBeLessThan(1_600)
+  })
+
+  it('a write waits for its decider while the other nodes could not serve the key either', () => {
+    const { world, add, resultOf, others, stallAfterWrite } = scenario(options)
+    world.pause(others()[0], 5_000)
+    const first = add()
+    stallAfterWrite(5_000)
+    expect(resultOf(first)).toBe(2)
+  })
+
   it('a conditional put succeeds if the next decider has built on it', () => {
     const { world, stallAfterWrite, neighbor } = scenario(options)
     const first = world.client.put(neighbor, 'first', { ...options, condition: 'absent' })
-    stallAfterWrite(2_000)
+    stallAfterWrite(1_000)
     for (const value of ['second', 'third'])
       mustPut(world, neighbor, value, { ...options, condition: 'present' })
     expect(answerOf(world, first)).toMatchObject({ type: 'put-answered', existed: false })
@@ -79,10 +106,10 @@ describe.each(buckets)('in %s bucket', (_name, options) => {
 
   it('an increment counts once if the next decider has missed it', () => {
     const { add, resultOf, stallAfterWrite, holdCopies } = scenario(options)
-    holdCopies(2_000)
+    holdCopies(1_000)
     const first = add()
-    stallAfterWrite(2_000)
-    expect([add(), first].map(resultOf)).toEqual([2, options === exact ? 3 : 2])
+    stallAfterWrite(1_000)
+    expect([add(), first].map(resultOf)).toEqual([2, options === exact ? 3 : 'coordinator-lost'])
     expect(resultOf(add())).toBe(4)
   })
 
@@ -97,11 +124,39 @@ describe.each(buckets)('in %s bucket', (_name, options) => {
   )
 })
 
+it('an inquiry does not wait for a third primary that hangs', () => {
+  const { world, add, resultOf, others, stallAfterWrite } = scenario(plain)
+  const sentAt = world.now()
+  const [third] = others()
+  const first = add()
+  stallAfterWrite(1_000)
+  world.pass(500)
+  world.pause(third, 60_000)
+  expect(resultOf(first)).toBe('coordinator-lost')
+  expect(world.now() - sentAt).toBeLessThan(2_100)
+})
+
+it.each(['running', 'paused'])(
+  'an increment finds the last one on a %s fallback while its primary is paused',
+  (state) => {
+    const { world, add, resultOf } = scenario({ ...plain, n: 2 })
+    const [first, second, fallback] = preference(world, 'k')
+    world.pause(second, 1_000)
+    world.pass(350)
+    expect(resultOf(add())).toBe(2)
+    world.pause(first, 5_000)
+    if (state === 'paused') world.pause(fallback, 1_500)
+    world.network.clog(fallback, second, 2_000)
+    world.pass(700)
+    expect(resultOf(add())).toBe(3)
+  },
+)
+
 it('a conditional put that lost outside an exact bucket is indeterminate, because gets may have seen it', () => {
   const { world, stallAfterWrite, holdCopies, neighbor } = scenario(plain)
-  holdCopies(2_000)
+  holdCopies(1_000)
   const first = world.client.put(neighbor, 'first', { ...plain, condition: 'absent' })
-  stallAfterWrite(2_000)
+  stallAfterWrite(1_000)
   mustPut(world, neighbor, 'second', { ...plain, condition: 'absent' })
   expect(answerOf(world, first)).toMatchObject({ code: 'coordinator-lost' })
 })
@@ -123,9 +178,9 @@ describe('an operation that does not commute', () => {
     function stalled() {
       const { world, stallAfterWrite, holdCopies, neighbor, add } = scenario(plain)
       mustPut(world, neighbor, initial, operate)
-      holdCopies(2_000)
+      holdCopies(1_000)
       const first = world.client.put(neighbor, ...write)
-      stallAfterWrite(2_000)
+      stallAfterWrite(1_000)
       return { world, neighbor, add, first }
     }
 
@@ -143,10 +198,10 @@ describe('an operation that does not commute', () => {
 })
 
 it.each([
-  ['stops waiting for a hung decider', 'coordinator-lost'],
+  ['stops waiting for a hung gateway', 'coordinator-lost'],
   ['waits if all nodes are slow', 'put-answered'],
 ])('a write of a lock or transaction %s', async (_name, expected) => {
-  const { world, add, others, stallAfterWrite, holdCopies } = scenario(exact)
+  const { world, add, others, stallAfterWrite } = scenario({ ...exact, via: 1 })
   const responseTo = (request: SimRequest) =>
     new Promise<{ type: string }>((resolve) => {
       request.onResponse = resolve
@@ -158,7 +213,6 @@ it.each([
       isCancelled = true
     }
   }
-  holdCopies(3_000)
   const read = () => responseTo(world.client.get('k', { ...exact, w: 2 }))
   const outcome = unlessOvertaken({ after }, responseTo(add()), read).then(
     ({ type }) => type,
@@ -186,7 +240,7 @@ it('a put with returnPrevious outlasts a stall of its coordinator beyond the tra
 it('a write stays indeterminate, and counts once, if a term in between has hidden its outcome', () => {
   const { world, add, resultOf, decider, stallAfterWrite } = scenario(exact)
   const first = add()
-  stallAfterWrite(2_000)
+  stallAfterWrite(1_000)
   expect(resultOf(add())).toBe(3)
   world.pause(decider(), 5_000)
   expect([resultOf(first), resultOf(add())]).toEqual(['coordinator-lost', 4])
