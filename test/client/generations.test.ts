@@ -74,3 +74,15 @@ test('when the shared table is full, only buckets that already have an entry get
   expect(await Promise.all(begun)).toEqual([true, false, true])
   expect([shared.of('last'), shared.of('more'), shared.of('b7')]).toEqual([1, 0, 2])
 })
+
+test.each([0, 1])(
+  'a clear after the reserve was released reserves again (%i failed writes)',
+  async (fails) => {
+    const { writes, disk, buckets } = start(['a'])
+    await buckets.begin('a')
+    disk.fails = fails
+    await buckets.releaseReserved()
+    await buckets.begin('a')
+    expect(writes.map(([{ a }]) => a)).toEqual(fails === 0 ? [1_001, 1, 1_002] : [1_001, 1_002])
+  },
+)

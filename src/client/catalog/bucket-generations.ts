@@ -11,7 +11,7 @@ import { setImmediate } from '../../runtime/threads/clock.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
 
 /**
- * A memory-only bucket is empty after a restart, whatever its generation. The file may therefore run this
+ * A memory-only bucket may be empty after a crash, whatever its generation. The file may therefore run this
  * many generations ahead, so that it is written only once per this many clears.
  */
 const aheadMax = 1_000
@@ -55,6 +55,22 @@ export class BucketGenerations {
   whenDurable(bucket: string): ReadonlyMap<string, number> {
     const generation = this.shared?.of(bucket) ?? 0
     return new Map(generation > 0 ? [[bucket, generation]] : [])
+  }
+
+  /**
+   * Gives up the generations that were reserved ahead, so that a holder that adopts this one's memory finds
+   * the keys in it. If the write fails, the buckets concerned may start empty, as they do after a crash.
+   */
+  releaseReserved(): Promise<void> {
+    return this.ports.run(this.storeExact()).catch(() => {})
+  }
+
+  private *storeExact(): DiskSteps {
+    const exact = [...this.stored.keys()].flatMap((bucket) => [...this.whenDurable(bucket)])
+    const changed = exact.filter(([bucket, generation]) => generation !== this.stored.get(bucket))
+    // A failed write may still reach the disk, so a later clear must not rely on the reservation.
+    for (const [bucket, generation] of changed) this.stored.set(bucket, generation)
+    if (changed.length > 0) yield* this.ports.write(new Map(), true)
   }
 
   /** Returns the bucket's next generation, or undefined if the shared table has no room for it. */

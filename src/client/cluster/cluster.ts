@@ -331,6 +331,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     }
     await Promise.all([detached, this.client.finishRequests(closeMsMax, home && closeHome)])
     await this.admin.finishFlushes(closeMsMax)
+    if (!this.hasLostDirectory) await this.catalog.generations.releaseReserved()
     await this.catalog.queue.drained()
     try {
       // 3. Flush and stop the nodes.
