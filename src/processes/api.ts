@@ -12,9 +12,10 @@ export interface SharedClusterOptions extends ClusterOptions {
    * directory with `shared`. If false, the cluster runs in this process alone. An object enables sharing with
    * these settings:
    *
-   * `lingerMs` is how long the holder keeps running if this process is the last to leave, in milliseconds, up
-   * to one day (default 60,000). `memory: 'socket'` makes this process use messages instead of shared memory.
-   * `http` is the port of the dashboard and metrics on 127.0.0.1; with 0, a free port is chosen and logged.
+   * `lingerMs` is how long the holder keeps running, at least, after this process has left, in milliseconds,
+   * up to one day (default 60,000). `memory: 'socket'` makes this process use messages instead of shared
+   * memory. `http` is the port of the dashboard and metrics on 127.0.0.1; with 0, a free port is chosen and
+   * logged.
    */
   readonly shared:
     | boolean

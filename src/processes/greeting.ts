@@ -36,7 +36,7 @@ export interface Greeting extends PeerInfo {
    * - 'stop': `ringspun stop` asks a holder or a server to shut down gracefully.
    */
   readonly wants: 'attach' | 'end' | 'unused' | 'answer' | 'operate' | 'stop'
-  /** How long the holder keeps running if this process is the last to leave. */
+  /** How long the holder keeps running, at least, after this process has left. */
   readonly lingerMs?: number
   /** Set if the process cannot map the holder's memory, or does not want to. */
   readonly memory?: 'socket'

@@ -11,7 +11,7 @@ import { type RetryPolicy, retry } from '../base/retry.js'
 import { collectSharedMemorySoon } from '../base/system/shared-memory.js'
 import type { Millis } from '../base/units.js'
 import { version } from '../base/version.js'
-import { type ClusterSettings, checkClusterOptions } from '../client/arguments/options.js'
+import type { ClusterSettings } from '../client/arguments/options.js'
 import type { Attachment } from '../client/attach/attachment.js'
 import type { ReopenedCache } from '../client/cache/cache.js'
 import { now, setImmediate, threadClock } from '../runtime/threads/clock.js'
@@ -19,7 +19,15 @@ import { pollUntil } from '../runtime/threads/poll-until.js'
 import { noPortRouter } from '../runtime/threads/port-router.js'
 import { Activity } from '../transactions/activity.js'
 import type { SharedClusterOptions } from './api.js'
-import { markClient } from './client-marks.js'
+import { type ClientMark, markClient, optionsInUse } from './client-marks.js'
+import {
+  type CommonOptions,
+  combineOptions,
+  commonOf,
+  differences,
+  type HolderExit,
+  nextOptions,
+} from './holder-options.js'
 import { missingMemoryWarning } from './mapped-memories.js'
 import { attachToHolder, type HolderTarget, holderPid, replaceHolder } from './reach-holder.js'
 import { type HandleOwner, SharedCluster } from './shared-cluster.js'
@@ -65,13 +73,13 @@ export class HolderLink implements HandleOwner {
   private attaching: Promise<void> | undefined
   private isClosed = false
   private hasFailedToHold = false
-  private removeMark: () => void = () => {}
+  private mark: ClientMark | undefined
+  /** How the current holder exits, as far as this thread knows. */
+  private exit: HolderExit = 'crash'
 
   /** `onClose` is called when the last handle starts to close. */
   constructor(
-    /**
-     * The options of the newest open handle. Its `log` receives the log, and it configures the next holder.
-     */
+    /** The options of the newest open handle. Its `log` receives the log. */
     private opening: Opening,
     private readonly onClose: () => void,
   ) {}
@@ -80,7 +88,7 @@ export class HolderLink implements HandleOwner {
   async start(): Promise<SharedCluster> {
     this.attachment = await this.attach()
     const { memory, settings, folder } = this.opening
-    this.removeMark = markClient(folder)
+    this.mark = markClient(folder)
     const { relay } = this.attachment.welcome
     if (relay?.isPortable)
       settings.log(
@@ -101,6 +109,8 @@ export class HolderLink implements HandleOwner {
     const handle = new SharedCluster(this, this.attachment as Attachment)
     this.handles.set(handle, opening)
     this.opening = opening
+    this.mark?.publish(this.ownOptions())
+    this.warnOfDifferences()
     return handle
   }
 
@@ -114,16 +124,17 @@ export class HolderLink implements HandleOwner {
       this.caches.delete(cache)
     }
     this.opening = [...this.handles.values()].at(-1) ?? this.opening
+    if (this.handles.size > 0) this.mark?.publish(this.ownOptions())
     const finished = this.handles.size === 0 ? this.close(this.attachment as Attachment) : drain()
     return finished.finally(() => this.draining.delete(handle))
   }
 
   optionsForThread(): SharedClusterOptions {
     const { given, lingerMs, memory } = this.opening
-    return { ...this.holderOptions(), dir: given.dir, shared: { lingerMs, memory } }
+    return { ...this.holderOptions('crash'), dir: given.dir, shared: { lingerMs, memory } }
   }
 
-  private get target(): HolderTarget {
+  private target(exit: HolderExit): HolderTarget {
     const { given, folder, lingerMs, memory, http } = this.opening
     const mayHold = this.opening.mayHold && !this.hasFailedToHold
     return {
@@ -133,12 +144,12 @@ export class HolderLink implements HandleOwner {
       memory,
       http,
       mayHold,
-      holderOptions: () => ({ ...this.holderOptions(), command: this.opening.command }),
+      holderOptions: () => ({ ...this.holderOptions(exit), command: this.opening.command }),
     }
   }
 
   private async takeOver(inviter: number): Promise<void> {
-    const { target } = this
+    const target = this.target('handover')
     if (!target.mayHold || this.handles.size === 0) return
     await replaceHolder(target, inviter).catch(({ message }: Error) => {
       this.hasFailedToHold = true
@@ -149,7 +160,10 @@ export class HolderLink implements HandleOwner {
   private async attach(): Promise<Attachment> {
     const { settings, folder } = this.opening
     let holder: number | undefined
-    const attached = await attachToHolder(this.target, {
+    const target = this.target(this.exit)
+    // If a holder does not start with new options, the next attempt keeps the previous ones where it can.
+    this.exit = 'crash'
+    const attached = await attachToHolder(target, {
       takeOver: () => void this.takeOver(holder ?? holderPid(folder)),
       portRouter: noPortRouter,
       activity: this.activity,
@@ -158,6 +172,7 @@ export class HolderLink implements HandleOwner {
       timeout: settings.timeout,
       decodedBytesMax: settings.decodedBytesMax,
       closing: (attachment) => {
+        this.exit = 'stop'
         attachment.hold()
         void attachment.leave()
       },
@@ -167,34 +182,35 @@ export class HolderLink implements HandleOwner {
     return attached
   }
 
-  /** Returns a new holder's options: those this process gave, with the rest from the previous holder. */
-  private holderOptions(): HolderOptions {
-    const {
-      dir,
-      log: _log,
-      routing: _routing,
-      timeout: _timeout,
-      shared: _shared,
-      ...given
-    } = this.opening.given
-    if (this.attachment === undefined) return given
-    // The number of nodes may have changed since, and is read from the directory.
-    const {
-      dir: _sameDir,
-      routing: _ownRouting,
-      timeout: _ownTimeout,
-      nodes: _nodes,
-      ...last
-    } = this.attachment.options
-    const all = { ...last, ...given }
-    try {
-      checkClusterOptions({ ...all, dir })
-      return all
-    } catch {
-      // The combined options conflict, such as a small `n` from this process and a large `w` from the
-      // previous holder.
-      return given
-    }
+  /** Returns the options of this thread's handles, of which the newest wins, or null for a command. */
+  private ownOptions(): CommonOptions | null {
+    const own = [this.opening, ...[...this.handles.values()].reverse()].filter(({ mayHold }) => mayHold)
+    const passed = own.map(({ given }) => commonOf(given))
+    return own.length === 0 ? null : combineOptions(passed, undefined)
+  }
+
+  private holderOptions(exit: HolderExit): HolderOptions {
+    const { given, folder } = this.opening
+    const running = this.attachment?.options
+    const own = this.ownOptions()
+    const processes = [...(own === null ? [] : [own]), ...optionsInUse(folder)]
+    // A command passes the application's last options, which matter only if no process has published any.
+    if (!processes.some((passed) => passed !== 'unknown')) processes.push(commonOf(given))
+    const common = running ? nextOptions(running, processes, exit) : combineOptions(processes, given.nodes)
+    // These take effect if the directory is new. The running number of nodes may no longer be the initial one.
+    const { nodes, partitions = running?.partitions, hash = running?.hash, store = running?.store } = given
+    return { ...common, nodes, partitions, hash, store } as HolderOptions
+  }
+
+  /** After a change of holder, the warning is repeated only if the differences have changed since `last`. */
+  private warnOfDifferences(last?: Attachment): void {
+    const { given, settings, command } = this.opening
+    const listFor = ({ options }: Attachment) => differences(given, options).join(', ')
+    const list = listFor(this.attachment as Attachment)
+    // The user of a command has not chosen its options.
+    if (list === '' || command !== undefined || (last !== undefined && listFor(last) === list)) return
+    const text = `the nodes of ${given.dir} are already running with other options, which also apply to this process. Pass the same options in every process, and run "ringspun stop" to apply a change: ${list}`
+    settings.log('warn', text)
   }
 
   private holderEnded(last: Attachment): void {
@@ -222,6 +238,7 @@ export class HolderLink implements HandleOwner {
       last.end()
     }
     dropMemory(next)
+    this.warnOfDifferences(last)
   }
 
   cacheOpened(cache: ReopenedCache, handle: SharedCluster): void {
@@ -275,7 +292,7 @@ export class HolderLink implements HandleOwner {
     await pollUntil(() => !(this.attachment ?? last).isAwaiting, closeMsMax)
     await (this.attachment ?? last).depart()
     this.isClosed = true
-    this.removeMark()
+    this.mark?.remove()
     const attachment = this.attachment ?? last
     if (this.attaching === undefined) await attachment.close(until - now())
     else attachment.client.core.current.caches.retire()

@@ -11,6 +11,7 @@ import { join } from 'node:path'
 import type { Millis } from '../base/units.js'
 import type { Cluster } from '../client/api/api.js'
 import type { AttachPort, LogLevel, Route, ToAttached } from '../client/attach/handle.js'
+import { now } from '../runtime/threads/clock.js'
 import { isDiskFull } from '../storage/store.js'
 import { protocolsInUse } from './client-marks.js'
 import {
@@ -31,7 +32,7 @@ import type { Succession } from './succession.js'
 export interface HolderEvents {
   /** A process has attached. */
   readonly onAttach: () => void
-  /** The last process has left, and asked the holder to keep running for `lingerMs`. */
+  /** The last process has left. `lingerMs` remain until the `lingerMs` of every process have passed. */
   readonly onLastDetach: (lingerMs: Millis) => void
   /**
    * Another process, such as `ringspun serve` or a different version of ringspun, wants the directory. If
@@ -67,6 +68,8 @@ export class HolderListener {
   private readonly operators: Socket[] = []
   /** The port on which a process has requested the dashboard. */
   private http: number | undefined
+  /** The latest time until which a process that has left asked the holder to keep running. */
+  private lingersUntil: Millis = 0
   private isClosing = false
   /** True if another process waits for this one to release the directory. */
   private isAwaited = false
@@ -218,10 +221,13 @@ export class HolderListener {
     if (greeting.mayHold !== false) this.hasServedApplication = true
     port.once('close', () => {
       this.ports.delete(port)
-      if (this.ports.size === 0) this.events?.onLastDetach(lingerMs)
+      const leftAt = now()
+      this.lingersUntil = Math.max(this.lingersUntil, leftAt + lingerMs)
+      if (this.ports.size === 0) this.events?.onLastDetach(this.lingersUntil - leftAt)
     })
     const invite = () => this.isClosing || port.postMessage({ type: 'take-over' } satisfies ToAttached)
-    if (this.succession !== undefined) port.once('close', this.succession.add(greeting, invite))
+    if (this.succession !== undefined)
+      port.once('close', this.succession.add(greeting, invite, route === 'memory'))
     this.events?.onAttach()
     if (http !== undefined) {
       this.http ??= http

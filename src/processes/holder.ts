@@ -22,8 +22,9 @@ import { clearTimeout, setTimeout, threadClock } from '../runtime/threads/clock.
 import { keepThread, type ReadyThread } from '../runtime/threads/ready-threads.js'
 import { processesDirectory } from '../storage/data-directory.js'
 import type { SharedClusterOptions } from './api.js'
-import { checkClients } from './client-marks.js'
+import { checkClients, optionsInUse } from './client-marks.js'
 import { HolderListener } from './holder-listener.js'
+import { wouldChangeOptions } from './holder-options.js'
 import { openShared } from './open.js'
 import { offerCluster } from './serve-directory.js'
 import type { HolderOptions, StartupReport } from './spawn-holder.js'
@@ -46,9 +47,15 @@ export async function holdDirectory(
   deployment: string | undefined,
 ): Promise<void> {
   for (const thread of threads) keepThread(thread)
+  let cluster: LocalCluster
   const shutdown = new Shutdown()
   const succession = new Succession(
-    { deployment: () => deployment ?? deploymentId(), installedAt, hasFiles: areProgramsInstalled },
+    {
+      deployment: () => deployment ?? deploymentId(),
+      installedAt,
+      hasFiles: areProgramsInstalled,
+      wouldChangeOptions: () => wouldChangeOptions(cluster.options, optionsInUse(processesDirectory(dir))),
+    },
     threadClock,
   )
   const listener = new HolderListener(
@@ -68,7 +75,6 @@ export async function holdDirectory(
     writeError(`${new Date().toISOString()} ${level} ${text}`)
     listener.log(level, text)
   }
-  let cluster: LocalCluster
   try {
     checkClients(processesDirectory(dir))
     const hooks = {

@@ -9,12 +9,7 @@ import type { Millis } from '../base/units.js'
 import type { AnyCluster, Cluster as ClusterApi, ClusterHandle, ClusterOptions } from '../client/api/api.js'
 import { describe } from '../client/arguments/keys.js'
 import { checkOptions, integer, invalidOption, oneOf, type Shape } from '../client/arguments/option-checks.js'
-import {
-  absoluteModule,
-  type ClusterSettings,
-  defaultNames,
-  logToStandardError,
-} from '../client/arguments/options.js'
+import { absoluteModule, type ClusterSettings, logToStandardError } from '../client/arguments/options.js'
 import { attach } from '../client/attach/attached-cluster.js'
 import type { DirectoryHooks, LocalCluster } from '../client/cluster/cluster.js'
 import type { Overrides } from '../client/cluster/last-options.js'
@@ -123,24 +118,10 @@ async function openAfterIdleHolder(
   }
 }
 
-// Opens a cluster that several processes share: validates the options, attaches to the holder, and compares
-// the holder's options with the given ones.
+// Opens a cluster that several processes share: validates the options, and attaches to the holder.
 
 /** Longer than a deployment that stops all workers and then starts new ones. */
 export const lingerMsDefault: Millis = 60_000
-
-/** The cluster-wide options, for which the holder's values apply. The rest are fixed by the directory. */
-const commonNames = [
-  'store',
-  'threads',
-  'memory',
-  'valueBytesMax',
-  'reapAfterMs',
-  'cleanupMs',
-  'gossipEveryMs',
-  ...defaultNames,
-  'home',
-] as const
 
 function isShared(options: ClusterOptions | undefined): options is SharedClusterOptions {
   const shared = (options as Partial<SharedClusterOptions> | undefined)?.shared
@@ -168,14 +149,7 @@ export async function openShared(
   const given = { ...options, dir: resolve(options.dir), ...(home !== undefined && { home }) }
   const folder = openHolderFolder(given.dir)
   keepPrograms(given.dir, settings.log)
-  const cluster = await openHandle({ given, settings, folder, mayHold, command, ...sharing })
-  const differing = differences(given, cluster.options)
-  // The user of a command has not chosen these options.
-  if (differing.length > 0 && command === undefined) {
-    const text = `the nodes of ${given.dir} are already running, and keep their options until the holder process exits: ${differing.join(', ')}`
-    settings.log('warn', text)
-  }
-  return cluster
+  return openHandle({ given, settings, folder, mayHold, command, ...sharing })
 }
 
 /**
@@ -208,12 +182,4 @@ function sharingOf(shared: SharedClusterOptions['shared']): Sharing {
   checkOptions(given, sharingShape, 'shared')
   const { lingerMs = lingerMsDefault, memory, http } = given
   return { lingerMs, memory, http }
-}
-
-function differences(given: ClusterOptions, inForce: SharedCluster['options']): string[] {
-  return commonNames.flatMap((name) =>
-    given[name] === undefined || given[name] === inForce[name]
-      ? []
-      : `${name} is ${inForce[name]}, not ${given[name]}`,
-  )
 }

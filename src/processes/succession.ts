@@ -1,7 +1,8 @@
 // Decides when a holder passes the nodes to another deployment: a different release, patch or Node.js, or
 // another folder if its own is gone. It does so once the last process of its own deployment has left, and
 // also yields to a newer release that has stayed a while. The holder only invites a process, which then
-// replaces it (reach-holder.ts).
+// replaces it (reach-holder.ts). A handover that could empty the memory or change the options waits longer,
+// because the remaining process may be a job that runs while the application restarts.
 //
 // Invariant: each connection is invited at most once, and a process whose holder has failed to start does not
 // volunteer again. A broken release therefore cannot cause an endless series of handovers.
@@ -14,6 +15,8 @@ import { compareReleases, type Greeting, ownRelease } from './greeting.js'
 export const settledMs: Millis = 2_000
 /** How long a newer process waits beside older ones. A script or a release that crashes is gone by then. */
 export const provenMs: Millis = 10_000
+/** How long an application may take to restart before another deployment's options replace its own. */
+export const restartMs: Millis = 60_000
 /** How long an invited process has to act, before the next one is invited. */
 const invitedMs: Millis = 10_000
 /** How often a holder checks its files while only processes from other folders need it. */
@@ -23,11 +26,14 @@ interface OwnInstallation {
   readonly deployment: () => string
   readonly installedAt: string | undefined
   readonly hasFiles: () => boolean
+  /** Whether the attached processes would start the next holder with other options. */
+  readonly wouldChangeOptions: () => boolean
 }
 
 interface Candidate {
   readonly greeting: Greeting
   readonly attachedAt: Millis
+  readonly mapsMemory: boolean
   invite: (() => void) | undefined
 }
 
@@ -41,6 +47,8 @@ export class Succession {
   private cancel: unknown
   private isStarted = false
   private nextInvitationAt: Millis = 0
+  /** The application process of the holder's own deployment that left last. */
+  private departed: { readonly at: Millis; readonly lingerMs: Millis } | undefined
 
   constructor(
     private readonly own: OwnInstallation,
@@ -54,16 +62,19 @@ export class Succession {
   }
 
   /** Returns the function to call when the process has left. */
-  add(greeting: Greeting, invite: () => void): () => void {
+  add(greeting: Greeting, invite: () => void, mapsMemory: boolean): () => void {
     const candidate = {
       greeting,
       attachedAt: this.clock.now(),
+      mapsMemory,
       invite: greeting.mayHold ? invite : undefined,
     }
     this.candidates.add(candidate)
     this.review()
     return () => {
       this.candidates.delete(candidate)
+      if (greeting.mayHold && greeting.deployment === this.own.deployment())
+        this.departed = { at: this.clock.now(), lingerMs: greeting.lingerMs ?? 0 }
       this.review()
     }
   }
@@ -80,18 +91,34 @@ export class Succession {
     // Files that are missing from a folder in use are being installed again, and a handover would not help.
     const isFolderUsed = alike.some(({ greeting }) => greeting.installedAt === own.installedAt)
     const isNeeded = isFolderUsed || (alike.length > 0 && own.hasFiles())
-    if (!isNeeded) this.inviteAt(clock.now() + settledMs, best)
+    if (!isNeeded)
+      this.cancel = clock.after(settledMs, () => this.inviteAt(this.awaitsReturnUntil(best), best))
     else if (compareReleases(best.greeting, ownRelease) > 0) this.inviteAt(best.attachedAt + provenMs, best)
     else if (!isFolderUsed) this.cancel = clock.after(checkFilesEveryMs, () => this.review())
   }
 
+  /** Returns until when the holder waits for its own application, instead of yielding to the candidate. */
+  private awaitsReturnUntil({ greeting, attachedAt, mapsMemory }: Candidate): Millis {
+    const { own, departed } = this
+    if (departed === undefined || !own.hasFiles()) return 0
+    const provenAt = attachedAt + provenMs
+    if (own.wouldChangeOptions())
+      return compareReleases(greeting, ownRelease) > 0 ? provenAt : departed.at + restartMs
+    // The candidate's holder would exit after the candidate's own `lingerMs`.
+    const keepsMemory = mapsMemory && (greeting.lingerMs ?? 0) >= departed.lingerMs
+    return keepsMemory ? 0 : provenAt
+  }
+
   private inviteAt(at: Millis, candidate: Candidate): void {
     const { clock } = this
-    this.cancel = clock.after(Math.max(0, Math.max(at, this.nextInvitationAt) - clock.now()), () => {
+    const invite = () => {
       candidate.invite?.()
       candidate.invite = undefined
       this.nextInvitationAt = clock.now() + invitedMs
       this.review()
-    })
+    }
+    const waitMs = Math.max(at, this.nextInvitationAt) - clock.now()
+    if (waitMs > 0) this.cancel = clock.after(waitMs, invite)
+    else invite()
   }
 }

@@ -1,0 +1,67 @@
+// Which options the next holder gets, and how the attached processes publish theirs.
+
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { checkClusterOptions, publicOptions } from '../../dist/client/arguments/options.js'
+import { markClient, optionsInUse } from '../../dist/processes/client-marks.js'
+import { differences, nextOptions, wouldChangeOptions } from '../../dist/processes/holder-options.js'
+
+const ring = { partitions: 16, hash: 'halfsip' }
+const holderWith = (options) =>
+  publicOptions(checkClusterOptions({ ...options, dir: 'data', nodes: 3 }), ring)
+const next = (running, processes, exit) => holderWith(nextOptions(holderWith(running), processes, exit))
+const volatile = { ttl: 60_000, durability: 'memory' }
+
+describe.each(['stop', 'crash', 'handover'])('after a %s', (exit) => {
+  test.each([
+    ['an option ends with the last process that passed it', volatile, [{}], {}],
+    ['a worker without options gets those of the process beside it', volatile, [{}, volatile], volatile],
+    ['a value that all processes have changed takes effect', { ttl: 1 }, [{}, { ttl: 2 }], { ttl: 2 }],
+    ['a value stays while one process still passes it', { ttl: 1 }, [{ ttl: 2 }, { ttl: 1 }], { ttl: 1 }],
+    ['the options stay beside a process that has published none', volatile, [{}, 'unknown'], volatile],
+    ['options that exceed the number of nodes are ignored', {}, [{ n: 5 }, {}], {}],
+    ['the first of two contradicting processes wins', { n: 2 }, [{ n: 1 }, { w: 3 }], { n: 1 }],
+  ])('%s', (_title, running, processes, expected) => {
+    expect(next(running, processes, exit)).toEqual(holderWith(expected))
+  })
+})
+
+test('only a stop gives new options to a process that relies on the defaults', () => {
+  for (const exit of ['crash', 'handover']) expect(next({}, [volatile, {}], exit)).toEqual(holderWith({}))
+  expect(next({}, [{}, volatile], 'stop')).toEqual(holderWith(volatile))
+})
+
+test('a handover keeps the size of the memory and the home, and a stop does not', () => {
+  const running = { memory: 2 ** 25, home: 'file:///home.mjs' }
+  const other = { memory: 2 ** 26 }
+  expect(next(running, [other], 'handover')).toEqual(holderWith(running))
+  expect(next(running, [other], 'stop')).toEqual(holderWith(other))
+})
+
+test('a handover waits if it adds or removes an option, unless it raises the durability', () => {
+  const waits = (running, passed) => wouldChangeOptions(holderWith(running), [passed])
+  expect([waits({}, volatile), waits({ ttl: 1 }, {})]).toEqual([true, true])
+  expect([waits({}, {}), waits(volatile, volatile), waits(volatile, {})]).toEqual([false, false, false])
+})
+
+test('bucket defaults are reported as different even if the process has not passed them', () => {
+  expect(differences({}, holderWith({ ttl: 5, memory: 2 ** 25 }))).toEqual(['ttl is 5, not 0'])
+  expect(differences(volatile, holderWith(volatile))).toEqual([])
+})
+
+test('published options count only while their mark is locked', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'ringspun-test-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  for (const dead of ['client-1-0a', 'client-1-0a.options', 'client-1-0b.options'])
+    writeFileSync(join(folder, dead), '{"ttl":1}')
+  const mark = markClient(folder)
+  expect(optionsInUse(folder)).toEqual(['unknown'])
+  mark.publish({ ttl: 2, ofLaterRelease: true })
+  expect(optionsInUse(folder)).toEqual([{ ttl: 2 }])
+  mark.publish(null)
+  expect(optionsInUse(folder)).toEqual([])
+  mark.remove()
+  expect(readdirSync(folder)).toEqual([])
+})
