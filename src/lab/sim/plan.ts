@@ -116,6 +116,8 @@ export interface SimPlan {
   readonly exact: ExactPlan | undefined
   /** Whether events trigger faults and reads. */
   readonly triggers: boolean
+  /** Whether the run ends by checking the replies of counters and sets (contention.ts). */
+  readonly checksReplies: boolean
   readonly faults: readonly SimFault[]
   readonly operations: readonly SimOperation[]
 }
@@ -227,6 +229,7 @@ export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
     ...plan,
     ...(options.pageMs !== undefined && { pageMs: options.pageMs }),
     exact,
+    checksReplies: seed % 4 === 3 && options.style === undefined && options.kinds === undefined,
     faults: faults.filter(({ index, at }) => at >= faultFreeMs && (options.faults?.has(index) ?? true)),
     operations: operations
       .filter(({ index }) => options.operations?.has(index) ?? true)

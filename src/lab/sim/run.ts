@@ -10,6 +10,7 @@
 //     checks.ts     compares responses and nodes with that history (start here to add an invariant)
 //     promises/     checks acknowledgements and read quorums at the moment when they are made
 //     ending.ts     heals all faults and checks the final state
+//     contention.ts then checks the replies of counters and sets while nodes pause
 //     shrink.ts     minimizes a failing plan
 
 import type { RareBranch } from '../../actors/actor.js'
@@ -18,6 +19,7 @@ import type { Millis } from '../../base/units.js'
 import { type Application, ApplicationWorkload } from './application.js'
 import { Checks, type Violation } from './checks.js'
 import { simBucket } from './client.js'
+import { checkRepliesUnderPauses } from './contention.js'
 import { Counting } from './counting.js'
 import type { Interruption } from './deciders.js'
 import { Ending } from './ending.js'
@@ -114,6 +116,7 @@ export function runPlan(plan: SimPlan, options: RunOptions = {}): RunOutcome {
       checks.checkLimits()
     }
     if (!isOver()) new Ending(world, sessions, checks, nemesis, applying, counting).run()
+    if (plan.checksReplies && checks.violations.length === 0) checkRepliesUnderPauses(world, checks)
   } catch (error) {
     checks.fail(
       'an invariant is broken',

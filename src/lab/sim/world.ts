@@ -75,7 +75,8 @@ export class World implements SimNodeWorld {
   readonly serving: ServingTable
   shared: SharedReads
   readonly deciders: DeciderTable
-  private readonly interrupts: () => Interruption | undefined
+  /** See `WorldOptions.interrupts`. */
+  interrupts: () => Interruption | undefined
   readonly generations = new Generations(createGenerations())
   /** The buckets that have a home. There are none unless a test adds them. */
   readonly homes = new Homes(createHomes())
@@ -203,7 +204,7 @@ export class World implements SimNodeWorld {
   /** Returns a node thread's view of the decider table. Undefined means the client, which never stalls. */
   decidersOf(node: SimNode | undefined): Deciders {
     const stall = (ms: Millis) => node && this.stall(node, ms)
-    return new InterruptedDeciders(this.deciders, this.interrupts, stall)
+    return new InterruptedDeciders(this.deciders, () => this.interrupts(), stall)
   }
 
   now(): Millis {
