@@ -11,7 +11,7 @@ import { isBytes, viewOf, writeText } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { codeAt } from '../../base/strings.js'
-import { checkNotTransferred } from '../arguments/call-arguments.js'
+import { checkNotTransferred, isPlainObject } from '../arguments/call-arguments.js'
 import { describe } from '../arguments/keys.js'
 
 const scratchBytes = 16 * 1024
@@ -38,6 +38,8 @@ class Packer {
   private view: DataView = new DataView(this.bytes.buffer)
   private at = 0
   private bytesMax = 0
+  /** The keys that lead to the part that failed. They are collected while the stack unwinds. */
+  private readonly path: (string | number)[] = []
   /** The error with which the current value was refused. Any other error comes from the caller's code. */
   private refusal: RingspunError | undefined
 
@@ -50,12 +52,23 @@ class Packer {
       this.write(value, 0)
       return viewOf(this.bytes, 0, this.at)
     } catch (error) {
-      if (error === this.refusal) throw error
-      const reason = `a getter, proxy or toJSON of the value threw an error: ${error instanceof Error ? error.message : describe(error)}`
-      throw new RingspunError('value-invalid', reason, {}, error)
+      throw this.failureOf(error)
     } finally {
       if (this.bytes.length > scratchBytesKept) this.use(Buffer.allocUnsafeSlow(scratchBytes))
     }
+  }
+
+  /** Returns the error for the caller, which names the property that could not be encoded. */
+  private failureOf(error: unknown): RingspunError {
+    const property = pathText(this.path.splice(0))
+    const [place, details] = property === '' ? ['', {}] : [` (at ${property})`, { property }]
+    const { refusal } = this
+    if (refusal !== undefined && error === refusal) {
+      if (refusal.code === 'value-too-large') return refusal
+      return new RingspunError('value-invalid', refusal.message + place, details)
+    }
+    const reason = `a getter, proxy or toJSON of the value threw an error: ${error instanceof Error ? error.message : describe(error)}`
+    return new RingspunError('value-invalid', reason + place, details, error)
   }
 
   private refuse(reason: string): never {
@@ -204,16 +217,21 @@ class Packer {
 
   private object(value: object, depth: number): void {
     if (Array.isArray(value)) return this.array(value, depth)
-    if (tagOf.call(value) !== '[object Object]') return this.special(value)
+    const isTagged = tagOf.call(value) !== '[object Object]'
+    if (isTagged && hasOwnEncoding(value)) return this.bytesOrDate(value)
     const { toJSON } = value as { readonly toJSON?: unknown }
     const given = typeof toJSON === 'function' ? this.resolveToJson(value) : value
     if (given !== value) {
       if (given === undefined && depth === 0) this.refuse('toJSON of the value returned undefined')
       return this.write(given, depth)
     }
+    // A built-in object, such as a Map, would lose its content.
+    if (isTagged)
+      this.refuse(`the value must not be or contain ${describe(value)}: it would come back changed`)
     this.nest(depth)
     const names = Object.keys(value)
     const count = names.length
+    if (count === 0 && !isPlainObject(value)) warnOfEmptyInstance(value)
     if (count < 0x10) this.bytes[this.at++] = 0x80 | count
     else if (count <= namesMax) this.head(0xde, count, 2)
     else {
@@ -224,7 +242,12 @@ class Packer {
     for (const name of names) {
       if (name === '__proto__') this.refuse('the value must not have a property named __proto__')
       this.text(name)
-      this.write((value as Readonly<Record<string, unknown>>)[name], depth + 1)
+      try {
+        this.write((value as Readonly<Record<string, unknown>>)[name], depth + 1)
+      } catch (error) {
+        this.path.unshift(name)
+        throw error
+      }
     }
   }
 
@@ -232,7 +255,8 @@ class Packer {
   private resolveToJson(value: object): unknown {
     let given: unknown = value
     for (let asked = 0; asked < limits.nestingMax; asked++) {
-      if (tagOf.call(given) !== '[object Object]') return given
+      if (typeof given !== 'object' || given === null || Array.isArray(given) || hasOwnEncoding(given))
+        return given
       const { toJSON } = given as { readonly toJSON?: unknown }
       if (typeof toJSON !== 'function') return given
       const next: unknown = toJSON.call(given)
@@ -250,13 +274,19 @@ class Packer {
     if (length < 0x10) this.bytes[this.at++] = 0x90 | length
     else if (length < 0x10000) this.head(0xdc, length, 2)
     else this.head(0xdd, length, 4)
-    for (let i = 0; i < length; i++) {
-      const item = items[i]
-      if (item !== undefined || i in items) this.write(item, depth + 1)
-      else {
-        this.reserve(3)
-        this.mark(holeMark)
+    let i = 0
+    try {
+      for (; i < length; i++) {
+        const item = items[i]
+        if (item !== undefined || i in items) this.write(item, depth + 1)
+        else {
+          this.reserve(3)
+          this.mark(holeMark)
+        }
       }
+    } catch (error) {
+      this.path.unshift(i)
+      throw error
     }
   }
 
@@ -267,11 +297,8 @@ class Packer {
     )
   }
 
-  /** Writes bytes and dates. Refuses other built-in objects, such as Maps, which would lose their content. */
-  private special(value: object): void {
+  private bytesOrDate(value: Uint8Array | Date): void {
     if (isBytes(value)) return this.binary(value)
-    if (!types.isDate(value))
-      this.refuse(`the value must not be or contain ${describe(value)}: it would come back changed`)
     const at = Date.prototype.getTime.call(value)
     if (Number.isNaN(at)) this.refuse('the value must not be or contain an invalid Date')
     this.date(at)
@@ -310,6 +337,36 @@ class Packer {
       this.at += 8
     }
   }
+}
+
+/** Bytes and dates keep their types, although they have a `toJSON` method. */
+export function hasOwnEncoding(value: object): value is Uint8Array | Date {
+  return isBytes(value) || types.isDate(value)
+}
+
+const pathCharactersMax = 120
+
+/** Formats the keys that lead to a part of a value, as in `items[2].price`. */
+export function pathText(path: readonly (string | number)[]): string {
+  const steps = path.map((step) =>
+    /^[a-z_$][\w$]*$/i.test(String(step)) ? `.${step}` : `[${JSON.stringify(step)}]`,
+  )
+  const text = steps.join('').replace(/^\./, '')
+  return text.length > pathCharactersMax ? `${text.slice(0, pathCharactersMax)}...` : text
+}
+
+const warnedClasses = new Set<string>()
+const warnedClassesMax = 100
+
+/** An instance without enumerable properties probably keeps its state in private fields. */
+function warnOfEmptyInstance(instance: object): void {
+  const subject = describe(instance)
+  if (warnedClasses.has(subject) || warnedClasses.size === warnedClassesMax) return
+  warnedClasses.add(subject)
+  process.emitWarning(
+    `${subject} is stored as {}, because it has no enumerable properties. To store its private fields, give the class a toJSON method`,
+    { type: 'RingspunWarning', code: 'empty-instance' },
+  )
 }
 
 let idle: Packer | undefined
