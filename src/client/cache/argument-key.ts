@@ -1,0 +1,91 @@
+// Derives the cache key of a memoized call (cached-function.ts) from its arguments.
+//
+// Invariant: an argument is refused if it may have state that the key would leave out. A `toJSON` method is
+// trusted to return all the state of its object.
+
+import { createHash } from 'node:crypto'
+import { RingspunError, withRemedy } from '../../base/errors.js'
+import { limits } from '../../base/limits.js'
+import { describe } from '../arguments/keys.js'
+import { hasOwnEncoding, pack, pathText } from '../values/pack.js'
+
+/** Argument lists whose encoding is longer than this are hashed. */
+const packedBytesMax = 256
+const argumentsBytesMax = 16 * 1024 * 1024
+
+/** Returns distinct keys for distinct arguments, including undefined and null. */
+export function keyOfArguments(args: readonly unknown[], cache: string, functionName: string): string {
+  let packed: Buffer
+  try {
+    packed = pack(args.map(normalFormOf), argumentsBytesMax)
+  } catch (error) {
+    const known = error instanceof RingspunError ? error : undefined
+    const reason = `cannot derive a key from the arguments of ${functionName} in the cache ${cache}: ${error instanceof Error ? error.message : describe(error)}`
+    const details = { ...known?.details, cache }
+    throw withRemedy(
+      new RingspunError(known?.code ?? 'value-invalid', reason, details, known ? known.cause : error),
+      'pass plain data, give the class a toJSON method, or give `cached` an option such as `key: (user) => user.id`',
+    )
+  }
+  if (packed.length > packedBytesMax) return createHash('sha256').update(packed).digest('hex')
+  return packed.toString('base64url')
+}
+
+/** The state of a walk over one argument. */
+interface Walk {
+  readonly path: (string | number)[]
+  /** The class and path of each instance, which distinguish a `UserId` from an `OrderId` with equal fields. */
+  readonly classes: unknown[]
+}
+
+function normalFormOf(argument: unknown, position: number): readonly unknown[] {
+  if (argument === undefined) return []
+  const walk: Walk = { path: ['arguments'], classes: [] }
+  return [partOf(argument, position, walk), ...walk.classes]
+}
+
+function partOf(part: unknown, name: string | number, walk: Walk): unknown {
+  walk.path.push(name)
+  const data = dataOf(part, walk)
+  walk.path.pop()
+  return data
+}
+
+/** Returns the value as plain data, in which the properties of every object are sorted by name. */
+function dataOf(value: unknown, walk: Walk): unknown {
+  if (typeof value === 'function' || typeof value === 'symbol') refuse(walk, `is ${describe(value)}`)
+  if (typeof value !== 'object' || value === null || hasOwnEncoding(value)) return value
+  if (walk.path.length > limits.nestingMax) refuse(walk, 'is nested too deeply, or contains itself')
+  if (Array.isArray(value)) {
+    // The indexes come first, then `length`, and then any other property.
+    if (Reflect.ownKeys(value).at(-1) !== 'length') refuse(walk, 'is an array with named properties')
+    return value.map((item, at) => partOf(item, at, walk))
+  }
+  const fields = value as Readonly<Record<string, unknown>>
+  const prototypes = prototypesOf(value)
+  if (prototypes.length > 0) walk.classes.push([String(value.constructor?.name), ...walk.path])
+  if (typeof fields['toJSON'] === 'function') return partOf(fields['toJSON'](), 'toJSON', walk)
+  if (prototypes.some(mayHideState)) refuse(walk, `is ${describe(value)}, which may have private state`)
+  const names = Object.keys(value).sort()
+  if (Reflect.ownKeys(value).length > names.length)
+    refuse(walk, 'has a symbol or a non-enumerable property as a key')
+  return Object.fromEntries(names.map((name) => [name, partOf(fields[name], name, walk)]))
+}
+
+/** Returns the prototypes of an object below the `Object.prototype` of its realm. */
+function prototypesOf(value: object): readonly object[] {
+  const prototype: object | null = Object.getPrototypeOf(value)
+  if (prototype === null || Object.hasOwn(prototype, 'isPrototypeOf')) return []
+  return [prototype, ...prototypesOf(prototype)]
+}
+
+/** A compiler may have moved private fields to a WeakMap, so any method or getter may reveal hidden state. */
+function mayHideState(prototype: object): boolean {
+  const hasMembers = Reflect.ownKeys(prototype).some((name) => name !== 'constructor')
+  return hasMembers || String(prototype.constructor).includes('.#')
+}
+
+function refuse({ path }: Walk, problem: string): never {
+  const property = pathText(path)
+  throw new RingspunError('value-invalid', `${property} ${problem}`, { property })
+}
