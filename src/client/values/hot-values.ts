@@ -11,6 +11,8 @@ import { Frequencies, frequencyMax } from './frequencies.js'
 
 /** A single value may use at most 1/`partMax` of the memory. */
 const partMax = 8
+/** A frozen value may use more, because keeping it saves the whole cost of each hit. */
+const frozenPartMax = 2
 /** The table of frequencies takes 64 KiB, and stays in the CPU caches. */
 const frequencyBits = 15
 /** The approximate overhead per value: its metadata and its map entry. */
@@ -65,7 +67,7 @@ export class HotValues {
    * more than twice as often as the next candidate for eviction.
    */
   admits(version: number, encodedBytes: number): boolean {
-    if (this.isTooLarge(encodedBytes)) return false
+    if (this.isTooLarge(encodedBytes, partMax)) return false
     this.frequencies ??= new Frequencies(frequencyBits)
     const frequency = this.frequencies.count(version)
     if (frequency < 2 || this.oversized.has(version)) return false
@@ -81,11 +83,11 @@ export class HotValues {
   }
 
   /** Keeps the value that was just admitted, and returns its index, or undefined if it is too large. */
-  add(value: unknown, resident: Resident): number | undefined {
+  add(value: unknown, resident: Resident, isFrozen = false): number | undefined {
     const { group, key } = resident
     const replaced = group.byKey.get(key)
     if (replaced !== undefined) this.remove(replaced)
-    if (this.isTooLarge(resident.bytes)) {
+    if (this.isTooLarge(resident.bytes, isFrozen ? frozenPartMax : partMax)) {
       if (this.oversized.size === oversizedMax) this.oversized.clear()
       this.oversized.add(this.version)
       return undefined
@@ -117,8 +119,8 @@ export class HotValues {
     this.free.push(index)
   }
 
-  private isTooLarge(bytes: number): boolean {
-    return (overheadBytes + bytes) * partMax > this.bytesMax
+  private isTooLarge(bytes: number, part: number): boolean {
+    return (overheadBytes + bytes) * part > this.bytesMax
   }
 
   /** Moves the hand to the next value, of which there must be one. */

@@ -47,6 +47,16 @@ export function copiedBytes(value: unknown): number {
   return Object.values(value as object).reduce<number>((sum, part) => sum + copiedBytes(part), boxBytes)
 }
 
+/** The approximate memory that a value of plain objects, arrays and primitives retains without a master. */
+export function retainedBytes(value: unknown): number {
+  if (isPrimitive(value)) return primitiveBytes(value)
+  const add = (bytes: number, part: unknown): number => bytes + retainedBytes(part)
+  if (Array.isArray(value)) return value.reduce(add, arrayBytes + slotBytes * value.length)
+  const names = Object.keys(value as Fields)
+  const namesBytes = findShape(names) === undefined ? partsBytes(names) : 0
+  return Object.values(value as Fields).reduce(add, boxBytes + slotBytes * names.length + namesBytes)
+}
+
 const wideCharacter = /[\u0100-\uffff]/
 
 /** The approximate heap size of a primitive, without the slot that refers to it. */
