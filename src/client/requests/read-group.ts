@@ -6,6 +6,7 @@
 // Invariant: a get sees its key as it was at some instant between the call and the result, and its options as
 // they were at the call.
 
+import { AsyncResource } from 'node:async_hooks'
 import { KeyWords } from '../../core/ring/hash.js'
 import type { SharedReads } from '../../runtime/shared/shared-reads.js'
 import type { BucketProperties, GetResult, ReadOptions } from '../api/api.js'
@@ -88,9 +89,11 @@ export class ReadGroup {
 
   /** Continues a batch of reads in the next turn, or without another pause as soon as `read` is called. */
   pause(readRest: (mayPause: boolean) => Promise<unknown> | undefined): Promise<unknown> {
+    // Another call may resume the batch, whose merge function must keep its own caller's context.
+    const caller = new AsyncResource('ringspun:getMany')
     return new Promise((resolve) => {
       const resume = (mayPause: boolean) => {
-        if (this.paused.delete(resume)) resolve(readRest(mayPause))
+        if (this.paused.delete(resume)) resolve(caller.runInAsyncScope(readRest, undefined, mayPause))
       }
       this.paused.add(resume)
       void pace.nextTurn().then(() => resume(true))
