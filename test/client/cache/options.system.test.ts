@@ -59,8 +59,10 @@ test('a thread that has no tier for a tiered cache can read, but its writes and 
     expect(await errorOf(() => caller.do(action, { value: 1 })), action).toMatchObject({
       code: 'option-invalid',
     })
-  const [{ error }] = (await caller.ask()) as [{ error: { message: string } }]
+  expect(await caller.ask()).toEqual([{ count: 1 }])
+  const [{ error }] = (await caller.ask({ key: 'absent' })) as [{ error: { message: string } }]
   expect(error.message).toContain('give this thread its own tier')
+  expect(await cluster.cache('shared').getOrSet('absent', () => 'loaded')).toBe('loaded')
   // Shared-memory reads are not available right after a thread attaches.
   let hit: unknown
   while (hit === undefined) hit = await caller.do('peek')

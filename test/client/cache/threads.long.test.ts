@@ -86,7 +86,8 @@ describe('four threads that request the same key', () => {
     // A thread that starts late gets the stored error instead of loading again.
     const options = { timeout: 1_000, retryAfter: 60_000 }
     const answers = await askAll(callers, { plan: { hangs: true }, options })
-    expect(answers).toEqual({ 'loader-timeout: the loader of "key" took longer than 1000 ms': 4 })
+    const message = /^loader-timeout: the loader of "key" in the cache \S+ took longer than 1000 ms$/
+    expect(Object.entries(answers)).toEqual([[expect.stringMatching(message), 4]])
     expect(origin.loads).toBe(1)
   })
 })
