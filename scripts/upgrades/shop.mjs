@@ -31,6 +31,16 @@ async function idsIn(bucket) {
 
 const actions = {
   page: (id) => pages.getOrSet(`page ${id % 50}`, () => id % 50),
+  /** Most calls get a stored failure, which a worker of the other release may have written. */
+  async missing(id) {
+    const fail = async ({ key }) => {
+      await sleep(20)
+      throw Object.assign(new RangeError(`no ${key}`), { code: 'E_MISSING', status: 404 })
+    }
+    if (id % 25 === 0) await pages.invalidate('users', 'gone')
+    const describe = ({ name, code, message }) => `${name} ${code}: ${message}`
+    return pages.getOrSet(`user ${id % 3}`, fail, { tags: ['users'] }).catch(describe)
+  },
   order: async (id) => void (await orders.put(String(id), true, waits)),
   job: async (id) => void (await queue.add('mail', { id })),
   counter: async () => void (await visits.counter('count').add(1, waits)),

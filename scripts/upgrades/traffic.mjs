@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 /** The pause of each visitor between two of its requests. */
 const pausesMs = {
   page: 40,
+  missing: 60,
   order: 60,
   transfer: 100,
   sum: 150,
@@ -16,7 +17,11 @@ const pausesMs = {
   map: 200,
   set: 200,
 }
-const expected = { page: (id) => id % 50, sum: () => 0 }
+const expected = {
+  page: (id) => id % 50,
+  missing: (id) => `RangeError E_MISSING: no user ${id % 3}`,
+  sum: () => 0,
+}
 
 export class Traffic {
   problems = []
