@@ -93,6 +93,10 @@ export async function caches() {
     'names of buckets': [cacheBucket('pages'), outcomesBucket, databaseBucket(3)].join(' '),
     'cache: value': entry(kinds.value, value),
     'cache: failure': entry(kinds.failure, encodeFailure(error)),
+    'cache: failure with properties': entry(
+      kinds.failure,
+      encodeFailure({ message: 'message', status: 404, id: 7n }, 'id'),
+    ),
     'cache: key': stored(space, 'clé'),
     'cache: binary key': stored(space, Buffer.from([0, 1, 255])),
     'cache: key in a namespace': stored(space.namespace('a').namespace('b'), 'key'),

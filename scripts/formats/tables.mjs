@@ -119,12 +119,12 @@ async function cacheTables() {
   const { CacheOptionsTable } = await load('runtime/shared/cache-options')
   const { Invalidations, keySlot, tagSlot } = await load('runtime/shared/invalidations')
   const { Leases } = await load('runtime/threads/leases')
-  const options = new CacheOptionsTable(tables.cacheOptions)
+  const options = new CacheOptionsTable(tables.cacheOptions, 2)
   const fields = literalsOf('runtime/shared/cache-options', 'CacheField')
-  record(
-    'cacheOptions',
-    stepsFor(fields, (field) => options.set(options.entryOf('pages'), field, 7)),
-  )
+  record('cacheOptions', {
+    ...stepsFor(fields, (field) => options.set(options.entryOf('pages'), field, 7)),
+    release: () => options.releaseAllOf(2),
+  })
   const invalidations = new Invalidations(tables.invalidations)
   record('invalidations', {
     process: () => invalidations.processOf(Buffer.alloc(16, 7)),

@@ -146,6 +146,8 @@ export const limits = {
    * with other threads nor cached.
    */
   loadsMax: 262_144,
+  /** Errors of loaders that each thread keeps during `retryAfter`. Callers get copies of older ones. */
+  loaderErrorsMax: 10_000,
   /** Maximum number of caches in a cluster. Each cache can have any number of namespaces. */
   cachesMax: 4096,
   /** Heap that each thread uses for decoded values, unless the `decodedBytesMax` option changes it. */

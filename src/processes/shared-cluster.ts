@@ -10,6 +10,7 @@ import type { BucketProperties } from '../client/api/api.js'
 import { AttachedCluster } from '../client/attach/attached-cluster.js'
 import type { Attachment } from '../client/attach/attachment.js'
 import type { ReopenedCache } from '../client/cache/cache.js'
+import { CacheCalls } from '../client/cache/calls.js'
 import { LeftoverOptions } from '../client/catalog/leftover-options.js'
 import type { CoreParts } from '../client/cluster/core.js'
 import { pollUntil } from '../runtime/threads/poll-until.js'
@@ -32,6 +33,7 @@ export interface HandleOwner {
 export class SharedCluster extends AttachedCluster {
   /** The subscribers of `core.atClose`. */
   private readonly onClose = new Set<() => void>()
+  private readonly cacheCalls = new CacheCalls()
   private closing: Promise<void> | undefined
   private isClosed = false
 
@@ -50,7 +52,7 @@ export class SharedCluster extends AttachedCluster {
     const { current } = attachment.client.core
     this.core.current = this.isClosed
       ? this.refusing(current)
-      : { ...current, caches: current.caches.forHandle() }
+      : { ...current, caches: current.caches.forHandle(this.cacheCalls) }
   }
 
   protected override atClose(end: () => void): () => void {
@@ -87,10 +89,13 @@ export class SharedCluster extends AttachedCluster {
     this.isClosed = true
     core.current = this.refusing(core.current)
     for (const end of [...this.onClose]) end()
-    // The subscribers may have asked for a delay.
+    const allowClose = requests.delayClose()
+    const released = core.current.caches
+      .release(core.current.requests.refuseNew(), closeMsMax)
+      .then(allowClose, allowClose)
+    // The subscribers may have asked for a delay too.
     const haveEnded = requests.snapshot()
-    const released = core.current.caches.release(core.current.requests.refuseNew()).catch(() => {})
     const finished = this.owner.removeHandle(this, () => pollUntil(haveEnded, closeMsMax))
-    await Promise.all([finished, within(released, { ms: closeMsMax })])
+    await Promise.all([finished, within(released, { ms: closeMsMax }).then(allowClose)])
   }
 }

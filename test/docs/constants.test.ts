@@ -18,7 +18,9 @@ import { checkClusterOptions } from '../../dist/client/arguments/options.js'
 import { limitDefault as rangeLimit } from '../../dist/client/bucket/range-query.js'
 import { limitDefault as scanLimit } from '../../dist/client/bucket/scan.js'
 import { storeWaitMsMax } from '../../dist/client/cache/batch-stores.js'
+import { closeGraceMs } from '../../dist/client/cache/calls.js'
 import { CacheSettings } from '../../dist/client/cache/settings.js'
+import { tierGetMsMax } from '../../dist/client/cache/tier-get.js'
 import { partitionsDefault } from '../../dist/client/cluster/open-cluster.js'
 import {
   closeTimeoutMsDefault,
@@ -58,7 +60,7 @@ const memory = memoryDefault(3, undefined, 64 * sizes.GiB)
 const cluster = checkClusterOptions({ dir: 'data', nodes: 3, memory })
 const { n, r, w, dw, ttl, clockEntries } = cluster.defaults
 const noOptionsGiven = { entryOf: () => 0, get: () => undefined }
-const cache = new CacheSettings(noOptionsGiven as never, 'cache', {})
+const cache = new CacheSettings({ options: noOptionsGiven } as never, 'cache', {})
 
 test('every default in the API reference, other than 0, is the value in the code', () => {
   const stated: Record<string, number> = {}
@@ -134,6 +136,8 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['| `timeout` | #', cache.timeout],
     ['| `retryAfter` | #', cache.retryAfter],
     ['waits up to # ms for the value', storeWaitMsMax],
+    ['takes over # ms', tierGetMsMax],
+    ['returns within # ms', closeGraceMs],
   ],
   'docs/guides/hosts.md': [
     ['stream of the last #', entriesMax],

@@ -298,6 +298,7 @@ export class AttachedThreads {
     const leases = core.current.caches.leases as Leases
     machine.status.fence(thread, client.generation)
     leases.releaseAllOf(thread, client.generation)
+    core.current.caches.options.releaseAllOf(thread)
     this.options.housekeeping.detach(thread, isCutOff)
     client.relay?.close()
     this.attached.delete(thread)

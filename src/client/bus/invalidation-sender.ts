@@ -31,7 +31,10 @@ function invalidationLogOf(cluster: LogCluster, cache: string): InvalidationLog 
   const log = new InvalidationLog(cache, {
     now,
     valueBytesMax: () => valueBytesMaxOf(core, invalidationsBucket),
-    put: (key, segment) => bucket.putImmutable(key, segment, Math.ceil(wall()) + segmentTtl, durably),
+    put: (key, segment) =>
+      core.current.requests.continueCall(() =>
+        bucket.putImmutable(key, segment, Math.ceil(wall()) + segmentTtl, durably),
+      ),
   })
   logsOfAll.set(core, logs.set(cache, log))
   return log

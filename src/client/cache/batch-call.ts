@@ -6,64 +6,115 @@
 // that to learn of an abort.
 
 import type { KeyInput } from '../api/api.js'
+import type { ClusterCore } from '../cluster/core.js'
 import { pace } from '../requests/pace.js'
 import type { CacheGetOptions, ManyLoader } from './api.js'
 import type { CacheContext } from './context.js'
 import { freshValueOfBatch, notFresh } from './hits.js'
-import { abortedCall } from './key-load.js'
 import { loaderKeyOf } from './key-space.js'
 import { LoadBatch, windowKeys } from './load-batch.js'
+import { abortedCall } from './load-waiters.js'
 import type { Lookup, Misses } from './misses.js'
+import type { PausedBatch } from './paused-batches.js'
 
-export class BatchCall<T> {
+export class BatchCall<T> implements PausedBatch {
   private readonly values: T[]
   private readonly missed: { readonly position: number; readonly lookup: Promise<Lookup<T>> }[] = []
   private readonly batch: LoadBatch<T>
+  /** The position that the first pass visits next. */
+  private next = 0
+  /** The positions that later calls have had looked up out of turn. */
+  private early: Set<number> | undefined
 
   constructor(
     private readonly cache: { readonly context: CacheContext<T> },
+    private readonly core: ClusterCore,
     private readonly misses: Misses<T>,
     private readonly keys: readonly KeyInput[],
     load: ManyLoader<T>,
     private readonly options: CacheGetOptions,
   ) {
     this.values = new Array<T>(keys.length)
-    this.batch = new LoadBatch(load, keys.length, cache.context.settings.timeout)
+    this.batch = new LoadBatch(load, keys.length, cache.context)
   }
 
   /** Rejects at the first failure. The other keys are still loaded and stored. */
   run(): Promise<T[]> {
+    const { calls } = this.cache.context.tables
+    calls.enter()
     return new Promise((resolve, reject) => {
       void this.lookUp()
         .catch(reject)
         .then(() => this.collect(reject))
-        .then(() => resolve(this.values))
+        .then(() => {
+          calls.exit()
+          resolve(this.values)
+        })
     })
   }
 
   private async lookUp(): Promise<void> {
-    const { keys, batch, options, missed } = this
+    const { pausedBatches } = this.cache.context.tables.calls
+    pausedBatches.add(this)
+    try {
+      while (this.next < this.keys.length) {
+        const pause = this.core.current.requests.continueCall(() => this.lookUpUntilPause())
+        if (pause !== undefined) await pause
+      }
+    } finally {
+      pausedBatches.delete(this)
+    }
+  }
+
+  private lookUpUntilPause(): Promise<void> | undefined {
+    const { keys, options, missed } = this
+    const { context } = this.cache
     const { mode = 'normal', signal } = options
-    for (let position = 0; position < keys.length; position++) {
+    while (this.next < keys.length) {
+      if (pace.isSpent()) return pace.nextTurn()
       if (signal?.aborted) throw abortedCall(signal)
-      const { context } = this.cache
-      const key = keys[position] as KeyInput
-      const stored = context.keys.storedKey(key)
+      const position = this.next++
+      if (this.early?.has(position)) continue
+      const stored = this.storedKeyAt(position)
       const value = mode === 'normal' ? freshValueOfBatch(context, stored) : notFresh
       if (value === notFresh) {
-        batch.expect()
-        const lookup = this.misses.lookUp({
-          stored,
-          loaderKey: loaderKeyOf(key),
-          loader: batch,
-          position,
-          options,
-        })
-        lookup.then(batch.decided, batch.decided)
-        if (missed.push({ position, lookup }) % windowKeys === 0) await batch.whenDecided()
+        context.tables.calls.pausedBatches.yieldKey(context.name, stored, this)
+        this.lookUpMiss(position, stored)
+        if (missed.length % windowKeys === 0) return this.batch.whenDecided()
       } else this.values[position] = value
-      if (pace.isSpent()) await pace.nextTurn()
     }
+    return undefined
+  }
+
+  private lookUpMiss(position: number, stored: KeyInput): void {
+    const { batch, options } = this
+    const loaderKey = loaderKeyOf(this.keys[position] as KeyInput)
+    batch.expect()
+    const lookup = this.misses.lookUp({ stored, loaderKey, loader: batch, position, options })
+    lookup.then(batch.decided, batch.decided)
+    this.missed.push({ position, lookup })
+  }
+
+  private storedKeyAt(position: number): KeyInput {
+    return this.cache.context.keys.storedKey(this.keys[position] as KeyInput)
+  }
+
+  get cacheName(): string {
+    return this.cache.context.name
+  }
+
+  *remainingKeys(): Iterable<readonly [KeyInput, number]> {
+    for (let at = this.next; at < this.keys.length; at++) yield [this.storedKeyAt(at), at]
+  }
+
+  hasVisited(position: number): boolean {
+    return position < this.next || this.early?.has(position) === true
+  }
+
+  lookUpEarly(position: number): void {
+    this.early ??= new Set()
+    this.early.add(position)
+    this.lookUpMiss(position, this.storedKeyAt(position))
   }
 
   private async collect(fail: (error: unknown) => void): Promise<void> {

@@ -17,7 +17,7 @@ import type { ClusterCore } from '../cluster/core.js'
 import { invalidated, traced } from '../cluster/diagnostics.js'
 import { explainLoad } from '../requests/explain.js'
 import { pace } from '../requests/pace.js'
-import { encodeTransient } from '../values/codec.js'
+import { type EncodedValue, encodeTransient } from '../values/codec.js'
 import type {
   Cache,
   CachedFunction,
@@ -35,6 +35,7 @@ import { type CacheContext, stateOf } from './context.js'
 import { CacheEntry, headBytes, kinds } from './entry.js'
 import { freshValue, get, notFresh, peek } from './hits.js'
 import { isPrefix, loaderKeyOf, tagName, tagNames } from './key-space.js'
+import { withCacheKey } from './loader-error.js'
 import { Misses } from './misses.js'
 import { checkGetOptions, checkTags, setShape } from './options.js'
 import { type TierChanges, tierWrite } from './tier-link.js'
@@ -152,7 +153,8 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       const own = copyKeys(keys)
       // An invalid key is refused here, before anything is loaded.
       for (const key of own) keyText(this.context.keys.storedKey(key))
-      return new BatchCall(this, this.misses, own, load, { ...options }).run()
+      this.core.current.requests.check(undefined)
+      return new BatchCall(this, this.core, this.misses, own, load, { ...options }).run()
     }
     return pace.follow(traced('cache', this, 'getOrSetMany', run, keys))
   }
@@ -162,22 +164,38 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       throw new RingspunError('option-invalid', `the loader must be a function, got ${describe(load)}`)
     }
     checkGetOptions(options)
-    // Check for a missing tier on hits too. Otherwise the mistake would only show at the first miss, possibly
-    // in production.
-    if (this.context.settings.hasTier && options.mode !== 'bypass') this.context.tier()
   }
 
   /**
    * Applies a change, and applies it again if another process took over the nodes in the meantime. Other
    * processes may have started loads on the new nodes before the change arrived, and their results must not
-   * be stored.
+   * be stored. A graceful shutdown waits for the change.
    */
   private async change<R>(apply: (context: CacheContext<T>) => Promise<R>): Promise<R> {
     const { context } = this
-    const result = await apply(context)
-    // Closing a handle also replaces the context, but keeps the tables.
-    if (context !== this.context && context.tables !== this.core.current.caches) await apply(this.context)
-    return result
+    this.core.current.requests.check(undefined)
+    context.settings.warnOfLeftovers()
+    context.tables.calls.enter()
+    try {
+      const result = await apply(context)
+      // Closing a handle also replaces the context, but keeps the tables.
+      if (context !== this.context && context.tables !== this.core.current.caches) await apply(this.context)
+      return result
+    } finally {
+      context.tables.calls.exit()
+    }
+  }
+
+  private encode(key: KeyInput, value: T, tags: number): EncodedValue {
+    try {
+      return encodeTransient(
+        value,
+        this.context.settings.codec,
+        this.core.current.valueBytesMax - headBytes(tags),
+      )
+    } catch (error) {
+      throw withCacheKey(error, this.name, loaderKeyOf(key))
+    }
   }
 
   /** Waits for a local change. With `home: 'all'`, it also logs the invalidation for the other hosts. */
@@ -196,11 +214,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       const tags = tagNames(prefixes, checkTags(options.tags))
       const slots = slotsOf(tags)
       const { ttl = settings.ttl, stale = settings.stale, grace = settings.grace } = options
-      const encoded = encodeTransient(
-        value,
-        settings.codec,
-        this.core.current.valueBytesMax - headBytes(slots.length),
-      )
+      const encoded = this.encode(key, value, slots.length)
       let entry: CacheEntry | undefined
       await this.change(async (context) => {
         const { invalidations, leases } = context.tables
@@ -289,7 +303,6 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     const { invalidations } = tables
     const tier = context.tier()
     const { prefix } = keys
-    this.core.current.requests.check(undefined)
     invalidations.raise(slots, how, cacheWall())
     if (tier !== undefined) {
       await tier.invalidate(names ?? (prefix === '' ? undefined : [prefix]), how)

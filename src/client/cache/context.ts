@@ -27,6 +27,11 @@ export interface CacheContext<T> extends LoadContext<T> {
   numbers(): PersistedInvalidations | undefined
 }
 
+/** Whether `get` returns an entry in this state. */
+export function isUsable(state: EntryState): boolean {
+  return state === 'fresh' || state === 'stale'
+}
+
 /** Classifies an entry against the current invalidations. A missing entry is 'gone'. */
 export function stateOf<T>(
   context: CacheContext<T>,

@@ -10,11 +10,12 @@ import { cacheWall, lastHitWall } from '../../runtime/threads/clock.js'
 import type { KeyInput } from '../api/api.js'
 import { pace } from '../requests/pace.js'
 import type { CacheGetOptions, Hit, Loader } from './api.js'
-import { type CacheContext, stateOf } from './context.js'
+import { type CacheContext, isUsable, stateOf } from './context.js'
 import { isDueEarly } from './early-refresh.js'
 import type { CacheEntry, EntryState } from './entry.js'
 import { loaderKeyOf } from './key-space.js'
 import type { Misses } from './misses.js'
+import { getFromTier } from './tier-get.js'
 
 /** The result of `freshValue` on a miss. It is a symbol because `undefined` can be a cached value. */
 export const notFresh: unique symbol = Symbol('not fresh')
@@ -63,7 +64,7 @@ export function freshValueOfBatch<T>(context: CacheContext<T>, stored: KeyInput)
   return decode(context, stored, entry, 'fresh')
 }
 
-/** Resolves to a fresh or stale value. Asks the nodes only if shared memory cannot serve the key. */
+/** Resolves to a fresh or stale value. The nodes and the tier are asked only if shared memory has none. */
 export function get<T>(context: CacheContext<T>, stored: KeyInput): Promise<T | undefined> {
   const { counts, decoded, entries } = context
   const index = decoded?.findFresh(stored)
@@ -73,15 +74,30 @@ export function get<T>(context: CacheContext<T>, stored: KeyInput): Promise<T | 
   }
 
   const entry = entries.find(stored)
-  if (entry === undefined) return pace.follow(getFromNodes(context, stored))
+  if (entry === undefined) return pace.follow(getRemotely(context, stored, false))
   const state = countRead(context, entry)
-  return pace.resolve(isUsable(state) ? decode(context, stored, entry, state) : undefined)
+  if (isUsable(state)) return pace.resolve(decode(context, stored, entry, state))
+  return context.ownTier() ? pace.follow(getRemotely(context, stored, true)) : pace.resolve(undefined)
 }
 
-async function getFromNodes<T>(context: CacheContext<T>, stored: KeyInput): Promise<T | undefined> {
-  const entry = await context.entries.read(stored)
-  const state = countRead(context, entry)
-  return entry !== undefined && isUsable(state) ? (context.entries.valueOf(entry) as T) : undefined
+/** Asks the nodes, unless the key `isMissing` there, and then the tier. */
+async function getRemotely<T>(
+  context: CacheContext<T>,
+  stored: KeyInput,
+  isMissing: boolean,
+): Promise<T | undefined> {
+  const { entries, tables } = context
+  tables.calls.enter()
+  try {
+    if (!isMissing) {
+      const entry = await entries.read(stored)
+      if (isUsable(countRead(context, entry)) && entry !== undefined) return entries.valueOf(entry) as T
+    }
+    const tier = context.ownTier()
+    return tier && (await getFromTier(context, tier, stored))
+  } finally {
+    tables.calls.exit()
+  }
 }
 
 /** Returns the value with its state and age. It never asks the nodes, and does not count as a read. */
@@ -113,10 +129,6 @@ function countRead<T>(context: CacheContext<T>, entry: CacheEntry | undefined): 
   const state = stateOf(context, entry, cacheWall())
   context.counts.count(state === 'fresh' ? 'hits' : state === 'stale' ? 'staleHits' : 'misses')
   return state
-}
-
-function isUsable(state: EntryState): boolean {
-  return state === 'fresh' || state === 'stale'
 }
 
 /** Decodes an entry that `Entries.find` has just returned. Only a fresh value is offered to level 1. */

@@ -4,6 +4,7 @@
 //
 // Invariant: every load that was added is resumed exactly once.
 
+import { AsyncResource } from 'node:async_hooks'
 import { types } from 'node:util'
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
@@ -13,10 +14,14 @@ import { isPlainObject } from '../arguments/call-arguments.js'
 import { describe } from '../arguments/keys.js'
 import { checkOptions } from '../arguments/option-checks.js'
 import { pace } from '../requests/pace.js'
+import { type EncodedValue, encodeValue } from '../values/codec.js'
+import { isPrimitive } from '../values/master.js'
 import type { KeepOptions, LoadedMany, ManyLoader } from './api.js'
 import { BatchStores } from './batch-stores.js'
+import type { Loaded } from './loaded-entry.js'
 import { loaderTimeout } from './loader-error.js'
 import { keepShape } from './options.js'
+import type { LoadContext } from './outcome.js'
 
 /** The number of keys that a batch looks up, stores or waits for at the same time. */
 export const windowKeys = 128
@@ -24,12 +29,6 @@ export const windowKeys = 128
 const lookupMsMax: Millis = 50
 /** Several times the CPU time that a key takes outside the loader. */
 const allowanceMsPerKey: Millis = 0.5
-
-/** The result of a loader for one key. `ms` is the duration of the loader. */
-export type Loaded<T> = { readonly ms: Millis } & (
-  | { readonly value: T | undefined; readonly kept: KeepOptions }
-  | { readonly error: unknown }
-)
 
 /** A load that waits for the loader of its batch (key-load.ts). */
 export interface SuspendedLoad<T> {
@@ -44,6 +43,8 @@ interface LoaderCall<T> {
   readonly loads: Set<SuspendedLoad<T>>
   readonly controller: AbortController
   readonly startedAt: Millis
+  /** Stops waiting for the loader. */
+  reject?: (error: RingspunError) => void
 }
 
 export class LoadBatch<T> {
@@ -58,11 +59,13 @@ export class LoadBatch<T> {
   private waiting = new Set<SuspendedLoad<T>>()
   private readonly calls = new Set<LoaderCall<T>>()
   private readonly cancelled = new Map<SuspendedLoad<T>, Loaded<T>>()
+  /** The loader runs in its caller's asynchronous context, even if another call has triggered it. */
+  private readonly caller = new AsyncResource('ringspun:getOrSetMany')
 
   constructor(
     private readonly loadMany: ManyLoader<T>,
     keys: number,
-    private readonly timeout: Millis,
+    private readonly context: LoadContext<T>,
   ) {
     this.allowanceMs = Math.ceil(keys * allowanceMsPerKey)
   }
@@ -101,9 +104,14 @@ export class LoadBatch<T> {
   cancel(load: SuspendedLoad<T>, error: RingspunError): void {
     const call = [...this.calls].find(({ loads }) => loads.has(load))
     if (!(call?.loads ?? this.waiting).delete(load)) return
-    this.cancelled.set(load, { error, ms: call === undefined ? 0 : now() - call.startedAt })
+    this.cancelled.set(load, { error, kept: {}, ms: call === undefined ? 0 : now() - call.startedAt })
     if (this.cancelled.size === 1) void resumeAll(drain(this.cancelled), this.stores)
-    if (call?.loads.size === 0) call.controller.abort(error)
+    if (call?.loads.size === 0) cancelCall(call, error)
+  }
+
+  /** Aborts the signals of the running loaders, but still accepts their results. */
+  abortSignals(reason: RingspunError): void {
+    for (const { controller } of this.calls) controller.abort(reason)
   }
 
   /**
@@ -115,7 +123,7 @@ export class LoadBatch<T> {
     this.isDue = true
     setImmediate(() => {
       this.isDue = false
-      if (this.waiting.size > 0) void this.load()
+      if (this.waiting.size > 0) void this.caller.runInAsyncScope(this.load, this)
     })
   }
 
@@ -138,7 +146,10 @@ export class LoadBatch<T> {
     const { signal } = controller
     const keys = ordered.map(({ request }) => request.loaderKey)
     const [first = ''] = keys
-    const timer = setTimeout(() => controller.abort(loaderTimeout(first, this.timeout)), this.timeout)
+    const { name, settings, tables } = this.context
+    const { timeout } = settings
+    const timer = setTimeout(() => cancelCall(call, loaderTimeout(name, first, timeout)), timeout)
+    if (tables.calls.closing !== undefined) controller.abort(tables.calls.closing)
     let given: KeepOptions = {}
     const keep = (options: KeepOptions) => {
       checkOptions(options, keepShape, 'keep')
@@ -146,21 +157,38 @@ export class LoadBatch<T> {
     }
     this.calls.add(call)
     try {
-      const returned = await within(Promise.resolve(this.loadMany(keys.slice(), { signal, keep })), {
-        signal,
+      const returned = await new Promise<LoadedMany<T>>((resolve, reject) => {
+        call.reject = reject
+        Promise.resolve(this.loadMany(keys.slice(), { signal, keep })).then(resolve, reject)
       })
       const [ms, kept] = [now() - startedAt, given]
-      clearTimeout(timer)
-      const values = await inOrder(returned, keys)
-      return (at) => ({ value: values[at], kept, ms })
+      const values = inOrder(returned, keys, name)
+      // The loads are resumed over several turns, during which the application may change its objects.
+      const snapshots = kept.store === false ? [] : values.map((value) => this.snapshotOf(value))
+      return (at) => ({ value: values[at], snapshot: snapshots[at], kept, ms })
     } catch (error) {
-      const failure = { error, ms: now() - startedAt }
+      const failure = { error, kept: given, ms: now() - startedAt }
       return () => failure
     } finally {
       clearTimeout(timer)
       this.calls.delete(call)
     }
   }
+
+  private snapshotOf(value: unknown): EncodedValue | undefined {
+    if (isPrimitive(value)) return undefined
+    try {
+      return encodeValue(value, this.context.settings.codec, this.context.valueBytesMax)
+    } catch {
+      // The key's load encodes the value again, and handles the error.
+      return undefined
+    }
+  }
+}
+
+function cancelCall<T>({ reject, controller }: LoaderCall<T>, error: RingspunError): void {
+  reject?.(error)
+  controller.abort(error)
 }
 
 type Results<T> = Iterable<readonly [SuspendedLoad<T>, Loaded<T>]>
@@ -182,20 +210,21 @@ async function resumeAll<T>(results: Results<T>, stores: BatchStores): Promise<v
 }
 
 /** Returns the loaded values in the order of the keys, with undefined where a Map or object has no value. */
-async function inOrder<T>(
+function inOrder<T>(
   loaded: LoadedMany<T>,
   keys: readonly string[],
-): Promise<readonly (T | undefined)[]> {
+  cache: string,
+): readonly (T | undefined)[] {
   if (Array.isArray(loaded) && loaded.length === keys.length) return loaded.slice()
   if (types.isMap(loaded)) {
     // Database IDs are often numbers, whereas keys are strings.
     const byKey = new Map<string, T>()
-    await pace.map(loaded as ReadonlyMap<unknown, T>, ([key, value]) => byKey.set(String(key), value))
-    return pace.map(keys, (key) => byKey.get(key))
+    for (const [key, value] of loaded as ReadonlyMap<unknown, T>) byKey.set(String(key), value)
+    return keys.map((key) => byKey.get(key))
   }
   if (isPlainObject(loaded))
-    return pace.map(keys, (key) => (Object.hasOwn(loaded, key) ? (loaded[key] as T) : undefined))
+    return keys.map((key) => (Object.hasOwn(loaded, key) ? (loaded[key] as T) : undefined))
   const got = Array.isArray(loaded) ? `an array of ${loaded.length}` : describe(loaded)
-  const reason = `the loader returned ${got} for ${keys.length} keys: return a Map or a plain object indexed by key`
-  throw new RingspunError('loader-empty', reason)
+  const reason = `the loader returned ${got} for ${keys.length} keys of the cache ${cache}: return a Map or a plain object indexed by key`
+  throw new RingspunError('loader-empty', reason, { cache })
 }

@@ -5,8 +5,9 @@ import type { Millis } from '../../base/units.js'
 import { cacheWall, now } from '../../runtime/threads/clock.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { type CacheContext, type Call, stateOf } from './context.js'
-import { abortedCall, KeyLoad, untilAborted } from './key-load.js'
-import type { LoadRequest, LoadSuccess } from './outcome.js'
+import { KeyLoad, type LoadRequest } from './key-load.js'
+import { abortedCall, untilAborted } from './load-waiters.js'
+import type { LoadSuccess } from './outcome.js'
 
 /** A call that has started or joined a load. */
 interface Joined<T> {
@@ -33,7 +34,15 @@ export class Misses<T> {
   }
 
   async serve(call: Call<T>): Promise<T> {
-    return this.valueOf(await this.resultOf(await this.lookUp(call)))
+    const { name, tables } = this.context
+    this.core.current.requests.check(undefined)
+    tables.calls.enter()
+    try {
+      tables.calls.pausedBatches.yieldKey(name, call.stored)
+      return this.valueOf(await this.resultOf(await this.lookUp(call)))
+    } finally {
+      tables.calls.exit()
+    }
   }
 
   valueOf(result: LoadSuccess<T>): T {
@@ -49,6 +58,7 @@ export class Misses<T> {
     const { caches } = this.core.current
     const { mode = 'normal', signal } = call.options
     if (signal?.aborted) throw abortedCall(signal)
+    settings.warnOfLeftovers()
     if (caches.areCopies && mode === 'load') await untilAborted(caches.sync() as Promise<void>, signal)
     let startNumber = caches.invalidations.last
     const entry = mode === 'normal' ? await untilAborted(entries.read(call.stored), signal) : undefined
@@ -56,6 +66,8 @@ export class Misses<T> {
     if (caches.areCopies) startNumber = this.core.current.caches.invalidations.last
     const state = stateOf(this.context, entry, cacheWall())
     if (entry === undefined || state === 'gone' || (state === 'grace' && settings.patience > 0)) {
+      // This throws before the lease is taken, so that other threads do not receive the error.
+      if (mode !== 'bypass') this.context.tier()
       const request = this.requestOf(call, mode === 'load' ? cacheWall() - 1 : 0)
       const fallbackAt = state === 'grace' ? now() + settings.patience : undefined
       return { type: 'joined', request, load: this.joinLoad(request, 'call'), startNumber, fallbackAt }
@@ -71,6 +83,8 @@ export class Misses<T> {
 
   /** Loads a key in the background unless this thread already is. `createdAt` names the entry to replace. */
   refresh(call: Call<T>, createdAt: Millis): void {
+    const { settings, tables, ownTier } = this.context
+    if (tables.calls.closing !== undefined || (settings.hasTier && ownTier() === undefined)) return
     const request = this.requestOf(call, createdAt)
     if (this.context.loads.get(request.text)?.isCurrent !== true)
       new KeyLoad(this.context, request, 'refresh')
@@ -100,15 +114,14 @@ export class Misses<T> {
     const { signal } = request.options
     for (let { load } = joined; ; load = this.joinLoad(request, 'retry')) {
       const patienceMs = Math.max(0, Math.ceil((fallbackAt ?? Number.POSITIVE_INFINITY) - now()))
-      let outcome = await load.wait(signal, patienceMs)
+      let outcome = await load.waiters.wait(signal, patienceMs)
       if (fallbackAt !== undefined && (outcome === undefined || outcome.type === 'failed')) {
         // Read the entry again, because it may have been removed or replaced since the call started.
         const entry = await untilAborted(entries.read(request.key), signal)
         if (entry !== undefined && stateOf(this.context, entry, cacheWall()) !== 'gone')
           return { type: 'entry', entry }
       }
-      outcome ??= await load.join().wait(signal)
-      if (outcome.type === 'failed') throw outcome.error
+      outcome ??= await load.join().waiters.wait(signal)
       if (load.request !== request && outcome.type === 'entry' && outcome.isFound === true) {
         // Another call's load may have found this entry before this call started, and the key may have been
         // deleted in between.
@@ -118,10 +131,12 @@ export class Misses<T> {
         continue
       }
       const { entry } = outcome
-      // If the entry was invalidated after its load started, and possibly before this call, it is too old to
-      // return.
-      const isTooOld = startNumber > entry.number && entry.isVoid(invalidations, scopeSlots)
-      if (!isTooOld) return outcome
+      // If the outcome was invalidated after its load started, and possibly before this call, it is too old
+      // to return.
+      if (entry !== undefined && startNumber > entry.number && entry.isVoid(invalidations, scopeSlots))
+        continue
+      if (outcome.type === 'failed') throw outcome.error
+      return outcome
     }
   }
 }

@@ -1,21 +1,20 @@
 // Stores the result of a load: either a cache entry, or an outcome for the calls that are waiting in other
-// threads. This file also counts calls and loads.
+// threads.
 //
 // Invariant: a load stores nothing if its key was deleted or set in the meantime.
 
-import { RingspunError, withRemedy } from '../../base/errors.js'
+import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { cacheWall } from '../../runtime/threads/clock.js'
 import type { Lease } from '../../runtime/threads/leases.js'
 import { encodeValue } from '../values/codec.js'
-import type { CacheGetOptions, Loader } from './api.js'
 import type { CacheCounts } from './cache-counts.js'
 import type { DecodedValues } from './decoded-values.js'
 import { type Entries, writeMsMax } from './entries.js'
 import { CacheEntry, headBytes, kinds } from './entry.js'
 import type { KeySpace, StoredKey } from './key-space.js'
-import type { LoadBatch } from './load-batch.js'
-import { decodeFailure, encodeFailure } from './loader-error.js'
+import { decodeFailure, encodeFailure, isUncacheable, withCacheKey, withCacheRemedy } from './loader-error.js'
+import { keepOriginal } from './original-errors.js'
 import type { CacheSettings } from './settings.js'
 import type { CacheTables } from './tables.js'
 import type { TierLink, TierWrite } from './tier-link.js'
@@ -35,6 +34,8 @@ export interface LoadContext<T> {
    * thread's changes.
    */
   tier(): TierLink<T> | undefined
+  /** Like `tier`, but never throws. */
+  ownTier(): TierLink<T> | undefined
   /** The invalidation slots of the cache and of the namespaces that contain the key. */
   readonly scopeSlots: readonly number[]
   readonly keys: KeySpace
@@ -42,21 +43,10 @@ export interface LoadContext<T> {
   slotsOf(names: readonly string[]): readonly number[]
 }
 
-export interface LoadRequest<T> extends StoredKey {
-  /** The key as the loader receives it. */
-  readonly loaderKey: string
-  readonly loader: Loader<T> | LoadBatch<T>
-  /** The key's position in its batch, or 0. */
-  readonly position: number
-  readonly options: CacheGetOptions
-  /** A fresh entry only satisfies the load if it was created after this time. */
-  readonly newerThan: Millis
-}
-
 /**
  * The result of a load. `isFound` means that the load found a fresh entry and did not call the loader. For a
- * value that is not stored (type 'value'), `entry` has only a header, which is used to check for
- * invalidations.
+ * failure, or a value that is not stored (type 'value'), `entry` only serves to check for invalidations. A
+ * load that failed before its loader ran has no entry.
  */
 export type LoadOutcome<T> =
   | {
@@ -66,33 +56,22 @@ export type LoadOutcome<T> =
       readonly forTier?: TierWrite<T> | undefined
     }
   | { readonly type: 'value'; readonly entry: CacheEntry; readonly value: T }
-  | { readonly type: 'failed'; readonly error: unknown }
+  | { readonly type: 'failed'; readonly error: unknown; readonly entry?: CacheEntry }
 
 export type LoadSuccess<T> = Exclude<LoadOutcome<T>, { type: 'failed' }>
 
 /** How long the outcome of a load is kept for waiting calls. */
 const outcomeMs: Millis = 3_000
 
-/** Whether the error says that a value is too large or cannot be encoded. */
-export function isUncacheable(error: unknown): error is RingspunError {
-  return (
-    error instanceof RingspunError && (error.code === 'value-too-large' || error.code === 'value-invalid')
-  )
-}
-
-/** Names the option `uncacheable` in the remedy of an error that the option would prevent. */
-export function withCacheRemedy(error: unknown): unknown {
-  if (!isUncacheable(error)) return error
-  return withRemedy(
-    error,
-    `${error.remedy}. To get such a result uncached, open the cache with \`uncacheable: 'return'\``,
-  )
+/** Whether the error concerns a value that this cache returns uncached. */
+export function tolerates<T>({ settings }: LoadContext<T>, error: unknown): boolean {
+  return settings.uncacheable === 'return' && isUncacheable(error)
 }
 
 /** Converts an entry that another load has stored to an outcome. */
 export function outcomeOf<T>(entry: CacheEntry): LoadOutcome<T> {
   return entry.isFailure
-    ? { type: 'failed', error: withCacheRemedy(decodeFailure(entry.value as string)) }
+    ? { type: 'failed', error: decodeFailure(entry.value as string), entry }
     : { type: 'entry', entry }
 }
 
@@ -102,7 +81,7 @@ export function outcomeOf<T>(entry: CacheEntry): LoadOutcome<T> {
  */
 export async function storeOutcome<T>(
   context: LoadContext<T>,
-  { key, text }: LoadRequest<T>,
+  { key, text }: StoredKey,
   lease: Lease,
   outcome: LoadOutcome<T>,
   hasFailedBefore: boolean,
@@ -111,6 +90,7 @@ export async function storeOutcome<T>(
   const { entries, tables, settings } = context
   const { leases } = tables
   if (outcome.type === 'entry' && mayOutliveInvalidation(context, outcome.entry)) return
+  if (tables.calls.closing !== undefined) return
   if (outcome.type === 'entry' && (await tables.beginStoring(lease, 2 * writeMsMax))) {
     const removed = hasFailedBefore ? entries.removeOutcome(text) : undefined
     const written = entries.write(key, outcome.entry)
@@ -124,12 +104,12 @@ export async function storeOutcome<T>(
   if (outcome.type === 'entry' || !leases.isValid(lease)) return
   const isAwaited = await leases.isAwaited(lease)
   if (outcome.type === 'value') {
-    if (isAwaited) await entries.writeOutcome(text, sharedValue(context, outcome.value, outcome.entry))
+    if (isAwaited) await entries.writeOutcome(text, sharedValue(context, text, outcome.value, outcome.entry))
     return
   }
   const isAbandoned = outcome.error instanceof RingspunError && outcome.error.code === 'aborted'
-  if (isAbandoned || !(isAwaited || settings.retryAfter > 0)) return
-  await entries.writeOutcome(text, failureOf(context, outcome.error))
+  if (isAbandoned || outcome.entry === undefined || !(isAwaited || settings.retryAfter > 0)) return
+  await entries.writeOutcome(text, failureOf(context, outcome.error, outcome.entry))
 }
 
 /** A repair may clear the stored invalidations during a load, so a removed entry is not stored. */
@@ -150,7 +130,7 @@ async function storeInTier<T>(
   text: string,
   { entry, forTier }: Extract<LoadOutcome<T>, { type: 'entry' }>,
 ): Promise<void> {
-  const tier = context.tier()
+  const tier = context.ownTier()
   const isVoid = () => entry.isVoid(context.tables.invalidations, context.scopeSlots)
   if (tier === undefined || forTier === undefined || isVoid()) return
   await tier.keep(text, forTier)
@@ -158,19 +138,23 @@ async function storeInTier<T>(
 }
 
 /** Encodes an uncached value for the calls in other threads. They receive an error if encoding fails. */
-function sharedValue<T>(context: LoadContext<T>, value: T, { number }: CacheEntry): CacheEntry {
+function sharedValue<T>(context: LoadContext<T>, key: string, value: T, header: CacheEntry): CacheEntry {
+  const { number } = header
   const { settings, valueBytesMax } = context
   const times = { createdAt: cacheWall(), loadMs: 0, ttl: outcomeMs, stale: 0, grace: 0 }
   try {
     const encoded = encodeValue(value, settings.codec, valueBytesMax - headBytes(0))
     return CacheEntry.of({ kind: kinds.value, ...times, number, slots: [] }, encoded)
   } catch (error) {
-    return failureOf(context, error)
+    return failureOf(context, withCacheRemedy(withCacheKey(error, context.name, key)), header)
   }
 }
 
-function failureOf<T>({ settings, tables }: LoadContext<T>, error: unknown): CacheEntry {
-  const { last: number } = tables.invalidations
+function failureOf<T>(
+  { settings }: LoadContext<T>,
+  error: unknown,
+  { number, slots }: CacheEntry,
+): CacheEntry {
   const ttl = settings.retryAfter
   const head = {
     kind: kinds.failure,
@@ -180,7 +164,7 @@ function failureOf<T>({ settings, tables }: LoadContext<T>, error: unknown): Cac
     stale: 0,
     grace: outcomeMs,
     number,
-    slots: [],
+    slots,
   }
-  return CacheEntry.of(head, encodeFailure(error))
+  return CacheEntry.of(head, encodeFailure(error, keepOriginal(error, ttl + outcomeMs)))
 }

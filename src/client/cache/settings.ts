@@ -1,25 +1,42 @@
 // The effective options of a cache: for each option, the value most recently given by any thread, or its
 // default. Only `codec`, `values` and `uncacheable` belong to the object that `cluster.cache` returned.
 
+import { inspect } from 'node:util'
 import type { Millis } from '../../base/units.js'
 import type { CacheField, CacheOptionsTable } from '../../runtime/shared/cache-options.js'
+import { setImmediate } from '../../runtime/threads/clock.js'
 import type { CacheOptions } from './api.js'
+import type { CacheTables } from './tables.js'
 
-const timeFields = ['ttl', 'stale', 'grace', 'jitter', 'patience', 'timeout', 'retryAfter'] as const
+const defaults = {
+  ttl: 60_000,
+  stale: 0,
+  grace: 0,
+  jitter: 0.1,
+  patience: Number.POSITIVE_INFINITY,
+  timeout: 30_000,
+  retryAfter: 1_000,
+}
+const timeFields = Object.keys(defaults) as (keyof typeof defaults)[]
+/** `keep` and `memory` are not reported as leftovers, because the data directory stores them. */
+const reportedDefaults = { ...defaults, home: 'none' }
+const reportedFields = [...timeFields, 'home'] as const
 
 export class CacheSettings {
   readonly codec: 'auto' | 'bytes'
   readonly uncacheable: 'throw' | 'return'
+  private readonly table: CacheOptionsTable
   private readonly row: number
   /** The `home` that this object was given, because a holder of an earlier release does not store it. */
   private ownHome: CacheOptions<never>['home']
 
   constructor(
-    private readonly table: CacheOptionsTable,
-    name: string,
+    private readonly tables: Pick<CacheTables, 'options' | 'warn' | 'warnedCaches'>,
+    private readonly name: string,
     { codec = 'auto', uncacheable = 'throw' }: Pick<CacheOptions<never>, 'codec' | 'uncacheable'>,
   ) {
-    this.row = table.entryOf(name)
+    this.table = tables.options
+    this.row = this.table.entryOf(name)
     this.codec = codec
     this.uncacheable = uncacheable
   }
@@ -36,36 +53,57 @@ export class CacheSettings {
     this.ownHome = options.home
   }
 
+  /** The check is deferred, because another module may be about to open the cache with its options. */
+  warnOfLeftoversSoon(): void {
+    if (this.table.hasLeftovers(this.row)) setImmediate(() => this.warnOfLeftovers()).unref()
+  }
+
+  /** Warns once if options are in effect that no running thread has passed. */
+  warnOfLeftovers(): void {
+    const { table, tables, row, name } = this
+    if (!table.hasLeftovers(row) || tables.warnedCaches.has(name)) return
+    const left = reportedFields.filter(
+      (field) => table.isLeftOver(row, field) && this[field] !== reportedDefaults[field],
+    )
+    if (left.length === 0) return
+    tables.warnedCaches.add(name)
+    const list = (values: Record<keyof typeof reportedDefaults, unknown>) =>
+      left.map((field) => `${field}: ${inspect(values[field])}`).join(', ')
+    tables.warn(
+      `the cache ${name} keeps { ${list(this)} } from a process or thread that has exited. Pass these options to cluster.cache() to keep them, or { ${list(reportedDefaults)} } to restore the defaults`,
+    )
+  }
+
   private given(field: CacheField): number | undefined {
     return this.table.get(this.row, field)
   }
 
   get ttl(): Millis {
-    return this.given('ttl') ?? 60_000
+    return this.given('ttl') ?? defaults.ttl
   }
 
   get stale(): Millis {
-    return this.given('stale') ?? 0
+    return this.given('stale') ?? defaults.stale
   }
 
   get grace(): Millis {
-    return this.given('grace') ?? 0
+    return this.given('grace') ?? defaults.grace
   }
 
   get jitter(): number {
-    return this.given('jitter') ?? 0.1
+    return this.given('jitter') ?? defaults.jitter
   }
 
   get patience(): Millis {
-    return this.given('patience') ?? Number.POSITIVE_INFINITY
+    return this.given('patience') ?? defaults.patience
   }
 
   get timeout(): Millis {
-    return this.given('timeout') ?? 30_000
+    return this.given('timeout') ?? defaults.timeout
   }
 
   get retryAfter(): Millis {
-    return this.given('retryAfter') ?? 1_000
+    return this.given('retryAfter') ?? defaults.retryAfter
   }
 
   /** Undefined if no thread of this process has opened the cache. */
@@ -79,7 +117,7 @@ export class CacheSettings {
     return given === undefined ? this.ownHome : given === 2 ? 'all' : 'none'
   }
 
-  /** Whether any thread has opened the cache with a tier. */
+  /** Whether any running thread has opened the cache with a tier. */
   get hasTier(): boolean {
     return this.given('tier') !== undefined
   }

@@ -8,10 +8,12 @@ import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import type { How } from '../../runtime/shared/invalidations.js'
 import { cacheWall, clearTimeout, setTimeout } from '../../runtime/threads/clock.js'
+import type { Lease } from '../../runtime/threads/leases.js'
 import { within } from '../../runtime/threads/within.js'
 import { tierFailed } from '../cluster/diagnostics.js'
-import type { Load, Loader, Tier, TierEntry, TierSetOptions } from './api.js'
+import type { KeepOptions, Tier, TierEntry, TierSetOptions } from './api.js'
 import type { Head } from './entry.js'
+import { checkTags } from './options.js'
 
 /** The longest time that a load waits for its write to the tier. */
 const writeMsMax: Millis = 1_000
@@ -36,7 +38,29 @@ export function tierWrite<T>(
   return { value, tags, isLoaded, expiresAt: ttl === Number.POSITIVE_INFINITY ? undefined : createdAt + ttl }
 }
 
+/** Returns the lifetime and tags of a tier's entry, or undefined unless it expires after `newerThan`. */
+export function keptFrom(known: TierEntry<unknown> | undefined, newerThan: Millis): KeepOptions | undefined {
+  if (known === undefined) return undefined
+  const { expiresAt = Number.POSITIVE_INFINITY, tags } = known
+  const ttl = expiresAt - cacheWall()
+  // The value may have expired in transit, or while it was waiting to be written.
+  if (!(expiresAt > newerThan && ttl > 0)) return undefined
+  return { ttl: known.expiresAt === undefined ? undefined : ttl, tags }
+}
+
+interface TierRead<T> {
+  /** Never rejects: a failure is reported, and counts as a miss. */
+  readonly found: Promise<TierEntry<T> | undefined>
+  /** The number of the last invalidation before the read. */
+  readonly startNumber: number
+  readonly lease: Lease | undefined
+}
+
 export class TierLink<T> {
+  /** The keys for which a `get` has made other calls wait, and then found nothing (tier-get.ts). */
+  readonly contestedMisses = new Set<string>()
+  /** The read of each key whose lease this thread holds. */
+  private readonly reads = new Map<string, TierRead<T>>()
   /** The values that are waiting to be written, with `writes: { behind }`. */
   private readonly behind = new Map<string, TierWrite<T>>()
   private timer: NodeJS.Timeout | undefined
@@ -76,35 +100,31 @@ export class TierLink<T> {
   }
 
   /**
-   * Returns the tier's value and calls `found`, or calls the loader on a miss. A value that expires at or
-   * before `newerThan` counts as a miss. The tier is read even then, because it must know which value the
-   * loaded one replaces.
+   * Reads a key, or joins the read of the lease's holder if that is in this thread. A second read would
+   * mislead the tier about which value a running loader replaces. The holder must call `endRead`.
    */
-  async load(
-    key: string,
-    load: Load<T>,
-    loader: Loader<T>,
-    newerThan: Millis,
-    found: () => void,
-  ): Promise<T> {
-    const known = await this.find(key, load, newerThan)
-    if (known === undefined) return loader(load)
-    found()
-    return known.value
+  read(key: string, signal: AbortSignal, lease: Lease | undefined, startNumber: number): TierRead<T> {
+    const known = this.reads.get(key)
+    if (lease !== undefined && known?.lease?.at === lease.at && known.lease.turn === lease.turn) return known
+    const read = { found: this.find(key, signal), startNumber, lease }
+    if (lease?.isOwn) this.reads.set(key, read)
+    return read
   }
 
-  /** Reads an entry from the tier, and passes its lifetime and tags to `load.keep`. */
-  private async find(key: string, load: Load<T>, newerThan: Millis): Promise<TierEntry<T> | undefined> {
+  hasRead(key: string): boolean {
+    return this.reads.has(key)
+  }
+
+  endRead(key: string, lease: Lease): void {
+    if (this.reads.get(key)?.lease === lease) this.reads.delete(key)
+  }
+
+  private async find(key: string, signal: AbortSignal): Promise<TierEntry<T> | undefined> {
     try {
-      const known = this.behind.get(key) ?? (await this.tier.get(key, load.signal))
+      const known = this.behind.get(key) ?? (await this.tier.get(key, signal))
       if (known === undefined || known === null || known.value === undefined) return undefined
-      const { expiresAt = Number.POSITIVE_INFINITY, tags } = known
-      const ttl = expiresAt - cacheWall()
-      // The value may have expired in transit, or while it was waiting to be written.
-      if (expiresAt <= newerThan || ttl <= 0) return undefined
-      const own = tags?.filter((tag) => !tag.startsWith('\0'))
-      load.keep({ ttl: known.expiresAt === undefined ? undefined : ttl, tags: own })
-      return known
+      const tags = checkTags(known.tags?.filter((tag) => !tag.startsWith('\0')))
+      return { value: known.value, expiresAt: known.expiresAt, tags }
     } catch (error) {
       tierFailed(this.cache, 'get', error)
       return undefined

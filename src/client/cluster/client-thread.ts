@@ -213,14 +213,15 @@ export class ClientThread {
    * replicator can still send requests and receive events.
    */
   async finishRequests(msMax: number, finishBackground?: () => Promise<void>): Promise<void> {
-    const { requests } = this.core.current
+    const { requests, caches } = this.core.current
     this.events.announceClose()
-    let areTiersWritten = false
-    const written = () => {
-      areTiersWritten = true
+    let areCachesReleased = false
+    const released = () => {
+      areCachesReleased = true
     }
-    void this.core.current.caches.close(requests.refuseNew()).then(written, written)
-    await pollUntil(() => !requests.isBusy && areTiersWritten, msMax)
+    void caches.release(requests.refuseNew(), msMax).then(released, released)
+    await pollUntil(() => !requests.isBusy && areCachesReleased, msMax)
+    caches.leases.close()
     if (finishBackground !== undefined) await finishBackground()
     this.events.close()
     requests.close()
@@ -262,7 +263,14 @@ function createParts(
   const { shared, thread, generation, ring, relay, settings, catalog } = options
   const { requests, generations, events } = connected
   const reads = settings.routing === 'client' ? sharedReads(client, options) : undefined
-  const caches = new CacheTables(shared, status, thread, generation, relay)
+  const caches = new CacheTables(
+    shared,
+    status,
+    thread,
+    generation,
+    (text) => settings.log('warn', text),
+    relay,
+  )
   const hot = new HotValues(settings.decodedBytesMax)
   return {
     requests,

@@ -77,7 +77,7 @@ export class HolderRelay {
       status.isAlive(other, startCount),
     )
     this.invalidations = new Invalidations(shared.invalidations)
-    this.cacheOptions = new CacheOptionsTable(shared.cacheOptions)
+    this.cacheOptions = new CacheOptionsTable(shared.cacheOptions, thread)
     this.activity = sharedActivity(shared, thread, () => !this.isClosed)
     this.watch = new TableWatch(shared, status, thread, this.leases)
     this.bell = new Doorbell(shared.bells, thread, generation, this.rung, () => setImmediate(this.rung))

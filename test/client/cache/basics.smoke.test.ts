@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest'
 import type { Cache } from '../../../dist/index.js'
-import { expectRefused, openShared } from '../helpers.js'
+import { expectRefused, openShared, openSmall } from '../helpers.js'
 
 const cluster = await openShared()
 
@@ -158,3 +158,18 @@ describe('a cache', () => {
 function expectThrown(act: () => unknown, code: string): void {
   expect(act).toThrow(expect.objectContaining({ code }))
 }
+
+test('shared values that consist of many small arrays are decoded once', async () => {
+  const cache = (await openSmall({ threads: 0, nodes: 1 })).cache('maps', { values: 'shared' })
+  for (const [length, fraction] of [
+    [14_000, 0.5],
+    [100_000, 0],
+  ] as const) {
+    await cache.set(
+      'map',
+      Array.from({ length }, (_, at) => [(at % 100) + fraction, fraction]),
+    )
+    for (let read = 0; read < 3; read++) await cache.get('map')
+    expect(new Set([await cache.get('map'), await cache.get('map')]).size).toBe(1)
+  }
+})

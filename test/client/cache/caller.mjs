@@ -59,6 +59,13 @@ const actions = {
     }
     return [...results].map(([text, count]) => ({ ...JSON.parse(text), count }))
   },
+  /** Calls a loader that throws an HTTP error, and returns the properties of the error that the call got. */
+  notFound: ({ key = 'key', ...cache }) =>
+    cacheOf(cache)
+      .getOrSet(key, () => Promise.reject(Object.assign(new Error('gone'), { status: 410 })))
+      .catch((error) => ({ ...error, message: error.message })),
+  addTier: ({ options }) =>
+    void cluster.cache(cacheName, { ...options, tier: { get: async () => undefined } }),
   peek: ({ key = 'key', ...cache }) => cacheOf(cache).peek(key),
   invalidate: ({ tags, how, ...cache }) => cacheOf(cache).invalidate(tags, how),
   clear: ({ how, ...cache }) => cacheOf(cache).clear(how),

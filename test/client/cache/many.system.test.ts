@@ -130,3 +130,28 @@ test('a batch never waits for its tier, waits only once for a hung node, and lim
   await Promise.all(later)
   expect(write).toHaveBeenCalledTimes(lanesMax + 1)
 })
+
+test('later calls join a batch that has not reached their keys yet', async () => {
+  const keys = keysOf(3_000)
+  const load = vi.fn((missing: readonly string[]) => missing)
+  const cache = cluster.cache('prefetched')
+  const last = keys.slice(-300)
+  const results = await Promise.all([
+    cache.getOrSetMany(keys, load),
+    cache.getOrSetMany(['k2000'], load),
+    cluster.cache('prefetched').getOrSet('k2001', () => 'alone'),
+    ...last.map((key) => cache.getOrSet(key, () => 'alone')),
+  ])
+  expect(results).toEqual([keys, ['k2000'], 'k2001', ...last])
+  expect(load).toHaveBeenCalledTimes(1)
+})
+
+test('a batch caches its rows as they were when the loader returned', async () => {
+  const keys = keysOf(1_500)
+  const row = { version: 1 }
+  const values = await cluster.cache('snapshots').getOrSetMany(keys, (missing) => {
+    setImmediate(() => row.version++)
+    return new Map(missing.map((key) => [key, row]))
+  })
+  expect(values).toEqual(keys.map(() => ({ version: 1 })))
+})

@@ -150,3 +150,51 @@ describe('a tier', () => {
     expect([...values.keys()]).toEqual(['a'])
   })
 })
+
+describe('get with a tier', () => {
+  const remote = { value: 'remote', tags: ['tag'] }
+
+  test('reads the tier once for concurrent misses, and caches the value with its tags', async () => {
+    const { tier, values, log } = mapTier()
+    const cache = cluster.cache('aside', { tier })
+    values.set('key', remote)
+    expect(cache.peek('key')).toBeUndefined()
+    expect(await Promise.all([cache.get('key'), cache.get('key')])).toEqual(['remote', 'remote'])
+    await expect.poll(() => cache.peek('key')?.value).toBe('remote')
+    expect([await cache.get('key'), log]).toEqual(['remote', ['get key']])
+    await cache.invalidate('tag')
+    expect(await cache.get('key')).toBeUndefined()
+    expect(cache.stats().loads).toBe(0)
+  })
+
+  test.each([
+    ['fails', () => Promise.reject(new Error('down'))],
+    ['hangs', () => new Promise<never>(() => {})],
+  ])('misses if the tier %s', async (name, get) => {
+    expect(await cluster.cache(`get-${name}`, { tier: { get }, timeout: 20 }).get('key')).toBeUndefined()
+  })
+
+  test.each(['delete', 'invalidate', 'set'] as const)('does not undo a concurrent %s', async (change) => {
+    const get = async () => {
+      await (change === 'set' ? cache.set('tag', 'new') : cache[change]('tag'))
+      return remote
+    }
+    const cache = cluster.cache<string>(`get-${change}`, { tier: mapTier({ get }).tier })
+    await cache.get('tag')
+    expect(cache.peek('tag')?.value).toBe(change === 'set' ? 'new' : undefined)
+  })
+
+  test('neither waits for a running loader nor repeats its read', async () => {
+    const { tier, log } = mapTier()
+    const cache = cluster.cache('get-inside', { tier })
+    expect(await cache.getOrSet('key', async () => (await cache.get('key')) ?? 'loaded')).toBe('loaded')
+    expect(log).toEqual(['get key', 'set key loaded'])
+  })
+
+  test('lets a loader start while gets poll its key', async () => {
+    const get = () => new Promise<undefined>((resolve) => setImmediate(resolve, undefined))
+    const cache = cluster.cache<string>('get-polled', { tier: { get } })
+    const poll = async (): Promise<string> => (await cache.get('key')) ?? poll()
+    expect(await Promise.all([poll(), cache.getOrSet('key', () => 'loaded')])).toEqual(['loaded', 'loaded'])
+  })
+})

@@ -1,0 +1,98 @@
+// Turns the result of a loader or a tier into a cache entry, with its lifetime and tags.
+
+import type { Millis } from '../../base/units.js'
+import { cacheWall } from '../../runtime/threads/clock.js'
+import { pace } from '../requests/pace.js'
+import { type EncodedValue, encodeTransient } from '../values/codec.js'
+import type { CacheGetOptions, KeepOptions } from './api.js'
+import { CacheEntry, headBytes, kinds } from './entry.js'
+import { tagNames } from './key-space.js'
+import { loaderEmpty, withCacheKey, withCacheRemedy } from './loader-error.js'
+import { checkTags } from './options.js'
+import { type LoadContext, type LoadSuccess, tolerates } from './outcome.js'
+import { tierWrite } from './tier-link.js'
+
+interface LoaderReport {
+  /** The duration of the loader. */
+  readonly ms: Millis
+  readonly kept: KeepOptions
+  readonly isFromTier?: boolean
+}
+
+export interface LoadedValue<T> extends LoaderReport {
+  readonly value: T | undefined
+  /** The value as it was when the loader returned it, if it may have changed since. */
+  readonly snapshot?: EncodedValue | undefined
+  /** The invalidation slots of the entry that the loader has returned unchanged. */
+  readonly inheritedSlots?: readonly number[] | undefined
+}
+
+/** The result of a loader for one key. */
+export type Loaded<T> = LoadedValue<T> | (LoaderReport & { readonly error: unknown })
+
+const noValue = { encoding: 0, bytes: Buffer.alloc(0) }
+
+/** `startNumber` is the number of the last invalidation before the load. Throws if the value is refused. */
+export function successOf<T>(
+  context: LoadContext<T>,
+  { loaderKey, options }: { readonly loaderKey: string; readonly options: CacheGetOptions },
+  loaded: LoadedValue<T>,
+  startNumber: number,
+): LoadSuccess<T> {
+  const { value, kept, inheritedSlots = [] } = loaded
+  if (value === undefined) throw loaderEmpty(context.name, loaderKey)
+  const { settings } = context
+  const { ttl = options.ttl ?? settings.ttl } = kept
+  const { stale = options.stale ?? settings.stale, grace = options.grace ?? settings.grace } = kept
+  const { prefixes } = context.keys
+  const tags = tagNames(prefixes, [...checkTags(options.tags), ...(kept.tags ?? [])])
+  const named = context.slotsOf(tags)
+  const unnamed = inheritedSlots.filter((slot) => !named.includes(slot))
+  const slots = [...named, ...unnamed]
+  const head = {
+    kind: kinds.value,
+    createdAt: cacheWall(),
+    loadMs: loaded.ms,
+    ttl: withJitter(ttl, settings.jitter),
+    stale,
+    grace,
+    number: startNumber,
+    slots,
+  }
+  const encoded = kept.store === false ? undefined : encode(context, loaderKey, loaded, slots.length)
+  const entry = CacheEntry.of(head, encoded ?? noValue)
+  if (encoded === undefined) return { type: 'value', value, entry }
+  pace.charge(entry.end)
+  // A tier needs the names of all tags, and inherited tags are known only by their slots.
+  if (context.ownTier() === undefined || loaded.isFromTier || unnamed.length > 0)
+    return { type: 'entry', entry }
+  const stable = loaded.snapshot === undefined ? value : (entry.value as T)
+  return { type: 'entry', entry, forTier: tierWrite(stable, head, [...tags, ...prefixes], true) }
+}
+
+/** Returns undefined if the value is to be returned uncached. The bytes must be copied at once. */
+function encode<T>(
+  context: LoadContext<T>,
+  key: string,
+  { value, snapshot }: LoadedValue<T>,
+  tags: number,
+): EncodedValue | undefined {
+  const bytesMax = context.valueBytesMax - headBytes(tags)
+  if (snapshot !== undefined && snapshot.bytes.length <= bytesMax) return snapshot
+  try {
+    return encodeTransient(value, context.settings.codec, bytesMax)
+  } catch (error) {
+    if (tolerates(context, error)) return undefined
+    throw withCacheRemedy(withCacheKey(error, context.name, key))
+  }
+}
+
+/** Returns an entry without a value, which only tells whether a failure has been invalidated. */
+export function failureHeader(startNumber: number, slots: readonly number[]): CacheEntry {
+  const times = { createdAt: 0, loadMs: 0, ttl: 0, stale: 0, grace: 0 }
+  return CacheEntry.of({ kind: kinds.failure, ...times, number: startNumber, slots }, noValue)
+}
+
+function withJitter(ttl: Millis, jitter: number): Millis {
+  return ttl === Number.POSITIVE_INFINITY ? ttl : ttl * (1 - jitter * Math.random())
+}
