@@ -1,9 +1,11 @@
 // Builds the put request of a write, for buckets and data types.
 
 import { crc32 } from '../../base/crc.js'
-import type { Millis } from '../../base/units.js'
+import { RingspunError } from '../../base/errors.js'
+import type { Key, Millis } from '../../base/units.js'
 import { ClientPut, type Put } from '../../core/protocol/write.js'
 import type { BucketProperties, KeyInput, WriteOptions } from '../api/api.js'
+import { splitKey } from '../arguments/keys.js'
 import { timeoutMsDefault } from '../arguments/option-checks.js'
 import { checkDw, checkExactWrite, checkPw, checkW } from '../arguments/options.js'
 import type { ClusterCore } from '../cluster/core.js'
@@ -31,11 +33,23 @@ export function makePut<W extends PutIntent>(
   const pw = exact ? checkExactWrite(w, dw, properties) : given
   const internal = internalKeys.internal(internalKeys.prepare(key))
   const { hash } = internalKeys.words
-  const { encoding, bytes: value } = encode(intent)
+  const { encoding, bytes: value } = encodeFor(internal, intent, encode)
   const checksum = crc32(value, hash)
   const seen = readContext(core, internal, hash, options.context)
   const needs = { exact, conflicts, n, r, w, dw, pw, level: durability, clockEntriesMax: clockEntries }
   return new ClientPut({ key: internal, hash }, intent, { value, encoding, checksum }, seen, needs)
+}
+
+/** The encoder's frames fill the stack trace, so its errors get the bucket and the key as details. */
+function encodeFor<W>(internal: Key, intent: W, encode: (intent: W) => EncodedValue): EncodedValue {
+  try {
+    return encode(intent)
+  } catch (error) {
+    const { bucket, key } = splitKey(internal)
+    if (error instanceof RingspunError)
+      Object.assign(error.details, { bucket, key: Buffer.from(key).toString() })
+    throw error
+  }
 }
 
 export function withIntent(put: Put, intent: PutIntent): Put {

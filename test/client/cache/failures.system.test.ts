@@ -101,3 +101,9 @@ test.each([
     expect(details).toMatchObject({ cache: 'invoices', key: code })
   }
 })
+
+test('a refused put names its bucket, key and property', async () => {
+  const put = () => cluster.bucket('orders').put('o-1', { items: new Set() })
+  const { details } = await expectRefused(put, 'value-invalid')
+  expect(details).toEqual({ bucket: 'orders', key: 'o-1', property: 'items' })
+})
