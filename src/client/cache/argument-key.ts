@@ -34,7 +34,9 @@ export function keyOfArguments(args: readonly unknown[], cache: string, function
 /** The state of a walk over one argument. */
 interface Walk {
   readonly path: (string | number)[]
-  /** The class and path of each instance, which distinguish a `UserId` from an `OrderId` with equal fields. */
+  /**
+   * The class and path of each instance, which distinguish a `UserId` from an `OrderId` with equal fields.
+   */
   readonly classes: unknown[]
 }
 

@@ -251,7 +251,9 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
     return outcome.type === 'failed' && tolerates(this.context, outcome.error) ? undefined : outcome
   }
 
-  /** Loads the key. `lease` is undefined if the lease table is full or the lease is stuck in another thread. */
+  /**
+   * Loads the key. `lease` is undefined if the lease table is full or the lease is stuck in another thread.
+   */
   private async lead(lease: Lease | undefined): Promise<LoadOutcome<T> | undefined> {
     const { awaited } = this.claim
     const heartbeat = lease && startHeartbeat(this.context.tables.leases, lease, this, this.allowanceMs)

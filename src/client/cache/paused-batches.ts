@@ -1,5 +1,6 @@
-// A `getOrSetMany` yields to the event loop before it has looked up all its keys. A later call that misses one
-// of them makes the batch look that key up at once, and thus joins the batch's load instead of overtaking it.
+// A `getOrSetMany` yields to the event loop before it has looked up all its keys. A later call that misses
+// one of them makes the batch look that key up at once, and thus joins the batch's load instead of overtaking
+// it.
 //
 // The keys of a batch are indexed only when a later call misses, so batches of hits pay nothing.
 

@@ -1,8 +1,8 @@
 // The options of each cache, shared by all threads. Each cache has one entry in shared memory with the
 // options that were set, and finds it by two hashes of its name.
 //
-// The table also records which threads have set each option. When the last of them exits, a tier ends, and any
-// other option is marked as left over.
+// The table also records which threads have set each option. When the last of them exits, a tier ends, and
+// any other option is marked as left over.
 //
 // Invariants: an entry is never removed or moved. A new option value takes effect in all threads at once. The
 // change counter, which follows the last entry, is incremented after each change.
