@@ -1,7 +1,7 @@
 // Derives the cache key of a memoized call (cached-function.ts) from its arguments.
 //
-// Invariant: an argument is refused if it may have state that the key would leave out. A `toJSON` method is
-// trusted to return all the state of its object.
+// Invariant: an argument is refused if it shows any sign of state that the key would leave out. A `toJSON`
+// method is trusted to return all the state of its object.
 
 import { createHash } from 'node:crypto'
 import { RingspunError, withRemedy } from '../../base/errors.js'
@@ -67,8 +67,10 @@ function dataOf(value: unknown, walk: Walk): unknown {
   const prototypes = prototypesOf(value)
   if (prototypes.length > 0) walk.classes.push([String(value.constructor?.name), ...walk.path])
   if (typeof fields['toJSON'] === 'function') return partOf(fields['toJSON'](), 'toJSON', walk)
-  if (prototypes.some(mayHideState)) refuse(walk, `is ${describe(value)}, which may have private state`)
   const names = Object.keys(value).sort()
+  const isOpaque = names.length === 0 && prototypes.some((each) => Reflect.ownKeys(each).length > 1)
+  if (isOpaque || prototypes.some(mayHideState))
+    refuse(walk, `is ${describe(value)}, which may have private state`)
   if (Reflect.ownKeys(value).length > names.length)
     refuse(walk, 'has a symbol or a non-enumerable property as a key')
   return Object.fromEntries(names.map((name) => [name, partOf(fields[name], name, walk)]))
@@ -81,11 +83,31 @@ function prototypesOf(value: object): readonly object[] {
   return [prototype, ...prototypesOf(prototype)]
 }
 
-/** A compiler may have moved private fields to a WeakMap, so any method or getter may reveal hidden state. */
+const verdicts = new WeakMap<object, boolean>()
+
+/** Whether a prototype holds data, or has code that keeps state outside the properties of its instances. */
 function mayHideState(prototype: object): boolean {
-  const hasMembers = Reflect.ownKeys(prototype).some((name) => name !== 'constructor')
-  return hasMembers || String(prototype.constructor).includes('.#')
+  const verdict =
+    verdicts.get(prototype) ??
+    Reflect.ownKeys(prototype).some((name) => {
+      const { value, get, set } = Object.getOwnPropertyDescriptor(prototype, name) as PropertyDescriptor
+      const member: unknown = get ?? set ?? value
+      if (typeof member !== 'function') return true
+      return hiddenState.test(Function.prototype.toString.call(member).replace(harmlessCalls, ''))
+    })
+  verdicts.set(prototype, verdict)
+  return verdict
 }
+
+/**
+ * A private field, native code, or `this` as an argument, which is how compilers keep fields in a WeakMap.
+ */
+const hiddenState = /\.#|\[native code\]|[(,]\s*_?this\d*\s*[,)]/
+/**
+ * Common calls that take `this` and hide nothing, including the helpers that compilers use for public fields.
+ */
+const harmlessCalls =
+  /(Object\.\w+|JSON\.stringify|\.bind|\.call|\.apply|__publicField|_define_?[pP]roperty)\(\s*this/g
 
 function refuse({ path }: Walk, problem: string): never {
   const property = pathText(path)

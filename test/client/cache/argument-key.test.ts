@@ -15,8 +15,19 @@ class Secret {
 }
 class UserId {
   readonly id = 1
+  copy(other: UserId): UserId {
+    return Object.assign(this, other)
+  }
 }
 class OrderId extends UserId {}
+
+const ids = new WeakMap<object, number>()
+class Token {
+  readonly kind = 'user'
+  get id(): number | undefined {
+    return ids.get(this)
+  }
+}
 
 const circular: unknown[] = []
 circular.push(circular, circular)
@@ -24,6 +35,7 @@ circular.push(circular, circular)
 test.each(
   Object.entries({
     'a private field beside a public one': new Secret(),
+    'a private field that was compiled to a WeakMap': new Token(),
     'internal state': new URLSearchParams('a=1'),
     'an inherited property': Object.create({ id: 1 }),
     'a symbol as a key': { [Symbol('greater')]: 1 },
