@@ -3,8 +3,8 @@ import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 
 const named = (kind: string) => `test/**/*.${kind}.test.ts`
-const suffixed = named('{slow,smoke,system,long}')
-const simulated = 'test/{scenarios,lab/sim}/**/*.slow.test.ts'
+const needsBuild = named('{smoke,system,long}')
+const simulated = ['test/scenarios/**/*.test.ts', 'test/lab/sim/*.slow.test.ts']
 const planted = 'test/lab/sim/planted-*.long.test.ts'
 const journeys = 'test/journeys/*.test.ts'
 /** The checks of the manual read the declaration files of the build. */
@@ -60,12 +60,18 @@ export default defineConfig({
       singleThreaded({
         name: 'unit',
         include: ['test/**/*.test.ts'],
-        exclude: [suffixed, manual, journeys],
+        exclude: [needsBuild, named('slow'), ...simulated, manual, journeys],
         isolate: false,
       }),
-      singleThreaded({ name: 'slow', include: [named('slow')], exclude: [simulated], isolate: false }),
+      singleThreaded({ name: 'slow', include: [named('slow')], exclude: simulated, isolate: false }),
       // CI runs these two projects at low priority, so a test may wait for a core most of the time.
-      singleThreaded({ name: 'simulated', include: [simulated], isolate: false, testTimeout: hourMs }),
+      singleThreaded({
+        name: 'simulated',
+        include: simulated,
+        exclude: [needsBuild],
+        isolate: false,
+        testTimeout: hourMs,
+      }),
       fromBuild({ name: 'planted', include: [planted], testTimeout: hourMs }),
       ...onRealThreads('smoke', manual),
       ...onRealThreads('system'),

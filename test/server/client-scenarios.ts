@@ -1,5 +1,5 @@
 // Tests the server with common clients: ioredis, redis (node-redis), redis-cli and redis-benchmark. Tools
-// that are not installed are skipped. The same scenarios run on the fake cluster (clients.test.ts) and on
+// that are not installed are skipped. The scenarios run on the fake cluster (clients.slow.test.ts) and on
 // real threads (test/scenarios/application/redis-clients.long.test.ts).
 
 import { execFile, spawnSync } from 'node:child_process'

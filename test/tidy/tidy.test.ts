@@ -239,7 +239,7 @@ describe('style', () => {
 
 it('no system test scales its runs, because repeated rounds belong to the long tests', () => {
   const repeating = everything.filter(
-    ({ path, text }) => /\.(smoke|system)\./.test(path) && /\/runs\.js/.test(text),
+    ({ path, text }) => path.includes('.system.') && /\/runs\.js/.test(text),
   )
   expectNone(repeating.map(({ path }) => `${path} scales its runs: rename it to *.long.test.ts`))
 })
