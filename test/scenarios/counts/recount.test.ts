@@ -117,7 +117,6 @@ describe('the key count of a bucket', () => {
 describe('a node that starts with stored rows', () => {
   it.each(Array.from({ length: runs(8) }, (_, seed) => seed + 1))(
     'counts them while clients write (seed %i)',
-    { timeout: 60_000 },
     (seed) => {
       // A page has about 60 rows, and half of the objects fit in memory.
       const world: World = new World({

@@ -101,4 +101,4 @@ it(`two writers that interleave for ${runs(10_000)} rounds never leave more than
     contexts[writer] = object && contextOf(object)
   }
   expect(most).toBe(2)
-}, 60_000)
+})
