@@ -30,12 +30,15 @@ export class SessionHome {
     return this.isReplicated ? this.ask('refresh', id).then(read) : read()
   }
 
-  /** Runs the writes of a session in call order. `isCurrent` is false if this host's copy may be stale. */
-  write<R>(id: string, write: (isCurrent: boolean) => Promise<R>): Promise<R> {
-    if (!this.isReplicated) return write(true)
-    const written = Promise.all([this.ask('refresh', id), this.writes.get(id)]).then(([isCurrent]) =>
-      write(isCurrent),
-    )
+  /** Runs a write that depends on the stored session. `isCurrent` is false if this host's copy may be stale. */
+  change<R>(id: string, change: (isCurrent: boolean) => Promise<R>): Promise<R> {
+    return this.isReplicated ? this.write(id, () => this.ask('refresh', id).then(change)) : change(true)
+  }
+
+  /** Runs the writes of a session in call order, and waits for the upload of each. */
+  write<R>(id: string, write: () => Promise<R>): Promise<R> {
+    if (!this.isReplicated) return write()
+    const written = this.writes.get(id)?.then(write) ?? write()
     const forget = () => this.writes.get(id) === last && this.writes.delete(id)
     const last: Promise<unknown> = written.then(forget, forget)
     this.writes.set(id, last)

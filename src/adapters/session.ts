@@ -213,16 +213,11 @@ export function sessionStore(of: BucketSource): SessionStore {
   const withIdleMs = <R>(use: (idleMs: Millis) => Promise<R>) =>
     bucket.withTtl((ttl) => use(ttl || browserSessionMs))
   const home = new SessionHome(bucket)
-  const write = (
-    id: string,
-    session: Any,
-    put: (expiresAt: Millis, isCurrent: boolean) => Promise<unknown>,
-  ) =>
+  const destroy = (id: string) => home.change(id, () => bucket.delete(id))
+  const write = (id: string, session: Any, put: (expiresAt: Millis) => Promise<unknown>) =>
     withIdleMs((idleMs) => {
       const expiresAt = expiryOf(session, idleMs)
-      return home.write(id, (isCurrent) =>
-        expiresAt > threadWall() ? put(expiresAt, isCurrent) : bucket.delete(id),
-      )
+      return expiresAt > threadWall() ? put(expiresAt) : destroy(id)
     })
   const read = async (id: string, idleMs: Millis) => {
     const { value, expiresAt } = await home.read(id, () => bucket.get(id))
@@ -242,22 +237,29 @@ export function sessionStore(of: BucketSource): SessionStore {
       ),
     set: (id, session, callback) =>
       callBack(
-        write(id, session, (expiresAt) => bucket.put(id, JSON.stringify(session), { expiresAt })),
+        write(id, session, (expiresAt) => {
+          const text = JSON.stringify(session)
+          return home.write(id, () => bucket.put(id, text, { expiresAt }))
+        }),
         callback,
       ),
     compareAndSet: (id, generation, session, callback) =>
       callBack(
-        withIdleMs((idleMs) => home.write(id, () => replaceSession(bucket, id, generation, session, idleMs))),
+        withIdleMs((idleMs) =>
+          home.change(id, () => replaceSession(bucket, id, generation, session, idleMs)),
+        ),
         callback,
       ),
     touch: (id, session, callback) =>
       callBack(
-        write(id, session, (expiresAt, isCurrent) => renewSession(bucket, id, session, expiresAt, isCurrent)),
+        write(id, session, (expiresAt) =>
+          home.change(id, (isCurrent) => renewSession(bucket, id, session, expiresAt, isCurrent)),
+        ),
         callback,
       ),
     destroy: (id, callback) =>
       callBack(
-        withIdleMs(() => home.write(id, () => bucket.delete(id))),
+        withIdleMs(() => destroy(id)),
         callback,
       ),
     all: (callback) => callBack(readAll(bucket), callback),
