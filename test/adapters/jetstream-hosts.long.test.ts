@@ -8,7 +8,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { jetstream } from '../../dist/adapters/jetstream.js'
 import type { Bucket, Cluster } from '../../dist/index.js'
 import { errorOf, openSmall } from '../client/helpers.js'
-import { hasNats, startNats, type TestNats } from './nats-servers.js'
+import { hasNats, oldNats, startNats, type TestNats } from './nats-servers.js'
 
 const soon = { timeout: 40_000, interval: 50 }
 const properties = { home: 'all', conflicts: 'last-write-wins' } as const
@@ -72,6 +72,20 @@ test.skipIf(!hasNats)(
     await connection.close()
     const three = (await openHost(nats, 'web-3')).bucket<string>('carts', properties)
     await expectEqual([one, two, three], { ann: 'milk', cem: 'figs' })
+  },
+  120_000,
+)
+
+test.skipIf(!oldNats)(
+  'hosts replicate through an old server',
+  async () => {
+    const nats = await startNats(1, [], oldNats)
+    const patient = { timeout: soon.timeout }
+    await (await openHost(nats, 'web-1'))
+      .bucket('carts', properties)
+      .put('ann', 'tea', { ...patient, home: true })
+    const carts = (await openHost(nats, 'web-2')).bucket('carts', properties)
+    expect((await carts.get('ann', patient)).value).toBe('tea')
   },
   120_000,
 )

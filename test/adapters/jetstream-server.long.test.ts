@@ -103,7 +103,7 @@ describe.skipIf(!hasNats)('one server', () => {
     // Each version triggers only one warning, so use a version that has not been seen yet.
     const connect = async () => {
       const connection = await nats.connect()
-      const info = { ...connection.info, version: '2.9.20' }
+      const info = { ...connection.info, version: '2.10.22' }
       return new Proxy(connection, {
         get: (target, name) => {
           const value = name === 'info' ? info : Reflect.get(target, name)
@@ -112,7 +112,7 @@ describe.skipIf(!hasNats)('one server', () => {
       })
     }
     await open(nats, { connect }).home.join('text')
-    await vi.waitFor(() => expect(warnings.join()).toContain('nats-server 2.9.20'), 10_000)
+    await vi.waitFor(() => expect(warnings.join()).toContain('nats-server 2.10.22'), 10_000)
     expect(version).toMatch(/^2\./)
   })
 

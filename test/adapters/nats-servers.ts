@@ -12,6 +12,9 @@ import { atEndOfFile, endProcess, folderOfFile } from '../support/end-of-file.js
 
 export const hasNats = spawnSync('nats-server', ['--version']).status === 0
 
+/** The path of a nats-server that is older than the manual asks for. */
+export const oldNats = process.env['RINGSPUN_OLD_NATS']
+
 export interface TestNats {
   /** The addresses of the servers. */
   readonly servers: readonly string[]
@@ -26,7 +29,11 @@ export interface TestNats {
  * Starts `count` servers. With more than one, JetStream replicates its streams. `settings` holds extra
  * configuration lines.
  */
-export async function startNats(count = 1, settings: readonly string[] = []): Promise<TestNats> {
+export async function startNats(
+  count = 1,
+  settings: readonly string[] = [],
+  program = 'nats-server',
+): Promise<TestNats> {
   const folder = folderOfFile('ringspun-nats-')
   const ports = await freePorts(2 * count)
   const [clients, routes] = [ports.slice(0, count), ports.slice(count)]
@@ -39,7 +46,7 @@ export async function startNats(count = 1, settings: readonly string[] = []): Pr
     writeFileSync(file, [...lines, ...settings, ...(count > 1 ? [cluster] : [])].join('\n'))
     return file
   })
-  const running = await Promise.all(files.map(start))
+  const running = await Promise.all(files.map((file) => start(program, file)))
   const servers = clients.map((port) => `127.0.0.1:${port}`)
   const open = (options: ConnectionOptions = {}) =>
     connect({ servers: [...servers], reconnectTimeWait: 100, maxReconnectAttempts: -1, ...options })
@@ -59,13 +66,13 @@ export async function startNats(count = 1, settings: readonly string[] = []): Pr
     kill: (server) => endProcess(running[server] as ChildProcess),
     signal: (server, signal) => void running[server]?.kill(signal),
     async restart(server) {
-      running[server] = await start(files[server] as string)
+      running[server] = await start(program, files[server] as string)
     },
   }
 }
 
-function start(file: string): Promise<ChildProcess> {
-  const child = spawn('nats-server', ['-c', file], { stdio: ['ignore', 'ignore', 'pipe'] })
+function start(program: string, file: string): Promise<ChildProcess> {
+  const child = spawn(program, ['-c', file], { stdio: ['ignore', 'ignore', 'pipe'] })
   atEndOfFile(() => endProcess(child))
   return new Promise((resolve, reject) => {
     let log = ''
