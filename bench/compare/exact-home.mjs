@@ -35,9 +35,9 @@ export async function run({ seconds, options }) {
 async function openHost(dir, nats, name) {
   const connection = await nats.connect()
   const home = jetstream({ name: 'bench', host: name, connect: () => connection })
-  const cluster = await Cluster.open({ dir: `${dir}/host-${name}`, home })
+  const cluster = await Cluster.open({ dir: `${dir}/host-${name}`, home, timeout: 60_000 })
   const bucket = cluster.bucket('stock', { exact: true, home: 'all' })
-  await bucket.get('hits', { timeout: 60_000 })
+  await bucket.get('hits')
   return { name, cluster, bucket, sent: () => connection.stats().outMsgs }
 }
 

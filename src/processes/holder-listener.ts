@@ -10,7 +10,13 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { join } from 'node:path'
 import type { Millis } from '../base/units.js'
 import type { Cluster } from '../client/api/api.js'
-import type { AttachPort, LogLevel, Route, ToAttached } from '../client/attach/handle.js'
+import {
+  type AttachPort,
+  decideVersion,
+  type LogLevel,
+  type Route,
+  type ToAttached,
+} from '../client/attach/handle.js'
 import { now } from '../runtime/threads/clock.js'
 import { isDiskFull } from '../storage/store.js'
 import { protocolsInUse } from './client-marks.js'
@@ -214,7 +220,8 @@ export class HolderListener {
   private attach(socket: Socket, greeting: Greeting): void {
     const { lingerMs = 0, memory, http } = greeting
     const offered = memory === 'socket' || !hasSameLayout(greeting) ? undefined : this.memory
-    const route = offered !== undefined ? 'memory' : hasSameLayout(greeting) ? 'mirrored' : 'portable'
+    const portable = (greeting.messages ?? 0) < decideVersion ? 'legacy' : 'portable'
+    const route = offered !== undefined ? 'memory' : hasSameLayout(greeting) ? 'mirrored' : portable
     socket.write(lineOf({ state: 'open', ...(offered && { memory: offered.name }) }))
     const port = new SocketPort(socket, mappedMemories)
     this.ports.set(port, route)

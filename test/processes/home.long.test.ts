@@ -25,3 +25,17 @@ test("processes write to their cluster's home, before and after the holder is re
   await one.do('put', { name: 'carts', key: 'k2', value: 2, options: waiting })
   expect(await two.do('get', { name: 'carts', key: 'k2', options: waiting })).toEqual([2])
 }, 180_000)
+
+test('processes share an exact bucket that the home decides', async () => {
+  const { members } = await openMembers(2, { home: module, timeout: 60_000 })
+  for (const member of members)
+    await member.do('setBucket', { name: 'names', properties: { exact: true, home: 'all' } })
+  const claims = await Promise.allSettled(
+    members.map((member, value) =>
+      member.do('put', { name: 'names', key: 'ann', value, options: { condition: 'absent' } }),
+    ),
+  )
+  const winners = claims.flatMap(({ status }, at) => (status === 'fulfilled' ? at : []))
+  expect(winners).toHaveLength(1)
+  for (const member of members) expect(await member.do('get', { name: 'names', key: 'ann' })).toEqual(winners)
+}, 180_000)

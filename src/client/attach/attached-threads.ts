@@ -30,6 +30,7 @@ import { bucketShape } from '../arguments/options.js'
 import { memoryUse } from '../catalog/bucket-memory.js'
 import type { Buckets } from '../catalog/buckets.js'
 import type { ClusterCore } from '../cluster/core.js'
+import { isDecidedByHome, routeToHome } from '../home/exact/route.js'
 import type { HomeState } from '../home/home-link.js'
 import type { HostHome } from '../home/host-home.js'
 import { settleMsMax } from '../operator/bucket-changes.js'
@@ -53,6 +54,7 @@ interface Attached {
   readonly unconfirmed: Set<number>
   readonly generation: number
   readonly port: AttachPort
+  readonly route: Route
   /** The object buffers that the thread has been sent, by node. */
   readonly memories: (SharedArrayBuffer | undefined)[]
   /** Set if the thread cannot map the cluster's memory. */
@@ -142,7 +144,14 @@ export class AttachedThreads {
       return undefined
     }
     const generation = machine.status.startIncarnation(thread)
-    const client: Attached = { generation, port, memories: [], relay: undefined, unconfirmed: new Set() }
+    const client: Attached = {
+      generation,
+      port,
+      route,
+      memories: [],
+      relay: undefined,
+      unconfirmed: new Set(),
+    }
     this.attached.set(thread, client)
     const bus = this.options.core.current.home?.bus
     port.on('close', () => this.detach(thread, client))
@@ -157,7 +166,7 @@ export class AttachedThreads {
     })
     addClient(shared, thread)
     this.requests.reset(thread)
-    if (route !== 'memory') client.relay = this.relayTo(thread, client, route === 'portable')
+    if (route !== 'memory') client.relay = this.relayTo(thread, client, route !== 'mirrored')
     void Promise.all(machine.introduce(thread))
     this.welcome(thread, client)
     return thread
@@ -168,6 +177,7 @@ export class AttachedThreads {
     this.ringer ??= new Ringer(shared.bells, machine.switchboard)
     return new HolderRelay({
       isPortable,
+      intercept: (request, reply) => routeToHome(this.options.core.current, request, reply),
       messageBytesMax: this.options.messageBytesMax,
       shared,
       status: machine.status,
@@ -221,7 +231,9 @@ export class AttachedThreads {
       messageBytesMax,
       ring: ringToJson(ring()),
       nodes: view(),
-      buckets: buckets.allGiven().map(([name, given]) => [name, withMode(buckets, name, given)]),
+      buckets: buckets
+        .allGiven()
+        .map(([name, given]) => this.shownTo(client, [name, withMode(buckets, name, given)])),
       frozen: [...buckets.frozen],
       dropped: [...buckets.dropped],
       reopened: [...buckets.reopened],
@@ -348,7 +360,16 @@ export class AttachedThreads {
   private publish(change: BucketChange): void {
     if (this.attached.size === 0) return
     const logEnd = this.log.append(change)
-    for (const { port } of this.attached.values()) send(port, { ...change, logEnd })
+    for (const client of this.attached.values()) {
+      const shown =
+        change.type === 'bucket' ? { ...change, bucket: this.shownTo(client, change.bucket) } : change
+      send(client.port, { ...shown, logEnd })
+    }
+  }
+
+  private shownTo({ route }: Attached, [name, given]: GivenBucket): GivenBucket {
+    const hidesHome = route === 'legacy' && isDecidedByHome(this.options.buckets.inspect(name))
+    return [name, hidesHome ? { ...given, home: 'none' } : given]
   }
 
   /**

@@ -26,8 +26,15 @@ export interface AttachPort {
   close(): void
 }
 
-/** How a process reaches the nodes: through their memory, or through a relay (runtime/relay). */
-export type Route = 'memory' | 'mirrored' | 'portable'
+/**
+ * How a process reaches the nodes: through their memory, or through a relay (runtime/relay). `legacy` is the
+ * portable relay for a release that rejects exact buckets with a home. Such a process sees them without their
+ * home, and the holder routes its requests there.
+ */
+export type Route = 'memory' | 'mirrored' | 'portable' | 'legacy'
+
+/** The first `messageVersion` with the request `decide`. */
+export const decideVersion = 5
 
 export function makeHandle(thread: number, name: string): ClusterHandle {
   return { kind: 'ringspun-cluster', format, version, process: process.pid, thread, name }

@@ -13,7 +13,7 @@ import { within } from '../../runtime/threads/within.js'
 import { describe, keyText } from '../arguments/keys.js'
 import { UpdateWaitlist } from '../bucket/update-waitlist.js'
 import type { ClusterCore, CoreParts } from '../cluster/core.js'
-import { type LockLease, pollMsMax } from './lease.js'
+import { allHosts, type LockLease, pollMsMax } from './lease.js'
 
 /** However short the timeout is, the nodes have at least this long from the call to respond. */
 const responseMsMin: Millis = 5_000
@@ -94,7 +94,9 @@ export class Acquisition {
   private async attempt(): Promise<boolean> {
     const { signal } = this.stopped
     signal.throwIfAborted()
-    const responseMs = Math.max(responseMsMin, this.core.current.timeoutMs)
+    // A home may be down for long, so it gets no extra time unless the call tries only once.
+    const isBounded = this.lease.scope === allHosts && this.timeoutMs > 0
+    const responseMs = isBounded ? 0 : Math.max(responseMsMin, this.core.current.timeoutMs)
     const deadline = Math.max(Math.max(this.until, now()) + lastAttemptMs, this.calledAt + responseMs)
     // Even the last attempt moves on to the next decider.
     const isRetryable = (error: unknown) =>

@@ -6,6 +6,7 @@
 
 import type { Millis, NodeId } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
 import { CacheOptionsTable } from '../shared/cache-options.js'
 import { Invalidations } from '../shared/invalidations.js'
 import { type SharedActivity, sharedActivity } from '../shared/shared-activity.js'
@@ -26,6 +27,8 @@ import { TableWatch } from './table-watch.js'
 interface HolderRelayOptions {
   /** True for a client whose memory layout or messages differ from the holder's. */
   readonly isPortable: boolean
+  /** Sees the requests of such a client. If it returns true, it has taken the request over. */
+  readonly intercept: (request: Envelope, reply: (response: Envelope) => void) => boolean
   readonly messageBytesMax: number
   readonly shared: SharedState
   readonly status: StatusTable
@@ -72,6 +75,11 @@ export class HolderRelay {
     if (options.isPortable)
       this.portable = new PortableRelay(
         new Transport(shared, thread, generation, options.messageBytesMax, options.switchboard),
+        (request) =>
+          options.intercept(request, (response) => {
+            this.portable?.respond(response)
+            this.rung()
+          }),
       )
     this.leases = new Leases(shared.leases, thread, generation, (other, startCount) =>
       status.isAlive(other, startCount),

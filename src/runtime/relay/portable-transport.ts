@@ -79,11 +79,15 @@ export class PortableTransport extends Transport {
 export class PortableRelay {
   /** True while requests are waiting for space in a mailbox. */
   hasBacklog = false
-  private readonly refused: Uint8Array[] = []
+  /** The responses that do not come from a node. */
+  private readonly own: Uint8Array[] = []
   private unreadBytes = 0
 
   /** `transport` is the one that the client would have if it shared the memory. */
-  constructor(readonly transport: Transport) {}
+  constructor(
+    readonly transport: Transport,
+    private readonly intercept: (request: Envelope) => boolean,
+  ) {}
 
   get hasResponses(): boolean {
     return this.unreadBytes < unreadBytesMax && !this.transport.isEmpty()
@@ -93,10 +97,16 @@ export class PortableRelay {
     this.unreadBytes -= readBytes
     for (const bytes of envelopes) {
       const envelope = deserialize(bytes) as PortableEnvelope
+      if (this.intercept(envelope)) continue
       const refusal = this.post(envelope)
       // Only the client is sure to know how its request is refused.
-      if (refusal !== undefined) this.refused.push(pack(envelope, { refusal }))
+      if (refusal !== undefined) this.own.push(pack(envelope, { refusal }))
     }
+  }
+
+  /** Queues the response to a request that `intercept` has taken over. */
+  respond(response: Envelope): void {
+    this.own.push(pack(response, {}))
   }
 
   private post(envelope: PortableEnvelope): PortableEnvelope['refusal'] {
@@ -110,7 +120,7 @@ export class PortableRelay {
   /** Publishes the requests, and returns the envelopes for the client. */
   take(): Uint8Array[] | undefined {
     this.hasBacklog = this.transport.publish()
-    const envelopes = this.refused.splice(0)
+    const envelopes = this.own.splice(0)
     if (this.hasResponses) this.transport.gather((envelope) => envelopes.push(pack(envelope, {})))
     for (const { length } of envelopes) this.unreadBytes += length
     return envelopes.length === 0 ? undefined : envelopes

@@ -18,21 +18,33 @@ function version(actor: number, counter: number, second: number): Sibling {
 }
 
 function writersAfter(versions: readonly Sibling[]): VersionVector {
-  return versions.reduce<VersionVector>((writers, each) => withWriters(objectOf(each), writers).clock, [])
+  return versions.reduce<VersionVector>(
+    (writers, each, at) => withWriters(objectOf(each), writers, at).clock,
+    [],
+  )
 }
 
 it('tells which of several attempts was stored, after other hosts have replaced it', () => {
-  const attempts = [1, 2, 3].map((counter) => version(1, counter, 10))
-  const writers = writersAfter([version(1, 2, 10), version(2, 9, 11), version(3, 1, 12)])
+  const attempts = [1, 2, 3].map((counter) => version(7, counter, 10))
+  const writers = writersAfter([version(7, 2, 10), version(2, 9, 11), version(3, 1, 12)])
   expect(attempts.map((each) => wasStored(each, writers))).toEqual([false, true, false])
-  expect(attempts.some((each) => mayBeForgotten(each, writers))).toBe(false)
+  expect(attempts.some((each) => mayBeForgotten(each, 0, writers))).toBe(false)
+})
+
+it('never denies a put that preceded an upload, which drops the writers', () => {
+  const uploaded = objectOf(version(2, 9, 11)).clock
+  const later = withWriters(objectOf(version(3, 1, 12)), uploaded, 50).clock
+  for (const writers of [uploaded, later]) expect(mayBeForgotten(version(7, 1, 10), 40, writers)).toBe(true)
+  expect(mayBeForgotten(version(7, 2, 12), 50, later)).toBe(false)
 })
 
 it.each([0, 1, 100])('never denies a stored put, with a new writer every %i seconds', (seconds) => {
-  const versions = Array.from({ length: 3 * writersMax }, (_, at) => version(at + 1, 1, 10 + at * seconds))
+  const versions = Array.from({ length: 3 * writersMax }, (_, at) => version(at + 2, 1, 10 + at * seconds))
   const writers = writersAfter(versions)
   expect(writers.length).toBeLessThanOrEqual(writersMax)
-  expect(versions.filter((each) => !wasStored(each, writers) && !mayBeForgotten(each, writers))).toEqual([])
+  expect(versions.filter((each) => !wasStored(each, writers) && !mayBeForgotten(each, 0, writers))).toEqual(
+    [],
+  )
 })
 
 it.each([

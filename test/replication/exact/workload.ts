@@ -103,7 +103,7 @@ export class Workload {
     request.ended = ++this.moment
     request.result = error === undefined ? 'done' : 'condition-failed'
     if (isRead) request.id = result?.value ?? ''
-    if (result?.context !== undefined && request.id !== '')
+    if (result?.context !== undefined && !isDelete && request.id !== '')
       register.seen = { id: request.id, context: result.context }
     this.decided.set(host, (this.decided.get(host) ?? 0) + 1)
     return true
@@ -141,7 +141,9 @@ export class Workload {
 
   registerProblems(): string[] {
     const wrong = this.registers.filter(({ requests }) => !isLinearizable([...requests]))
-    return wrong.map(({ key, requests }) => `${key} is not linearizable: ${JSON.stringify([...requests])}`)
+    return wrong
+      .slice(0, 3)
+      .map(({ key, requests }) => `${key} is not linearizable: ${JSON.stringify([...requests])}`)
   }
 
   problems(): string[] {

@@ -1,5 +1,6 @@
 // The state that a host's decider sends to the other hosts with each heartbeat.
 
+import type { Millis } from '../../../base/units.js'
 import type { HomeKey, Revision } from '../../../replication/home.js'
 import type { Heartbeat } from '../../../replication/hosts.js'
 
@@ -14,6 +15,8 @@ export interface Announcement {
   readonly seeding?: readonly string[]
   /** The contended keys that this host is waiting for, with the revision at which it started to wait. */
   readonly waiting?: Readonly<Record<HomeKey, Revision>>
+  /** How long this host may need to use its turn. */
+  readonly placeMs?: Millis
 }
 
 /** Extracts the announcement from a heartbeat. It is empty for a host of an earlier release. */

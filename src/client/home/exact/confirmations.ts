@@ -26,6 +26,8 @@ const never = Number.NEGATIVE_INFINITY
 export class Confirmations {
   /** The revision of the last accepted heartbeat. */
   revision: Revision = 0
+  /** How long the home takes to accept a heartbeat. It rises at once, and falls slowly. */
+  roundTripMs: Millis = 0
   private sentAt: Millis = never
   private running: Promise<unknown> = Promise.resolve()
   private next: Promise<Confirmation> | undefined
@@ -84,6 +86,7 @@ export class Confirmations {
     }
     this.sentAt = sentAt
     this.revision = revision
+    this.roundTripMs = Math.max(clock.now() - sentAt, 0.8 * this.roundTripMs)
     if (this.position < revision && session.phase === 'caught-up') await this.untilDelivered(revision)
     if (this.position < revision) return 'lagging'
     return skips === this.skips ? 'current' : 'skipped'

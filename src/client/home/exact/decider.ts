@@ -38,7 +38,7 @@ export class HomeDecider implements SessionObserver {
       ...parts,
       confirmations,
       recovery: new Recovery(parts),
-      turns: new Turns(parts, () => void confirmations.confirm()),
+      turns: new Turns(parts, confirmations),
       readCopy: (key) => copies.readCopy(key),
       checkGuards: (bucket, grantsLock) => this.checkGuards(bucket, grantsLock),
     }

@@ -20,7 +20,14 @@ import { backOff, withTimeout } from '../../../replication/timing.js'
 import { homeLocksBucket } from '../../catalog/internal-buckets.js'
 import { Call } from './call.js'
 import type { Confirmation, Confirmations } from './confirmations.js'
-import { mayBeForgotten, placeholder, wasStored, withoutPlaceholder, withWriters } from './entries.js'
+import {
+  mayBeForgotten,
+  objectOf,
+  placeholder,
+  wasStored,
+  withoutPlaceholder,
+  withWriters,
+} from './entries.js'
 import { outcomeOf } from './outcome.js'
 import type { Recovery } from './recovery.js'
 import type { ExactRequest, ExactResponse } from './route.js'
@@ -163,7 +170,9 @@ export class KeyDecider {
       throw new RingspunError('unreadable', `the home has a corrupt entry, with revision ${revision}`)
     if (remote !== undefined) await sync.receive(name, revision, remote, true).catch(this.parts.failed)
     const copy = await this.parts.readCopy(key)
-    const object = withoutPlaceholder(remote ? merge(copy, remote.object, 'last-write-wins') : copy)
+    const object = withoutPlaceholder(
+      remote ? merge(copy, objectOf(latestOf(remote.object)), 'last-write-wins') : copy,
+    )
     return { revision, writers: remote?.object.clock ?? [], object, confirmation }
   }
 
@@ -182,16 +191,18 @@ export class KeyDecider {
   }
 
   /** Ends the open puts whose fate the entry shows. Returns true if one of them has taken effect. */
-  private resolveOpen({ revision, writers }: Base): boolean {
+  private resolveOpen({ revision, writers, object }: Base): boolean {
     let isStored = false
     const ended = this.open.filter(({ base }) => base.revision < revision)
     this.open = this.open.filter(({ base }) => base.revision >= revision)
     for (const plan of ended) {
       const version = latestOf(plan.object as StoredObject)
+      const mayBeReplaced = object !== undefined && latestOf(object).stamp > version.stamp
       if (wasStored(version, writers)) {
         isStored = true
         this.respond(plan)
-      } else if (mayBeForgotten(version, writers)) abandon(plan, "the home's response was lost")
+      } else if (mayBeReplaced && mayBeForgotten(version, plan.base.revision, writers))
+        abandon(plan, "the home's response was lost")
       else countOpen(plan, -1)
     }
     return isStored
@@ -226,7 +237,7 @@ export class KeyDecider {
     if (steps.length === 0 || steps.some(({ call }) => call.isOver)) return
     // The owner of a lock does not wait for those who want it.
     if ((this.bucket !== homeLocksBucket || grantsLock) && this.mustYield()) return this.parts.pauses.for(1)
-    const object = withWriters(plan.object ?? placeholder(nextDot(), true), base.writers)
+    const object = withWriters(plan.object ?? placeholder(nextDot(), true), base.writers, base.revision)
     const bytes = encodeEntry(key, object)
     if (bytes.length > home.entryBytesMax) {
       const { call } = steps.findLast(({ isWrite }) => isWrite) ?? (steps[0] as Plan['steps'][0])

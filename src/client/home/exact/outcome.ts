@@ -7,6 +7,7 @@ import { copyBytes } from '../../../base/bytes.js'
 import type { Millis } from '../../../base/units.js'
 import { decodeOperation } from '../../../core/crdt/operation.js'
 import type { Put, PutFailed, PutResponse } from '../../../core/protocol/write.js'
+import { lockCodec } from '../../../core/versions/lock-version.js'
 import { codecOf, withMode } from '../../../core/versions/mode.js'
 import type { Dot, Sibling, StoredObject } from '../../../core/versions/object.js'
 import { encodeObject } from '../../../core/versions/object-codec.js'
@@ -61,6 +62,13 @@ function copyOf({ clock, siblings }: StoredObject): StoredObject {
 }
 
 function failureOf(put: Put, before: StoredObject | undefined, wall: Millis): PutFailed | undefined {
+  // The transaction started before the bucket had a home, or runs in a process of an earlier release.
+  if (put.change === 'value' && put.encoding === lockCodec)
+    return {
+      type: 'put-failed',
+      code: 'option-invalid',
+      details: { because: 'transactions do not span hosts' },
+    }
   // A transaction may have locked the key before the bucket was given its home.
   if (isBlockedByLock(put, before))
     return { type: 'put-failed', code: 'condition-failed', details: { locked: true } }

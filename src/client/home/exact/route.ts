@@ -29,13 +29,20 @@ export function failedResponse({ type }: ExactRequest, code: ErrorCode, because:
   return { type: type === 'get' ? 'get-failed' : 'put-failed', code, details: { because } }
 }
 
-/** Returns true if it has taken the request over. */
-export function routeToHome(parts: RouteParts, { from, to, request, deadline, message }: Envelope): boolean {
+/** Returns true if it has taken the request over. Without `reply`, the request is this thread's own. */
+export function routeToHome(
+  parts: RouteParts,
+  { from, to, request, deadline, message }: Envelope,
+  reply?: (response: Envelope) => void,
+): boolean {
   const { home, requests } = parts
   if (home === undefined || (message.type !== 'get' && message.type !== 'put')) return false
   if (!isExact(message) || parts.propertiesOf(bucketOf(message.key)).home !== 'all') return false
-  const respond = (response: ExactResponse) =>
-    requests.receive(new PlainEnvelope(from, to, request, 0, response))
+  const respond = (response: ExactResponse) => {
+    const envelope = new PlainEnvelope(from, to, request, 0, response)
+    if (reply === undefined) requests.receive(envelope)
+    else reply(envelope)
+  }
   home.decide(message, deadline).then(respond, (error: Error) => {
     respond(
       failedResponse(

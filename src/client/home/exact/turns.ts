@@ -8,9 +8,12 @@ import type { Millis } from '../../../base/units.js'
 import type { HomeKey, Revision } from '../../../replication/home.js'
 import type { AllParts } from '../../../replication/replicator.js'
 import type { Announcement } from './announcement.js'
+import type { Confirmations } from './confirmations.js'
 
-/** A place that is not renewed for this long is given up, so a host that has died delays no one further. */
-const placeMs: Millis = 400
+/** A place expires unless it is renewed within this many round trips, so a dead host delays no one long. */
+const placeRoundTrips = 8
+const placeMsMin: Millis = 400
+const placeMsMax: Millis = 2_000
 const announceEveryMs: Millis = 100
 /** A single conflict is usually the last one, and not worth a heartbeat. */
 const lossesMin = 2
@@ -26,6 +29,7 @@ interface Place {
 
 interface OtherHost {
   readonly waiting: NonNullable<Announcement['waiting']>
+  readonly placeMs: Millis
   readonly receivedAt: Millis
 }
 
@@ -35,22 +39,25 @@ export class Turns {
 
   constructor(
     private readonly parts: Pick<AllParts, 'clock' | 'known'>,
-    private readonly announce: () => void,
+    private readonly confirmations: Confirmations,
   ) {}
 
   /** Returns the places to announce, and removes those that have expired. */
   announcement(): Announcement {
     const now = this.parts.clock.now()
+    const placeMs = Math.round(
+      Math.min(placeMsMax, Math.max(placeMsMin, placeRoundTrips * this.confirmations.roundTripMs)),
+    )
     const waiting: [HomeKey, Revision][] = []
     for (const [name, { since, renewedAt, announcedAt }] of this.places) {
       if (now - renewedAt > placeMs) this.places.delete(name)
       else if (announcedAt !== undefined) waiting.push([name, since])
     }
-    return waiting.length === 0 ? {} : { waiting: Object.fromEntries(waiting) }
+    return waiting.length === 0 ? {} : { waiting: Object.fromEntries(waiting), placeMs }
   }
 
-  received(host: string, { waiting }: Announcement): void {
-    if (waiting) this.others.set(host, { waiting, receivedAt: this.parts.clock.now() })
+  received(host: string, { waiting, placeMs = placeMsMin }: Announcement): void {
+    if (waiting) this.others.set(host, { waiting, placeMs, receivedAt: this.parts.clock.now() })
     else this.others.delete(host)
   }
 
@@ -70,24 +77,23 @@ export class Turns {
     const isAnnounced = place.announcedAt !== undefined && now - place.announcedAt < announceEveryMs
     if (++place.losses < lossesMin || isAnnounced) return
     place.announcedAt = now
-    this.announce()
+    void this.confirmations.confirm()
   }
 
   won(name: HomeKey): void {
     const wasAnnounced = this.places.get(name)?.announcedAt !== undefined
     this.places.delete(name)
-    if (wasAnnounced) this.announce()
+    if (wasAnnounced) void this.confirmations.confirm()
   }
 
   /** Whether a write that has been ready since `readyAt` should still wait for another host. */
   mustYield(name: HomeKey, readyAt: Millis): boolean {
     if (this.others.size === 0) return false
     const now = this.parts.clock.now()
-    if (now - readyAt > placeMs) return false
     const own = this.places.get(name)?.since ?? Number.POSITIVE_INFINITY
-    for (const [host, { waiting, receivedAt }] of this.others) {
+    for (const [host, { waiting, placeMs, receivedAt }] of this.others) {
       if (now - receivedAt > placeMs) this.others.delete(host)
-      else if ((waiting[name] ?? own) < own) return true
+      else if ((waiting[name] ?? own) < own && now - readyAt <= placeMs) return true
     }
     return false
   }
