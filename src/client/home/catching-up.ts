@@ -26,7 +26,8 @@ export function isCatchingUp(parts: CoreParts, bucket: string): boolean {
 export function bucketOfRequest(message: Message): string | undefined {
   if (message.type === 'get' || message.type === 'put') return writtenBucket(message.key)
   const isListing = message.type === 'scan' || message.type === 'tally' || message.type === 'range'
-  return isListing ? bucketOf(message.prefix as Key) : undefined
+  // A backup scans all buckets at once.
+  return isListing && message.prefix !== '' ? bucketOf(message.prefix as Key) : undefined
 }
 
 /** Describes the progress of the catch-up, for the error of a call that has run out of time. */
