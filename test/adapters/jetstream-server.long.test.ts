@@ -111,15 +111,8 @@ describe.skipIf(!hasNats)('one server', () => {
         },
       })
     }
-<<<<<<< HEAD
     await open(nats, connect ).home.join('text')
     await vi.waitFor(() => expect(warnings.join()).toContain('nats-server 2.10.22'), 10_000)
-=======
-    const { home } = open(nats, { connect })
-    await home.join('text')
-    await expectRefused(() => home.checkAtomicPuts?.(), 'home-invalid')
-    await vi.waitFor(() => expect(warnings.join()).toContain('nats-server 2.9.20'), 10_000)
->>>>>>> 82afee07 (client: close three gaps in the home decider)
     expect(version).toMatch(/^2\./)
   })
 

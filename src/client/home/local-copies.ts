@@ -159,7 +159,7 @@ export class ClusterCopies implements LocalCopies {
     const { hash } = words
     const value = encodeObject(withoutBytes(incoming), hash)
     // The replicator will not fetch this object from the home again, so it must survive a power failure.
-    // Exact writes wait for this merge, so they rely on the delay of the position (watch-position.ts) instead.
+    // Exact writes wait for this merge, and rely on the delayed position instead (watch-position.ts).
     const dw = isVolatile || isExact ? 0 : Math.max(1, properties.dw)
     const level = isVolatile ? 'memory' : 'disk'
     const needs = { conflicts, n, r, w, dw, level, clockEntriesMax: clockEntries } as const

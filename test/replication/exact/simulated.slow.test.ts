@@ -1,4 +1,4 @@
-// Three real deciders and replicators on the simulated home, in virtual time, so that a seed reproduces a run.
+// Three real deciders and replicators on the simulated home, in virtual time, so a seed reproduces a run.
 // The home loses responses, serves stale gets, refuses puts that it has stored, and is emptied once.
 
 import { expect, it } from 'vitest'

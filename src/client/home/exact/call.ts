@@ -1,7 +1,7 @@
 // A request that is waiting for the home's decision.
 //
-// Invariant: a call ends exactly once, at its deadline at the latest. It is reported as refused only if no put
-// that contains its write can have taken effect.
+// Invariant: a call ends exactly once, at its deadline at the latest. It is reported as refused only if no
+// put that contains its write can have taken effect.
 
 import type { ErrorCode } from '../../../base/errors.js'
 import type { Millis } from '../../../base/units.js'

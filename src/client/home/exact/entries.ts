@@ -15,7 +15,7 @@ import type { Revision } from '../../../replication/home.js'
 /** This many writers fit into the room that an entry has beside its key and value. */
 export const writersMax = 128
 const writerSecondsMax = 600
-/** This entry of the clock is no writer. The replicator uploads a copy without it, and without the writers. */
+/** This entry of the clock is no writer. The replicator uploads a copy without it or any writers. */
 const startActor = 1
 /** Every real version is later, so a placeholder never hides a value that a host has yet to upload. */
 const placeholderStamp = 1
