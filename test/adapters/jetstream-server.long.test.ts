@@ -111,7 +111,9 @@ describe.skipIf(!hasNats)('one server', () => {
         },
       })
     }
-    await open(nats, connect ).home.join('text')
+    const { home } = open(nats, { connect })
+    await home.join('text')
+    await expectRefused(() => home.checkAtomicPuts?.(), 'home-invalid')
     await vi.waitFor(() => expect(warnings.join()).toContain('nats-server 2.10.22'), 10_000)
     expect(version).toMatch(/^2\./)
   })
