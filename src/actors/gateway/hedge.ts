@@ -20,19 +20,24 @@ import type { GatewayState, Hedging, PendingRead } from './state.js'
 const getsPerVisit = 64
 /** Hedging ends after this many consecutive responses from memory. */
 const warmResponsesMax = 256
+/** Until the first response, only the gets behind this many pending requests are assumed to be cold. */
+const burstMin = 32
 const delayMsMin: Millis = 10
 const delayMsMax: Millis = 250
 /** The weight of a new sample in the mean latency. */
 const sampleWeight = 1 / 16
 const noNodes: readonly NodeId[] = []
 
-/** A gateway assumes that its first gets are cold, until one response says otherwise. */
 export function startHedging(): Hedging {
-  return { warmResponsesLeft: 1, gets: 0, meanMs: 0, laggards: new Set() }
+  return { warmResponsesLeft: undefined, gets: 0, meanMs: 0, laggards: new Set() }
 }
 
 function delayOf({ meanMs }: Hedging): Millis {
   return Math.min(delayMsMax, delayMsMin + 2 * meanMs)
+}
+
+function expectsCold({ hedging: { warmResponsesLeft }, pending }: GatewayState): boolean {
+  return warmResponsesLeft === undefined ? pending.size >= burstMin : warmResponsesLeft > 0
 }
 
 function isPlainGet({ envelope, choice }: PendingRead): boolean {
@@ -42,7 +47,7 @@ function isPlainGet({ envelope, choice }: PendingRead): boolean {
 /** Returns the bitmask of the slots that a new read does not query yet. */
 export function spareSlots(state: GatewayState, pending: PendingRead, turn: GatewayTurn): number {
   const { hedging } = state
-  if (hedging.warmResponsesLeft === 0 || !isPlainGet(pending)) return 0
+  if (!expectsCold(state) || !isPlainGet(pending)) return 0
   const { tally, replicas, envelope, differ } = pending
   // Read repair needs two copies to compare, even if the quorum is one.
   const asked = Math.max(2, tally.r, tally.pr)
@@ -62,7 +67,7 @@ export function noteFetched(
   turn: GatewayTurn,
 ): void {
   if (!isPlainGet(pending)) return
-  hedging.warmResponsesLeft = wasCold ? warmResponsesMax : Math.max(0, hedging.warmResponsesLeft - 1)
+  hedging.warmResponsesLeft = wasCold ? warmResponsesMax : Math.max(0, (hedging.warmResponsesLeft ?? 0) - 1)
   if (!wasCold) return
   pending.wasCold = true
   const latency = turn.now - pending.startedAt

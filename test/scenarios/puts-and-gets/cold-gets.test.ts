@@ -40,6 +40,9 @@ function coldWorld(faults: readonly Fault[] = [], prepare: (world: World) => voi
   prepare(world)
   untilFlushed(world)
   for (const { storage } of world.nodes.values()) storage?.memory.dropFlushed()
+  // The first get shows the gateway that the keys are cold.
+  values(world, 'absent')
+  world.pass(10)
   isFaulty = true
   const counts = { fetches: 0 }
   world.watch = ({ message }) => {
