@@ -103,7 +103,6 @@ export function fakeCluster({ valueBytesMax = 1024 * 1024 }: FakeOptions = {}): 
       memory: 64 * 1024 * 1024,
       valueBytesMax,
       reapAfterMs: 0,
-      cleanupMs: 750,
       gossipEveryMs: 1_000,
       timeout: 5_000,
       routing: 'client',

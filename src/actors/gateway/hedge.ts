@@ -1,7 +1,7 @@
 // Hedged reads. Dynamo queries all n replicas, which is cheap only while they have the key in memory. While
-// gets reach the stores, a get therefore queries just the first r replicas, which shared-memory reads use too.
-// It queries the *spare* replicas as soon as a response is late, failed, incomplete or different, or if the
-// key was in memory after all.
+// gets reach the stores, a get therefore queries just the first r replicas, which shared-memory reads use
+// too. It queries the *spare* replicas as soon as a response is late, failed, incomplete or different, or if
+// the key was in memory after all.
 //
 // Invariant: a spare slot is open in the tally, like a replica whose message is still in flight, so hedging
 // changes no quorum.

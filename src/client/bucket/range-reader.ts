@@ -1,6 +1,6 @@
 // Reads a range page by page. The nodes propose keys in order (core/protocol/range.ts), and the client reads
-// each key as a get would. Entries that the read does not confirm are left out. If no values are wanted and the
-// replicas agree on the page, no key is read.
+// each key as a get would. Entries that the read does not confirm are left out. If no values are wanted and
+// the replicas agree on the page, no key is read.
 //
 // Invariant: each entry is placed by the value that was read, so a page is in order despite concurrent
 // writes.

@@ -247,7 +247,7 @@ function readKeyStats(
   })
 }
 
-/** A predecessor that left its memory belongs to the same run, so the time that it stored confirms nothing. */
+/** A predecessor that left its memory belongs to the same run, so its stored time confirms nothing. */
 function confirmedWallOf({ newborn, meta, adopted }: RecoverySources): Millis | undefined {
   if (newborn) return undefined
   return meta === undefined || adopted !== undefined ? 0 : meta.storedUntil + limits.clockJumpMs
