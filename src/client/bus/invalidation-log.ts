@@ -34,6 +34,7 @@ export interface LogPorts {
 
 export class InvalidationLog {
   private writer: Writer | undefined
+  private readonly unsent = new Map<string, { segment: string; readonly stored: Promise<unknown> }>()
 
   constructor(
     private readonly cache: string,
@@ -49,12 +50,24 @@ export class InvalidationLog {
     const { writer } = this
     const segment = writer.add(invalidation, ports.valueBytesMax() - frameBytes)
     try {
-      await ports.put(`${this.cache}/${writer.id}/${writer.index}`, segment)
+      await this.store(`${this.cache}/${writer.id}/${writer.index}`, segment)
     } catch (error) {
       if (!(error instanceof RingspunError && error.outcome === 'refused')) writer.isInDoubt = true
       throw error
     }
     if (writer.isInDoubt) await this.append(invalidation)
+  }
+
+  /** The calls of one tick share a put of the segment's last version. */
+  private store(key: string, segment: string): Promise<unknown> {
+    const put = (): Promise<unknown> => {
+      this.unsent.delete(key)
+      return this.ports.put(key, Buffer.from(batch.segment, 'latin1'))
+    }
+    const batch = this.unsent.get(key) ?? { segment, stored: Promise.resolve().then(put) }
+    batch.segment = segment
+    this.unsent.set(key, batch)
+    return batch.stored
   }
 }
 
@@ -72,7 +85,7 @@ class Writer {
   constructor(readonly startedAt: Millis) {}
 
   /** Returns the new contents of the segment at `index`. */
-  add(invalidation: Invalidation, bytesMax: number): Uint8Array {
+  add(invalidation: Invalidation, bytesMax: number): string {
     const item = `,${JSON.stringify(invalidation)}`
     const room = Math.min(bytesMax, limits.invalidationSegmentBytes) - this.items.length
     if (item.length > room && this.items !== '') {
@@ -84,7 +97,7 @@ class Writer {
     // A key that no value can hold leaves a gap, for which the other hosts empty the cache.
     if (item.length > bytesMax) this.skipped++
     else this.items += item
-    return Buffer.from(`[${this.skipped}${this.items}]`, 'latin1')
+    return `[${this.skipped}${this.items}]`
   }
 }
 

@@ -4,16 +4,16 @@
 // Invariant: a segment is stored only after it has been applied. The host's copy of the segment therefore
 // records what has been applied, and the home delivers the rest again after a crash.
 
+import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { timestampMillis } from '../../core/versions/timestamp.js'
 import type { HomedKey } from '../../replication/home.js'
-import { wholeSlot } from '../../runtime/shared/invalidations.js'
 import { cacheWall, wall } from '../../runtime/threads/clock.js'
 import { KeyedMutex } from '../../transactions/keyed-mutex.js'
-import { cacheBucket } from '../arguments/keys.js'
 import type { CacheCluster } from '../cache/cache.js'
 import type { CacheContext } from '../cache/context.js'
+import { missingEntry } from '../cache/entry.js'
 import { openInternally } from '../cache/open-cache.js'
 import { invalidationsBucket } from '../catalog/internal-buckets.js'
 import { ClusterCopies } from '../home/local-copies.js'
@@ -25,7 +25,7 @@ const replayMsMax: Millis = 60_000
 
 export class InvalidatingCopies extends ClusterCopies {
   private readonly caches = new Map<string, CacheContext<unknown>>()
-  private readonly merging = new KeyedMutex()
+  private readonly mutex = new KeyedMutex()
   private readonly replayFrom = wall() - replayMsMax
 
   constructor(
@@ -36,20 +36,21 @@ export class InvalidatingCopies extends ClusterCopies {
   }
 
   override merge(key: HomedKey, object: StoredObject): Promise<StoredObject> {
-    return key.startsWith(prefix) ? this.mergeSegment(key, object) : super.merge(key, object)
+    if (!key.startsWith(prefix)) return super.merge(key, object)
+    const name = key.slice(prefix.length, key.indexOf('/'))
+    // Concurrent merges of one segment would repeat invalidations, and remove values that were loaded since.
+    return this.exclusively(key, async () => {
+      const added = this.unapplied(await this.read(key), object)
+      // A cache applies one segment at a time, so that a backlog cannot crowd out the application's requests.
+      if (added?.length !== 0) await this.exclusively(name, () => this.invalidate(name, added))
+      return super.merge(key, object)
+    })
   }
 
-  private async mergeSegment(key: HomedKey, object: StoredObject): Promise<StoredObject> {
-    // Concurrent merges of one segment would repeat invalidations, and remove values that were loaded since.
-    const ticket = this.merging.join([key])
-    try {
-      await ticket.ready
-      const added = this.unapplied(await this.read(key), object)
-      if (added?.length !== 0) await this.invalidate(key.slice(prefix.length, key.indexOf('/')), added)
-      return await super.merge(key, object)
-    } finally {
-      ticket.leave()
-    }
+  private async exclusively<R>(name: string, work: () => Promise<R>): Promise<R> {
+    const { ready, leave } = this.mutex.join([name])
+    await ready
+    return work().finally(leave)
   }
 
   /** Returns undefined if the whole cache must be invalidated instead, which is always safe. */
@@ -62,39 +63,43 @@ export class InvalidatingCopies extends ClusterCopies {
   }
 
   private async invalidate(name: string, added: readonly Invalidation[] | undefined): Promise<void> {
-    const { requests, caches, propertiesOf } = this.owner.core.current
-    const whole = wholeSlot(`${name}\0`)
-    try {
-      const cache = this.cacheOf(name)
-      if (cache.settings.home === 'none') return
-      const distinct = new Set<Invalidation>(added ?? [['gone', whole]])
-      await Promise.all(Array.from(distinct, (each) => applyInvalidation(cache, each)))
-    } catch (error) {
-      // A closing cluster refuses deletes. A cache on disk must get the segment again after the next open.
-      if (!requests.refuses(undefined) || propertiesOf(cacheBucket(name)).durability !== 'memory') throw error
-      caches.invalidations.raise([whole], 'gone', cacheWall())
-    }
-  }
-
-  /** A cache that no thread has opened yet may have entries on disk, or from the previous holder process. */
-  private cacheOf(name: string): CacheContext<unknown> {
-    const cache = this.caches.get(name) ?? openInternally(this.owner, name).context
+    // A cache that no thread has opened yet may have entries on disk, or from the previous holder process.
+    const cache = this.caches.get(name) ?? this.evenIfClosing(() => openInternally(this.owner, name).context)
     this.caches.set(name, cache)
-    return cache
+    if (cache.settings.home === 'none') return
+    const numbers = cache.numbers()
+    await numbers?.restored
+    // Persisting a slot before its stored numbers are restored would lose them.
+    if (numbers?.isRestored === false)
+      throw new RingspunError('closed', `the cache ${name} will be invalidated after the next open`)
+    const slots = new Set<number>()
+    const keys = new Set<string>()
+    for (const each of added ?? [['gone', ...cache.scopeSlots] as const]) {
+      if (typeof each === 'string') keys.add(each)
+      else {
+        const [how, ...raised] = each
+        cache.tables.invalidations.raise(raised, how, cacheWall())
+        for (const slot of raised) slots.add(slot)
+      }
+    }
+    await Promise.all([numbers?.keep([...slots]), ...Array.from(keys, (key) => this.remove(cache, key))])
   }
-}
 
-async function applyInvalidation(cache: CacheContext<unknown>, invalidation: Invalidation): Promise<void> {
-  const { tables, entries, keys } = cache
-  // Persisting a slot before its stored numbers are restored would lose them.
-  await cache.numbers()?.restored
-  if (typeof invalidation === 'string') {
-    const { key, text, leaseKey } = keys.identify(Buffer.from(invalidation, 'latin1'))
+  /** This host has usually not cached the key, which shared memory shows without a request. */
+  private async remove(
+    { tables, entries, keys, settings }: CacheContext<unknown>,
+    text: string,
+  ): Promise<void> {
+    const { key, leaseKey } = keys.identify(Buffer.from(text, 'latin1'))
     await tables.leases.forbidStoring(leaseKey)
-    await Promise.all([entries.remove(key), entries.removeOutcome(text)])
-  } else {
-    const [how, ...slots] = invalidation
-    tables.invalidations.raise(slots, how, cacheWall())
-    await cache.numbers()?.keep(slots)
+    // On disk, the entry may be missing only because of a removal that a crash would undo.
+    if (settings.keep === 'restart' || this.evenIfClosing(() => entries.find(key)) !== missingEntry)
+      await entries.remove(key)
+    if ((await entries.readOutcome(text)) !== undefined) await entries.removeOutcome(text)
+  }
+
+  /** A closing cluster refuses new calls, but the replicator runs until it has uploaded its backlog. */
+  private evenIfClosing<R>(step: () => R): R {
+    return this.owner.core.current.requests.continueCall(step)
   }
 }

@@ -94,6 +94,14 @@ describe("a cache with home: 'all'", () => {
       .toEqual(['old', 'gone', 'gone'])
   })
 
+  test('close sends the invalidations of the calls in flight', async () => {
+    const there = bert.cache<string>('closing', all)
+    await load(there, 'lamp')
+    const job = await openHost(home, 'job', small)
+    await Promise.all([job.cache('closing', all).delete('lamp'), job.close()])
+    await untilGone(there, 'lamp')
+  })
+
   test('invalid scopes are refused, and so are messages through a home that carries none', async () => {
     const alone = await Cluster.open(small)
     onTestFinished(() => alone.close())

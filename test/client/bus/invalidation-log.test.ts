@@ -35,7 +35,7 @@ test.each(seeds(1, 100))(
   'a reader gets every acknowledged invalidation or notices a gap, seed %i',
   async (seed) => {
     const random = seededRandom(seed)
-    const { log, stored, late } = startLog(60, () => random() < 0.002)
+    const { log, stored, late } = startLog(60, () => random() < 0.005)
     const applied = new Map<string, Segment>()
     const outdated = new Set<unknown>()
     const read = (share: number) => {
