@@ -19,6 +19,9 @@ const tools = [
   'next@16',
   'react@19',
   'react-dom@19',
+  'express-session@1',
+  '@nats-io/transport-node@3',
+  '@nats-io/jetstream@3',
 ]
 
 export default function install({ provide }) {
