@@ -143,6 +143,10 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['stream of the last #', entriesMax],
     ['waits at most # seconds', catchUpMsMax / 1_000],
   ],
+  'docs/internals/homes.md': [
+    ['a ring of # segments', limits.invalidationSegmentsMax],
+    ['of # bytes each', limits.invalidationSegmentBytes],
+  ],
   'docs/guides/jobs-integration.md': [['up to # queues', queuesMax]],
   'docs/guides/ranges.md': [
     ['# by default and at most #, or # with', rangeLimit, limits.walkRowsMax, limits.listedKeysMax],
