@@ -20,7 +20,14 @@ async function checkHit(cell) {
 }
 
 const hit = { isRead: true, accepts: [], prepare: store }
-const change = { mayEvict: true, accepts: [], prepare: store, state: stored, before: 'old' }
+const change = {
+  delaysClose: true,
+  mayEvict: true,
+  accepts: [],
+  prepare: store,
+  state: stored,
+  before: 'old',
+}
 const miss = {
   isRead: true,
   suspends: true,
