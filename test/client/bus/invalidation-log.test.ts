@@ -69,6 +69,15 @@ test('a log uses a bounded number of keys, and a reader that keeps up sees no ga
   expect(stored.size).toBe(limits.invalidationSegmentsMax)
 })
 
+test('a put that takes effect after its timeout overwrites no acknowledged invalidation', async () => {
+  let puts = 0
+  const { log, stored, late } = startLog(1_000, () => ++puts === 1)
+  await expect(log.append('a')).rejects.toMatchObject({ code: 'deadline' })
+  await log.append('b')
+  for (const store of late) store()
+  expect([...stored.values()].flat()).toContain('b')
+})
+
 test('a key that is larger than any value leaves a gap', async () => {
   const { log, stored } = startLog(60)
   await log.append('x'.repeat(100))
