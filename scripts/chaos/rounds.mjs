@@ -14,6 +14,7 @@ import {
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { randomCorruption } from './corruption.mjs'
+import { copyFolder } from './file-faults.mjs'
 import { fullFileSystem } from './full-disk.mjs'
 import { retrying, whole } from './load.mjs'
 import { served } from './redis.mjs'
@@ -361,7 +362,7 @@ async function corrupt(each) {
     const first = number % all.length
     for (const [way, damage] of [...all, ...all].slice(first, first + each)) {
       const place = new Place(tally)
-      cpSync(intact.at, place.at, { recursive: true })
+      copyFolder(intact.at, place.at)
       const store = join(place.dir, 'node-1', 'objects')
       const names = readdirSync(store, { recursive: true }).filter((name) => kind.test(name))
       for (const name of names) writeFileSync(join(store, name), damage(readFileSync(join(store, name))))
