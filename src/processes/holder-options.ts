@@ -51,7 +51,8 @@ function resolve(options: CommonOptions, nodes: number | undefined): CommonOptio
 export function combineOptions(sets: readonly PassedOptions[], nodes: number | undefined): CommonOptions {
   let combined: CommonOptions = {}
   for (const set of sets) {
-    if (set === 'unknown') continue
+    // Validation is slow, and a thread may have many handles with the same options.
+    if (set === 'unknown' || Object.keys(set).every((name) => name in combined)) continue
     const extended = { ...set, ...combined }
     if (resolve(extended, nodes) !== undefined) combined = extended
   }
