@@ -20,10 +20,10 @@ export class SessionHome {
   /** The methods may be called only once the bucket is open. */
   constructor(private readonly bucket: AdapterBucket<string>) {}
 
-  /** An exact bucket consults the home by itself. */
+  /** An exact bucket consults the home by itself, and an application's wrapper gives no access to it. */
   private get isReplicated(): boolean {
-    const properties = this.bucket.opened?.properties
-    return properties?.home === 'all' && properties.exact !== true
+    const { properties, types } = this.bucket.opened as Partial<ClusterBucket<string>>
+    return types !== undefined && properties?.home === 'all' && properties.exact !== true
   }
 
   read<R>(id: string, read: () => Promise<R>): Promise<R> {

@@ -248,7 +248,7 @@ function mismatch(reason: string): RingspunError {
   return new RingspunError('home-mismatch', reason)
 }
 
-async function hasKeys(local: LocalCopies): Promise<boolean> {
+export async function hasKeys(local: LocalCopies): Promise<boolean> {
   for await (const _ of local.walk(0)) return true
   return false
 }

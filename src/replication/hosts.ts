@@ -78,6 +78,13 @@ export class Hosts {
     this.seen.clear()
   }
 
+  /** Discards the hosts that no longer delay a purge. */
+  prune(at: Millis, hostAwayMs: Millis): void {
+    const kept = this.list(at, hostAwayMs)
+    this.seen.clear()
+    for (const each of kept) this.seen.set(each.host, each)
+  }
+
   /** Resets all positions: a rolled-back home may have lost what hosts received, and will reuse revisions. */
   resetPositions(): void {
     for (const [host, seen] of this.seen) this.seen.set(host, { ...seen, position: 0 })

@@ -28,6 +28,8 @@ export class Reconciliation {
    * given a home may have had one earlier, and been cleared or dropped since.
    */
   mergesAll: boolean
+  /** True if the host had no keys when it started to follow its writes. */
+  wasEmpty = false
 
   constructor(
     /** The home may be missing versions from this timestamp on. Infinity if only unsent keys are missing. */
@@ -35,6 +37,10 @@ export class Reconciliation {
     mergesAll = false,
   ) {
     this.mergesAll = mergesAll
+  }
+
+  get needsScan(): boolean {
+    return !this.wasEmpty || this.since === 0
   }
 
   record(key: HomeKey, revision: Revision): void {

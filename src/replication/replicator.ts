@@ -8,7 +8,7 @@
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import { Departure } from './departure.js'
-import { joinAtStartup } from './handshake.js'
+import { hasKeys, joinAtStartup } from './handshake.js'
 import type { Home, HomedKey, WriteSubscription } from './home.js'
 import { Hosts } from './hosts.js'
 import { KeySync } from './key-sync.js'
@@ -86,7 +86,8 @@ export class Replicator {
       if (identity.set !== record?.set) this.forgetHome()
       progress.identity = identity
       progress.isFounder = isFounder === true
-      this.resume(identity.set === record?.set ? record : undefined)
+      if (record === undefined && !(await hasKeys(local))) this.startEmpty()
+      else this.resume(identity.set === record?.set ? record : undefined)
       await progress.write()
     } catch (error) {
       await this.close()
@@ -110,6 +111,13 @@ export class Replicator {
     progress.proven = 0
     progress.awayMs = undefined
     progress.isIncomplete = true
+  }
+
+  /** An empty host downloads everything, but need not search its own keys for any that the home is missing. */
+  private startEmpty(): void {
+    const { receiver } = this.parts
+    receiver.reconciliation ??= new Reconciliation(Number.POSITIVE_INFINITY)
+    receiver.reconciliation.wasEmpty = true
   }
 
   private resume(record: HostRecord | undefined): void {
@@ -140,6 +148,7 @@ export class Replicator {
       this.readiness.update()
       await progress.saveIfDue()
       const { homeTime } = session
+      if (homeTime !== undefined) this.parts.hosts.prune(homeTime, this.parts.hostAwayMs)
       if (homeTime !== undefined && !progress.isSignedOff) purger.purgeDue(homeTime)
       this.keepTombstones()
     }

@@ -3,7 +3,7 @@
 // heartbeats stop arriving on the watch, because a watch can fail silently.
 //
 //     phase:  closed or opening             open                    caught-up
-//             join --> handshake --> watch, heartbeats --> own heartbeat returns --> heartbeats
+//             join --> handshake --> watch, heartbeats --> watch reaches the end --> heartbeats
 //               ^                                                                        |
 //               '------------ pause <-- `check` throws, or `ending` is set <-------------'
 //
@@ -46,6 +46,8 @@ const duplicateHostMs: Millis = 60_000
 const skewMsMax: Millis = 1_000
 /** A host resynchronizes after this fraction of `hostAwayMs`, just before others start purging without it. */
 const awayShare = 0.9
+/** A home's count of pending entries can be wrong, so this many returned heartbeats end a catch-up too. */
+const catchUpBeatsMax = 10
 const joinedPollMs: Millis = 10
 const never = Number.POSITIVE_INFINITY
 const notJoined = new Error('the handshake with the home has not completed yet')
@@ -75,7 +77,7 @@ export class Session {
   pendingEntries = 0
   /** Ends the current pause, so that the next heartbeat or attempt to connect starts now. */
   wake: () => void = () => {}
-  /** The revision of the heartbeat with which this session caught up. */
+  /** The revision with which this session caught up. */
   private caughtUpAt: Revision = 0
   /** If set, the reason why this host must not accept anything from the home. */
   private refusal: Error | undefined = notJoined
@@ -86,6 +88,8 @@ export class Session {
   /** The last time at which the receiver was seen applying backpressure. */
   private fullUntil: Millis = 0
   private refusals = 0
+  /** How many of this session's heartbeats have returned. */
+  private returnedBeats = 0
   /** True if the home has reused a revision number. */
   isRolledBack = false
   /** The phase to enter when the open session ends, or undefined while it should continue. */
@@ -183,6 +187,7 @@ export class Session {
     for (const [key, revision] of known.later(after)) receiver.undelivered.set(key, revision)
     this.ending = undefined
     this.refusals = 0
+    this.returnedBeats = 0
     this.startedAt = clock.now()
     this.deliveredAt = this.startedAt
     const watch = await openWatch(
@@ -332,7 +337,9 @@ export class Session {
       known.latest = Math.max(known.latest, entry.revision)
       progress.isDirty = true
       this.entryAt = this.deliveredAt
-      return receiver.receive(key, entry)
+      const room = receiver.receive(key, entry)
+      this.checkCaughtUp(entry.revision)
+      return room
     }
     known.latest = Math.max(known.latest, news.revision)
     receiver.position.begin(news.revision)()
@@ -344,7 +351,7 @@ export class Session {
     const { instanceId, hosts, progress, clock, host: own } = this.parts
     const beat = parseHeartbeat(text)
     hosts.recordHeartbeat(host, beat?.position ?? 0, revision, at, beat?.awayMs)
-    if (host !== own) return
+    if (host !== own) return this.checkCaughtUp(revision)
     const isLater = revision > progress.beat
     progress.beat = Math.max(progress.beat, revision)
     if (beat !== undefined && isLater && beat.directory !== progress.directory) this.reportDuplicateHost(beat)
@@ -354,7 +361,8 @@ export class Session {
     if (!progress.isSignedOff) progress.awayMs = beat.awayMs
     this.receivedUntil = beat.sent
     this.measureSkew(clock.wall() - (clock.now() - beat.sent), at)
-    if (beat.sent >= this.startedAt && this.phase === 'open') this.caughtUp(revision)
+    if (beat.sent >= this.startedAt) this.returnedBeats++
+    this.checkCaughtUp(revision)
     // The host may have discovered since the heartbeat that the home is missing more.
     const through = Math.min(beat.through, progress.through)
     if (this.phase === 'caught-up') progress.proofs.add(Math.min(at, clock.wall()), through)
@@ -386,6 +394,15 @@ export class Session {
       )
   }
 
+  /**
+   * A returned heartbeat is not enough. The watch skips an entry that is replaced before its turn, and the
+   * replacement may follow the heartbeat, so the most frequently written keys could be missing altogether.
+   */
+  private checkCaughtUp(revision: Revision): void {
+    if (this.phase !== 'open' || this.returnedBeats === 0) return
+    if (this.pendingEntries === 0 || this.returnedBeats >= catchUpBeatsMax) this.caughtUp(revision)
+  }
+
   private caughtUp(revision: Revision): void {
     const { clock, receiver, known, unsent } = this.parts
     this.phase = 'caught-up'
@@ -406,7 +423,7 @@ export class Session {
     reconciliation.stage = 'scanning'
     const { renewSince } = sync
     const { beat } = progress
-    await scans.visit(0, (key) => {
+    if (reconciliation.needsScan) await scans.visit(0, (key) => {
       if (receiver.reconciliation !== reconciliation || reconciliation.named.has(homeKeyOf(key)))
         return undefined
       if (renewSince !== undefined) return sync.drop(key, renewSince)

@@ -1,6 +1,7 @@
 // Tests processes that share a cluster with a home. The holder loads the home's settings from a module, and
 // all processes use it.
 
+import { readFileSync } from 'node:fs'
 import { relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test, vi } from 'vitest'
@@ -38,4 +39,13 @@ test('processes share an exact bucket that the home decides', async () => {
   const winners = claims.flatMap(({ status }, at) => (status === 'fulfilled' ? at : []))
   expect(winners).toHaveLength(1)
   for (const member of members) expect(await member.do('get', { name: 'names', key: 'ann' })).toEqual(winners)
+}, 180_000)
+
+test('the holder signs off when all processes close at once', async () => {
+  const { dir, members } = await openMembers(2, { home: module, shared: { lingerMs: 5_000 } })
+  const [one] = members as [Member]
+  await one.do('setBucket', { name: 'carts', properties: { home: 'all' } })
+  await one.do('put', { name: 'carts', key: 'k', value: 1, options: { timeout: 60_000 } })
+  await Promise.all(members.map((member) => member.do('close')))
+  expect(JSON.parse(readFileSync(`${dir}/home.checkpoint`, 'utf8'))).toMatchObject({ isDrained: true })
 }, 180_000)

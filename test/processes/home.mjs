@@ -12,4 +12,4 @@ const clock = {
 }
 
 const engine = new SimulatedHome({ clock, random: Math.random })
-export const home = { host: 'shared', home: engine.connect('shared'), join: true }
+export const home = { host: 'shared', home: engine.connect('shared'), join: true, closeTimeoutMs: 60_000 }

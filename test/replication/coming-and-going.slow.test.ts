@@ -43,6 +43,25 @@ describe('a starting host', () => {
     expect([statusOf(host).ready, host.disk.size]).toEqual([true, 500])
   })
 
+  it('is not ready without a key that was replaced during the download', async () => {
+    const [scene, one] = await twoHosts()
+    for (let count = 0; count < 300; count++) put(one, `carts\0${count}`, 'milk')
+    await scene.time.pass(1_000)
+    put(one, key, 'tea')
+    await scene.time.pass(1_000)
+    const host = scene.add('new')
+    await scene.wait(host.begin())
+    for (let count = 0; count < 300; count++) put(one, `other\0${count}`, 'milk')
+    await scene.time.pass(120)
+    put(one, key, 'jam')
+    void replicatorOf(one).whenUploaded(key)
+    for (let ms = 0; ms < 30_000 && !statusOf(host).ready; ms += 5) {
+      await scene.time.pass(5)
+      replicatorOf(host).readiness.update()
+    }
+    expect([statusOf(host).ready, at(host, key)]).toEqual([true, ['jam']])
+  })
+
   it.each([
     ['down', false],
     ['slow', true],

@@ -235,11 +235,13 @@ function withoutBytes({ clock, siblings }: StoredObject): StoredObject {
 }
 
 // Yields, for the replicator, the keys of a bucket that have a version at or after a timestamp, including
-// deleted and expired keys. It fetches one page at a time, which r replicas read when other requests leave
-// them time.
+// deleted and expired keys. It fetches pages, which r replicas read when other requests leave them time.
 //
 // Invariant: every key that exists throughout the walk is yielded at least once, whatever happens to the
 // nodes and the ring.
+
+/** Most partitions have a single page, so a walk would otherwise spend its time on round trips. */
+const partitionsAtOnce = 16
 
 async function* keysSince(
   core: ClusterCore,
@@ -250,13 +252,17 @@ async function* keysSince(
 ): AsyncGenerator<HomedKey> {
   const prefix = bucketPrefix(bucket, core.current.generations.of(bucket))
   const request = { form: 'keys', prefix, conflicts, n, r, since: Math.max(1, since) } as const
-  for (let partition = 0; partition < core.current.partitions; partition++) {
-    for await (const page of pagesWithRetries(core, timing, {
-      ...request,
-      partition,
-      begunAt: timing.now(),
-    }))
-      for (const key of keysIn(page.keys)) yield `${bucket}\0${key.toString('latin1')}`
+  const { partitions } = core.current
+  for (let first = 0; first < partitions; first += partitionsAtOnce) {
+    let walks = Array.from({ length: Math.min(partitionsAtOnce, partitions - first) }, (_, at) =>
+      pagesWithRetries(core, timing, { ...request, partition: first + at, begunAt: timing.now() }),
+    )
+    while (walks.length > 0) {
+      const pages = await Promise.all(walks.map((walk) => walk.next()))
+      walks = walks.filter((_, at) => !pages[at]?.done)
+      for (const { done, value } of pages)
+        if (!done) for (const key of keysIn(value.keys)) yield `${bucket}\0${key.toString('latin1')}`
+    }
   }
 }
 

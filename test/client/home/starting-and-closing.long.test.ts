@@ -181,3 +181,11 @@ test('a rate limiter refuses an ordinary replicated bucket when it is created', 
   const limits = (await openHost(startHome(), 'a', small)).bucket('limits', replicated)
   await expectRefused(() => expressRateLimitStore(limits), 'option-invalid')
 })
+
+test('a cluster with a home can be backed up', async () => {
+  const cluster = await openHost(startHome(), 'a', small)
+  await cluster.bucket('carts', replicated).put('ann', 1)
+  const file = join(directory(), 'backup')
+  await cluster.admin.backup(file)
+  expect(statSync(file).size).toBeGreaterThan(0)
+})
