@@ -423,14 +423,15 @@ export class Session {
     reconciliation.stage = 'scanning'
     const { renewSince } = sync
     const { beat } = progress
-    if (reconciliation.needsScan) await scans.visit(0, (key) => {
-      if (receiver.reconciliation !== reconciliation || reconciliation.named.has(homeKeyOf(key)))
-        return undefined
-      if (renewSince !== undefined) return sync.drop(key, renewSince)
-      // The home had this key before the heartbeat, and has lost it.
-      if ((known.get(key)?.revision ?? 0) < beat) known.delete(key)
-      return unsent.markUnsent(key, clock.now(), { stamp: 0, due: clock.now() })
-    })
+    if (reconciliation.needsScan)
+      await scans.visit(0, (key) => {
+        if (receiver.reconciliation !== reconciliation || reconciliation.named.has(homeKeyOf(key)))
+          return undefined
+        if (renewSince !== undefined) return sync.drop(key, renewSince)
+        // The home had this key before the heartbeat, and has lost it.
+        if ((known.get(key)?.revision ?? 0) < beat) known.delete(key)
+        return unsent.markUnsent(key, clock.now(), { stamp: 0, due: clock.now() })
+      })
     if (receiver.reconciliation !== reconciliation || pauses.isOver) return
     receiver.reconciliation = reconciliation.isOutdated ? new Reconciliation(0, true) : undefined
     if (reconciliation.isOutdated) this.restart()

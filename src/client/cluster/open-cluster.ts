@@ -111,7 +111,8 @@ export async function openCluster(
     const history = founding ?? (found as RingState).history
     const ringState = { ring, history, settled: founding ?? (found as RingState).settled }
     const id = identity?.id ?? randomBytes(8).toString('hex')
-    const home = homeSettings && directory && new HostHome(homeSettings, directory, settings.log)
+    const home =
+      homeSettings && directory && new HostHome(homeSettings, directory, settings.log, hooks.mayRollBack)
     const cluster = new LocalCluster(settings, directory, ringState, id, hooks, home, experiment)
     if (command !== undefined) cluster.machine.cleanup.state.markCommand()
     await cluster.start(found === undefined, acceptsLoss)

@@ -9,7 +9,6 @@ import type { Message } from '../../core/protocol/envelope.js'
 import { now, threadClock } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api/api.js'
 import { checkOptions, checkWaitOptions, requestShape } from '../arguments/option-checks.js'
-import { invalidationsBucket } from '../catalog/internal-buckets.js'
 import { writtenBucket } from '../catalog/write-gate.js'
 import type { ClusterCore, CoreParts } from '../cluster/core.js'
 import type { HomeLink } from './home-link.js'
@@ -18,8 +17,7 @@ const pollMs: Millis = 10
 
 export function isCatchingUp(parts: CoreParts, bucket: string): boolean {
   if (parts.home === undefined || parts.home.serves(bucket)) return false
-  // An invalidation does not depend on earlier data, so the writes of a cache need not wait.
-  return bucket !== invalidationsBucket && parts.propertiesOf(bucket).home === 'all'
+  return parts.propertiesOf(bucket).home === 'all'
 }
 
 /** Returns the bucket whose data a request reads or writes. */

@@ -20,6 +20,7 @@ import {
   setTimeout,
   wall,
 } from '../../runtime/threads/clock.js'
+import { within } from '../../runtime/threads/within.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
 import type { HomeStatus } from '../api/reports.js'
@@ -29,6 +30,7 @@ import { HostBus } from '../bus/host-bus.js'
 import { InvalidatingCopies } from '../bus/invalidation-receiver.js'
 import type { CacheCluster } from '../cache/cache.js'
 import type { Buckets } from '../catalog/buckets.js'
+import { invalidationsBucket } from '../catalog/internal-buckets.js'
 import type { Requests } from '../requests/requests.js'
 import { threadTiming } from '../watch/event-clock.js'
 import { CheckpointFiles } from './checkpoint-files.js'
@@ -43,6 +45,8 @@ const feature = 'home'
 const publishEveryMs: Millis = 1_000
 /** How often a host that is catching up checks whether it is ready. */
 const readyPollMs: Millis = 10
+/** How long a bucket's first requests wait for an unresponsive node to start reporting its writes. */
+const watchMsMax: Millis = 1_000
 
 const clock = {
   now,
@@ -75,6 +79,8 @@ export class HostHome implements HomeLink {
   private joined: string | undefined
   /** The buckets with a home that have caught up. Undefined while the cluster is opening. */
   private readyBuckets: ReadonlySet<string> | undefined
+  /** The buckets whose writes the nodes may not report yet. */
+  private readonly unwatched = new Set<string>()
   /** The status at the end of `close`. */
   private finalStatus: HomeStatus | undefined
   private isClosed = false
@@ -84,6 +90,8 @@ export class HostHome implements HomeLink {
     private readonly settings: CheckedHomeSettings,
     private readonly directory: DataDirectory,
     private readonly log: ClusterSettings['log'],
+    /** Whether a process of an earlier release is attached, whose requests do not wait for readiness. */
+    private readonly hasEarlierClients: () => boolean = () => false,
   ) {
     this.files = new CheckpointFiles(directory)
     this.bus = new HostBus(settings.home, (level, text) => this.isClosed || log(level, text))
@@ -108,6 +116,7 @@ export class HostHome implements HomeLink {
         if (!catalog.has(name) && !catalog.dropped.has(name))
           cluster.storedBucket(name, { ...options, home: 'all' })
       },
+      holdWrites: (buckets, confirmed, failed) => void this.holdWrites(buckets, confirmed, failed),
       recordBucket: (name) => {
         if (catalog.needsRecord(name)) catalog.queue.runNow(catalog.record(name))
       },
@@ -117,6 +126,24 @@ export class HostHome implements HomeLink {
       publish,
       copies: new InvalidatingCopies(cluster, host, isHomed, threadTiming, storedProperties),
     }
+  }
+
+  /** Waiting one round trip for the nodes spares the replicator a scan of all buckets for unreported writes. */
+  private async holdWrites(
+    buckets: readonly string[],
+    confirmed: Promise<void>,
+    failed: () => void,
+  ): Promise<void> {
+    // A bucket that already existed may have writes in flight.
+    if (this.joined !== undefined) return failed()
+    for (const bucket of buckets) this.unwatched.add(bucket)
+    const isInTime = await within(
+      confirmed.then(() => true),
+      { ms: watchMsMax },
+    )
+    if (!isInTime || this.hasEarlierClients()) failed()
+    for (const bucket of buckets) this.unwatched.delete(bucket)
+    if (this.readyBuckets !== undefined) this.publishState()
   }
 
   /** Resolves when this host has joined the home. The home only needs to be reachable the first time. */
@@ -160,7 +187,10 @@ export class HostHome implements HomeLink {
     readiness.update()
     const { isReady } = readiness
     const dueAt = now() + publishEveryMs
-    this.readyBuckets = new Set(cluster.core.current.homes.names().filter((name) => readiness.serves(name)))
+    // An invalidation does not depend on earlier data, so the writes of a cache need not wait for the home.
+    const isServed = (name: string) =>
+      !this.unwatched.has(name) && (name === invalidationsBucket || readiness.serves(name))
+    this.readyBuckets = new Set(cluster.core.current.homes.names().filter(isServed))
     publish(this.state)
     const review = () => {
       readiness.update()

@@ -30,6 +30,9 @@ import type { BucketWatch, KeyEvent } from '../watch/bucket-watches.js'
 import type { ClientEvents } from '../watch/client-events.js'
 import { type Timing, threadTiming } from '../watch/event-clock.js'
 
+/** Delays the writes to buckets until their watch is `confirmed`. It calls `failed` if one may come sooner. */
+type HoldWrites = (buckets: readonly string[], confirmed: Promise<void>, failed: () => void) => void
+
 /** The cluster of this host. */
 export interface HostCluster {
   readonly core: ClusterCore
@@ -39,6 +42,7 @@ export interface HostCluster {
   storedNames(): readonly string[]
   /** Stores that a bucket exists. If a later run gives it a home, it then downloads the skipped entries. */
   recordBucket?(name: string): void
+  readonly holdWrites?: HoldWrites
 }
 
 export class ClusterCopies implements LocalCopies {
@@ -74,7 +78,7 @@ export class ClusterCopies implements LocalCopies {
     missed: (until?: Promise<void>) => void,
   ): WriteSubscription {
     const { events, homes } = this.cluster.core.current
-    const watches = new HomedWatches(events, wrote, missed)
+    const watches = new HomedWatches(events, wrote, missed, this.cluster.holdWrites)
     this.watches.add(watches)
     watches.add(homes.names())
     return {
@@ -277,6 +281,7 @@ export class HomedWatches {
     private readonly events: Pick<ClientEvents, 'watch' | 'unwatch'>,
     private readonly wrote: (key: HomedKey, stamp: Timestamp) => void,
     private readonly missed: (until?: Promise<void>) => void,
+    private readonly holdWrites: HoldWrites = (_buckets, _confirmed, failed) => failed(),
   ) {}
 
   /**
@@ -291,7 +296,8 @@ export class HomedWatches {
       this.watches.set(bucket, watch)
       return watch
     })
-    this.missed(this.events.watch(added))
+    const confirmed = this.events.watch(added)
+    this.holdWrites(buckets, confirmed, () => this.missed(confirmed))
   }
 
   remove(bucket: string): void {
