@@ -30,7 +30,9 @@ export class SessionHome {
     return this.isReplicated ? this.ask('refresh', id).then(read) : read()
   }
 
-  /** Runs a write that depends on the stored session. `isCurrent` is false if this host's copy may be stale. */
+  /**
+   * Runs a write that depends on the stored session. `isCurrent` is false if this host's copy may be stale.
+   */
   change<R>(id: string, change: (isCurrent: boolean) => Promise<R>): Promise<R> {
     return this.isReplicated ? this.write(id, () => this.ask('refresh', id).then(change)) : change(true)
   }

@@ -160,6 +160,17 @@ function expiryOf({ cookie }: Any, idleMs: Millis): Millis {
   return Math.min(threadWall() + (Number.isNaN(ttl) ? idleMs : ttl), expiresMax)
 }
 
+async function readSession(bucket: AdapterBucket<string>, id: string, idleMs: Millis): Promise<Any> {
+  const { value, expiresAt } = await bucket.get(id)
+  if (value === undefined) return null
+  const session = JSON.parse(value)
+  // @fastify/session does not call `touch`, so a read renews the session. Waiting until half the timeout
+  // has passed avoids most of these writes. If one fails, the next read retries.
+  if (!session.cookie?.expires && expiresAt - threadWall() < idleMs / 2)
+    await bucket.expire(id, expiryOf(session, idleMs)).catch(() => {})
+  return session
+}
+
 async function readAll(bucket: AdapterBucket<string>): Promise<Record<string, Any>> {
   const all: [string, Any][] = []
   for await (const { key, values } of bucket.entries({ keyType: 'text' }))
@@ -185,7 +196,9 @@ async function replaceSession(
   if (!written) throw Object.assign(new Error('the session was destroyed or regenerated'), { code: 'ENOENT' })
 }
 
-/** Implements `touch`. It also stores the cookie, which holds the expiry, and which the request may change. */
+/**
+ * Implements `touch`. It also stores the cookie, which holds the expiry, and which the request may change.
+ */
 async function renewSession(
   bucket: AdapterBucket<string>,
   id: string,
@@ -194,7 +207,8 @@ async function renewSession(
   isCurrent: boolean,
 ): Promise<unknown> {
   if (!isCurrent) {
-    // Rewriting a stale copy would undo a logout on another host, so it waits until half the timeout has passed.
+    // Rewriting a stale copy would undo a logout on another host, so it waits until half the timeout has
+    // passed.
     const storedUntil = (await bucket.get(id)).expiresAt
     if (expiresAt - storedUntil < storedUntil - threadWall()) return undefined
   }
@@ -219,20 +233,10 @@ export function sessionStore(of: BucketSource): SessionStore {
       const expiresAt = expiryOf(session, idleMs)
       return expiresAt > threadWall() ? put(expiresAt) : destroy(id)
     })
-  const read = async (id: string, idleMs: Millis) => {
-    const { value, expiresAt } = await home.read(id, () => bucket.get(id))
-    if (value === undefined) return null
-    const session = JSON.parse(value)
-    // @fastify/session does not call `touch`, so a read renews the session. Waiting until half the timeout
-    // has passed avoids most of these writes. If one fails, the next read retries.
-    if (!session.cookie?.expires && expiresAt - threadWall() < idleMs / 2)
-      await bucket.expire(id, expiryOf(session, idleMs)).catch(() => {})
-    return session
-  }
   const methods: Omit<SessionStore, keyof EventEmitter> & ThisType<SessionStore> = {
     get: (id, callback) =>
       callBack(
-        withIdleMs((idleMs) => read(id, idleMs)),
+        withIdleMs((idleMs) => home.read(id, () => readSession(bucket, id, idleMs))),
         callback,
       ),
     set: (id, session, callback) =>

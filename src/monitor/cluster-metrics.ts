@@ -1,6 +1,6 @@
 // The metrics of a cluster: their names, their meaning, and where each value comes from.
 
-import type { HomeStatus, NodeStatus } from '../client/api/reports.js'
+import type { NodeStatus } from '../client/api/reports.js'
 import { sliceReasons } from '../runtime/background/admission.js'
 import {
   type CounterName,
@@ -12,6 +12,7 @@ import {
   outcomes,
 } from '../runtime/shared/counters.js'
 import type { Family, HistogramSample, Sample } from './exposition.js'
+import { homeMetrics } from './home-metrics.js'
 import { type Disk, type Reading, type ServerCounts, sliceReason } from './reading.js'
 import { transactionMetrics } from './transaction-metrics.js'
 
@@ -58,9 +59,6 @@ const counted = (type: Plain, name: string, help: string, counter: CounterName) 
 
 const diskMetric = (name: string, help: string, value: (disk: Disk) => number) =>
   single('gauge', name, help, ({ disk }) => disk && value(disk))
-
-const homeMetric = (name: string, help: string, value: (home: HomeStatus) => number) =>
-  single('gauge', name, help, ({ status: { home } }) => home && value(home))
 
 const serverMetric = (type: Plain, name: string, help: string, value: (server: ServerCounts) => number) =>
   single(type, name, help, ({ server }) => server && value(server))
@@ -364,37 +362,6 @@ const repair: readonly Metric[] = [
   },
 ]
 
-const home: readonly Metric[] = [
-  homeMetric('ringspun_home_connected', '1 while the home is reachable, otherwise 0.', ({ connected }) =>
-    Number(connected),
-  ),
-  homeMetric(
-    'ringspun_home_ready',
-    '1 while this host serves its replicated buckets, otherwise 0.',
-    ({ ready }) => (ready ? 1 : 0),
-  ),
-  homeMetric(
-    'ringspun_home_owed_keys',
-    'Keys with local changes that are not replicated to the home yet.',
-    ({ owedKeys }) => owedKeys,
-  ),
-  homeMetric(
-    'ringspun_home_oldest_owed_seconds',
-    'Age of the oldest change that is not replicated to the home yet.',
-    ({ oldestOwedMs }) => oldestOwedMs / 1000,
-  ),
-  homeMetric(
-    'ringspun_home_behind_seconds',
-    'Replication lag of this host behind the home.',
-    ({ behindMs }) => behindMs / 1000,
-  ),
-  homeMetric(
-    'ringspun_home_clock_skew_seconds',
-    "This host's clock minus the home's clock.",
-    ({ clockSkewMs }) => clockSkewMs / 1000,
-  ),
-]
-
 const machine: readonly Metric[] = [
   {
     type: 'gauge',
@@ -465,7 +432,7 @@ export const clusterMetrics: readonly Metric[] = [
   ...caches,
   ...nodes,
   ...repair,
-  ...home,
+  ...homeMetrics,
   ...machine,
 ]
 

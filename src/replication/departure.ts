@@ -1,11 +1,11 @@
-// Prepares a host for the loss of its disk. The host uploads its backlog and then signs off, so that the other
-// hosts do not retain tombstones for it for all of `hostAwayMs`.
+// Prepares a host for the loss of its disk. The host uploads its backlog and then signs off, so that the
+// other hosts do not retain tombstones for it for all of `hostAwayMs`.
 //
 //     backlog is empty --> a heartbeat returns --> checkpoint with `awayMs` --> heartbeats with `awayMs`
 //
-// Invariants: a directory knows of its sign-off before any other host does, so it resynchronizes if it returns
-// late. The checkpoint says `isDrained` only with a heartbeat that follows all uploads, so a home that loses
-// one of them is recognized as rolled back.
+// Invariants: a directory knows of its sign-off before any other host does, so it resynchronizes if it
+// returns late. The checkpoint says `isDrained` only with a heartbeat that follows all uploads, so a home
+// that loses one of them is recognized as rolled back.
 
 import type { Millis } from '../base/units.js'
 import type { WriteSubscription } from './home.js'
@@ -70,8 +70,8 @@ export class Departure {
     void writes.flush().then(() => {
       isReported = true
     })
-    // Merges count as unsent for a moment too. While other hosts write, the list is therefore never empty, and
-    // only the keys that were on it at this time are awaited.
+    // Merges count as unsent for a moment too. While other hosts write, the list is therefore never empty,
+    // and only the keys that were on it at this time are awaited.
     let listedAt = never
     const isUploaded = () => {
       if (!isReported || this.isSearching) {
@@ -98,7 +98,8 @@ export class Departure {
     await this.poll(() => session.hasMergedAll || session.phase === 'closed', until)
     if (!(await this.roundTrip(until)) || !isWanted() || this.isSearching) return false
     progress.isSignedOff = true
-    // No later deletion is purged before `forgetAfterMs` anyway, and an earlier return needs no full download.
+    // No later deletion is purged before `forgetAfterMs` anyway, and an earlier return needs no full
+    // download.
     progress.awayMs = Math.min(hostAwayMs, Math.max(awayMsMin, forgetAfterMs))
     await progress.save()
     return progress.saved.awayMs !== undefined && this.roundTrip(until)

@@ -85,7 +85,9 @@ async function hasSignOff(parts: ReplicatorParts & { readonly progress: Progress
   return awayMs !== undefined && (await nextHeartbeat(parts, beat - 1, isSignOff)) !== undefined
 }
 
-/** Returns the first matching heartbeat after the given revision. By default, this host's heartbeats match. */
+/**
+ * Returns the first matching heartbeat after the given revision. By default, this host's heartbeats match.
+ */
 async function nextHeartbeat(
   parts: ReplicatorParts,
   after: Revision,

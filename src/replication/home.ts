@@ -99,8 +99,8 @@ export interface Home {
   forget(key: HomeKey, revision: Revision): Promise<void>
 
   /**
-   * Replaces this host's heartbeat, if the previous one has the revision `expected`. The cluster always passes
-   * `host`, under which watches must deliver the heartbeat: 1 to 32 of the characters A-Z a-z 0-9 _ -.
+   * Replaces this host's heartbeat, if the previous one has the revision `expected`. The cluster always
+   * passes `host`, under which watches must deliver the heartbeat: 1 to 32 of the characters A-Z a-z 0-9 _ -.
    */
   beat(text: string, expected: Revision, host?: string): Promise<Revision | 'changed'>
 
@@ -126,7 +126,9 @@ export const neverMerged: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 ])
 
 export interface WriteSubscription {
-  /** Resolves once every write that was acknowledged before the call has been reported, or marked as missed. */
+  /**
+   * Resolves once every write that was acknowledged before the call has been reported, or marked as missed.
+   */
   flush(): Promise<void>
   close(): void
 }

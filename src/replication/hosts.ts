@@ -97,7 +97,9 @@ export class Hosts {
     return least === Number.POSITIVE_INFINITY ? 0 : least
   }
 
-  /** Returns a test for the keys that `host` must purge. Each key belongs to one of the hosts that are online. */
+  /**
+   * Returns a test for the keys that `host` must purge. Each key belongs to one of the hosts that are online.
+   */
   shareOf(host: string, at: Millis): (key: HomeKey) => boolean {
     const present = this.list(at, presentMs)
       .filter((each) => each.awayMs === undefined)

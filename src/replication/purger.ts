@@ -18,7 +18,10 @@ import { withTimeout } from './timing.js'
 const entriesMax = 131_072
 /** The share of the entries that stay when there are too many. */
 const keptShare = 0.75
-/** A reconciliation reads the whole home, so the purger asks for one only when this share of its table is left. */
+/**
+ * A reconciliation reads the whole home, so the purger asks for one only when this share of its table is
+ * left.
+ */
 const refillShare = 0.125
 const refillEveryMs: Millis = 600_000
 const never = Number.POSITIVE_INFINITY

@@ -1,9 +1,9 @@
 // Decides when a starting host may serve its replicated buckets. A write that is based on an incomplete copy
 // would replace, on every host, the values that this host has not downloaded yet.
 //
-// Invariants: a directory that has never caught up serves no replicated bucket. Any other directory waits only
-// while the home responds, and for at most `catchUpMsMax` unless it is resynchronizing. A bucket that is being
-// served never waits again while it keeps its home.
+// Invariants: a directory that has never caught up serves no replicated bucket. Any other directory waits
+// only while the home responds, and for at most `catchUpMsMax` unless it is resynchronizing. A bucket that is
+// being served never waits again while it keeps its home.
 
 import type { Millis } from '../base/units.js'
 import type { Session, SessionParts } from './session.js'

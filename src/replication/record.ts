@@ -46,7 +46,9 @@ export interface HostRecord extends Identity {
   readonly exact?: object | undefined
   /** True until the directory has caught up with its home for the first time (readiness.ts). */
   readonly isIncomplete?: boolean | undefined
-  /** Set if the last heartbeat may have signed off: the other hosts then wait only this long (departure.ts). */
+  /**
+   * Set if the last heartbeat may have signed off: the other hosts then wait only this long (departure.ts).
+   */
   readonly awayMs?: Millis | undefined
   /** True if the home has every write of this directory, whatever `through` says. */
   readonly isDrained?: boolean | undefined

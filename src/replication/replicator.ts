@@ -113,7 +113,9 @@ export class Replicator {
     progress.isIncomplete = true
   }
 
-  /** An empty host downloads everything, but need not search its own keys for any that the home is missing. */
+  /**
+   * An empty host downloads everything, but need not search its own keys for any that the home is missing.
+   */
   private startEmpty(): void {
     const { receiver } = this.parts
     receiver.reconciliation ??= new Reconciliation(Number.POSITIVE_INFINITY)

@@ -3,16 +3,14 @@
 // thread. If the owning process exits, the next attachment takes over the pending work.
 
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
-import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
-import type { Key, Millis } from '../../base/units.js'
+import type { Millis } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
-import type { Envelope, Message } from '../../core/protocol/envelope.js'
+import type { Envelope } from '../../core/protocol/envelope.js'
 import type { NodesChanged } from '../../core/protocol/nodes.js'
 import { type Ring, ringFromJson } from '../../core/ring/ring.js'
 import { ClientRelay } from '../../runtime/relay/client-relay.js'
 import { isFromRelay } from '../../runtime/relay/messages.js'
 import { BucketLog } from '../../runtime/shared/bucket-log.js'
-import type { Generations } from '../../runtime/shared/generations.js'
 import { RequestTable } from '../../runtime/shared/request-table.js'
 import { now } from '../../runtime/threads/clock.js'
 import { pollUntil } from '../../runtime/threads/poll-until.js'
@@ -40,6 +38,7 @@ import type {
   Welcome,
 } from './handle.js'
 import { PublishedRequests } from './published-requests.js'
+import { renewedMessage } from './renewed-message.js'
 import { type NotStored, UnstoredBuckets } from './unstored-buckets.js'
 
 /** How long `close` waits for requests in flight. */
@@ -489,27 +488,6 @@ export class Attachment {
     this.port.close()
     await this.closed
   }
-}
-
-/** The request fields that start with a bucket prefix. */
-const fields = ['key', 'prefix', 'after'] as const
-
-/**
- * Rewrites a waiting request for the new nodes. A bucket may have a different generation there, because it
- * was cleared in the meantime or is kept only in memory (client/catalog/bucket-generations.ts).
- */
-function renewedMessage(message: Message, generations: Generations): Message {
-  const known: Readonly<Record<string, unknown>> = { ...message }
-  const changed: Record<string, string> = {}
-  for (const field of fields) {
-    const text = known[field]
-    const end = typeof text === 'string' ? text.indexOf('\0') : -1
-    if (end < 0) continue
-    const bucket = bucketOf(text as Key)
-    const renewed = bucketPrefix(bucket, generations.of(bucket)) + (text as string).slice(end + 1)
-    if (renewed !== text) changed[field] = renewed
-  }
-  return Object.keys(changed).length === 0 ? message : ({ ...message, ...changed } as Message)
 }
 
 function bucketsOf(settings: ClusterSettings, welcome: Welcome): Buckets {

@@ -209,8 +209,8 @@ export class ClientThread {
   }
 
   /**
-   * Refuses new requests, and waits up to `msMax` for those in flight. `finishBackground` runs next, while the
-   * replicator can still send requests and receive events.
+   * Refuses new requests, and waits up to `msMax` for those in flight. `finishBackground` runs next, while
+   * the replicator can still send requests and receive events.
    */
   async finishRequests(msMax: number, finishBackground?: () => Promise<void>): Promise<void> {
     const { requests, caches } = this.core.current

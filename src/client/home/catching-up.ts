@@ -36,7 +36,9 @@ export function progressOf(home: HomeLink): string {
   return `this host has not caught up with its home, and ${state}`
 }
 
-/** Implements `cluster.ready`. `buckets` returns the names of the replicated buckets that this thread knows. */
+/**
+ * Implements `cluster.ready`. `buckets` returns the names of the replicated buckets that this thread knows.
+ */
 export async function untilReady(
   core: ClusterCore,
   buckets: () => readonly string[],

@@ -38,7 +38,9 @@ export class CheckpointFiles {
     this.linkedHome = record.set
   }
 
-  /** Writes a checkpoint as part of a change in the directory's queue. `replace` must have succeeded before. */
+  /**
+   * Writes a checkpoint as part of a change in the directory's queue. `replace` must have succeeded before.
+   */
   write(record: HostRecord): DiskSteps {
     return this.directory.steps.writeJson(checkpointFile, toJson(record))
   }

@@ -128,7 +128,9 @@ export class HostHome implements HomeLink {
     }
   }
 
-  /** Waiting one round trip for the nodes spares the replicator a scan of all buckets for unreported writes. */
+  /**
+   * Waiting one round trip for the nodes spares the replicator a scan of all buckets for unreported writes.
+   */
   private async holdWrites(
     buckets: readonly string[],
     confirmed: Promise<void>,
@@ -164,8 +166,8 @@ export class HostHome implements HomeLink {
         keep: (changed) => this.keep(changed),
         clock,
         random: () => randomBytes(4).readUInt32LE(0) / 2 ** 32,
-        // Work in flight fails when the cluster closes. That is not logged, because it is replicated after the
-        // next open.
+        // Work in flight fails when the cluster closes. That is not logged, because it is replicated after
+        // the next open.
         log: (level, text) => this.isClosed || log(level, text),
         transitMsMax,
       },

@@ -30,7 +30,9 @@ import type { BucketWatch, KeyEvent } from '../watch/bucket-watches.js'
 import type { ClientEvents } from '../watch/client-events.js'
 import { type Timing, threadTiming } from '../watch/event-clock.js'
 
-/** Delays the writes to buckets until their watch is `confirmed`. It calls `failed` if one may come sooner. */
+/**
+ * Delays the writes to buckets until their watch is `confirmed`. It calls `failed` if one may come sooner.
+ */
 type HoldWrites = (buckets: readonly string[], confirmed: Promise<void>, failed: () => void) => void
 
 /** The cluster of this host. */
