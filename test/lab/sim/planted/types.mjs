@@ -3,20 +3,19 @@
 const wrong = ['a count is wrong']
 const focus = { style: 'counting' }
 
-/** A term of 0 skips the check that the decider is still in its term. */
-const afterTerm = {
-  file: 'actors/vnode/put-outcome.js',
-  of: 'quorumReached',
-  plant: (quorumReached) => (state, pending, turn) => {
-    const { exact, change } = pending.envelope.message
-    const isMergeable = !exact && change === 'operation' && pending.response === undefined
-    quorumReached(state, isMergeable ? { ...pending, term: 0 } : pending, turn)
-  },
-}
-
 export const typeBugs = [
-  { name: 'a replaced decider returns the number of its increment', ...afterTerm, found: wrong },
-  { name: 'a replaced decider reports that it has added a member', ...afterTerm, found: ['two have won'] },
+  {
+    name: 'a replaced decider acknowledges an operation because its effect merges',
+    file: 'actors/vnode/put-outcome.js',
+    of: 'quorumReached',
+    plant: (quorumReached) => (state, pending, turn) => {
+      const { exact, change } = pending.envelope.message
+      const isMergeable = !exact && change === 'operation' && pending.response === undefined
+      // A term of 0 skips the check that the decider is still in its term.
+      quorumReached(state, isMergeable ? { ...pending, term: 0 } : pending, turn)
+    },
+    found: [...wrong, 'two have won'],
+  },
   {
     name: 'a merge of two counts keeps the stored one',
     file: 'core/crdt/merge-values.js',
