@@ -197,7 +197,7 @@ export class HolderLink implements HandleOwner {
     // A command passes the application's last options, which matter only if no process has published any.
     if (!processes.some((passed) => passed !== 'unknown')) processes.push(commonOf(given))
     const common = running ? nextOptions(running, processes, exit) : combineOptions(processes, given.nodes)
-    // These take effect if the directory is new. The running number of nodes may no longer be the initial one.
+    // These take effect if the directory is new. The number of running nodes may have changed.
     const { nodes, partitions = running?.partitions, hash = running?.hash, store = running?.store } = given
     return { ...common, nodes, partitions, hash, store } as HolderOptions
   }

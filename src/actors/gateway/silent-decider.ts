@@ -26,7 +26,7 @@ export function healthyQuorum(state: GatewayState, ring: Ring, { hash, n, w, pw 
   return healthy.length >= w && primaries.length >= Math.max(pw, n - w + 1) ? primaries : []
 }
 
-/** Called on each sweep while the decider is unhealthy. Returns true once the write has waited long enough. */
+/** Called on each sweep while the decider is unhealthy. Returns true once the wait is over. */
 export function replaceDecider(
   state: GatewayState,
   ring: Ring,
