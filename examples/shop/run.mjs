@@ -17,6 +17,9 @@ if (!Number.isInteger(count) || count < 1) throw new Error('the argument is the 
 const dir = mkdtempSync(join(tmpdir(), 'ringspun-'))
 const PRICE_FILE = join(dir, 'price')
 const children = []
+process.once('exit', () => {
+  for (const { child } of children) child.kill('SIGKILL')
+})
 const times = (length, run) => Promise.all(Array.from({ length }, (_, index) => run(index)))
 
 /** Resolves to the address that a child process prints when it is listening. */
