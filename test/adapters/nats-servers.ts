@@ -58,7 +58,7 @@ export async function startNats(
     await streams.add(probe)
     await streams.delete(probe.name)
   }
-  await vi.waitFor(isReady, { timeout: 30_000, interval: 100 })
+  await vi.waitFor(isReady, { timeout: 90_000, interval: 100 })
   await connection.close()
   return {
     servers,
