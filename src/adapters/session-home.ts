@@ -7,6 +7,7 @@
 import type { Millis } from '../base/units.js'
 import { keyText } from '../client/arguments/keys.js'
 import type { ClusterBucket } from '../client/bucket/bucket.js'
+import { resumeCall } from '../client/home/await-home.js'
 import { within } from '../runtime/threads/within.js'
 import type { AdapterBucket } from './awaited-bucket.js'
 
@@ -14,36 +15,59 @@ export const responseMsMax: Millis = 1_000
 
 export class SessionHome {
   private state: 'responsive' | 'late' | 'probing' = 'responsive'
-  /** The last write of each session that has one in progress. These promises never reject. */
-  private readonly writes = new Map<string, Promise<unknown>>()
+  /** For each session with a waiting write, a promise that resolves when the next write may start. */
+  private readonly turns = new Map<string, Promise<unknown>>()
 
   /** The methods may be called only once the bucket is open. */
   constructor(private readonly bucket: AdapterBucket<string>) {}
 
   /** An exact bucket consults the home by itself, and an application's wrapper gives no access to it. */
-  private get isReplicated(): boolean {
+  private get usesHome(): boolean {
     const { properties, types } = this.bucket.opened as Partial<ClusterBucket<string>>
-    return types !== undefined && properties?.home === 'all' && properties.exact !== true
+    if (types === undefined || properties?.home !== 'all' || properties.exact === true) return false
+    // After `close`, calls go directly to the bucket, which refuses them.
+    return !types.core.current.requests.refuses(undefined)
   }
 
   read<R>(id: string, read: () => Promise<R>): Promise<R> {
-    return this.isReplicated ? this.ask('refresh', id).then(read) : read()
+    return this.usesHome ? this.continueAfter(this.ask('refresh', id), read) : read()
   }
 
   /**
    * Runs a write that depends on the stored session. `isCurrent` is false if this host's copy may be stale.
    */
   change<R>(id: string, change: (isCurrent: boolean) => Promise<R>): Promise<R> {
-    return this.isReplicated ? this.write(id, () => this.ask('refresh', id).then(change)) : change(true)
+    return this.usesHome ? this.writeInTurn(id, this.ask('refresh', id), change) : change(true)
   }
 
-  /** Runs the writes of a session in call order, and waits for the upload of each. */
   write<R>(id: string, write: () => Promise<R>): Promise<R> {
-    if (!this.isReplicated) return write()
-    const written = this.writes.get(id)?.then(write) ?? write()
-    const forget = () => this.writes.get(id) === last && this.writes.delete(id)
-    const last: Promise<unknown> = written.then(forget, forget)
-    this.writes.set(id, last)
+    if (!this.usesHome) return write()
+    return this.turns.has(id) ? this.writeInTurn(id, true, write) : this.untilUploaded(id, write())
+  }
+
+  /** Starts the writes of a session in call order. The bucket keeps that order, and batches updates. */
+  private writeInTurn<R>(
+    id: string,
+    refreshed: boolean | Promise<boolean>,
+    write: (isCurrent: boolean) => Promise<R>,
+  ): Promise<R> {
+    const due = Promise.all([refreshed, this.turns.get(id)]).then(([isCurrent]) => isCurrent)
+    const written = this.continueAfter(due, write)
+    const forget = () => this.turns.get(id) === turn && this.turns.delete(id)
+    // A change of a stale copy may read before it writes, so the next write waits for its end.
+    const turn: Promise<unknown> = due.then<unknown>((isCurrent) => isCurrent || written).then(forget, forget)
+    this.turns.set(id, turn)
+    return this.untilUploaded(id, written)
+  }
+
+  /** Runs a later step of a call, which a graceful shutdown waits for and does not refuse. */
+  private continueAfter<V, R>(due: Promise<V>, step: (value: V) => Promise<R>): Promise<R> {
+    const { core } = (this.bucket.opened as ClusterBucket<string>).types
+    const allowClose = core.current.requests.delayClose()
+    return due.then((value) => resumeCall(core, () => step(value))).finally(allowClose)
+  }
+
+  private untilUploaded<R>(id: string, written: Promise<R>): Promise<R> {
     return written.then((result) => this.ask('whenUploaded', id).then(() => result))
   }
 

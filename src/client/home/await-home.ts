@@ -1,7 +1,8 @@
-// Waits for the home to respond, with a timeout.
+// Waits for the home to respond, with a timeout, and resumes the call afterwards.
 
 import type { Millis } from '../../base/units.js'
 import { within } from '../../runtime/threads/within.js'
+import type { ClusterCore } from '../cluster/core.js'
 
 interface HomeFailures {
   /** Creates the error for a failed wait. `why` is a clause to include in the message. */
@@ -21,4 +22,15 @@ export async function waitForHome(
     throw failed(error instanceof Error ? error.message : String(error), error)
   })
   await within(done, { ms: msMax, late: () => failed(`no response within ${msMax} ms`), signal, aborted })
+}
+
+/** Runs the step of a call that follows its wait for the home, even if a graceful shutdown has begun. */
+export function resumeCall<R>({ current: { requests, group } }: ClusterCore, step: () => R): R {
+  if (!requests.refuses(undefined)) return step()
+  return requests.continueCall(() => {
+    const result = step()
+    // A grouped get would otherwise be read after the step, and be refused as a new call.
+    group?.read()
+    return result
+  })
 }

@@ -17,7 +17,7 @@ import { readToken, writeToken } from '../bucket/context-token.js'
 import type { ResultSource } from '../bucket/results.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { traced } from '../cluster/diagnostics.js'
-import { waitForHome } from './await-home.js'
+import { resumeCall, waitForHome } from './await-home.js'
 import type { HomeLink } from './home-link.js'
 
 const sharedHash = (key: Key) => crc32(Buffer.from(withoutGeneration(key), 'latin1'))
@@ -104,7 +104,7 @@ export class HomeWaits {
         },
         aborted: () => new RingspunError('aborted', 'the signal was aborted before the home responded'),
       })
-      return read(timeLeft(threadClock, this.until))
+      return resumeCall(this.core, () => read(timeLeft(threadClock, this.until)))
     }
     return traced('bucket', this, 'refreshFromHome', run, this.keys)
   }

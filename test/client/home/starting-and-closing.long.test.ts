@@ -177,6 +177,39 @@ test('a request on another host does not undo a logout, even while that host is 
     await expect.poll(() => cluster.bucket('sessions').count(), patiently).toBe(0)
 })
 
+test('close lets earlier session calls finish in call order, and refuses later ones', async () => {
+  const [home, dir] = [startHome(), directory()]
+  const cluster = await openHost(home, 'a', { ...small, dir })
+  const store = sessionStore(cluster.bucket('sessions', replicated))
+  const call = (method: 'get' | 'set' | 'touch' | 'destroy', ...args: unknown[]) =>
+    promisify(store[method] as (...all: unknown[]) => void)(...(args as []))
+  const sessionAt = (path: string) => ({ cookie: { path } })
+  for (const id of ['ann', 'bob']) await call('set', id, sessionAt('/first'))
+  await Promise.all([
+    call('get', 'ann'),
+    call('touch', 'ann', sessionAt('/touched')),
+    call('destroy', 'ann'),
+    call('touch', 'bob', sessionAt('/touched')),
+    call('destroy', 'bob'),
+    call('set', 'bob', sessionAt('/last')),
+    cluster.close(),
+    expectRefused(() => call('destroy', 'bob'), 'closed'),
+  ])
+  const sessions = (await openHost(home, 'a', { ...small, dir })).bucket('sessions')
+  const stored = (await sessions.getMany(['ann', 'bob'])).map(({ value }) => value)
+  expect(stored).toEqual([undefined, JSON.stringify(sessionAt('/last'))])
+})
+
+test('a get through the home succeeds if the home responds during close', async () => {
+  const cluster = await openHost(startHome(), 'a', small)
+  const carts = cluster.bucket('carts', replicated)
+  await carts.put('ann', 1, { home: true })
+  const read = carts.get('ann', { home: true })
+  // The update keeps the close from ending before the response.
+  await Promise.all([carts.update('bob', async () => (await read).value), cluster.close()])
+  expect((await read).value).toBe(1)
+})
+
 test('a rate limiter refuses an ordinary replicated bucket when it is created', async () => {
   const limits = (await openHost(startHome(), 'a', small)).bucket('limits', replicated)
   await expectRefused(() => expressRateLimitStore(limits), 'option-invalid')
