@@ -35,6 +35,7 @@ export class Host {
   readonly logged: string[] = []
   private readonly options: HostOptions
   private stampFloor = 0
+  private closing: Copies | undefined
 
   constructor(options: HostOptions) {
     this.options = options
@@ -43,6 +44,11 @@ export class Host {
 
   get isUp(): boolean {
     return this.copies !== undefined
+  }
+
+  /** A sign-off relies on the cluster accepting no write from `close` until the next start's checkpoint. */
+  get refusesWrites(): boolean {
+    return this.closing === this.copies || this.file?.includes('isDrained') === true
   }
 
   private readonly wall = () => epoch + this.options.time.now + this.clockOffset
@@ -87,6 +93,7 @@ export class Host {
 
   async close(): Promise<void> {
     const { replicator, copies } = this
+    this.closing = copies
     await replicator?.drain(5_000, true)
     await replicator?.close()
     if (this.copies !== copies) return

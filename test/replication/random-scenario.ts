@@ -123,9 +123,9 @@ export class RandomScenario {
     })
   }
 
-  private write({ copies, replicator }: Host, now: number): void {
+  private write({ copies, replicator, refusesWrites }: Host, now: number): void {
     const { random } = this
-    if (copies === undefined || random() < 0.4) return
+    if (copies === undefined || refusesWrites || random() < 0.4) return
     const isOld = random() < 0.2
     const key = `${random() < 0.7 ? 'carts' : 'names'}\0${isOld ? randomBelow(random, now + 1) : now}`
     this.keys.add(key)
