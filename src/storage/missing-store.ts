@@ -27,9 +27,9 @@ function asideNumbers(names: readonly string[]): number[] {
   return digits.map(Number).sort((a, b) => a - b)
 }
 
-/** `dir` is the directory of a node. */
-export function hasStore(dir: string): boolean {
-  return existsSync(join(dir, objectsFolder))
+/** `dir` is the directory of a node. `name` selects a store that was set aside. */
+export function hasStore(dir: string, name: string = objectsFolder): boolean {
+  return existsSync(join(dir, name))
 }
 
 /** Returns the names of the stores in a node's directory, which may be missing. */

@@ -143,7 +143,7 @@ function checksTable(checks: readonly ForecastCheck[]): string[] {
   return table(titles, rows)
 }
 
-/** Names one miss per setting. A forecast that is too low matters most, because it can hide a missed target. */
+/** Names one miss per setting. A low forecast matters most, because it can hide a missed target. */
 function missedForecasts(checks: readonly ForecastCheck[]): string[] {
   const lines = checks.flatMap((check) => {
     const share = check.shares.find(({ miss }) => miss === 'too low') ?? check.shares.find(({ miss }) => miss)

@@ -3,12 +3,17 @@
 //
 // Invariant: no file is changed.
 
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { NodeId } from '../../base/units.js'
 import type { Repair, RepairSource } from '../../storage/damage-record.js'
 import { highWaterFile, isHighWaterUnused, readHighWater, type Slot } from '../../storage/high-water.js'
-import { isDrained, nextAsideName, objectsFolder, olderStoresIn } from '../../storage/missing-store.js'
+import {
+  hasStore,
+  isDrained,
+  nextAsideName,
+  objectsFolder,
+  olderStoresIn,
+} from '../../storage/missing-store.js'
 import { everyRow, includesAll } from '../../storage/row-ranges.js'
 import type { Fault } from '../../storage/salvage/inspection.js'
 import type { ReaderOptions, StoreReader } from '../../storage/salvage/store-reader.js'
@@ -74,7 +79,7 @@ async function examine(
   const survey = await rows.survey().finally(() => rows.close())
   const found = { node, mark, isUnused, mayBeEmpty, survey }
   const newest = mayBeEmpty ? repair.sources.at(-1) : undefined
-  if (newest && !existsSync(join(dir, newest.name)) && includesAll(newest.gaps, survey.gaps))
+  if (newest && !hasStore(dir, newest.name) && includesAll(newest.gaps, survey.gaps))
     return { ...found, meta: undefined, damage: undefined, reader: undefined, faults: [], abandoned: [] }
   const { meta, corruptObjects } = survey
   const isNew = meta === undefined && (mayBeEmpty || isUnused)

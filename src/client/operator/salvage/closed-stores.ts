@@ -1,7 +1,6 @@
 // Opens the stores of a closed directory that the nodes would read if they started with a given record of
 // damage: their own stores, and the sources of their repairs (docs/internals/repair.md).
 
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { limits } from '../../../base/limits.js'
 import type { NodeId } from '../../../base/units.js'
@@ -11,7 +10,7 @@ import { DamagedRows } from '../../../runtime/threads/damaged-rows.js'
 import type { Examination } from '../../../runtime/threads/examine-stores.js'
 import type { DamageRecord } from '../../../storage/damage-record.js'
 import type { ClosedDirectory } from '../../../storage/data-directory.js'
-import { objectsFolder, olderStoresIn, storeFoldersIn } from '../../../storage/missing-store.js'
+import { hasStore, objectsFolder, olderStoresIn, storeFoldersIn } from '../../../storage/missing-store.js'
 import { everyRow } from '../../../storage/row-ranges.js'
 import type { ReaderOptions, StoreReader } from '../../../storage/salvage/store-reader.js'
 
@@ -40,7 +39,7 @@ export async function openStores(
         : sourcesToRead(record, node, olderStoresIn(dir))
     for (const { name, ...origin } of sources) {
       // Nothing is renamed here, so the newest source may still be in the place of the node's store.
-      const isInPlace = !isKept && name === sources[0]?.name && !existsSync(join(dir, name))
+      const isInPlace = !isKept && name === sources[0]?.name && !hasStore(dir, name)
       const folder = join(dir, isInPlace ? objectsFolder : name)
       const { reader } = await DamagedRows.openSource(folder, origin.gaps, own?.mark, options)
       opened.push({ node, reader, ...origin })
