@@ -1,7 +1,7 @@
 // The walk that a host uses to find the writes that its home may be missing. It returns every key with a
 // recent version, deleted or not, even while nodes die and partitions move.
 
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { randomBelow, seededRandom } from '../../../dist/base/random.js'
 import type { NodeId } from '../../../dist/base/units.js'
 import { keysIn } from '../../../dist/core/protocol/key-list.js'
@@ -49,6 +49,15 @@ function walk(world: World, since: Timestamp, between: () => void): string[] {
 }
 
 describe('a walk', () => {
+  it('reads no empty partition from the store, but finds a tombstone that is alone in its partition', () => {
+    const world = startWorld({ seed: 1, nodes: 3, n: 3, partitions: 64 })
+    mustPut(world, 'k', '', { change: 'delete', context: mustPut(world, 'k', 'v').context })
+    world.pass(1_000)
+    const reads = [...world.nodes.values()].map(({ disk }) => vi.spyOn(disk, 'walk'))
+    expect(walk(world, 1, () => {})).toEqual(['k'])
+    expect(reads.map(({ mock }) => mock.calls.length)).toEqual([1, 1, 1])
+  })
+
   it.each(seeds(1, 30))('returns every key with a version at or after the given timestamp (%i)', (seed) => {
     const world = startWorld({ seed, nodes, n: 3, partitions: 8, antiEntropyEveryMs: 500 })
     const random = seededRandom(seed, 13)
