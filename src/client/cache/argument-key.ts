@@ -35,18 +35,20 @@ export function keyOfArguments(args: readonly unknown[], cache: string, function
 interface Walk {
   readonly path: (string | number)[]
   /**
-   * The class and path of each instance, which distinguish a `UserId` from an `OrderId` with equal fields.
+   * The state that plain data does not have, with its path: the class of each instance, which distinguishes a
+   * `UserId` from an `OrderId` with equal fields, and the properties that the codec would drop.
    */
-  readonly classes: unknown[]
+  readonly extras: unknown[]
 }
 
 function normalFormOf(argument: unknown, position: number): readonly unknown[] {
   if (argument === undefined) return []
-  const walk: Walk = { path: ['arguments'], classes: [] }
-  return [partOf(argument, position, walk), ...walk.classes]
+  const walk: Walk = { path: ['arguments'], extras: [] }
+  return [partOf(argument, position, walk), ...walk.extras]
 }
 
 function partOf(part: unknown, name: string | number, walk: Walk): unknown {
+  if (typeof part === 'number' || typeof part === 'string') return part
   walk.path.push(name)
   const data = dataOf(part, walk)
   walk.path.pop()
@@ -60,20 +62,55 @@ function dataOf(value: unknown, walk: Walk): unknown {
   if (walk.path.length > limits.nestingMax) refuse(walk, 'is nested too deeply, or contains itself')
   if (Array.isArray(value)) {
     // The indexes come first, then `length`, and then any other property.
-    if (Reflect.ownKeys(value).at(-1) !== 'length') refuse(walk, 'is an array with named properties')
+    const keys = Reflect.ownKeys(value)
+    addProperties(value, keys.slice(keys.lastIndexOf('length') + 1), walk)
     return value.map((item, at) => partOf(item, at, walk))
   }
   const fields = value as Readonly<Record<string, unknown>>
   const prototypes = prototypesOf(value)
-  if (prototypes.length > 0) walk.classes.push([String(value.constructor?.name), ...walk.path])
+  if (prototypes.length > 0) walk.extras.push([String(value.constructor?.name), ...walk.path])
   if (typeof fields['toJSON'] === 'function') return partOf(fields['toJSON'](), 'toJSON', walk)
   const names = Object.keys(value).sort()
-  const isOpaque = names.length === 0 && prototypes.some((each) => Reflect.ownKeys(each).length > 1)
+  const isOpaque = names.length === 0 && prototypes.some(hasMethods)
   if (isOpaque || prototypes.some(mayHideState))
     refuse(walk, `is ${describe(value)}, which may have private state`)
-  if (Reflect.ownKeys(value).length > names.length)
-    refuse(walk, 'has a symbol or a non-enumerable property as a key')
+  const keys = Reflect.ownKeys(value)
+  if (keys.length > names.length) {
+    const hidden = keys.filter((key) => typeof key === 'symbol' || !descriptorOf(value, key).enumerable)
+    addProperties(value, hidden, walk)
+  }
+  prototypes.forEach((prototype, at) => {
+    const inherited = Reflect.ownKeys(prototype).filter((key) => codeOf(prototype, key) === undefined)
+    addProperties(prototype, inherited, walk, at + 1)
+  })
   return Object.fromEntries(names.map((name) => [name, partOf(fields[name], name, walk)]))
+}
+
+/** Adds data properties to the extras. `depth` is the position of their owner in the prototype chain. */
+function addProperties(owner: object, keys: readonly (string | symbol)[], walk: Walk, depth = 0): void {
+  if (keys.length === 0) return
+  const names = keys.map((key) => (typeof key === 'string' ? key : refuse(walk, 'has a symbol as a key')))
+  for (const name of names.sort()) {
+    const { value, get, set, enumerable } = descriptorOf(owner, name)
+    if (get ?? set) refuse(walk, `has the accessor ${pathText([name])}, which may have private state`)
+    walk.extras.push([depth, enumerable, partOf(value, name, walk), ...walk.path, name])
+  }
+}
+
+function descriptorOf(owner: object, key: string | symbol): PropertyDescriptor {
+  return Object.getOwnPropertyDescriptor(owner, key) as PropertyDescriptor
+}
+
+/** Returns the function of a method or an accessor, or undefined if the property holds data. */
+function codeOf(prototype: object, key: string | symbol): unknown {
+  const { value, get, set } = descriptorOf(prototype, key)
+  return get ?? set ?? (typeof value === 'function' ? value : undefined)
+}
+
+function hasMethods(prototype: object): boolean {
+  return Reflect.ownKeys(prototype).some(
+    (key) => key !== 'constructor' && codeOf(prototype, key) !== undefined,
+  )
 }
 
 /** Returns the prototypes of an object below the `Object.prototype` of its realm. */
@@ -85,14 +122,13 @@ function prototypesOf(value: object): readonly object[] {
 
 const verdicts = new WeakMap<object, boolean>()
 
-/** Whether a prototype holds data, or has code that keeps state outside the properties of its instances. */
+/** Whether a prototype has code that keeps state outside the properties of its instances. */
 function mayHideState(prototype: object): boolean {
   const verdict =
     verdicts.get(prototype) ??
     Reflect.ownKeys(prototype).some((name) => {
-      const { value, get, set } = Object.getOwnPropertyDescriptor(prototype, name) as PropertyDescriptor
-      const member: unknown = get ?? set ?? value
-      if (typeof member !== 'function') return true
+      const member = codeOf(prototype, name)
+      if (member === undefined) return false
       return hiddenState.test(Function.prototype.toString.call(member).replace(harmlessCalls, ''))
     })
   verdicts.set(prototype, verdict)

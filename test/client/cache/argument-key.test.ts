@@ -37,10 +37,13 @@ test.each(
     'a private field beside a public one': new Secret(),
     'a private field that was compiled to a WeakMap': new Token(),
     'internal state': new URLSearchParams('a=1'),
-    'an inherited property': Object.create({ id: 1 }),
+    'an inherited getter': Object.create(Object.defineProperty({}, 'id', { get: () => 1 })),
     'a symbol as a key': { [Symbol('greater')]: 1 },
-    'a non-enumerable property': Object.defineProperty({}, 'id', { value: 1 }),
-    'an array with a named property': Object.assign([], { id: 1 }),
+    'an inherited symbol': Object.create({ [Symbol('greater')]: 1 }),
+    'a non-enumerable getter': Object.defineProperty({}, 'id', { get: () => 1 }),
+    'a non-enumerable function': Object.defineProperty({}, 'id', { value: () => 1 }),
+    'an array with a symbol as a key': Object.assign([], { [Symbol('greater')]: 1 }),
+    'hidden state in a named property of an array': Object.assign([], { id: new Secret() }),
     'hidden state in the result of toJSON': { toJSON: () => new Secret() },
     'a cycle': circular,
   }),
@@ -60,6 +63,33 @@ test('instances have other keys than plain data and than instances of other clas
   ]
   expect(new Set(all.map((each) => keyOf(each))).size).toBe(all.length)
   expect(keyOf(new UserId())).toBe(keyOf(new UserId()))
+})
+
+test('named, non-enumerable and inherited data properties are part of the key', () => {
+  const strings = (parts: TemplateStringsArray) => parts
+  const withId = (id: unknown) => [
+    { id },
+    Object.create({ id }),
+    Object.assign(Object.create({ id }), { id: 0 }),
+    Object.assign([], { id }),
+    Object.defineProperty([], 'id', { value: id }),
+    Object.defineProperty({}, 'id', { value: id }),
+    Object.defineProperty({}, '__esModule', { value: id }),
+    [Object.assign([], { id }), []],
+    [[], Object.assign([], { id })],
+  ]
+  const arrays = [[], ['a'], strings`a`, strings`\x61`, /a/.exec('a'), /a/.exec('ab'), /(?<x>a)/d.exec('a')]
+  const keys = () => [{}, ...arrays, ...[1, 2, null, undefined].flatMap(withId)].map((each) => keyOf(each))
+  expect([...new Set(keys())]).toEqual(keys())
+})
+
+test('the key of an instance follows the data in its prototype', () => {
+  class Query extends UserId {}
+  const keys = [{}, { table: 'users' }, { table: 'orders' }].map((data) => {
+    Object.assign(Query.prototype, data)
+    return keyOf(new Query())
+  })
+  expect(new Set(keys).size).toBe(3)
 })
 
 test('plain data from any realm has the key that earlier releases give it', () => {
