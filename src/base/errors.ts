@@ -123,7 +123,7 @@ export const errorTable = {
   ),
   // The data directory and the process.
   'data-dir-locked': refused(
-    'open the directory with `shared: true` in every process (one of them can be `ringspun serve`), or use another directory',
+    'open the directory with `shared: true` in every process (one of them can be `ringspun serve`), or use another directory; if a command needs the directory to itself, close the application and run `ringspun stop --dir DIR`',
   ),
   'holder-version': refused(
     'if `Cluster.open` failed, the releases cannot run together: stop all processes, then start them. If another call failed, retry once the upgrade is complete',

@@ -141,7 +141,10 @@ it('the commands refuse a directory that is open or has no cluster, and a backup
   await expect(salvageDirectory(temporary(), {})).rejects.toMatchObject({ code: 'data-dir-invalid' })
   const cluster = await Cluster.open({ ...options, dir })
   const refused = salvageDirectory(dir, {}).finally(() => cluster.close())
-  await expect(refused).rejects.toMatchObject({ code: 'data-dir-locked' })
+  await expect(refused).rejects.toMatchObject({
+    code: 'data-dir-locked',
+    remedy: expect.stringContaining('ringspun stop'),
+  })
 })
 
 it('export fails in a lost range, unless --skip-corrupt asks for the readable keys', async () => {
