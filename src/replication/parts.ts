@@ -38,6 +38,8 @@ export interface ReplicatorOptions {
   readonly log: (level: 'info' | 'warn' | 'error', text: string) => void
   /** The maximum time between the creation of a write and its report to the replicator. */
   readonly transitMsMax: Millis
+  /** The cluster's timeout for requests, which limits how long they wait for a catch-up (readiness.ts). */
+  readonly requestTimeoutMs?: Millis
   readonly forgetAfterMs: Millis
   readonly hostAwayMs: Millis
   readonly join: boolean

@@ -8,8 +8,9 @@
 import type { Millis } from '../base/units.js'
 import type { Session, SessionParts } from './session.js'
 
-/** It is shorter than the default timeout of a request, so that a slow home fails no request. */
 export const catchUpMsMax: Millis = 3_000
+/** The wait takes at most this share of the cluster's timeout, so that a slow home fails no request. */
+const timeoutShare = 0.6
 
 export class Readiness {
   /** True once the host has caught up since it started. */
@@ -35,7 +36,8 @@ export class Readiness {
   /** Starts the wait of the whole host, or of a bucket that was given a home. */
   begin(bucket?: string): void {
     if (bucket !== undefined) this.joining.add(bucket)
-    this.until = this.parts.clock.now() + catchUpMsMax
+    const { clock, requestTimeoutMs = Number.POSITIVE_INFINITY } = this.parts
+    this.until = clock.now() + Math.min(catchUpMsMax, timeoutShare * requestTimeoutMs)
   }
 
   /** Ends the wait if the host has caught up, or has waited long enough. */

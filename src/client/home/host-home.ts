@@ -170,6 +170,7 @@ export class HostHome implements HomeLink {
         // the next open.
         log: (level, text) => this.isClosed || log(level, text),
         transitMsMax,
+        requestTimeoutMs: cluster.core.current.timeoutMs,
       },
       copies,
     )
@@ -308,7 +309,11 @@ export class HostHome implements HomeLink {
     const status = { ...this.status(), owedKeys }
     if (owedKeys === 0 || !isLast) return { status, warning: undefined }
     const cause = status.lastError === undefined ? '' : ` (${status.lastError})`
-    const warning = `home: ${owedKeys} or more keys were not uploaded to ${name} within ${msMax} ms${cause}. Keep ${this.directory.path} and open it again, or their writes may be lost; closeTimeoutMs sets this limit`
+    const problem =
+      this.replicator?.parts.unsent.size === 0
+        ? `the search for keys that were not uploaded to ${name} did not finish`
+        : `${owedKeys} or more keys were not uploaded to ${name}`
+    const warning = `home: ${problem} within ${msMax} ms${cause}. Keep ${this.directory.path} and open it again, or their writes may be lost; closeTimeoutMs sets this limit`
     return { status, warning }
   }
 

@@ -116,6 +116,31 @@ test('close reports the keys that remain, and the next run uploads them without 
   expect([home.stored.entries.length, watched()]).toEqual([3, before])
 })
 
+test("an existing directory stops waiting for a hung home before the cluster's timeout", async () => {
+  const [home, dir] = [startHome(), directory()]
+  const first = await openHost(home, 'a', { ...small, dir })
+  await first.bucket('carts', replicated).put('ann', 1, { home: true })
+  await first.close()
+  const settings = { ...settingsOf(home, 'a'), closeTimeoutMs: 0 }
+  const watch = settings.home.watch.bind(settings.home)
+  settings.home.watch = (after) => watch(after, () => {})
+  const cluster = await openHost(home, 'a', { ...small, dir, timeout: 2_800, home: settings })
+  expect(cluster.status().home?.ready).toBe(false)
+  expect((await cluster.bucket('carts').get('ann')).value).toBe(1)
+})
+
+test('close does not claim that keys remain while it is only searching for them', async () => {
+  const [home, log] = [startHome(), vi.fn()]
+  const settings = { ...settingsOf(home, 'a'), closeTimeoutMs: 0 }
+  const cluster = await openHost(home, 'a', { ...small, log, home: settings })
+  await cluster.setBucket('late', { ttl: 60_000 })
+  home.cutOff('a')
+  cluster.bucket('late', { home: 'all' })
+  await cluster.close()
+  expect(cluster.status().home?.owedKeys).toBe(1)
+  expect(log).toHaveBeenCalledWith('warn', expect.stringMatching(/the search for keys .* did not finish/))
+})
+
 test('an entry from another host does not override a queued setBucket that keeps the bucket local', async () => {
   const home = startHome()
   await (await openHost(home, 'a', small)).bucket('notes', replicated).put('k', 1, { home: true })
