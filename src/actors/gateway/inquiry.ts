@@ -10,7 +10,10 @@
 
 import type { RequestId } from '../../base/units.js'
 import type { Put, PutFailed, PutResponse, UnconfirmedWrite } from '../../core/protocol/write.js'
+import { preferenceList } from '../../core/ring/preference.js'
+import { partitionOf } from '../../core/ring/ring.js'
 import { outcomeOf } from '../../core/versions/lineage.js'
+import { isAlive, isHealthy } from '../active-preference.js'
 import { type GatewayTurn, nextRequest } from '../actor.js'
 import { putForRead } from './ask-decider.js'
 import { deciderResponded, retry } from './decided.js'
@@ -30,7 +33,7 @@ export function inquire(
   const put = envelope.message as Put
   const { exact, dw, pw, level } = put
   const inquiry = nextRequest(state)
-  addPending(state, inquiry, { type: 'inquiry', envelope, decision, write, startedAt: turn.now }, turn)
+  addPending(state, inquiry, { type: 'inquiry', envelope, decision, write, silent: undefined }, turn)
   const message = { ...putForRead(put), returnPrevious: true, exact, dw, pw, level }
   turn.send(state.self, message, inquiry, envelope.deadline)
 }
@@ -77,9 +80,16 @@ export const inquiryKind: RequestKind<PendingInquiry> = {
   /** Outside exact buckets, an inquiry reads every live primary. A hung one must not block the key. */
   due(state, request, pending, turn) {
     const put = pending.envelope.message as Put
-    if (put.exact || state.ring === undefined || turn.now < pending.startedAt + outcomeWaitMs) return false
-    const { length } = healthyQuorum(state, state.ring, put)
-    if (length === 0 || length === put.n) return false
+    if (put.exact || state.ring === undefined) return false
+    // On an overloaded machine, some node is slow at most times. Only one that stays unhealthy is hung.
+    if (pending.silent === undefined || isHealthy(state, pending.silent.node)) {
+      const primaries = preferenceList(state.ring, partitionOf(state.ring, put.hash)).slice(0, put.n)
+      const node = primaries.find((each) => isAlive(state, each) && !isHealthy(state, each))
+      pending.silent = node === undefined ? undefined : { node, since: turn.now }
+      return false
+    }
+    if (turn.now < pending.silent.since + outcomeWaitMs) return false
+    if (healthyQuorum(state, state.ring, put).length === 0) return false
     state.pending.delete(request)
     fail(pending, 'coordinator-lost', detailsOf(pending), turn)
     return true

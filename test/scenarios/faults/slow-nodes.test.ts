@@ -136,6 +136,20 @@ it('an inquiry does not wait for a third primary that hangs', () => {
   expect(world.now() - sentAt).toBeLessThan(2_100)
 })
 
+it('a slow inquiry survives short pauses of a primary', () => {
+  const { world, add, resultOf, others, decider, stallAfterWrite } = scenario(plain)
+  const [first, former] = [add(), decider()]
+  stallAfterWrite(1_000)
+  world.pass(900)
+  const third = others().find((node) => node !== former)
+  world.network.clog(third, 0, 3_000)
+  for (let pauses = 0; pauses < 3; pauses++) {
+    world.pause(third, 700)
+    world.pass(1_000)
+  }
+  expect(resultOf(first)).toBe(2)
+})
+
 it.each(['running', 'paused'])(
   'an increment finds the last one on a %s fallback while its primary is paused',
   (state) => {
