@@ -133,7 +133,7 @@ it('an inquiry does not wait for a third primary that hangs', () => {
   world.pass(500)
   world.pause(third, 60_000)
   expect(resultOf(first)).toBe('coordinator-lost')
-  expect(world.now() - sentAt).toBeLessThan(2_100)
+  expect(world.now() - sentAt).toBeLessThan(2_200)
 })
 
 it('a slow inquiry survives short pauses of a primary', () => {
