@@ -229,7 +229,7 @@ describe('invalid use of a home is refused', () => {
       const error = await expectRefused(() => a.bucket('wrong', options), 'option-invalid')
       expect(error.message).toContain(words)
     }
-    await expectRefused(() => a.cache('pages', { home: 'all' } as never), 'option-unknown')
+    await expectRefused(() => a.cache('pages', { home: true } as never), 'option-invalid')
     const plain = a.bucket<number>('plain')
     await expectRefused(() => plain.put('k', 1, { home: true }), 'option-invalid')
     await expectRefused(() => plain.get('k', { home: true }), 'option-invalid')
