@@ -141,9 +141,9 @@ describe.skipIf(!hasNats)('one server', () => {
       await manager.consumers.delete(`${name}-0`, consumer.name)
     await put(home, 'bob', 2)
     await vi.waitFor(() => expect(told).toEqual(['ann 1', 'bob 2']), soon)
-    let consumers = 0
-    for await (const _ of manager.consumers.list(`${name}-0`)) consumers++
-    expect(consumers).toBe(1)
+    // A slow server gets a second request, whose consumer the watch deletes before the server would.
+    const consumers = () => manager.consumers.list(`${name}-0`).next()
+    await expect.poll(consumers, { timeout: 8_000 }).toHaveLength(1)
   })
 
   test("a watch uses the connection's inbox prefix", async () => {
