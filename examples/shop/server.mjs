@@ -16,7 +16,11 @@ async function natsHome() {
   const { connect } = await import('@nats-io/transport-node')
   const { jetstream } = await import('ringspun/jetstream')
   // A container's disk goes with it, so the last uploads may use most of a grace period of 30 seconds.
-  return jetstream({ name: 'shop', closeTimeoutMs: 25_000, connect: () => connect({ servers: NATS_URL }) })
+  return jetstream({
+    name: 'shop',
+    closeTimeoutMs: 25_000,
+    connect: () => connect({ servers: NATS_URL, timeout: 2_000 }),
+  })
 }
 
 const cluster = await Cluster.open({ dir: DATA_DIR, home: NATS_URL ? await natsHome() : undefined })

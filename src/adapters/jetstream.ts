@@ -21,6 +21,7 @@ import {
 import type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from '../replication/home.js'
 import type { HomeSettings } from '../replication/replicator.js'
 import { now, threadClock } from '../runtime/threads/clock.js'
+import { hedge } from './jetstream-home/hedge.js'
 import { Link, type Session } from './jetstream-home/link.js'
 import { NatsMessages } from './jetstream-home/messages.js'
 import { type Headers, headersFrom } from './jetstream-home/publisher.js'
@@ -231,7 +232,7 @@ class JetstreamHome implements Home {
 
   /** Polls for the subject's last message for up to `ms`, counted from the server's first response. */
   private async lastWithin(ms: Millis, subject: string): Promise<HomeEntry | undefined> {
-    let found = await this.last(subject)
+    let found = await hedge(() => this.last(subject))
     for (const until = now() + ms; found === undefined && now() < until; found = await this.last(subject))
       await sleep(threadClock, joinPollMs)
     return found

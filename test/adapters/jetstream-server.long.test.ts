@@ -9,6 +9,7 @@ import { type JetstreamOptions, jetstream } from '../../dist/adapters/jetstream.
 import { Cluster } from '../../dist/index.js'
 import type { Home, HomeNews } from '../../dist/replication/home.js'
 import { errorOf, expectRefused } from '../client/helpers.js'
+import { startProxy } from '../replication/hosts/proxy.js'
 import { quick, temporary } from '../runtime/threads/cluster-helpers.js'
 import { hasNats, startNats, type TestNats } from './nats-servers.js'
 
@@ -144,6 +145,23 @@ describe.skipIf(!hasNats)('one server', () => {
     // A slow server gets a second request, whose consumer the watch deletes before the server would.
     const consumers = () => manager.consumers.list(`${name}-0`).next()
     await expect.poll(consumers, { timeout: 8_000 }).toHaveLength(1)
+  })
+
+  test('a join and a watch succeed although their first requests get no response', async () => {
+    const connection = await nats.connect()
+    const { home } = open(nats, { connect: () => connection })
+    await home.join('text')
+    await put(home, 'ann', 1)
+    const request = connection.request.bind(connection)
+    const dropped = new Set(['STREAM.MSG', 'CONSUMER.CREATE'])
+    connection.request = (subject, ...rest) =>
+      dropped.delete(subject.split('.').slice(2, 4).join('.'))
+        ? new Promise(() => {})
+        : request(subject, ...rest)
+    expect(await home.join('other text')).toBe('text')
+    const told = await follow(home)
+    await vi.waitFor(() => expect(told).toEqual(['ann 1']), soon)
+    expect(dropped.size).toBe(0)
   })
 
   test("a watch uses the connection's inbox prefix", async () => {
@@ -339,3 +357,19 @@ describe.skipIf(!hasNats)('three servers', () => {
     await vi.waitFor(() => expect(told.at(-1)).toBe('ann 2'), soon)
   })
 })
+
+test.skipIf(!hasNats)(
+  'a host leaves a server of a cluster that has stopped responding',
+  async () => {
+    const nats = await startNats(3)
+    const [first, second] = nats.servers as [string, string]
+    const proxy = await startProxy(first)
+    const options = { servers: [proxy.address, second], noRandomize: true, ignoreClusterUpdates: true }
+    const { home } = open(nats, { connect: () => nats.connect({ ...options, timeout: 2_000 }) })
+    const patience = { timeout: 90_000, interval: 100 }
+    await vi.waitFor(() => home.join('text'), patience)
+    proxy.cut()
+    expect(await vi.waitFor(() => home.join('other text'), patience)).toBe('text')
+  },
+  300_000,
+)

@@ -24,6 +24,8 @@ export interface Session {
 const waitMsMax: Millis = 10_000
 const managerMsMax: Millis = 3_000
 const recheckEveryMs: Millis = 1_000
+const pingWaitMs: Millis = 1_000
+const pingWaitsMax = 3
 const pauseMsMin: Millis = 50
 const pauseMsMax: Millis = 2_000
 
@@ -98,7 +100,8 @@ export class Link {
       }
       setTimeout(again, recheckEveryMs).unref()
     }
-    this.prepare(session).catch(refuse).finally(rest)
+    const checks = [this.prepare(session).catch(refuse), leaveIfHung(session.connection)]
+    void Promise.allSettled(checks).then(rest)
   }
 
   /** Makes the link usable again after `close`, for the next cluster. */
@@ -196,6 +199,23 @@ export class Link {
     this.current = undefined
     this.puts?.fail(new Error('the connection to NATS was lost'))
   }
+}
+
+/**
+ * Moves to another server of the cluster if this one sends nothing after a ping. By default, the client
+ * library stays for minutes with a server that hangs or has lost power.
+ */
+async function leaveIfHung(connection: NatsConnection): Promise<void> {
+  if (!connection.info?.cluster) return
+  const { inMsgs } = connection.stats()
+  // The ping fails if the connection is lost, and the client then reconnects by itself.
+  const ping = Promise.allSettled([connection.flush()])
+  // A single long wait would also run out if this thread were blocked.
+  for (let waits = 0; waits < pingWaitsMax; waits++) {
+    const settled = await withTimeout(pingWaitMs, ping).catch(() => undefined)
+    if (settled !== undefined || connection.stats().inMsgs !== inMsgs) return
+  }
+  await connection.reconnect()
 }
 
 function withTimeout<T>(ms: Millis, work: Promise<T>): Promise<T> {

@@ -7,6 +7,7 @@
 
 import type { Millis } from '../../base/units.js'
 import { clearInterval, now, setInterval } from '../../runtime/threads/clock.js'
+import { hedge } from './hedge.js'
 import { type Link, pauseAfter, type Session } from './link.js'
 import { type Message, newInbox, type Subscription } from './stream.js'
 
@@ -27,7 +28,10 @@ interface Consumer {
   readonly changes: number
   subscription?: Subscription
   /** The name that the server chose for the consumer. */
-  name?: string
+  readonly name: string
+  readonly inbox: string
+  /** True if the consumer had no messages when it was created. */
+  readonly isAtEnd: boolean
   readonly createdAt: Millis
   /** The number of messages that the consumer has sent. */
   sent: number
@@ -103,13 +107,12 @@ export class StreamWatch {
     try {
       const session = await this.link.session()
       if (this.isClosed) return
-      await this.consume({
-        session,
-        changes: this.link.changes,
-        createdAt: now(),
-        sent: 0,
-        receivedAt: now(),
-      })
+      const consumer = await hedge(
+        () => this.create(session),
+        (spare) => this.remove(spare),
+      )
+      if (this.isClosed) this.remove(consumer)
+      else this.consume(consumer)
     } catch (error) {
       this.drop()
       throw error
@@ -118,18 +121,23 @@ export class StreamWatch {
     }
   }
 
-  private async consume(consumer: Consumer): Promise<void> {
-    const { connection, manager } = consumer.session
-    const inbox = newInbox(consumer.session)
+  private consume(consumer: Consumer): void {
     this.consumer = consumer
-    consumer.subscription = connection.subscribe(inbox, {
+    this.isAtEnd = consumer.isAtEnd
+    consumer.subscription = consumer.session.connection.subscribe(consumer.inbox, {
       callback: (error, message) => {
         if (consumer !== this.consumer) return
         if (error) this.drop()
         else this.receive(consumer, message)
       },
     })
-    const { name, num_pending, delivered } = await manager.consumers.add(this.stream, {
+  }
+
+  /** Creates a consumer, which sends nothing until its inbox has a subscriber. */
+  private async create(session: Session): Promise<Consumer> {
+    const { changes } = this.link
+    const inbox = newInbox(session)
+    const { name, num_pending, delivered } = await session.manager.consumers.add(this.stream, {
       deliver_subject: inbox,
       deliver_policy: 'by_start_sequence',
       opt_start_seq: this.after + 1,
@@ -141,9 +149,8 @@ export class StreamWatch {
       mem_storage: true,
       num_replicas: 1,
     })
-    consumer.name = name
-    this.isAtEnd = num_pending === 0 && delivered.consumer_seq === 0
-    if (consumer !== this.consumer) this.remove(consumer)
+    const isAtEnd = num_pending === 0 && delivered.consumer_seq === 0
+    return { session, changes, name, inbox, isAtEnd, createdAt: now(), sent: 0, receivedAt: now() }
   }
 
   private drop(): void {
@@ -156,7 +163,7 @@ export class StreamWatch {
 
   /** Deletes the consumer now. If the request fails, the server deletes it after `inactiveMsMax`. */
   private remove({ session, name }: Consumer): void {
-    if (name === undefined || session.connection.isClosed()) return
+    if (session.connection.isClosed()) return
     session.manager.consumers.delete(this.stream, name).catch(() => {})
   }
 
