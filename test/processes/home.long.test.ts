@@ -6,6 +6,7 @@ import { relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test, vi } from 'vitest'
 import type { ClusterStatus } from '../../dist/index.js'
+import { hasNats, startNats } from '../adapters/nats-servers.js'
 import { killHolder, type Member, openMembers } from './members.js'
 
 const module = relative(process.cwd(), fileURLToPath(new URL('./home.mjs', import.meta.url)))
@@ -40,6 +41,37 @@ test('processes share an exact bucket that the home decides', async () => {
   expect(winners).toHaveLength(1)
   for (const member of members) expect(await member.do('get', { name: 'names', key: 'ann' })).toEqual(winners)
 }, 180_000)
+
+test.skipIf(!hasNats)(
+  'increments and locks that the home decides continue across handovers',
+  async () => {
+    vi.stubEnv('TEST_NATS_SERVER', (await startNats()).servers[0])
+    const home = fileURLToPath(new URL('./nats-home.mjs', import.meta.url))
+    const { dir, members } = await openMembers(2, { home, timeout: 60_000 })
+    for (const member of members)
+      await member.do('setBucket', { name: 'stats', properties: { exact: true, home: 'all' } })
+    const sums: number[] = []
+    const tokens: number[] = []
+    for (let handovers = 0; handovers < 2; handovers++) {
+      let isReplaced = false
+      const repeat = async (results: number[], call: () => Promise<unknown>) => {
+        for (let after = 0; after < 3; after += Number(isReplaced)) results.push(Number(await call()))
+      }
+      const callers = members.flatMap((member) => [
+        repeat(sums, () => member.do('add', { name: 'stats', key: 'visits' })),
+        repeat(tokens, () => member.do('lock', { options: { home: 'all' } })),
+      ])
+      const before = tokens.length
+      await expect.poll(() => tokens.length, { timeout: 60_000 }).toBeGreaterThan(before + 5)
+      await killHolder(dir, 'SIGINT')
+      isReplaced = true
+      await Promise.all(callers)
+    }
+    expect(sums.sort((a, b) => a - b)).toEqual(sums.map((_, at) => at + 1))
+    expect(new Set(tokens).size).toBe(tokens.length)
+  },
+  300_000,
+)
 
 test('the holder signs off when all processes close at once', async () => {
   const { dir, members } = await openMembers(2, { home: module, shared: { lingerMs: 5_000 } })

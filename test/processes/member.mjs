@@ -36,9 +36,9 @@ async function getFromMemory({ key }) {
 
 const orders = {
   /** The `ttl` exceeds the `timeout`, so the call fails if an earlier release was lost. */
-  lock() {
+  lock({ options }) {
     const work = ({ token }) => new Promise((resolve) => setTimeout(resolve, 2, token))
-    return cluster.lock('turns', work, { ttl: 600_000, timeout: 60_000 })
+    return cluster.lock('turns', work, { ttl: 600_000, timeout: 60_000, ...options })
   },
   async open({ options, from }) {
     if (from !== undefined) process.chdir(from)
@@ -123,8 +123,8 @@ const orders = {
     })()
   },
   events: () => events,
-  add({ key }) {
-    counter ??= bucket().counter(key)
+  add({ name, key }) {
+    counter ??= bucket(name).counter(key)
     return counter.add()
   },
   finishLoad: () => finishLoad(),

@@ -1,5 +1,6 @@
 // Exact buckets and locks on several hosts, with an in-memory home whose faults and clock the tests control.
 
+import { once } from 'node:events'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { seededRandom } from '../../../dist/base/random.js'
 import { Cluster, type Home } from '../../../dist/index.js'
@@ -192,6 +193,35 @@ it('grants no lock after a loss until lost leases have ended, and then stops wai
   await vi.waitFor(() => expect(b.logs.join()).toContain('lost entries'), patience)
   time.aheadMs = 6_000
   await untilRefused(claim, 'earlier leases')
+})
+
+it("grants a higher token after the lock's entry was purged, on a host that has never seen the lock", async () => {
+  const home = startHome()
+  const a = await open(home, 'a')
+  const lock = ({ cluster }: typeof a) => cluster.lock('job', ({ token }) => token, { home: 'all' })
+  await lock(a)
+  const put = vi.spyOn(a.link, 'put')
+  const first = await lock(a)
+  const [name] = put.mock.lastCall as Parameters<Home['put']>
+  // The purger makes the same call, but only after the next checkpoint.
+  await a.link.forget(name, (await a.link.get(name))?.revision ?? 0)
+  expect(await a.link.get(name)).toBeUndefined()
+  const second = await lock(await open(home, 'b'))
+  expect(second).toBeGreaterThan(first)
+  expect(await lock(a)).toBeGreaterThan(second)
+})
+
+it('finishes the calls in flight and releases its lock when a host closes', async () => {
+  const { a, b } = await pair()
+  const options = { home: 'all', ttl: 600_000, timeout: 60_000 } as const
+  const work = vi.fn(({ signal }: { signal: AbortSignal }) => once(signal, 'abort'))
+  const held = a.cluster.lock('job', work, options).catch((error: unknown) => error)
+  await vi.waitFor(() => expect(work).toHaveBeenCalled(), patience)
+  const added = Array.from({ length: 20 }, () => a.stock().counter('added').add(1))
+  await Promise.all([...added, a.stock().put('k', 1), a.stock().get('other'), a.cluster.close()])
+  expect(await held).toMatchObject({ code: 'lock-lost' })
+  expect((await b.stock().getMany(['added', 'k'])).map(({ value }) => value)).toEqual([20, 1])
+  expect(await b.cluster.lock('job', () => 'free', options)).toBe('free')
 })
 
 it('uploads the existing data of a bucket before another host may use it, even across a restart', async () => {
