@@ -136,17 +136,13 @@ it('an inquiry does not wait for a third primary that hangs', () => {
   expect(world.now() - sentAt).toBeLessThan(2_200)
 })
 
-it('a slow inquiry survives short pauses of a primary', () => {
-  const { world, add, resultOf, others, decider, stallAfterWrite } = scenario(plain)
-  const [first, former] = [add(), decider()]
+it('an inquiry of over a second survives a primary that is unhealthy for less than that', () => {
+  const { world, add, resultOf, others, stallAfterWrite } = scenario(plain)
+  const [third] = others()
+  const first = add()
   stallAfterWrite(1_000)
-  world.pass(900)
-  const third = others().find((node) => node !== former)
-  world.network.clog(third, 0, 3_000)
-  for (let pauses = 0; pauses < 3; pauses++) {
-    world.pause(third, 700)
-    world.pass(1_000)
-  }
+  world.pass(600)
+  world.pause(third, 1_200)
   expect(resultOf(first)).toBe(2)
 })
 
