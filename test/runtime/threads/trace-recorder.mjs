@@ -155,8 +155,8 @@ class Trace {
    * Wraps a source of values. Reads from outside the dispatcher, such as for status reports, are not inputs.
    */
   drawn(t, draw) {
-    return () => {
-      const value = draw()
+    return (...args) => {
+      const value = draw(...args)
       if (this.inside) this.note({ t, value })
       return value
     }
@@ -175,6 +175,7 @@ class Trace {
       random: this.drawn('random', ports.random),
       isIdle: this.drawn('idle', ports.isIdle),
       peers: this.drawn('peers', ports.peers),
+      keepers: { hasHintsBeside: this.drawn('hints', (...args) => ports.keepers.hasHintsBeside(...args)) },
       post: (envelope) => {
         const bytes = encode(envelope)
         const posted = ports.post(envelope)

@@ -65,6 +65,7 @@ type Line =
   | { readonly t: 'now'; readonly value: number }
   | { readonly t: 'wall'; readonly value: number }
   | { readonly t: 'idle'; readonly value: boolean }
+  | { readonly t: 'hints'; readonly value: boolean }
   | { readonly t: 'random'; readonly value: number }
   | { readonly t: 'peers'; readonly value: readonly number[] }
   | { readonly t: 'post'; readonly bytes: string; readonly posted: Posted }
@@ -142,6 +143,8 @@ export class Replay implements SimNodeWorld {
     this.copies = first.copies
     this.memoryBytes = memoryBytes
     this.serving = new ServingTable(createServingTable(this.ring.partitions), this.ring.partitions)
+    // Other nodes write this part of the table.
+    this.serving.hasHintsBeside = () => this.take('hints').value
     this.antiEntropyEveryMs = first.antiEntropyEveryMs
     this.reapAfterMs = first.reapAfterMs
     this.gossipEveryMs = first.everyMs
