@@ -12,4 +12,12 @@ const clock = {
 }
 
 const engine = new SimulatedHome({ clock, random: Math.random })
-export const home = { host: 'shared', home: engine.connect('shared'), join: true, closeTimeoutMs: 60_000 }
+export const home = {
+  host: 'shared',
+  /** A failed open closes its connection, so each attempt gets a new one. */
+  get home() {
+    return engine.connect('shared')
+  },
+  join: true,
+  closeTimeoutMs: 60_000,
+}
