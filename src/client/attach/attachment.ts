@@ -188,6 +188,7 @@ export class Attachment {
       activity: options.activity,
       home: this.homeOf(welcome, options),
       intercept: (envelope) => this.intercept(gate, envelope),
+      unstored: this.unstored,
       observer: this.published,
       relay,
     })

@@ -11,6 +11,7 @@ import type { Buckets } from '../catalog/buckets.js'
 import type { Given } from '../catalog/given-properties.js'
 import { isPlainCache } from '../catalog/internal-buckets.js'
 import { refusedPut } from '../catalog/write-gate.js'
+import type { UnstoredProperties } from '../requests/deferred-requests.js'
 import type { Failure } from './handle.js'
 
 /** The reason why the owning thread did not store the properties, and the properties that it has instead. */
@@ -51,7 +52,7 @@ export interface UnstoredPorts {
   readonly logError: (text: string) => void
 }
 
-export class UnstoredBuckets {
+export class UnstoredBuckets implements UnstoredProperties {
   private readonly unstored = new Map<string, Unstored>()
 
   constructor(private readonly ports: UnstoredPorts) {}
@@ -104,6 +105,16 @@ export class UnstoredBuckets {
     bucket.waiting.push(envelope)
     this.storeNext(name, bucket)
     return true
+  }
+
+  retry(name: string): void {
+    const bucket = this.unstored.get(name)
+    if (bucket !== undefined) this.storeNext(name, bucket)
+  }
+
+  failureOf(name: string): NotStored | undefined {
+    const bucket = this.unstored.get(name)
+    return bucket?.isInFlight ? undefined : bucket?.failure
   }
 
   /** Hands the changes to this attachment's replacement. `Requests` moves or fails the waiting requests. */

@@ -43,6 +43,7 @@ import { bucketOfRequest, isCatchingUp, progressOf } from '../home/catching-up.j
 import { routeToHome } from '../home/exact/route.js'
 import type { HomeLink } from '../home/home-link.js'
 import { logDecisions } from '../operator/logged-events.js'
+import type { UnstoredProperties } from '../requests/deferred-requests.js'
 import { Flow } from '../requests/flow.js'
 import { Meter } from '../requests/meter.js'
 import type { RequestObserver } from '../requests/open-requests.js'
@@ -72,6 +73,7 @@ interface ClientThreadOptions {
   readonly outside?: (envelope: Envelope) => void
   /** Sees every request before it is sent. If it returns true, it has taken the request over. */
   readonly intercept: (envelope: Envelope) => boolean
+  readonly unstored?: UnstoredProperties
   readonly observer?: RequestObserver | undefined
   readonly more?: Partial<ClientPorts>
   /** The heartbeat timer with which the owning thread monitors the nodes. */
@@ -130,13 +132,14 @@ export class ClientThread {
   }
 
   private createRequests(): Requests {
-    const { thread, intercept, observer, home } = this.options
+    const { thread, intercept, observer, home, unstored } = this.options
     const path: RequestPath = {
       deliver: (envelope) => intercept(envelope) || this.deliver(envelope),
       gateway: () => this.gateway(),
       ended: (gateway, isInTime) => this.gateways.ended(this.dispatcher.gateway, gateway, isInTime, now()),
       passLock: (message, deadline) => passLock(this.core, message, deadline),
       gate: home && {
+        unstored,
         bucketOf: bucketOfRequest,
         isCatchingUp: (bucket) => isCatchingUp(this.core.current, bucket),
         progress: () => progressOf(home),

@@ -2,6 +2,7 @@
 //
 // Invariant: the requests of a bucket are sent in the order of their calls, and none after its deadline.
 
+import type { ErrorCode } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import type { Message } from '../../core/protocol/envelope.js'
 import { now, setTimeout } from '../../runtime/threads/clock.js'
@@ -9,7 +10,21 @@ import type { OpenRequest } from './open-request.js'
 
 const pollMs: Millis = 5
 
+interface StoreFailure {
+  readonly code: ErrorCode
+  readonly reason: string
+}
+
+/** The properties that an attached thread has yet to store. A bucket cannot catch up before that. */
+export interface UnstoredProperties {
+  /** Starts another attempt, if the last one has failed. */
+  retry(bucket: string): void
+  /** Returns the failure of the last attempt, unless another one is in flight. */
+  failureOf(bucket: string): StoreFailure | undefined
+}
+
 export interface ReadinessGate {
+  readonly unstored?: UnstoredProperties | undefined
   readonly bucketOf: (message: Message) => string | undefined
   readonly isCatchingUp: (bucket: string) => boolean
   /** Describes the progress, for an error message. */
@@ -20,6 +35,7 @@ interface DeferredPorts {
   /** False if the request has ended, for example through its signal. */
   readonly isOpen: (open: OpenRequest) => boolean
   readonly send: (open: OpenRequest) => void
+  readonly refuse: (open: OpenRequest, failure: StoreFailure) => void
   readonly expire: (open: OpenRequest) => void
 }
 
@@ -38,6 +54,7 @@ export class DeferredRequests {
     const waiting = this.byBucket.get(bucket)
     if (waiting === undefined && !this.gate.isCatchingUp(bucket)) return false
     open.isDeferred = true
+    this.gate.unstored?.retry(bucket)
     if (waiting === undefined) this.wait(bucket, [open])
     else waiting.push(open)
     return true
@@ -57,14 +74,16 @@ export class DeferredRequests {
   }
 
   private review(bucket: string): void {
-    const { isOpen, send, expire } = this.ports
+    const { isOpen, send, refuse, expire } = this.ports
     const at = now()
     const remaining: OpenRequest[] = []
     const mustWait = this.gate.isCatchingUp(bucket)
+    const failure = mustWait ? this.gate.unstored?.failureOf(bucket) : undefined
     // A request that ends lets the next write of its key start, which joins the list during this loop.
     for (const open of this.byBucket.get(bucket) ?? []) {
       if (!open.isDeferred || !isOpen(open)) continue
       if (at >= open.envelope.deadline) expire(open)
+      else if (failure !== undefined) refuse(open, failure)
       else if (mustWait) remaining.push(open)
       else {
         open.isDeferred = false
