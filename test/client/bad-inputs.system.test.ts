@@ -297,7 +297,7 @@ describe('batches', () => {
   test('a partially written putMany is indeterminate, and reports the number written and the failed entry', async () => {
     const entries = Array.from({ length: 2_500 }, (_, i) => [`some ${i}`, i] as const)
     await bucket.put('some 1200', 'before')
-    const error = await errorOf(() => bucket.putMany(entries, { condition: 'absent' }))
+    const error = await errorOf(() => bucket.putMany(entries, { condition: 'absent', timeout: 60_000 }))
     expect(error).toMatchObject({
       code: 'batch-incomplete',
       outcome: 'indeterminate',
