@@ -118,12 +118,12 @@ it.skipIf(!hasNats)(
     await load.finish(hosts[0])
     const { total, counters, errors } = load
     report({
-        total,
-        adds: counters.add.highest,
-        updates: counters.update.highest,
-        locks: load.tenures.length,
-        errors,
-      })
+      total,
+      adds: counters.add.highest,
+      updates: counters.update.highest,
+      locks: load.tenures.length,
+      errors,
+    })
     expect(load.problems()).toEqual([])
   },
 )
