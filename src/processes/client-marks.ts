@@ -1,6 +1,6 @@
 // Marks the client protocol of each attached thread with a locked file, `client-PROTOCOL-ID`. The marks
 // outlive a holder, so an incompatible process cannot take the directory while the others are reconnecting.
-// The options that the thread has passed are in `client-PROTOCOL-ID.options`, for whoever starts the next
+// The options that the thread has passed are in `client-PROTOCOL-ID.options`, for the start of the next
 // holder. That is a separate file because Windows does not let others read a locked one.
 //
 // Invariant: a mark and its options count only while the mark is locked. A thread that cannot create one, as
