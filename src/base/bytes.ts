@@ -289,6 +289,13 @@ export class Reader {
     throw new Malformed('number too long')
   }
 
+  /** Reads a count of items of at least `bytesMin` bytes each. Throws `Malformed` if too few bytes remain. */
+  count(bytesMin: number): number {
+    const count = this.varint()
+    if (count * bytesMin > this.rest) throw new Malformed('unexpected end of data')
+    return count
+  }
+
   /** Returns a view of the next `count` bytes. */
   raw(count: number): Buffer {
     const at = this.take(count)

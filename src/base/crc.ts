@@ -3,7 +3,7 @@
 // calling zlib and creating the view for it would take longer. Long inputs go to zlib.
 
 import { crc32 as zlibCrc32 } from 'node:zlib'
-import { int32At } from './bytes.js'
+import { int32At, type Writer } from './bytes.js'
 
 /** The CRC-32 of any bytes followed by their own CRC-32. */
 export const residue = 0x2144df1c
@@ -127,4 +127,15 @@ export function crc32Reseeded(sum: number, begin: number, other: number, length:
   for (let power = 0, left = length; left > 0; power++, left >>>= 1)
     if ((left & 1) !== 0) difference = shift(shiftOf(power), difference)
   return (sum ^ difference) >>> 0
+}
+
+/** Appends the CRC of all that the writer holds, and returns a copy of the result. */
+export function sealed(writer: Writer): Uint8Array {
+  writer.u32(crc32(writer.bytes, 0, 0, writer.length))
+  return writer.copy()
+}
+
+/** Whether the last four bytes are the CRC of the others. */
+export function isSealed(bytes: Uint8Array): boolean {
+  return bytes.length >= 4 && crc32(bytes) === residue
 }

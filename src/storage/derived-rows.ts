@@ -7,8 +7,8 @@
 //
 // Earlier releases ignore these rows and do not maintain them. Every start verifies them before it uses them.
 
-import { crc32 } from 'node:zlib'
 import { Reader, Writer } from '../base/bytes.js'
+import { sealed } from '../base/crc.js'
 import type { Key, Millis, Partition } from '../base/units.js'
 import { type Bounds, sequenceName } from './row-keys.js'
 import type { RowKey } from './store.js'
@@ -83,16 +83,10 @@ export function encodeKeys(keys: readonly HashedKey[]): Uint8Array {
     writer.varint(key.length)
     writer.latin1(key)
   }
-  writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
-  return writer.copy()
+  return sealed(writer)
 }
 
-export function hasValidKeys(value: Uint8Array): boolean {
-  const end = value.length - 4
-  return end >= 0 && new Reader(value, end).u32() === crc32(value.subarray(0, end))
-}
-
-/** Returns the keys whose hashes `isWanted` accepts. The row must have passed `hasValidKeys`. */
+/** Returns the keys whose hashes `isWanted` accepts. The row must have passed `isSealed`. */
 export function selectKeys(value: Uint8Array, isWanted: (hash: number) => boolean): Key[] {
   const keys: Key[] = []
   const reader = new Reader(value, 0, value.length - 4)

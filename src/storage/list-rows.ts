@@ -9,8 +9,8 @@
 // The final NUL does not change the order of entries. It lets a walk, which excludes its bounds, start at an
 // entry.
 
-import { crc32 } from 'node:zlib'
 import { float64At, Malformed, Reader, Writer } from '../base/bytes.js'
+import { isSealed, sealed } from '../base/crc.js'
 import type { Incarnation, Millis } from '../base/units.js'
 import { type Bounds as EntryBounds, end } from '../core/indexing/pages.js'
 import type { IndexEntry } from '../core/indexing/sorted-list.js'
@@ -101,7 +101,7 @@ function pastPrefix(bound: string): RowKey | undefined {
 export function headerWrite({ id, prefix, fields, built, unusedSince }: ListHeader): Write {
   writer.reset()
   writer.raw(Buffer.from(JSON.stringify({ id, prefix, fields, built, unusedSince })))
-  return { row: headerRow(id), value: sealed() }
+  return { row: headerRow(id), value: sealed(writer) }
 }
 
 /** Throws `Malformed` if the row is not an intact header. */
@@ -120,7 +120,7 @@ export function ownerWrite(previous: Incarnation, present: Incarnation): Write {
   writer.u8(format)
   writer.f64(previous)
   writer.f64(present)
-  return { row: ownerRow, value: sealed() }
+  return { row: ownerRow, value: sealed(writer) }
 }
 
 /** Throws `Malformed` if the row is corrupt. */
@@ -129,14 +129,7 @@ export function isOwner(value: Uint8Array, incarnation: Incarnation): boolean {
   return reader.u8() === format && [reader.f64(), reader.f64()].includes(incarnation)
 }
 
-function sealed(): Uint8Array {
-  writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
-  return writer.copy()
-}
-
 function unsealed(value: Uint8Array): Uint8Array {
-  const body = value.subarray(0, -4)
-  if (value.length <= 4 || new Reader(value, body.length).u32() !== crc32(body))
-    throw new Malformed('invalid row of a list')
-  return body
+  if (value.length <= 4 || !isSealed(value)) throw new Malformed('invalid row of a list')
+  return value.subarray(0, -4)
 }

@@ -1,8 +1,8 @@
 // The meta row of a node's store, which is written with every batch. It tells the next incarnation which
 // incarnation wrote last, how many batches there were, and from when writes may be missing (recovery.ts).
 
-import { crc32 } from 'node:zlib'
 import { Malformed, Reader, Writer } from '../base/bytes.js'
+import { isSealed, sealed } from '../base/crc.js'
 import type { Incarnation, Millis } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
 import { clockTimestamp } from '../core/versions/timestamp.js'
@@ -66,8 +66,7 @@ export function encodeMeta(meta: Meta): Uint8Array {
   writer.varint(hasPurged ? Math.max(1, peers.length) : peers.length)
   if (hasPurged) writer.varint(Math.min(Math.ceil(purgedUntil) + 1, Number.MAX_SAFE_INTEGER))
   for (let node = hasPurged ? 1 : 0; node < peers.length; node++) writer.varint(peers[node] ?? 0)
-  writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
-  return writer.copy()
+  return sealed(writer)
 }
 
 /** Throws `Malformed` if the bytes are corrupt. */
@@ -85,8 +84,7 @@ export function decodeMeta(bytes: Uint8Array): Meta {
   const count = reader.varint()
   if (count > reader.rest) throw new Malformed('incomplete meta row')
   for (let node = 0; node < count; node++) peers.push(reader.varint())
-  const body = bytes.subarray(0, bytes.length - 4)
-  if (reader.u32() !== crc32(body) || reader.rest !== 0) throw new Malformed('invalid meta row')
+  if (reader.rest !== 4 || !isSealed(bytes)) throw new Malformed('invalid meta row')
   const purgedUntil = (peers[0] ?? 0) - 1
   peers.fill(0, 0, 1)
   const meta = { incarnation, sequence, storedUntil, stampFloor, clean, peers }

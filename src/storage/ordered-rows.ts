@@ -5,6 +5,7 @@
 // Invariants: no chunk is empty, all names in a chunk sort before those in the next, and each name appears
 // once.
 
+import { lowerBound } from '../base/binary-search.js'
 import type { RowKey } from './store.js'
 
 const chunkKeysMax = 512
@@ -21,7 +22,7 @@ export class OrderedRows {
     }
     const at = this.chunkOf(row)
     const chunk = chunks[at] as RowKey[]
-    chunk.splice(firstNotBefore(chunk, row), 0, row)
+    chunk.splice(lowerBound(chunk, row), 0, row)
     if (chunk.length > chunkKeysMax) chunks.splice(at + 1, 0, chunk.splice(chunkKeysMax >>> 1))
   }
 
@@ -29,7 +30,7 @@ export class OrderedRows {
   remove(row: RowKey): void {
     const at = this.chunkOf(row)
     const chunk = this.chunks[at] as RowKey[]
-    chunk.splice(firstNotBefore(chunk, row), 1)
+    chunk.splice(lowerBound(chunk, row), 1)
     if (chunk.length === 0) this.chunks.splice(at, 1)
   }
 
@@ -39,7 +40,7 @@ export class OrderedRows {
     const { chunks } = this
     if (chunks.length === 0) return found
     let at = this.chunkOf(from)
-    let index = firstNotBefore(chunks[at] as RowKey[], from)
+    let index = lowerBound(chunks[at] as RowKey[], from)
     for (; at < chunks.length; at++, index = 0) {
       const chunk = chunks[at] as RowKey[]
       for (; index < chunk.length; index++) {
@@ -57,7 +58,7 @@ export class OrderedRows {
     const { chunks } = this
     if (chunks.length === 0) return found
     let at = this.chunkOf(before)
-    let index = firstNotBefore(chunks[at] as RowKey[], before)
+    let index = lowerBound(chunks[at] as RowKey[], before)
     while (found.length < limit) {
       if (index === 0) {
         if (at === 0) break
@@ -82,16 +83,4 @@ export class OrderedRows {
     }
     return low === 0 ? 0 : low - 1
   }
-}
-
-/** Returns the index of the first name that does not sort before `row`. */
-export function firstNotBefore(chunk: readonly RowKey[], row: RowKey): number {
-  let low = 0
-  let high = chunk.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if ((chunk[middle] as RowKey) < row) low = middle + 1
-    else high = middle
-  }
-  return low
 }

@@ -7,8 +7,8 @@
 //     't' 'd' sequence (7 bytes)    the changes of one batch: u32 slot, u16 leaf, u32, u32 each, crc32
 //     't' 'u' partition (2 bytes)   this partition's tree rows are unsound: reread its objects
 
-import { crc32 } from 'node:zlib'
 import { Malformed, Reader, Writer } from '../base/bytes.js'
+import { isSealed, sealed } from '../base/crc.js'
 import type { Partition } from '../base/units.js'
 import { sequenceName } from './row-keys.js'
 import type { RowKey } from './store.js'
@@ -65,7 +65,7 @@ export function isMarker(bytes: Uint8Array, partitions: number, leaves: number):
 export function encodeLeaves(words: Uint32Array): Uint8Array {
   writer.reset()
   for (const word of words) writer.u32(word)
-  return sealed()
+  return sealed(writer)
 }
 
 export function decodeLeaves(bytes: Uint8Array, leaves: number): Uint32Array {
@@ -112,7 +112,7 @@ export class LeafChanges {
       writer.u32(this.words[at + 2] as number)
       writer.u32(this.words[at + 3] as number)
     }
-    return sealed()
+    return sealed(writer)
   }
 }
 
@@ -125,15 +125,7 @@ export function decodeChanges(bytes: Uint8Array): LeafChange[] {
   return changes
 }
 
-function sealed(): Uint8Array {
-  writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
-  return writer.copy()
-}
-
 function opened(bytes: Uint8Array): Reader {
-  const end = bytes.length - 4
-  if (end < 0 || new Reader(bytes, end).u32() !== crc32(bytes.subarray(0, end))) {
-    throw new Malformed('invalid hash tree row')
-  }
-  return new Reader(bytes, 0, end)
+  if (!isSealed(bytes)) throw new Malformed('invalid hash tree row')
+  return new Reader(bytes, 0, bytes.length - 4)
 }

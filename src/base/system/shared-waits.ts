@@ -2,7 +2,8 @@
 // same process. Each waiting thread also sets a mark in shared memory for the words that it waits on, so that
 // a thread in another process knows whose pipe to write to:
 //
-//     waiting thread: set the mark, then read the word waking thread: change the word, then read the marks
+//     waiting thread: set the mark, then read the word
+//     waking thread:  change the word, then read the marks
 //
 // Invariant: no wake-up is lost, because all four steps are sequentially consistent. Spurious wake-ups are
 // possible, because a mark has only 32 bits, which the words share.

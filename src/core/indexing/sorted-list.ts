@@ -10,6 +10,7 @@
 // Invariants: every entry in memory belongs to the list. The counts and `lastEnd` of a piece cover all of its
 // entries, whether or not they are in memory.
 
+import { lowerBound } from '../../base/binary-search.js'
 import type { Millis } from '../../base/units.js'
 import { addCounts, countEntry, type EntryCounts, emptyCounts, type Slots, totalOf } from './counts.js'
 import { type Bounds, end, type Page } from './pages.js'
@@ -320,16 +321,4 @@ function merge(lower: Piece, upper: Piece, { isForced, wall }: UnloadOptions): b
   lower.lastEnd = lastEnd
   if (lower.counts !== undefined) addCounts(lower.counts, upper.counts as EntryCounts)
   return true
-}
-
-/** The position of the first entry that is not less than `entry`. */
-function lowerBound(entries: readonly string[], entry: string): number {
-  let low = 0
-  let high = entries.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if ((entries[middle] as string) < entry) low = middle + 1
-    else high = middle
-  }
-  return low
 }

@@ -8,8 +8,8 @@
 // the two entries differ in content, and all nodes order them the same way.
 
 import { createHash } from 'node:crypto'
-import { crc32 } from 'node:zlib'
 import { Malformed, Reader, Writer } from '../../base/bytes.js'
+import { isSealed, sealed } from '../../base/crc.js'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -238,8 +238,7 @@ export function encodeHistory(history: History): Uint8Array {
     writer.varint(entry.changes.length)
     for (const change of entry.changes) writeChange(writer, change)
   }
-  writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
-  return writer.copy()
+  return sealed(writer)
 }
 
 /** Throws `Malformed` for anything that `encodeHistory` does not write. */
@@ -255,8 +254,7 @@ export function decodeHistory(bytes: Uint8Array): History {
     if (last !== undefined && compareEntries(last, entry) >= 0) throw new Malformed('entries not in order')
     entries.push(entry)
   }
-  const body = bytes.subarray(0, reader.at)
-  if (reader.u32() !== crc32(body) || reader.rest !== 0) throw new Malformed('invalid history')
+  if (reader.rest !== 4 || !isSealed(bytes)) throw new Malformed('invalid history')
   return { entries }
 }
 

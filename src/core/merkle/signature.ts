@@ -7,6 +7,8 @@
 // Invariant: equal bytes under equal keys have equal signatures. Two different objects collide with a
 // probability of about 2^-64, and at worst 2^-32. A read still detects such a difference.
 
+import { int32At } from '../../base/bytes.js'
+
 /** An object's signature. (0, 0) means that there is no object. */
 export interface Signature {
   high: number
@@ -36,9 +38,9 @@ export function signAt(
   into: Signature,
 ): void {
   const length = end - start
-  const sum = length >= 4 ? word(bytes, end - 4) : 0
-  const early = length >= fewestBytes ? word(bytes, start + 4) : 0
-  const later = length >= fewestBytes ? word(bytes, start + 8) : 0
+  const sum = length >= 4 ? int32At(bytes, end - 4) : 0
+  const early = length >= fewestBytes ? int32At(bytes, start + 4) : 0
+  const later = length >= fewestBytes ? int32At(bytes, start + 8) : 0
   let high = mix(sum ^ 0x9e3779b9)
   high = mix(high ^ early)
   high = mix(high ^ keyHash)
@@ -48,17 +50,6 @@ export function signAt(
   into.high = high
   // (0, 0) is reserved.
   into.low = (low | Number((high | low) === 0)) >>> 0
-}
-
-/** Reads a little-endian 32-bit word. */
-export function word(bytes: Uint8Array, at: number): number {
-  return (
-    ((bytes[at] as number) |
-      ((bytes[at + 1] as number) << 8) |
-      ((bytes[at + 2] as number) << 16) |
-      ((bytes[at + 3] as number) << 24)) >>>
-    0
-  )
 }
 
 /** The finalizer of MurmurHash3: each input bit flips half of the output bits on average. */

@@ -17,8 +17,6 @@
 // Nearly every object in a cache or session store is of kind 1, which is small, fast to decode, and
 // comparable without decoding.
 
-import { Malformed, type Reader } from '../../base/bytes.js'
-
 export const format = 1
 export const anyKind = 0
 export const latestKind = 1
@@ -39,10 +37,3 @@ export const dotCounterAt = stampAt + 16
 /** The minimum sizes of a clock entry and a sibling, used to validate a count before allocating for it. */
 export const entryBytesMin = 13
 export const siblingBytesMin = 13
-
-/** Reads a count of items of at least `bytesMin` bytes each. Throws `Malformed` if too few bytes remain. */
-export function bounded(reader: Reader, bytesMin: number): number {
-  const count = reader.varint()
-  if (count * bytesMin > reader.rest) throw new Malformed('unexpected end of data')
-  return count
-}

@@ -6,6 +6,7 @@ import { RingspunError } from '../../base/errors.js'
 import type { AnyWorkload, Workload, WorkloadKind, WorkloadSettings } from './workload.js'
 import { cache, diurnal, facebook, hotKey } from './workloads/cache.js'
 import { makeCommands, type Template } from './workloads/commands.js'
+import { unknownParameter } from './workloads/parameters.js'
 import { cart, catalogue, session } from './workloads/services.js'
 import { ycsb } from './workloads/ycsb.js'
 import { readYcsbFile, type YcsbFile } from './workloads/ycsb-file.js'
@@ -50,25 +51,15 @@ export async function findWorkload(source: string, parameters: Parameters): Prom
   const file = findYcsbFile(source, parameters)
   if (file !== undefined) return file.kind
   const kind = /[./\\]/.test(source) ? await load(source) : named(source)
-  checkParameters(source, kind, parameters)
+  const known = Object.keys(kind.parameters ?? {})
+  for (const name of Object.keys(parameters))
+    if (!known.includes(name)) throw unknownParameter(source, name, known)
   return kind
 }
 
 /** Returns the workload's name for reports. */
 export function workloadNameOf(workload: string | object): string {
   return typeof workload === 'string' ? workload : 'an object'
-}
-
-function checkParameters(source: string, { parameters = {} }: WorkloadKind, given: object): void {
-  const names = Object.keys(parameters)
-  for (const name of Object.keys(given)) {
-    if (names.includes(name)) continue
-    const near = closest(name, names)
-    const known = names.length === 0 ? 'it has none' : `it has ${names.join(', ')}`
-    const remedy = near === undefined ? known : `did you mean ${near}?`
-    const reason = `the workload ${source} has no parameter ${JSON.stringify(name)}: ${remedy}`
-    throw new RingspunError('option-unknown', reason, { option: name })
-  }
 }
 
 async function load(source: string): Promise<WorkloadKind> {

@@ -10,6 +10,7 @@
 // exactly once.
 
 import { assert } from '../../base/assert.js'
+import { firstWhere } from '../../base/binary-search.js'
 import type { Random } from '../../base/random.js'
 import type { NodeId } from '../../base/units.js'
 import { placeOwners } from '../../core/ring/placement.js'
@@ -140,14 +141,8 @@ function drawTokens(nodes: readonly NodeId[], each: number, random: Random): Tok
 
 /** Returns the index of the first token at or clockwise after `position`. */
 function firstToken({ positions }: Tokens, position: number): number {
-  let low = 0
-  let high = positions.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if ((positions[middle] as number) < position) low = middle + 1
-    else high = middle
-  }
-  return low === positions.length ? 0 : low
+  const at = firstWhere(positions, (token) => token >= position)
+  return at === positions.length ? 0 : at
 }
 
 /** Lists the distinct nodes clockwise from an index. Nodes without partitions come last. */

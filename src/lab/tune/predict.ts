@@ -9,6 +9,7 @@
 // all replicas if write quorums overlap (2w > n) and the bucket is last-write-wins. Otherwise it goes through
 // a coordinator.
 
+import { firstWhere } from '../../base/binary-search.js'
 import type { Millis } from '../../base/units.js'
 import type { Conflicts } from '../../core/versions/object.js'
 
@@ -105,14 +106,8 @@ export function missedTimes(puts: readonly PutTiming[], r: number): Float64Array
 
 /** Returns the fraction of values that are greater than `value`. `sorted` must be in ascending order. */
 export function shareAbove(sorted: Float64Array, value: number): number {
-  let low = 0
-  let high = sorted.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if ((sorted[middle] as number) > value) high = middle
-    else low = middle + 1
-  }
-  return sorted.length === 0 ? 0 : (sorted.length - low) / sorted.length
+  const first = firstWhere(sorted, (each) => each > value)
+  return sorted.length === 0 ? 0 : (sorted.length - first) / sorted.length
 }
 
 /**

@@ -3,6 +3,7 @@
 //
 // Invariant: a page has every hint within its bounds that existed from the start of the listing until now.
 
+import { firstWhere } from '../../base/binary-search.js'
 import { copyBytes } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis, NodeId } from '../../base/units.js'
@@ -170,11 +171,6 @@ export class HintPages {
 
 /** Returns at most a page of the sorted names that lie within the bounds. */
 function firstWithin(names: readonly RowKey[], { after, before }: Bounds): RowKey[] {
-  let low = 0
-  for (let high = names.length; low < high; ) {
-    const middle = (low + high) >>> 1
-    if ((names[middle] as RowKey) > after) high = middle
-    else low = middle + 1
-  }
-  return names.slice(low, low + pageRows).filter((name) => name < before)
+  const first = firstWhere(names, (name) => name > after)
+  return names.slice(first, first + pageRows).filter((name) => name < before)
 }

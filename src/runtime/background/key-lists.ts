@@ -4,6 +4,7 @@
 //
 // Invariant: a page contains exactly the keys that are in memory during the turn that builds it.
 
+import { firstWhere } from '../../base/binary-search.js'
 import { copyBytes, latin1Slice, viewOf, Writer } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
@@ -235,12 +236,5 @@ export function livenessAt(
 
 /** The index of the first key that is greater than `after`. */
 function placeAfter(keys: readonly string[], after: string): number {
-  let low = 0
-  let high = keys.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if ((keys[middle] as string) <= after) low = middle + 1
-    else high = middle
-  }
-  return low
+  return firstWhere(keys, (key) => key > after)
 }

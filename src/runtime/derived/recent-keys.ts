@@ -5,14 +5,9 @@
 // The keys are only an optimization: the hash trees prove whether they explain a difference. A missing or
 // outdated row costs time, never correctness.
 
+import { isSealed } from '../../base/crc.js'
 import type { Key } from '../../base/units.js'
-import {
-  encodeKeys,
-  type HashedKey,
-  hasValidKeys,
-  recentRow,
-  selectKeys,
-} from '../../storage/derived-rows.js'
+import { encodeKeys, type HashedKey, recentRow, selectKeys } from '../../storage/derived-rows.js'
 import type { Row, RowKey, Write } from '../../storage/store.js'
 
 /** About 65,000 short keys, which is more than the mailboxes of a lagging replica can hold. */
@@ -35,7 +30,7 @@ export class RecentKeys {
 
   /** Adds a stored row. Rows must be restored in the order of their names. */
   restore(row: RowKey, value: Uint8Array): void {
-    this.add(row, hasValidKeys(value) ? value : encodeKeys([]))
+    this.add(row, isSealed(value) ? value : encodeKeys([]))
   }
 
   private add(row: RowKey, value: Uint8Array): void {

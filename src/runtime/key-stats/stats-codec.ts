@@ -4,8 +4,8 @@
 // Invariant: the row is valid only for the batch that wrote it. Any later write invalidates it, even a write
 // by an older version of ringspun that does not know the row.
 
-import { crc32 } from 'node:zlib'
 import { Reader, Writer } from '../../base/bytes.js'
+import { isSealed, sealed } from '../../base/crc.js'
 import type { Incarnation, Millis } from '../../base/units.js'
 import type { RowKey } from '../../storage/store.js'
 import { BucketStats, never, type PartitionStats, Totals } from './partition-stats.js'
@@ -51,8 +51,7 @@ export function encodeKeyStats(
       writeStats(writer, stats, expiresFrom)
     })
   }
-  writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
-  return writer.copy()
+  return sealed(writer)
 }
 
 function writeStats(writer: Writer, stats: PartitionStats, expiresFrom: Millis): void {
@@ -111,8 +110,7 @@ export function encodeTotals(totals: Totals): Uint8Array {
   writeStats(writer, totals, never)
   writer.u32(totals.allHigh >>> 0)
   writer.u32(totals.allLow >>> 0)
-  writer.u32(crc32(writer.bytes.subarray(0, writer.length)))
-  return writer.copy()
+  return sealed(writer)
 }
 
 /** Returns undefined if the row is corrupt or has an unknown format. */
@@ -129,7 +127,7 @@ export function decodeTotals(row: Uint8Array): Totals | undefined {
 /** Returns a reader positioned after the format byte, or undefined if the checksum or format is wrong. */
 function readerOf(row: Uint8Array): Reader | undefined {
   const end = row.length - 4
-  if (end < 1 || new Reader(row, end).u32() !== crc32(row.subarray(0, end))) return undefined
+  if (end < 1 || !isSealed(row)) return undefined
   const reader = new Reader(row, 0, end)
   return reader.u8() === format ? reader : undefined
 }

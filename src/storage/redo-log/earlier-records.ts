@@ -1,9 +1,9 @@
 // The records that earlier incarnations left in the redo log's files. Only their names and positions are held
 // in memory, because the log may be hundreds of megabytes. A walk over them reads their bytes.
 
+import { lowerBound } from '../../base/binary-search.js'
 import { viewOf } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
-import { firstNotBefore } from '../ordered-rows.js'
 import type { Row, RowKey } from '../store.js'
 import type { LogFiles } from './log-files.js'
 
@@ -35,8 +35,8 @@ export class EarlierRecords {
   between(after: RowKey, before: RowKey, limit: number, backwards: boolean): LoggedRecord[] {
     const { records, names } = this
     // The first name after `after`.
-    const first = firstNotBefore(names, `${after}\0`)
-    const end = firstNotBefore(names, before)
+    const first = lowerBound(names, `${after}\0`)
+    const end = lowerBound(names, before)
     if (backwards) return records.slice(Math.max(first, end - limit), end).reverse()
     return records.slice(first, Math.min(end, first + limit))
   }

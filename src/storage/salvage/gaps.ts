@@ -3,6 +3,7 @@
 //
 // Invariant: a list of gaps is sorted, and its ranges neither overlap nor touch.
 
+import { firstWhere } from '../../base/binary-search.js'
 import type { Range } from '../redo-log/logged-store.js'
 import { endOfRows } from '../rocksdb/empty-ranges.js'
 import type { Bounds } from '../row-keys.js'
@@ -60,11 +61,5 @@ export function isInGap(gaps: readonly Range[], row: RowKey): boolean {
 }
 
 function firstEndingAfter(gaps: readonly Range[], row: RowKey): number {
-  let low = 0
-  for (let high = gaps.length; low < high; ) {
-    const middle = (low + high) >>> 1
-    if ((gaps[middle] as Range).to > row) high = middle
-    else low = middle + 1
-  }
-  return low
+  return firstWhere(gaps, ({ to }) => to > row)
 }

@@ -3,9 +3,9 @@
 //
 // Invariant: a window holds every row of its range that the log has changed.
 
+import { lowerBound } from '../../base/binary-search.js'
 import { isBytes } from '../../base/bytes.js'
 import { Heap } from '../../base/heap.js'
-import { firstNotBefore } from '../ordered-rows.js'
 import type { Range } from '../redo-log/logged-store.js'
 import type { RowKey } from '../store.js'
 import { allRows } from './gaps.js'
@@ -54,7 +54,7 @@ export class SortedChanges {
       if (this.last === undefined || from < this.last.from || from >= this.last.to)
         this.last = this.load(from)
       const { rows, changes, to } = this.last
-      for (let at = firstNotBefore(rows, from); at < rows.length && (rows[at] as RowKey) < range.to; at++)
+      for (let at = lowerBound(rows, from); at < rows.length && (rows[at] as RowKey) < range.to; at++)
         yield changes.get(rows[at] as RowKey) as RowChange
       from = to
     }

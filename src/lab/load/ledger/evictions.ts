@@ -3,6 +3,7 @@
 // Invariant: an eviction excuses one disappearance, of a key that its server could evict, after the key was
 // last confirmed. A key is lost only if no assignment of the evictions explains all disappearances.
 
+import { firstWhere } from '../../../base/binary-search.js'
 import type { EvictionRecord, Period } from '../targets/connection.js'
 
 /** The key had a value at some time after `from`, and had lost it by `until`. */
@@ -73,11 +74,6 @@ function take(unused: (Period & { count: number })[], period: Period): boolean {
 
 /** Returns the index of the first of the ordered periods that overlaps the given one, or -1. */
 function firstOverlap(periods: readonly Period[], { from, until }: Period): number {
-  let low = 0
-  for (let high = periods.length; low < high; ) {
-    const middle = (low + high) >>> 1
-    if ((periods[middle] as Period).until < from) low = middle + 1
-    else high = middle
-  }
-  return low < periods.length && (periods[low] as Period).from <= until ? low : -1
+  const at = firstWhere(periods, (period) => period.until >= from)
+  return at < periods.length && (periods[at] as Period).from <= until ? at : -1
 }

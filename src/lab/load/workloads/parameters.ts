@@ -82,7 +82,7 @@ export function readParameters<S extends ParameterTable>(
   return values as ValuesOf<S>
 }
 
-function unknownParameter(workload: string, name: string, known: readonly string[]): RingspunError {
+export function unknownParameter(workload: string, name: string, known: readonly string[]): RingspunError {
   const shown = name.slice(0, 40)
   const near = closest(shown, known)
   const all = known.length === 0 ? 'it has none' : `its parameters are ${known.join(', ')}`

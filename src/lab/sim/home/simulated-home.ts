@@ -2,6 +2,7 @@
 // `Home` interface permits: it may lose responses, accept two puts for one revision, stop responding, or be
 // rolled back.
 
+import { firstWhere } from '../../../base/binary-search.js'
 import { RingspunError } from '../../../base/errors.js'
 import type { Random } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
@@ -405,14 +406,7 @@ class StoredHome {
   }
 
   private indexAfter(revision: Revision): number {
-    let low = 0
-    let high = this.all.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if ((this.all[middle] as Stored).revision <= revision) low = middle + 1
-      else high = middle
-    }
-    return low
+    return firstWhere(this.all, (stored) => stored.revision > revision)
   }
 
   /** Discards everything that was stored after the revision. Revision 0 discards all data. */
