@@ -44,7 +44,6 @@ import { WatchService } from './watch/watch-service.js'
 export class NodeDispatcher implements Dispatcher {
   readonly counters: DispatcherCounters = {
     turns: 0,
-    messages: 0,
     puts: 0,
     gets: 0,
     replications: 0,
@@ -182,7 +181,6 @@ export class NodeDispatcher implements Dispatcher {
 
   /** Calls the actor, or holds the message until its object is in memory. */
   private readonly dispatch = (envelope: Envelope): void => {
-    this.counters.messages++
     if (this.cleanup.blocks(envelope) || this.router.refuseIfExpired(envelope)) return
     const { message, to } = envelope
     const { reads, backpressure } = this.engine

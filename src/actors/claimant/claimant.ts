@@ -30,7 +30,6 @@ export interface TransferState {
   receiverStartCount: number
   sourceStartCount: number
   begunAt: Millis
-  endedAt: Millis
   /** When the receiver last reported progress. */
   progressAt: Millis
   objects: number
@@ -212,7 +211,6 @@ function resumeChange(state: ClaimantState, turn: Turn): void {
         receiverStartCount: 0,
         sourceStartCount: 0,
         begunAt: 0,
-        endedAt: 0,
         progressAt: 0,
         objects: 0,
         bytes: 0,
@@ -345,7 +343,6 @@ function transferDone(state: ClaimantState, message: TransferDone, turn: Turn): 
   const each = state.transfers.get(transferKey(partition, place))
   if (each === undefined || each.stage === 'done') return
   each.stage = 'done'
-  each.endedAt = turn.now
   each.objects = objects
   each.bytes = bytes
   turn.count('transfers')

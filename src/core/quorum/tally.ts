@@ -107,11 +107,10 @@ export function readTally(n: number, r: number, pr = 0, mayLackHints = 0): ReadT
   }
 }
 
-export function noteRead(tally: ReadTally, index: number, complete: boolean, isPrimary = true): void {
+export function noteRead(tally: ReadTally, index: number, complete: boolean): void {
   const bit = 1 << index
   if (complete) tally.complete |= bit
   else tally.incomplete |= bit
-  if (!isPrimary) return
   tally.primariesResponded |= bit
   if (complete) tally.primariesComplete |= bit
 }

@@ -55,7 +55,8 @@ const orders = {
       bell.sleep(() => false)
       ringer.ring(to)
     })
-    bell.ref()
+    // A doorbell does not keep the event loop alive.
+    setInterval(() => {}, 60_000)
     bell.sleep(() => false)
   },
   takeLease({ name, thread, key }) {

@@ -15,7 +15,8 @@ const random = seededRandom(life, self)
 const exchange = channel && (await import(urls.exchange)).portRouterOver(channel)
 const ringer = new Ringer(bells, exchange)
 const bell = new Doorbell(bells, self, life, () => setImmediate(run))
-bell.ref()
+// A doorbell does not keep the event loop alive.
+setInterval(() => {}, 60_000)
 exchange?.onPort((line) => bell.listen(line))
 
 function run() {

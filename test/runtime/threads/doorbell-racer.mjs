@@ -15,7 +15,8 @@ const reader = new MailboxReader(into, 1024)
 const words = new Int32Array(rounds)
 const random = seededRandom(1)
 const bell = new Doorbell(bells, self, 1, () => setImmediate(run))
-bell.ref()
+// A doorbell does not keep the event loop alive.
+setInterval(() => {}, 60_000)
 let delay = 0
 let wasEarly = true
 

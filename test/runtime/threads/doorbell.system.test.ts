@@ -99,23 +99,16 @@ describe('a doorbell within one thread', () => {
     bell.close()
     ring(bells, 1)
     bell.sleep(() => true)
-    bell.ref()
     await onceAnotherWasWoken(bells)
     expect(heard).toBe(0)
   })
 
-  test('only a referenced doorbell keeps the process alive', () => {
+  test('a doorbell does not keep the process alive', () => {
     const timers = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
     const before = timers()
     const bell = new Doorbell(createDoorbells(), 1, 1, () => {})
     bell.sleep(idle)
     expect(timers()).toBe(before)
-    bell.ref()
-    expect(timers()).toBe(before + 1)
-    bell.unref()
-    expect(timers()).toBe(before)
-    bell.ref()
-    expect(timers()).toBe(before + 1)
     bell.close()
     expect(timers()).toBe(before)
   })
