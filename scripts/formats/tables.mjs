@@ -35,6 +35,7 @@ async function statusAndCounters() {
     fence: () => status.fence(2, 1),
     idle: () => Object.assign(status, { isIdle: true }),
     waking: () => Object.assign(status, { isIdle: false }),
+    'shift origin': () => Object.assign(status, { shiftOrigin: 7 }),
     awake: () => status.endWaking(),
   })
   const { counters } = status

@@ -1,91 +1,118 @@
-// The choice of the node that makes direct puts durable. The same node is used for a while, so that one fsync
-// serves many puts, but never a node whose log is stuck.
+// The choice of the node that makes direct puts durable. All gateways use the same node for a while, so that
+// one fsync serves many puts, but never a node whose log is stuck.
 
 import { describe, expect, it } from 'vitest'
 import {
   chooseLogWriters,
   logWriterResponded,
+  shiftMs,
   startLogRotation,
 } from '../../dist/actors/gateway/log-writers.js'
 import { preferenceList } from '../../dist/core/ring/preference.js'
 import { createRing } from '../../dist/core/ring/ring.js'
 
-const ringOf = (nodes: readonly number[]) =>
-  createRing({ epoch: 1, partitions: 64, copies: 3, nodes, hash: 'halfsip', seed: [1, 2] })
-const ring = ringOf([1, 2, 3])
+const times = <T>(length: number, each: (at: number) => T) => Array.from({ length }, (_, at) => each(at))
+const ringOf = (size: number) => {
+  const nodes = times(size, (at) => at + 1)
+  return createRing({ epoch: 1, partitions: 64, copies: 3, nodes, hash: 'halfsip', seed: [1, 2] })
+}
 
-/** Returns the log writers that are chosen for a sequence of puts at the given times. */
-function chosen(writers = startLogRotation(), times: readonly number[] = [0], dw = 1, of = ring): number[][] {
-  return times.map((now, i) => {
-    const list = preferenceList(of, (i * 7) % of.partitions)
-    const bits = chooseLogWriters(writers, of, list, 3, dw, now)
-    return list.filter((_, place) => ((bits >>> place) & 1) === 1)
-  })
+class Gateway {
+  ring = ringOf(3)
+  private readonly rotation = startLogRotation()
+  private puts = 0
+
+  constructor(readonly logShifts = { shiftOrigin: Number.POSITIVE_INFINITY }) {}
+
+  /** Returns the log writers of a put. Each put is for another partition. */
+  ask(now: number, dw = 1): number[] {
+    const { ring, rotation, logShifts } = this
+    const list = preferenceList(ring, (this.puts++ * 7) % ring.partitions)
+    const bits = chooseLogWriters(rotation, ring, list, 3, dw, { now, logShifts })
+    return list.filter((_, slot) => ((bits >>> slot) & 1) === 1)
+  }
+
+  respond(node: number, now: number): void {
+    logWriterResponded(this.rotation, node, { now, logShifts: this.logShifts })
+  }
+
+  /** Returns the log writer of a put that is acknowledged after `ms`. */
+  put(now: number, ms = 0): number {
+    const [node] = this.ask(now)
+    this.respond(node, now + ms)
+    return node
+  }
 }
 
 describe('when choosing the log writers of direct puts', () => {
   it('the puts of any keys go to one log for five seconds, even if they are far apart', () => {
-    const writers = startLogRotation()
-    const nodes = Array.from({ length: 300 }, (_, at) => {
-      const list = preferenceList(ring, at % ring.partitions)
-      const node = list[Math.log2(chooseLogWriters(writers, ring, list, 3, 1, at * 50))]
-      logWriterResponded(writers, node, at * 50)
-      return node
-    })
-    for (const part of [0, 1, 2]) {
-      expect(new Set(nodes.slice(part * 100, (part + 1) * 100)).size, `part ${part}`).toBe(1)
-    }
-    expect(new Set(nodes)).toEqual(new Set([1, 2, 3]))
+    const gateway = new Gateway()
+    const nodes = times(300, (at) => gateway.put(at * 50))
+    expect(nodes).toEqual([1, 2, 3].flatMap((node) => times(100, () => node)))
   })
 
   it('a log that does not respond for more than 10 ms is replaced, and one that responds is kept', () => {
-    const silent = startLogRotation()
-    const [[first], [same], [other]] = chosen(silent, [100, 105, 112]) as [number[], number[], number[]]
-    expect(same).toBe(first)
-    expect(other).not.toBe(first)
+    const silent = new Gateway()
+    expect([100, 105, 112].map((now) => silent.ask(now))).toEqual([[1], [1], [2]])
 
-    const heard = startLogRotation()
-    const [[before]] = chosen(heard, [100]) as [number[]]
-    logWriterResponded(heard, before as number, 101)
-    expect(chosen(heard, [115])).toEqual([[before]])
+    const gateway = new Gateway()
+    expect(gateway.put(100, 1)).toBe(1)
+    expect(gateway.ask(115)).toEqual([1])
     // Responses from other nodes prove nothing about this one.
-    for (const node of [1, 2, 3]) if (node !== before) logWriterResponded(heard, node, 116)
-    expect(chosen(heard, [126])).not.toEqual([[before]])
+    for (const node of [2, 3]) gateway.respond(node, 116)
+    expect(gateway.ask(126)).toEqual([2])
   })
 
   it('a slow log is replaced even if the puts do not overlap', () => {
-    const writers = startLogRotation()
-    const [[slow]] = chosen(writers, [0])
-    logWriterResponded(writers, slow, 400)
-    expect(chosen(writers, [500])).not.toEqual([[slow]])
+    const gateway = new Gateway()
+    expect([gateway.put(0, 400), gateway.put(500)]).toEqual([1, 2])
   })
 
-  it('exactly dw distinct replicas are chosen', () => {
-    const five = ringOf([1, 2, 3, 4, 5])
-    for (const [dw, of] of [
-      [0, ring],
-      [2, ring],
-      [3, ring],
-      [1, five],
-      [2, five],
-    ] as const) {
-      for (const nodes of chosen(
-        startLogRotation(),
-        Array.from({ length: 200 }, (_, i) => i * 3),
-        dw,
-        of,
-      )) {
-        expect(new Set(nodes).size).toBe(dw)
-      }
-    }
+  it('all gateways move to the same log after a stall, however many of them have noticed it', () => {
+    const logShifts = { shiftOrigin: Number.POSITIVE_INFINITY }
+    const gateways = times(4, () => new Gateway(logShifts))
+    for (const gateway of gateways.slice(1)) gateway.ask(0)
+    for (const gateway of gateways.slice(2)) expect(gateway.put(20)).toBe(2)
+    for (const gateway of gateways.slice(1)) gateway.respond(1, 400)
+    expect(gateways.map((gateway) => gateway.put(500))).toEqual([2, 2, 2, 2])
+  })
+
+  it('a stall is judged against the recent sync time, which one stall does not distort', () => {
+    const gateway = new Gateway()
+    times(40, (at) => gateway.put(at * 20, 20))
+    expect([1_000, 1_050, 1_070].map((now) => gateway.ask(now))).toEqual([[1], [1], [2]])
+    gateway.respond(2, 1_090)
+    gateway.respond(1, 4_000)
+    expect([4_000, 4_080].map((now) => gateway.ask(now))).toEqual([[2], [3]])
+  })
+
+  it('no shift is skipped while all logs are stalled, and a lost response is forgotten', () => {
+    const gateway = new Gateway()
+    expect(times(5, (at) => gateway.ask(at * 20))).toEqual([[1], [2], [3], [3], [3]])
+    expect(times(3, (at) => gateway.put((at + 2) * shiftMs + 100))).toEqual([2, 3, 1])
+  })
+
+  it('a node that is not a replica of the key does not count as stalled', () => {
+    const gateway = Object.assign(new Gateway(), { ring: ringOf(5) })
+    expect(new Set(times(64, (at) => gateway.put(at * 50)))).toEqual(new Set([1, 2, 3]))
+  })
+
+  it.each([
+    [0, 3],
+    [2, 3],
+    [3, 3],
+    [1, 5],
+    [2, 5],
+  ])('exactly %i distinct replicas are chosen from %i nodes', (dw, size) => {
+    const gateway = Object.assign(new Gateway(), { ring: ringOf(size) })
+    for (let at = 0; at < 200; at++) expect(new Set(gateway.ask(at * 3, dw)).size).toBe(dw)
   })
 
   it('a writer is still found after the ring has shrunk', () => {
-    const writers = startLogRotation()
-    const five = ringOf([1, 2, 3, 4, 5])
-    while (writers.node !== 5) chosen(writers, [writers.endsAt + 11], 1, five)
-    const [nodes] = chosen(writers, [writers.askedAt + 1]) as [number[]]
-    expect([1, 2, 3]).toContain(nodes[0])
-    expect(nodes).toHaveLength(1)
+    const gateway = Object.assign(new Gateway(), { ring: ringOf(5) })
+    gateway.put(0)
+    expect(times(5, () => gateway.ask(4 * shiftMs))).toContainEqual([5])
+    gateway.ring = ringOf(3)
+    expect(gateway.ask(4 * shiftMs + 1)).toEqual([2])
   })
 })

@@ -166,6 +166,7 @@ export class ClientThread {
       transitMsMax: transitMsOf(settings.reapAfterMs),
       incarnationInfo: new ClientIncarnation(this.status),
       keepers: new ServingTable(shared.serving, shared.partitions),
+      logShifts: this.status,
       deciders: new DeciderTable(shared.deciders),
       primaryCopies: (key, hash, n) => this.core.current.shared?.primaryCopies(key, hash, n),
       cores: availableParallelism(),

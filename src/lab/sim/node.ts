@@ -102,6 +102,7 @@ export interface SimNodeWorld {
   /** The pause between two comparisons of replicas, or 0 to disable them. */
   readonly antiEntropyEveryMs: Millis
   readonly isIdle: () => boolean
+  readonly logShifts: NodePorts['logShifts']
   readonly reapAfterMs: Millis
   readonly rarely: ((branch: RareBranch) => boolean) | undefined
   now(): Millis
@@ -281,6 +282,7 @@ export class SimNode {
       viewReceived: () => {},
       warms: world.warms,
       keepers: world.serving,
+      logShifts: world.logShifts,
       deciders: world.decidersOf(this),
       generations: world.generations,
       homes: world.homes,

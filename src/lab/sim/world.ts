@@ -73,6 +73,7 @@ export class World implements SimNodeWorld {
   readonly client: SimClient
   /** The table of what clients may read from each node's memory. `shared` is the reader that uses it. */
   readonly serving: ServingTable
+  readonly logShifts = { shiftOrigin: Number.POSITIVE_INFINITY }
   shared: SharedReads
   readonly deciders: DeciderTable
   /** See `WorldOptions.interrupts`. */
@@ -190,6 +191,7 @@ export class World implements SimNodeWorld {
       ...(this.rarely && { rarely: this.rarely }),
       incarnationInfo: clientIncarnation(this.draws, this.processRestarts + 1, this.nodes),
       keepers: this.serving,
+      logShifts: this.logShifts,
       deciders: this.decidersOf(undefined),
       primaryCopies: (key, hash, n) => {
         const objects = this.shared.primaryCopies(key, hash, n)

@@ -176,6 +176,11 @@ class Trace {
       isIdle: this.drawn('idle', ports.isIdle),
       peers: this.drawn('peers', ports.peers),
       keepers: { hasHintsBeside: this.drawn('hints', (...args) => ports.keepers.hasHintsBeside(...args)) },
+      logShifts: Object.defineProperty({}, 'shiftOrigin', {
+        // JSON has no Infinity.
+        get: this.drawn('shifts', () => Math.min(ports.logShifts.shiftOrigin, Number.MAX_VALUE)),
+        set: (shiftOrigin) => Object.assign(ports.logShifts, { shiftOrigin }),
+      }),
       post: (envelope) => {
         const bytes = encode(envelope)
         const posted = ports.post(envelope)

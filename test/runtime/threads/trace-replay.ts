@@ -66,6 +66,7 @@ type Line =
   | { readonly t: 'wall'; readonly value: number }
   | { readonly t: 'idle'; readonly value: boolean }
   | { readonly t: 'hints'; readonly value: boolean }
+  | { readonly t: 'shifts'; readonly value: number }
   | { readonly t: 'random'; readonly value: number }
   | { readonly t: 'peers'; readonly value: readonly number[] }
   | { readonly t: 'post'; readonly bytes: string; readonly posted: Posted }
@@ -120,6 +121,11 @@ export class Replay implements SimNodeWorld {
   readonly reapAfterMs: number
   readonly gossipEveryMs: number
   readonly isIdle = () => this.take('idle').value
+  /** Other gateways write this value too. */
+  readonly logShifts = Object.defineProperty({ shiftOrigin: 0 }, 'shiftOrigin', {
+    get: () => this.take('shifts').value,
+    set: () => {},
+  })
   readonly rarely = undefined
   /** The load never changes the n of a bucket. */
   readonly replicaCounts = undefined
