@@ -49,7 +49,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       },
     found: wrongEnd,
     only: ['deaths'],
-    near: 210,
+    near: 61,
   },
   {
     name: 'tombstones are forgotten before every host has heard of them',
@@ -58,7 +58,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     plant: () => () => Number.MAX_SAFE_INTEGER,
     found: ['back', ...wrongEnd],
     only: ['cuts', 'deaths'],
-    near: 3,
+    near: 10,
   },
   {
     name: 'a host that was away for long goes on as if nothing was',
@@ -110,7 +110,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     plant: () => () => Number.POSITIVE_INFINITY,
     found: wrongEnd,
     only: ['deaths', 'cuts'],
-    near: 146,
+    near: 152,
   },
   {
     name: 'the record forgets writes that are under way',

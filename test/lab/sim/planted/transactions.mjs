@@ -97,7 +97,7 @@ export const transactionBugs = [
   },
   {
     name: 'the decider lets a write replace a lock version unseen',
-    near: 18,
+    near: 22,
     faults: slow(1_000, 'write-record'),
     file: 'actors/vnode/conditional-puts.js',
     of: 'isLockedOut',
@@ -129,7 +129,7 @@ export const transactionBugs = [
   },
   {
     name: 'a transaction that locks first does not check that it still holds its locks',
-    near: 76,
+    near: 113,
     faults: slow(4_000, 'lock'),
     file: attempt,
     of: 'Attempt.holdsAll',
@@ -179,7 +179,7 @@ export const transactionBugs = [
   },
   {
     name: 'a snapshot omits the keys that were deleted after it was opened',
-    near: 3,
+    near: 5,
     faults: slow(1_000, 'listing'),
     file: reader,
     of: 'Snapshot.deletedKeys',
@@ -197,7 +197,7 @@ export const transactionBugs = [
   },
   {
     name: 'a batch read from a snapshot ignores the images',
-    near: 7,
+    near: 12,
     faults: slow(300, 'read'),
     file: reader,
     of: 'Snapshot.imageOr',
@@ -226,7 +226,7 @@ export const transactionBugs = [
   },
   {
     name: 'a snapshot of an index does not wait for the transactions in flight',
-    near: 4,
+    near: 23,
     faults: slow(1_000, 'write-record'),
     file: reader,
     of: 'Snapshot.outwaitMarkers',
@@ -235,7 +235,7 @@ export const transactionBugs = [
   },
   {
     name: 'a range omits the keys that have moved since its snapshot was opened',
-    near: 11,
+    near: 12,
     faults: slow(300, 'listing'),
     file: 'transactions/snapshot-range.js',
     of: 'SnapshotRange.readImages',
@@ -256,7 +256,7 @@ export const transactionBugs = [
   },
   {
     name: 'a transaction commits under a new holder without an image for a reader that is not back yet',
-    near: 20,
+    near: 23,
     faults: { holderChanges: 3, ...slow(1_000, 'listing') },
     file: 'runtime/snapshot-keeper.js',
     of: 'SnapshotKeeper.openBridge',
@@ -281,7 +281,7 @@ export const transactionBugs = [
   },
   {
     name: 'a reader continues before it knows the bridges that it has missed',
-    near: 10,
+    near: 15,
     faults: { holderChanges: 3, stall: 0.1 },
     file: 'transactions/activity.js',
     of: 'Activity.checkResumed',
@@ -303,7 +303,7 @@ export const transactionBugs = [
   },
   {
     name: 'the locks of a dead client are forgotten',
-    near: 2,
+    near: 3,
     faults: { death: 0.02 },
     file: 'runtime/shared/lock-table.js',
     of: 'LockTable.abandonAllOf',
@@ -325,7 +325,7 @@ export const transactionBugs = [
   },
   {
     name: 'a range omits the committed keys that cannot be unlocked',
-    near: 88,
+    near: 112,
     faults: { fullDisks: 2, ...slow(1_000, 'write') },
     file: 'transactions/snapshot-range.js',
     of: 'SnapshotRange.addEntriesOf',
