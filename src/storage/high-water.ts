@@ -1,11 +1,10 @@
 // The high-water file records the last batch that a node has acknowledged, outside its store. A store that
 // opens with an earlier batch has lost data (recovery.ts). Each update is a single write, so it survives kill
-// -9, unless the file is being fsynced, in which case the write is deferred until afterwards. The file is
-// fsynced at most once per second, after a batch that is on disk.
+// -9, unless the file is being fsynced, in which case the write is deferred until afterwards.
 //
-// That fsync runs in libuv's pool, which commits bypass. While the pool is busy, the fsync and the deferred
-// write both wait, so after a crash the file may be more than a second behind. This loses no write, but the
-// file cannot reveal the loss of later batches.
+// No acknowledgement depends on the file, so it is fsynced rarely (`syncBehind`), and in libuv's pool, which
+// commits bypass. After a power failure, the file cannot reveal the loss of batches that followed its last
+// fsync. The other nodes still remember those.
 //
 // The kernel may write an update to disk before the batch that it names. If the power fails at that moment,
 // the node compares all its objects with its peers. Only the loss of an fsynced batch counts as damage.
@@ -31,7 +30,7 @@ import {
 } from 'node:fs'
 import { crc32 } from 'node:zlib'
 import { RingspunError } from '../base/errors.js'
-import type { Incarnation } from '../base/units.js'
+import type { Incarnation, Millis } from '../base/units.js'
 import { nameCheck } from './directories.js'
 import { poolIo, syncFile } from './file-io.js'
 import type { Meta } from './meta.js'
@@ -52,11 +51,11 @@ export interface HighWaterFile {
   /** Fsyncs the file. Used for graceful shutdown. */
   sync(): Promise<void>
   /**
-   * Fsyncs the file in the background, right after the next update for a batch that is on disk. This fsync
-   * therefore never persists the number of a batch that a power failure can still lose. Has no effect while
-   * an fsync is running. An error is thrown asynchronously and terminates the thread, like a store error.
+   * Call this once a second. If `isDue` is true or `lagBatchesMax` is reached, it fsyncs the file in the
+   * background, right after the next update for a batch that is on disk. This fsync therefore never persists
+   * the number of a batch that a power failure can still lose. Throws the error of an earlier fsync.
    */
-  syncBehind(): void
+  syncBehind(isDue?: boolean): void
   /** Resolves to false if the file or a parent folder was deleted, renamed or replaced. */
   isInPlace(): Promise<boolean>
   close(): void
@@ -71,6 +70,13 @@ export interface Slot {
 
 /** The file's name in the node's directory. */
 export const highWaterFile = 'high-water'
+/**
+ * How often an fsync is due. Linux writes a dirty page back after 30 seconds, even if it names a batch that
+ * is not on disk yet, so the interval is shorter than that.
+ */
+export const highWaterSyncEveryMs: Millis = 20_000
+/** After this many fsynced batches, one more fsync costs little, so it may run before it is due. */
+export const lagBatchesMax = 64
 /**
  * Incarnation (f64), sequence (f64), CRC-32 of both (u32), last fsynced batch (f64), CRC-32 of the three
  * numbers (u32); little-endian. Earlier releases read and write only the first three fields.
@@ -129,8 +135,7 @@ function open(path: string): HighWaterFile {
   const isMissing = !existsSync(path)
   const file = openSync(path, openFlags, 0o600)
   const isUnused = !isMissing && isHighWaterUnused(path)
-  const first = readSlot(file, 0)
-  const second = readSlot(file, secondSlotAt)
+  const [first, second] = [readSlot(file, 0), readSlot(file, secondSlotAt)]
   const firstIsLast = first !== undefined && (second === undefined || first.sequence >= second.sequence)
   let position = firstIsLast ? secondSlotAt : 0
   const slot = Buffer.alloc(slotBytes)
@@ -145,6 +150,7 @@ function open(path: string): HighWaterFile {
   }
   const stillHasName = nameCheck(file, path)
   let isSyncWanted = false
+  let lagBatches = 0
   let isSyncing = false
   /** True if an update is waiting for the current fsync, which must not include it. */
   let hasLateNote = false
@@ -157,6 +163,7 @@ function open(path: string): HighWaterFile {
   }
   const syncNow = () => {
     isSyncWanted = false
+    lagBatches = 0
     isSyncing = true
     fdatasync(file, (error) => {
       isSyncing = false
@@ -181,12 +188,13 @@ function open(path: string): HighWaterFile {
       slot.writeUInt32LE(crc32(synced, slot.readUInt32LE(16)), 28)
       if (isSyncing && !isOnDisk) hasLateNote = true
       else write()
+      if (isOnDisk) lagBatches++
       if (isOnDisk && isSyncWanted && !isSyncing) syncNow()
     },
     sync: () => syncFile(poolIo, file),
-    syncBehind() {
+    syncBehind(isDue = true) {
       if (failure !== undefined) throw failure
-      isSyncWanted = true
+      isSyncWanted ||= isDue || lagBatches >= lagBatchesMax
     },
     isInPlace: async () => isClosed || (await stillHasName()) || isClosed,
     close() {

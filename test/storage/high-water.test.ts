@@ -5,7 +5,7 @@ import fs, { closeSync, openSync, readFileSync, truncateSync, writeFileSync, wri
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { createHighWater, openHighWater } from '../../dist/storage/high-water.js'
+import { createHighWater, lagBatchesMax, openHighWater } from '../../dist/storage/high-water.js'
 import { expectMode } from '../support/platform.js'
 import { type Place, temporaryPlace } from './store-calls.js'
 
@@ -141,6 +141,29 @@ describe('a high-water file', () => {
       syncBuiltinESMExports()
     }
     expect(last()).toBe(7)
+  })
+
+  it('is fsynced before it is due only after many fsynced batches, and still records every batch', () => {
+    const fdatasync = vi.spyOn(fs, 'fdatasync').mockImplementation((_file, done) => done(null))
+    syncBuiltinESMExports()
+    const file = openHighWater(path)
+    try {
+      const syncedAt: number[] = []
+      for (let batch = 1; batch <= 3 * lagBatchesMax; batch++) {
+        file.syncBehind(batch === 5)
+        // A request stays in force until a batch is on disk.
+        file.note(incarnation, 2 * batch)
+        file.syncBehind(false)
+        file.note(incarnation, 2 * batch + 1, true)
+        if (fdatasync.mock.calls.length > syncedAt.length) syncedAt.push(batch)
+        expect(last()).toBe(2 * batch + 1)
+      }
+      expect(syncedAt).toEqual([5, 6 + lagBatchesMax, 7 + 2 * lagBatchesMax])
+    } finally {
+      file.close()
+      fdatasync.mockRestore()
+      syncBuiltinESMExports()
+    }
   })
 
   it('never overwrites its last note, not even with the first note after it is reopened', () => {

@@ -17,7 +17,13 @@ import { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import type { Compaction } from '../../storage/compaction.js'
 import { syncDirectoryAsync } from '../../storage/directories.js'
 import { createFaultyStore, type Fault } from '../../storage/faulty-store.js'
-import { type HighWaterFile, highWaterFile, openHighWater, type Slot } from '../../storage/high-water.js'
+import {
+  type HighWaterFile,
+  highWaterFile,
+  highWaterSyncEveryMs,
+  openHighWater,
+  type Slot,
+} from '../../storage/high-water.js'
 import type { Meta } from '../../storage/meta.js'
 import { objectsFolder, olderStoresIn } from '../../storage/missing-store.js'
 import type { Adopted, Verdict } from '../../storage/recovery.js'
@@ -32,7 +38,8 @@ import { coverageOf } from '../repair/coverage.js'
 import { pendingRepairOf, sourcesToRead } from '../repair/ledger.js'
 import { asOutdated, type Survey } from '../repair/survey.js'
 import { adoptMemory, type NotRecovered, type Recovered, recover } from '../restart/recover.js'
-import { setTimeout, nodeWall as wall } from './clock.js'
+import { staggered } from '../stagger.js'
+import { now, setTimeout, nodeWall as wall } from './clock.js'
 import type { OpenReport, StartFacts } from './control.js'
 import { DamagedRows } from './damaged-rows.js'
 import { newIncarnation } from './incarnation.js'
@@ -82,6 +89,8 @@ export class NodeData {
   private store: Store | undefined
   private highWater: HighWater = noHighWater
   private highWaterFound: Slot | undefined
+  /** The first fsync is due at once, because the file must name this incarnation. */
+  private highWaterDue: Millis = 0
   /** True if this node has never written to its store, because the cluster's first open was interrupted. */
   private isUnused = false
   private meta: Meta | undefined
@@ -377,9 +386,11 @@ export class NodeData {
     this.store = (await this.openToRead(dir, failure)).store
   }
 
-  /** Fsyncs the high-water file. Throws if the node's directory has been deleted, renamed or replaced. */
+  /** Fsyncs the high-water file when due. Throws if the node's directory was deleted, renamed or replaced. */
   async syncHighWater(): Promise<void> {
-    this.highWater.syncBehind()
+    const isDue = now() >= this.highWaterDue
+    if (isDue) this.highWaterDue = now() + staggered(highWaterSyncEveryMs, this.task.node)
+    this.highWater.syncBehind(isDue)
     if (await this.highWater.isInPlace()) return
     const { dir } = this.task
     const reason = `${dir} was deleted, renamed or replaced while it was in use`

@@ -13,7 +13,7 @@ import { HeartbeatTimer } from './heartbeat-timer.js'
 
 /** The window over which the maximum event loop delay is reported. */
 const delayWindowMs = 1000
-/** How often the high-water file is fsynced and the heap is measured. */
+/** How often the high-water file is checked and the heap is measured. */
 const syncEveryMs = 1000
 
 /** Overload is shared through the status table, because the nodes of a process share its CPU cores. */
