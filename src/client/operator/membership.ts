@@ -48,12 +48,15 @@ export interface RingState {
   readonly settled: History
 }
 
-/** Returns the stored ring, or undefined for a new directory. */
+/** Returns the stored ring, or undefined if there is none and the first placement still holds. */
 export function readRing(directory: DirectoryFiles | undefined): RingState | undefined {
   if (directory === undefined) return undefined
   const { path, identity } = directory
   const found = directory.readJson(ringFile) as Record<string, unknown> | undefined
-  if (found === undefined) return undefined
+  if (found === undefined) {
+    if (identity.nodesAtFirst === undefined) return undefined
+    throw corruptFile(path, ringFile, ': it is missing, and partitions have moved')
+  }
   try {
     const read = (text: unknown) => decodeHistory(Buffer.from(String(text), 'base64'))
     const history = read(found['history'])

@@ -171,6 +171,32 @@ test('check accepts a directory whose first open was interrupted', async () => {
   expect(await check(dir)).toMatchObject({ verdict: 'intact', opens: true, keys: 0 })
 })
 
+describe('without either copy of ring.json', () => {
+  function withoutRing(dir: string): string {
+    for (const name of ['ring.json', 'ring.json.new']) rmSync(join(dir, name))
+    return dir
+  }
+
+  test('check and the open find every key if no partition has moved', async () => {
+    const dir = temporary()
+    await (await writeRound({ ...small, nodes: 3, dir }, 0)).close()
+    expect(await check(withoutRing(dir))).toMatchObject({ opens: true, keys: 60 })
+    expect(await keysIn(dir)).toHaveLength(60)
+  })
+
+  test('check and the open refuse a directory whose members have changed', async () => {
+    const dir = temporary()
+    const cluster = await writeRound({ ...small, nodes: 3, dir }, 0)
+    cluster.admin.plan({ join: 1 })
+    await cluster.admin.commit()
+    await until('the transfers end', () => !cluster.admin.transfers().isChanging, 60_000)
+    await cluster.close()
+    const refusal = { code: 'data-dir-invalid', message: expect.stringContaining('partitions have moved') }
+    await expect(check(withoutRing(dir))).rejects.toMatchObject(refusal)
+    await expect(Cluster.open({ ...small, dir })).rejects.toMatchObject(refusal)
+  })
+})
+
 test('check tells the operator to unpack a copy into an empty directory', async () => {
   const options = await aged({ nodes: 1 })
   const copy = copyOf(options.dir)

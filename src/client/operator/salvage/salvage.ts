@@ -23,14 +23,9 @@ import {
 import { refusalOf } from '../../../runtime/threads/store-verdict.js'
 import type { BackupBucket, BackupHead } from '../../../storage/backup/contents.js'
 import type { DamageRecord } from '../../../storage/damage-record.js'
-import {
-  type ClosedDirectory,
-  corruptFile,
-  readDataDirectory,
-  ringFile,
-} from '../../../storage/data-directory.js'
+import { type ClosedDirectory, readDataDirectory } from '../../../storage/data-directory.js'
 import { purgedUntilOf } from '../../../storage/meta.js'
-import { bytesIn, hasStores, objectsFolder } from '../../../storage/missing-store.js'
+import { bytesIn, objectsFolder } from '../../../storage/missing-store.js'
 import { partitionOfRow } from '../../../storage/row-keys.js'
 import type { Fault } from '../../../storage/salvage/inspection.js'
 import { valueIn } from '../../../transactions/exact-keys.js'
@@ -94,14 +89,15 @@ export async function salvageDirectory(path: string, listener: SalvageListener):
   }
 }
 
-/** Without any store, the first open was interrupted before it had placed the partitions. */
+/** Without a stored ring, the partitions are placed as an open would place them. */
 function ringOf(directory: ClosedDirectory): Ring {
   const { path, identity } = directory
   const found = readRing(directory)?.ring
   if (found !== undefined) return found
-  if (hasStores(path)) throw corruptFile(path, ringFile, ': it is missing')
+  const { application } = lastOptionsOf(path, undefined)
+  const { n } = checkClusterOptions({ ...application, dir: path, nodes: identity.nodes }).defaults
   const nodes = Array.from({ length: identity.nodes }, (_, index) => index + 1)
-  return createRing({ ...identity, epoch: 1, copies: 1, nodes })
+  return createRing({ ...identity, epoch: 1, copies: n, nodes })
 }
 
 interface Judged extends Examination {
