@@ -71,7 +71,7 @@ export class SharedCluster extends AttachedCluster {
 
   override close(): Promise<void> {
     // Gets that were called earlier are read first. Their merge functions may call `close` too.
-    if (!this.isClosed) this.core.current.group?.read()
+    if (!this.isClosed) this.core.current.pausedReads.finish()
     this.closing ??= this.closeHandle()
     return this.closing
   }

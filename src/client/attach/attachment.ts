@@ -475,7 +475,7 @@ export class Attachment {
   /** Waits up to `msMax` for the calls in flight, and detaches. */
   close(msMax = closeMsMax): Promise<void> {
     // Gets that were called earlier are read first. Their merge functions may call `close` too.
-    this.client.core.current.group?.read()
+    this.client.core.current.pausedReads.finish()
     this.closing ??= this.detach(msMax)
     return this.closing
   }

@@ -6,6 +6,8 @@ import { describe } from '../arguments/keys.js'
 
 /** The maximum number of requests that one batch has in flight. Any more would only wait in mailboxes. */
 export const windowMax = limits.gatherMessagesMax
+/** The largest group of keys whose prefetched memory fits in the CPU caches. */
+export const groupMax = 64
 
 export function checkBatch(items: readonly unknown[]): void {
   if (!Array.isArray(items)) {

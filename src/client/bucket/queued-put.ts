@@ -26,7 +26,7 @@ export function sendPut<R>(
   const { writes } = requests
   const { key, hash } = put
   // Gets that were called before this write must not see it.
-  core.current.group?.read()
+  core.current.pausedReads.finish()
   const { length } = put.value
   const isLarge = length >= countedBytes
   if ((isLarge && flow.wouldDelay(length)) || (isOrdered && writes.find(key, hash) !== undefined))

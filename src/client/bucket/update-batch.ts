@@ -217,7 +217,7 @@ class UpdateBatch {
     writers: readonly Update[],
   ): Promise<PutResponse | PutFailed | undefined> {
     // Gets that were called before this write must not see it.
-    this.first.writes.core.current.group?.read()
+    this.first.writes.core.current.pausedReads.finish()
     return sendForAll(writers, put, conditionalReader)
   }
 

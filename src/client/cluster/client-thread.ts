@@ -48,7 +48,7 @@ import { Flow } from '../requests/flow.js'
 import { Meter } from '../requests/meter.js'
 import type { RequestObserver } from '../requests/open-requests.js'
 import { pace } from '../requests/pace.js'
-import { ReadGroup } from '../requests/read-group.js'
+import { PausedReads } from '../requests/paused-reads.js'
 import { type RequestPath, Requests } from '../requests/requests.js'
 import { passLock } from '../transactions/locked-keys.js'
 import { HotValues } from '../values/hot-values.js'
@@ -279,7 +279,7 @@ function createParts(
   return {
     requests,
     shared: reads,
-    group: reads && new ReadGroup(reads, requests.meter),
+    pausedReads: new PausedReads(),
     decoded: reads && new DecodedMemory(reads, generations, caches.invalidations, hot),
     memo: new DecodeMemo(hot),
     generations,

@@ -307,7 +307,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
 
   close(): Promise<void> {
     // Gets that were called earlier are read first. Their merge functions may call `close` too.
-    this.client.core.current.group?.read()
+    this.client.core.current.pausedReads.finish()
     this.closing ??= this.shutDown()
     return this.closing
   }

@@ -20,7 +20,7 @@ import type { CacheTables } from '../cache/tables.js'
 import type { HomeLink } from '../home/home-link.js'
 import type { Flow } from '../requests/flow.js'
 import type { Meter } from '../requests/meter.js'
-import type { ReadGroup } from '../requests/read-group.js'
+import type { PausedReads } from '../requests/paused-reads.js'
 import type { Requests } from '../requests/requests.js'
 import type { DecodeMemo } from '../values/memo.js'
 import type { ClientEvents } from '../watch/client-events.js'
@@ -62,8 +62,7 @@ export interface CoreParts extends CatalogAccess {
   readonly requests: Requests
   /** Shared-memory reads, or undefined with routing 'server'. */
   readonly shared: SharedReads | undefined
-  /** Batches the gets that were called together. Undefined if `shared` is. */
-  readonly group: ReadGroup | undefined
+  readonly pausedReads: PausedReads
   /** The decoded values of this thread's caches. Undefined if `shared` is. */
   readonly decoded: DecodedMemory | undefined
   /** Decodes the values of gets. It shares `decodedBytesMax` with `decoded`. */

@@ -25,12 +25,12 @@ export async function waitForHome(
 }
 
 /** Runs the step of a call that follows its wait for the home, even if a graceful shutdown has begun. */
-export function resumeCall<R>({ current: { requests, group } }: ClusterCore, step: () => R): R {
+export function resumeCall<R>({ current: { requests, pausedReads } }: ClusterCore, step: () => R): R {
   if (!requests.refuses(undefined)) return step()
   return requests.continueCall(() => {
     const result = step()
-    // A grouped get would otherwise be read after the step, and be refused as a new call.
-    group?.read()
+    // A `getMany` must not stay paused while the cluster closes.
+    pausedReads.finish()
     return result
   })
 }

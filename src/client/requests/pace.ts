@@ -61,16 +61,6 @@ export class Pace {
     return this.nextTurn().then(() => value)
   }
 
-  /** Like `resolve`, but settles an existing promise through its resolve function. */
-  settle<T>(resolve: (value: T) => void, value: T): void {
-    if (this.isSpent()) this.settleLater(resolve, value)
-    else resolve(value)
-  }
-
-  private settleLater<T>(resolve: (value: T) => void, value: T): void {
-    void this.nextTurn().then(() => resolve(value))
-  }
-
   reject(error: unknown): Promise<never> {
     return this.follow(Promise.reject(error))
   }

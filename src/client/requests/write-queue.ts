@@ -123,6 +123,13 @@ export class WriteQueues {
     return queue
   }
 
+  /** Makes the key's later writes wait for a read, unless they already wait for an earlier request. */
+  holdDuring<R>(key: Key, hash: number, read: Promise<R>): Promise<R> {
+    if (this.find(key, hash) !== undefined) return read
+    const queue = this.create(key, hash).occupy()
+    return read.finally(() => queue.release())
+  }
+
   remove(queue: KeyQueue): void {
     const { slot, next } = queue
     let before = this.queues.get(slot)

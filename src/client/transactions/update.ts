@@ -159,7 +159,7 @@ class Update {
       note,
     }
     // Gets that were called before this transaction must not see it.
-    core.current.group?.read()
+    core.current.pausedReads.finish()
     const outcome = await runTransaction(core, call, this.signal).catch((error: unknown) => {
       const isInDoubt = error instanceof RingspunError && error.outcome === 'indeterminate'
       core.current.meter.transactionEnded(isInDoubt ? 'indeterminate' : 'refused', begunAt)

@@ -1,5 +1,4 @@
-// Concurrent gets are read as a batch (src/client/requests/read-group.ts). Each get has the same result as it
-// would alone, and its failure does not affect the others.
+// Each of many concurrent gets has the same result as it would alone, and its failure affects no other.
 
 import { expect, test } from 'vitest'
 import { until } from '../runtime/threads/cluster-helpers.js'
@@ -7,7 +6,7 @@ import { expectRefused, openShared, openSmall } from './helpers.js'
 
 const cluster = await openShared()
 
-test('each batched get has its own result, whatever its bucket, key and quorum', async () => {
+test('each concurrent get has its own result, whatever its bucket, key and quorum', async () => {
   const plain = cluster.bucket<number>('plain', { conflicts: 'last-write-wins' })
   const lists = cluster.bucket<string>('lists')
   // The keys exceed the initial size of the key buffer, and contain multi-byte characters.
@@ -46,19 +45,17 @@ test('modifying the key or options after the call does not affect a get', async 
   expect((await Promise.all([first, bucket.get(key)])).map(({ value }) => value)).toEqual(['one', 'two'])
 })
 
-test('a refused get does not affect the others in its batch', async () => {
+test('a refused get does not affect concurrent ones', async () => {
   const bucket = cluster.bucket<string>('refused')
   await bucket.put('k', 'v', { w: 3 })
-  const controller = new AbortController()
   const gets = [
     bucket.get('k'),
-    bucket.get('k', { signal: controller.signal }),
+    bucket.get('k', { signal: AbortSignal.abort() }),
     bucket.get(''),
     bucket.get('k', { r: 9 }),
     bucket.get('k', { pr: 9 }),
     bucket.get('k'),
   ]
-  controller.abort()
   const [first, aborted, noKey, badR, badPr, last] = gets
   const refusals = [
     expectRefused(() => aborted, 'aborted'),
@@ -109,7 +106,6 @@ test('a merge function that calls getSync does not corrupt other gets', async ()
     ['mine', 'mine'],
   ])
   await Promise.all([bucket.put('m', '1', { w: 3 }), bucket.put('m', '2', { w: 3 })])
-  // Together with the next get, this is one more than fits in a batch.
   const many = Array.from({ length: 64 }, () => bucket.get('m'))
   expect((await bucket.get('mine')).value).toBe('mine')
   expect((await Promise.all(many)).every(({ value }) => value === '1,2')).toBe(true)
