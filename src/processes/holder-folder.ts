@@ -4,6 +4,7 @@
 //     pid       the holder's process ID
 //     begin     locked by the process that is spawning a holder
 //     client-*  the protocol and options of each attached thread (client-marks.ts)
+//     changes-* the changes that a thread without shared memory has missed (storage/change-file.ts)
 //     log       the log of all holders, including the last output of one that crashed
 //     alone/    socket and pid of an application that uses the directory exclusively, while it is open
 //     code-*    V8's code cache, so that the next holder starts faster (src/base/system/code-cache.ts)

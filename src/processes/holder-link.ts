@@ -166,6 +166,7 @@ export class HolderLink implements HandleOwner {
     const attached = await attachToHolder(target, {
       takeOver: () => void this.takeOver(holder ?? holderPid(folder)),
       portRouter: noPortRouter,
+      folder,
       activity: this.activity,
       log: (level, text) => this.opening.settings.log(level, text),
       routing: settings.routing,
@@ -209,7 +210,7 @@ export class HolderLink implements HandleOwner {
     const list = listFor(this.attachment as Attachment)
     // The user of a command has not chosen its options.
     if (list === '' || command !== undefined || (last !== undefined && listFor(last) === list)) return
-    const text = `the nodes of ${given.dir} are already running with other options, which also apply to this process. Pass the same options in every process, and run "ringspun stop" to apply a change: ${list}`
+    const text = `the nodes of ${given.dir} are already running with other options, which also apply to this process. Pass the same options in every process, and run "ringspun stop --dir ${given.dir}" to apply a change: ${list}`
     settings.log('warn', text)
   }
 

@@ -18,6 +18,7 @@ import {
   type ToAttached,
 } from '../client/attach/handle.js'
 import { now } from '../runtime/threads/clock.js'
+import { removeChangeFiles } from '../storage/change-file.js'
 import { isDiskFull } from '../storage/store.js'
 import { protocolsInUse } from './client-marks.js'
 import {
@@ -98,6 +99,7 @@ export class HolderListener {
   async listen(folder: string, memory: OfferedMemory | undefined): Promise<void> {
     this.memory = memory
     this.folder = folder
+    removeChangeFiles(folder)
     if (process.platform === 'win32') {
       const pipe = newPipe()
       await this.listenAt(pipe)

@@ -2,6 +2,7 @@
 // order. Shared memory is passed by name.
 //
 //     u32 length | the message, serialized by node:v8
+//     u32 length | u8 1 | the bytes of `relay-reads`, whose serialization would cost more than the reads
 //
 // Invariant: messages sent before `close` are delivered if the other side reads them within `flushMsMax`, and
 // its port closes afterwards.
@@ -10,12 +11,16 @@ import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import { types } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
+import { freshBytes } from '../base/bytes.js'
 import type { Millis } from '../base/units.js'
 import { isPlainObject } from '../client/arguments/call-arguments.js'
 import type { AttachPort } from '../client/attach/handle.js'
+import type { RelayReads } from '../runtime/relay/messages.js'
 import { clearTimeout, setTimeout } from '../runtime/threads/clock.js'
 
 const headBytes = 4
+/** The output of node:v8 always starts with 255. */
+const readsTag = 1
 /** How long a closed port waits for the other process to read. */
 const flushMsMax: Millis = 5_000
 
@@ -81,6 +86,7 @@ export class SocketPort extends EventEmitter implements AttachPort {
 
   /** Decodes a message. This can fail if the sender has since exited, and its memory has gone with it. */
   private messageIn(bytes: Buffer): unknown {
+    if (bytes[0] === readsTag) return { type: 'relay-reads', bytes: bytes.subarray(1) } satisfies RelayReads
     try {
       return this.withMemories(deserialize(bytes))
     } catch (error) {
@@ -93,6 +99,7 @@ export class SocketPort extends EventEmitter implements AttachPort {
   /** Sends a message. Does nothing if the port is closed. */
   postMessage(message: unknown): void {
     if (!this.socket.writable) return
+    if ((message as RelayReads).type === 'relay-reads') return this.postReads(message as RelayReads)
     const bytes = serialize(this.withNames(message))
     const head = Buffer.allocUnsafe(headBytes)
     head.writeUInt32LE(bytes.length)
@@ -100,6 +107,14 @@ export class SocketPort extends EventEmitter implements AttachPort {
     this.socket.write(head)
     this.socket.write(bytes)
     this.socket.uncork()
+  }
+
+  private postReads({ bytes }: RelayReads): void {
+    const frame = freshBytes(headBytes + 1 + bytes.length)
+    frame.writeUInt32LE(1 + bytes.length)
+    frame[headBytes] = readsTag
+    frame.set(bytes, headBytes + 1)
+    this.socket.write(frame)
   }
 
   private withNames(message: unknown): unknown {

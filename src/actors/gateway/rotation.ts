@@ -24,10 +24,15 @@ export class GatewayRotation {
   private readonly skippedUntil: Millis[] = []
   private readonly pauses: number[] = []
 
-  /** Returns the next node, or undefined if no node is alive. */
-  next(state: GatewayState, now: Millis, isAlive: (node: NodeId) => boolean): NodeId | undefined {
+  /** Returns the next node, or undefined if no node is alive. Calls with one `hash` prefer one node. */
+  next(
+    state: GatewayState,
+    now: Millis,
+    isAlive: (node: NodeId) => boolean,
+    hash?: number,
+  ): NodeId | undefined {
     const nodes = state.ring?.nodes ?? []
-    const at = nodes.indexOf(this.last)
+    const at = hash ?? nodes.indexOf(this.last)
     let best: NodeId | undefined
     let least = Number.POSITIVE_INFINITY
     for (let i = 1; i <= nodes.length && least > 0; i++) {
@@ -38,7 +43,7 @@ export class GatewayRotation {
       best = node
       least = doubts
     }
-    this.last = best ?? this.last
+    if (hash === undefined) this.last = best ?? this.last
     return best
   }
 

@@ -15,13 +15,15 @@ import { HolderRelay } from '../../runtime/relay/holder-relay.js'
 import { isForRelay } from '../../runtime/relay/messages.js'
 import { BucketLog } from '../../runtime/shared/bucket-log.js'
 import { RequestTable, slotOf } from '../../runtime/shared/request-table.js'
-import { now } from '../../runtime/threads/clock.js'
+import { now, threadClock } from '../../runtime/threads/clock.js'
 import { Ringer } from '../../runtime/threads/doorbell.js'
 import type { Leases } from '../../runtime/threads/leases.js'
 import type { Machine } from '../../runtime/threads/machine.js'
 import { pollUntil } from '../../runtime/threads/poll-until.js'
 import { type MessagePort, offer, ownThreadId } from '../../runtime/threads/rendezvous.js'
 import { addClient, type SharedState, wireBetween } from '../../runtime/threads/shared-state.js'
+import { ChangeFileWriter } from '../../storage/change-file.js'
+import { processesDirectory } from '../../storage/data-directory.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
 import type { BucketProperties, ClusterHandle } from '../api/api.js'
 import type { Admin } from '../api/operator.js'
@@ -59,6 +61,7 @@ interface Attached {
   readonly memories: (SharedArrayBuffer | undefined)[]
   /** Set if the thread cannot map the cluster's memory. */
   relay: HolderRelay | undefined
+  readonly changeFile: ChangeFileWriter | undefined
 }
 
 export interface AttachedThreadsOptions {
@@ -92,6 +95,8 @@ export class AttachedThreads {
   /** Rings the nodes' doorbells on behalf of all relays. */
   private ringer: Ringer | undefined
   private lastAnnouncement = 0
+  /** Resolves when the threads with a change file will see the latest properties of all buckets. */
+  private published: Promise<unknown> | undefined
   private readonly log: BucketLog<BucketChange>
   private readonly requests: RequestTable
 
@@ -100,17 +105,14 @@ export class AttachedThreads {
     this.requests = new RequestTable(options.shared.requests)
   }
 
-  get size(): number {
-    return this.attached.size
-  }
-
   get hasProcesses(): boolean {
     return this.processes.size > 0
   }
 
   attachProcess(port: AttachPort, route: Route): void {
     this.options.home?.signOn()
-    const thread = this.attach(port, route)
+    const { dir } = this.options.settings
+    const thread = this.attach(port, route, dir && processesDirectory(dir))
     if (thread !== undefined) this.processes.add(thread)
   }
 
@@ -126,9 +128,9 @@ export class AttachedThreads {
 
   /**
    * Attaches the thread at the other end of the port, and returns its thread number, or undefined if too many
-   * threads are attached.
+   * threads are attached. `folder` is the place for its change file.
    */
-  attach(port: AttachPort, route: Route = 'memory'): NodeId | undefined {
+  attach(port: AttachPort, route: Route = 'memory', folder?: string): NodeId | undefined {
     const { shared, machine } = this.options
     const thread = this.freeThread()
     if (thread === undefined) {
@@ -150,6 +152,10 @@ export class AttachedThreads {
       route,
       memories: [],
       relay: undefined,
+      changeFile:
+        route === 'mirrored' && folder !== undefined
+          ? ChangeFileWriter.create(folder, threadClock)
+          : undefined,
       unconfirmed: new Set(),
     }
     this.attached.set(thread, client)
@@ -180,6 +186,8 @@ export class AttachedThreads {
       intercept: (request, reply) => routeToHome(this.options.core.current, request, reply),
       messageBytesMax: this.options.messageBytesMax,
       shared,
+      reads: this.options.core.current.shared,
+      changeFile: client.changeFile,
       status: machine.status,
       thread,
       generation: client.generation,
@@ -199,12 +207,12 @@ export class AttachedThreads {
   }
 
   /**
-   * Resolves when every relayed thread has received the current state of the shared tables. Returns undefined
-   * if there are no relayed threads.
+   * Resolves when the next call of every relayed thread will see the current buckets and generations. Returns
+   * undefined if there are no relayed threads.
    */
-  confirm(): Promise<unknown> | undefined {
+  confirm(mustRespond = false): Promise<unknown> | undefined {
     const relays = [...this.attached.values()].flatMap(({ relay }) => relay ?? [])
-    return relays.length === 0 ? undefined : Promise.all(relays.map((relay) => relay.confirm()))
+    return relays.length === 0 ? undefined : Promise.all(relays.map((relay) => relay.confirm(mustRespond)))
   }
 
   private freeThread(): NodeId | undefined {
@@ -254,7 +262,9 @@ export class AttachedThreads {
   /** Runs a call for an attached thread, and responds once it is complete and on disk. */
   private async respond(thread: NodeId, port: AttachPort, call: number, wanted: OwnerRequest): Promise<void> {
     try {
-      send(port, { type: 'answered', call, result: await this.execute(thread, wanted) })
+      const result = await this.execute(thread, wanted)
+      if (wanted.type === 'set-bucket') await this.published
+      send(port, { type: 'answered', call, result })
     } catch (error) {
       // An error such as a full disk goes to the calling thread.
       send(port, { type: 'answered', call, failure: plainFailure(error) })
@@ -349,6 +359,8 @@ export class AttachedThreads {
 
   broadcastBucket(bucket: GivenBucket): void {
     this.publish({ type: 'bucket', bucket })
+    const clients = [...this.attached.values()]
+    this.published = Promise.all(clients.map(({ relay }) => relay?.readsChangeFile && relay.confirm()))
   }
 
   broadcastDrop(bucket: string): void {
@@ -364,6 +376,7 @@ export class AttachedThreads {
       const shown =
         change.type === 'bucket' ? { ...change, bucket: this.shownTo(client, change.bucket) } : change
       send(client.port, { ...shown, logEnd })
+      client.changeFile?.add({ ...shown, logEnd })
     }
   }
 
@@ -387,7 +400,7 @@ export class AttachedThreads {
         ([thread, { relay, unconfirmed }]) =>
           !unconfirmed.has(call) || (relay === undefined && !this.requests.isBusy(thread, slot, now())),
       )
-    const [isInTime] = await Promise.all([pollUntil(isDrained, settleMsMax), this.confirm()])
+    const [isInTime] = await Promise.all([pollUntil(isDrained, settleMsMax), this.confirm(drains)])
     return isInTime
   }
 
@@ -417,7 +430,7 @@ export class AttachedThreads {
 
 function plainFailure(error: unknown): Failure {
   if (error instanceof RingspunError)
-    return { code: error.code, reason: error.message, details: error.details }
+    return { code: error.code, reason: error.message, details: error.details, remedy: error.remedy }
   return { code: 'storage-unavailable', reason: (error as Error).message, details: {} }
 }
 

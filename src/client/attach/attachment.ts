@@ -2,31 +2,33 @@
 // thread has its own mailboxes, gateway and shared reads, so its requests do not pass through the owning
 // thread. If the owning process exits, the next attachment takes over the pending work.
 
+import { join } from 'node:path'
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import { supervisorThread } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { NodesChanged } from '../../core/protocol/nodes.js'
 import { type Ring, ringFromJson } from '../../core/ring/ring.js'
 import { ClientRelay } from '../../runtime/relay/client-relay.js'
-import { isFromRelay } from '../../runtime/relay/messages.js'
+import { isFromRelay, type RelayToClient } from '../../runtime/relay/messages.js'
 import { BucketLog } from '../../runtime/shared/bucket-log.js'
 import { RequestTable } from '../../runtime/shared/request-table.js'
-import { now } from '../../runtime/threads/clock.js'
+import { now, threadClock } from '../../runtime/threads/clock.js'
 import { pollUntil } from '../../runtime/threads/poll-until.js'
 import type { PortRouter } from '../../runtime/threads/port-router.js'
 import type { SharedState } from '../../runtime/threads/shared-state.js'
 import { within } from '../../runtime/threads/within.js'
+import { ChangeFileReader } from '../../storage/change-file.js'
 import type { Activity } from '../../transactions/activity.js'
 import type { AttachedCluster, BucketProperties } from '../api/api.js'
 import { timeoutMsDefault } from '../arguments/option-checks.js'
 import { type ClusterSettings, publicOptions } from '../arguments/options.js'
 import { attachedBus } from '../bus/bus-link.js'
-import { Buckets } from '../catalog/buckets.js'
+import type { Buckets } from '../catalog/buckets.js'
 import { type GatePorts, refusesWrite } from '../catalog/write-gate.js'
 import { ClientThread } from '../cluster/client-thread.js'
 import type { Departed, HomeLink, HomeState } from '../home/home-link.js'
 import { writesEnded } from '../operator/bucket-changes.js'
+import type { RequestObserver } from '../requests/open-requests.js'
 import { BucketFollower } from './bucket-follower.js'
 import type {
   AttachPort,
@@ -37,16 +39,22 @@ import type {
   ToAttached,
   Welcome,
 } from './handle.js'
+import {
+  deletesKeys,
+  errorOfCall,
+  isUnrepeatable,
+  type PendingCall,
+  unlessOwnerHangs,
+} from './pending-call.js'
 import { PublishedRequests } from './published-requests.js'
 import { renewedMessage } from './renewed-message.js'
 import { type NotStored, UnstoredBuckets } from './unstored-buckets.js'
+import { bucketsOf, sharedOf } from './welcome.js'
 
 /** How long `close` waits for requests in flight. */
 const closeMsMax = 10_000
 /** How long to drain the last responses from the mailboxes of nodes that have stopped. */
 const drainMsMax = 50
-/** How long to wait for the owning thread to store a change, which includes waiting for other clients. */
-const ownerMsMax = 30_000
 /** How much longer than `closeTimeoutMs` a closing process waits for the holder's report. */
 const reportMsMax = 2_000
 
@@ -55,6 +63,8 @@ export interface AttachmentOptions {
   /** Transfers the ports with which threads wake each other. */
   readonly portRouter: PortRouter
   readonly log: ClusterSettings['log']
+  /** DIR/processes, whose path may differ from the holder's in another container. */
+  readonly folder?: string
   /** Defaults to the owning thread's setting. */
   readonly routing?: 'client' | 'server' | undefined
   /** Defaults to the owning thread's setting. */
@@ -77,35 +87,6 @@ export interface AttachmentOptions {
   readonly takeOver?: () => void
 }
 
-/** A call to the owning thread that is waiting for its response. */
-interface PendingCall {
-  readonly wanted: OwnerRequest
-  /** Replaces the code of the owning thread's error. */
-  readonly code?: ErrorCode | undefined
-  readonly details: ErrorDetails
-  /** Whether the owning thread was still there when the call was made. */
-  wasSent?: boolean
-  readonly resolve: (result: unknown) => void
-  readonly reject: (error: RingspunError) => void
-}
-
-function deletesKeys(wanted: OwnerRequest): boolean {
-  return wanted.type === 'clear' || (wanted.type === 'admin' && wanted.call.method === 'dropBucket')
-}
-
-/** A clear or drop that was sent is not repeated, because it would delete what others have written since. */
-function isUnrepeatable({ wanted, wasSent }: PendingCall): boolean {
-  return deletesKeys(wanted) && wasSent === true
-}
-
-function unlessOwnerHangs<R>(method: string, bucket: string, call: Promise<R>): Promise<R> {
-  const late = () => {
-    const reason = `${method} of ${bucket}: no response within ${ownerMsMax} ms (may have happened)`
-    return new RingspunError('deadline', reason, { bucket })
-  }
-  return within(call, { ms: ownerMsMax, late })
-}
-
 export class Attachment {
   readonly options: AttachedCluster['options']
   readonly settings: ClusterSettings
@@ -116,6 +97,7 @@ export class Attachment {
   readonly client: ClientThread
   private readonly shared: SharedState
   private readonly relay: ClientRelay | undefined
+  private readonly changeFile: ChangeFileReader<BucketChange | RelayToClient> | undefined
   private homeState: HomeState | undefined
   /** The replication status that `depart` has received, which later news must not replace. */
   private finalStatus: Departed['status'] | undefined
@@ -141,18 +123,18 @@ export class Attachment {
     readonly welcome: Welcome,
     options: AttachmentOptions,
   ) {
-    const { portRouter, log, routing, decodedBytesMax = welcome.settings.decodedBytesMax } = options
+    const { portRouter, log, decodedBytesMax = welcome.settings.decodedBytesMax } = options
     const ring = ringFromJson(welcome.ring)
     this.firstRing = ring
-    const relay = relayOf(port, welcome, () => this.client)
+    const routing = options.routing ?? welcome.settings.routing
+    const relay = this.openRelay(routing)
     this.relay = relay
-    const wanted = relay === undefined ? routing : 'server'
     const settings = {
       ...welcome.settings,
       log,
       decodedBytesMax,
       timeout: options.timeout ?? welcome.settings.timeout ?? timeoutMsDefault,
-      routing: wanted ?? welcome.settings.routing,
+      routing: relay === undefined ? routing : 'server',
     }
     this.settings = settings
     this.options = publicOptions(settings, ring)
@@ -189,16 +171,65 @@ export class Attachment {
       home: this.homeOf(welcome, options),
       intercept: (envelope) => this.intercept(gate, envelope),
       unstored: this.unstored,
-      observer: this.published,
+      observer: this.published ?? this.unpublishedRequests(),
       relay,
     })
     if (welcome.nodes !== undefined) this.client.notifyActors(welcome.nodes)
     // The first request may come before the first turn, and needs the ring and the nodes to find a gateway.
     this.client.dispatcher.step()
+    this.changeFile = this.openChangeFile(options)
     this.closed = new Promise((resolve) => port.once('close', resolve))
     void options.activity?.resume((request) =>
       this.askOwningThread({ type: 'resume-snapshots', pid: process.pid, request }),
     )
+  }
+
+  private openRelay(routing: ClusterSettings['routing']): ClientRelay | undefined {
+    const { relay: start, thread, ring } = this.welcome
+    if (start === undefined) return undefined
+    const relay = new ClientRelay({
+      start,
+      thread,
+      routing,
+      partitions: ring.partitions,
+      post: (message) => this.port.postMessage(message),
+      arrived: () => this.client.loop.wake(),
+      joined: (wire) => this.client.transport.connect(wire),
+      catchUp: () => this.changeFile?.catchUp(),
+    })
+    this.port.once('close', () => relay.close())
+    return relay
+  }
+
+  private openChangeFile({ folder }: AttachmentOptions): Attachment['changeFile'] {
+    const name = this.welcome.relay?.changeFile
+    if (name === undefined || folder === undefined) return undefined
+    const file = ChangeFileReader.open<BucketChange | RelayToClient>(
+      join(folder, name),
+      threadClock,
+      (change) => (isFromRelay(change) ? this.relay?.receive(change) : this.follower.receive(change)),
+    )
+    if (file === undefined) return undefined
+    this.port.once('close', () => file.close())
+    this.port.postMessage({ type: 'relay-file-opened' } satisfies FromAttached)
+    return file
+  }
+
+  /** A thread that was detached while it was blocked keeps its new requests for the next attachment. */
+  private holdIfDetached(): void {
+    this.published?.checkNodes()
+    this.changeFile?.catchUp()
+    if (!this.changeFile?.isLost || this.isHeld) return
+    this.hold()
+    void this.leave()
+  }
+
+  private unpublishedRequests(): RequestObserver {
+    const started = () => {
+      this.holdIfDetached()
+      return 0
+    }
+    return { started, ended: () => {} }
   }
 
   private publishRequests(outlivesOwner: boolean): PublishedRequests {
@@ -216,13 +247,18 @@ export class Attachment {
     this.published?.stayBusy(now() + closeMsMax)
   }
 
+  private catchUp(): boolean {
+    this.changeFile?.catchUp()
+    return this.follower.catchUp()
+  }
+
   currentBuckets(): Buckets {
-    this.follower.catchUp()
+    this.catchUp()
     return this.buckets
   }
 
   private intercept(gate: GatePorts, envelope: Envelope): boolean {
-    if (this.follower.catchUp()) return refusesWrite(gate, envelope) || this.unstored.intercept(envelope)
+    if (this.catchUp()) return refusesWrite(gate, envelope) || this.unstored.intercept(envelope)
     this.follower.whenCaughtUp(() => this.intercept(gate, envelope) || this.client.deliver(envelope))
     return true
   }
@@ -298,13 +334,7 @@ export class Attachment {
       }
       this.calls.delete(message.call)
       if (failure === undefined) call?.resolve(message.result)
-      else
-        call?.reject(
-          new RingspunError(call.code ?? failure.code, failure.reason, {
-            ...failure.details,
-            ...call.details,
-          }),
-        )
+      else call?.reject(errorOfCall(call, failure))
     } else if (message.type === 'home-news') this.homeState = message.news
     else if (message.type === 'log') this.settings.log(message.level, message.text)
     else if (isFromRelay(message)) this.relay?.receive(message)
@@ -416,14 +446,14 @@ export class Attachment {
 
   /** Applies the properties of a new `Bucket` object. */
   useProperties(name: string, properties: Partial<BucketProperties>): void {
-    this.follower.catchUp()
+    this.catchUp()
     this.unstored.use(name, properties)
   }
 
   /** Applies the properties at once, and resolves when the owning thread has stored them. */
   async setProperties(name: string, properties: Partial<BucketProperties>): Promise<void> {
     if (this.isEnded) throw new RingspunError('closed', 'the cluster is closed', { bucket: name })
-    this.follower.catchUp()
+    this.catchUp()
     await unlessOwnerHangs('setBucket', name, this.unstored.set(name, properties))
   }
 
@@ -460,6 +490,7 @@ export class Attachment {
   private pass(call: PendingCall): void {
     if (this.next !== undefined) return this.next.pass(call)
     if (this.isEnded) return call.reject(new RingspunError('closed', 'the cluster is closed', call.details))
+    if (deletesKeys(call.wanted)) this.holdIfDetached()
     call.wasSent = !this.isHeld
     const number = ++this.lastCall
     this.calls.set(number, call)
@@ -489,49 +520,6 @@ export class Attachment {
     this.port.close()
     await this.closed
   }
-}
-
-function bucketsOf(settings: ClusterSettings, welcome: Welcome): Buckets {
-  const buckets = new Buckets(settings)
-  for (const [name, given] of welcome.buckets) buckets.set(name, given, true)
-  for (const name of welcome.frozen) buckets.frozen.add(name)
-  for (const name of welcome.dropped) buckets.forget(name)
-  for (const name of welcome.reopened ?? []) buckets.reopened.add(name)
-  for (const [name, creation] of welcome.creations ?? []) buckets.creations.set(name, creation)
-  return buckets
-}
-
-function relayOf(
-  port: AttachPort,
-  { relay: start, thread, ring }: Welcome,
-  client: () => ClientThread,
-): ClientRelay | undefined {
-  if (start === undefined) return undefined
-  const relay = new ClientRelay({
-    start,
-    thread,
-    partitions: ring.partitions,
-    post: (message) => port.postMessage(message),
-    arrived: () => client().loop.wake(),
-    joined: (wire) => client().transport.connect(wire),
-  })
-  port.once('close', () => relay.close())
-  return relay
-}
-
-/** Builds this thread's view of shared memory: its own mailboxes, and the tables that all threads share. */
-function sharedOf({ thread, wires, memories, shared, ring }: Welcome): SharedState {
-  const mailboxes: (SharedArrayBuffer | undefined)[][] = []
-  const own: (SharedArrayBuffer | undefined)[] = []
-  for (const { other, out, into } of wires) {
-    own[other] = out
-    const row: (SharedArrayBuffer | undefined)[] = []
-    row[thread] = into
-    mailboxes[other] = row
-  }
-  mailboxes[supervisorThread] ??= []
-  mailboxes[thread] = own
-  return { ...(shared as SharedState), mailboxes, memories: [...memories], partitions: ring.partitions }
 }
 
 /** Attaches over a port, and resolves when the owning thread's welcome has arrived. */

@@ -1,6 +1,7 @@
 // Passes the owning thread's changes to buckets to an attached thread. Each change arrives twice: in the
 // bucket log, which the thread reads whenever it uses a bucket, and as a message. The messages serve threads
-// without shared memory, and threads that were idle for so long that the log has wrapped around.
+// that were idle for so long that the log has wrapped around. A thread without shared memory has a change
+// file instead of the log (storage/change-file.ts).
 //
 // Invariant: each change is applied once, in the owning thread's order.
 
@@ -34,8 +35,9 @@ export class BucketFollower {
   }
 
   receive(change: BucketChange): void {
-    const { logEnd = 0 } = change
-    if (this.log === undefined || ((logEnd - this.position) | 0) > 0) {
+    // A holder of version 0.1.0 sends no positions.
+    const { logEnd = this.position + 1 } = change
+    if (((logEnd - this.position) | 0) > 0) {
       this.position = logEnd
       this.apply(change)
     }

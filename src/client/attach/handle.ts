@@ -67,6 +67,8 @@ export interface Failure {
   readonly code: ErrorCode
   readonly reason: string
   readonly details: ErrorDetails
+  /** Holders before version 0.3.0 do not send it. */
+  readonly remedy?: string
 }
 
 export type GivenBucket = readonly [name: string, given: Partial<BucketProperties>]

@@ -25,8 +25,14 @@ export class PublishedRequests implements RequestObserver {
   started({ message, deadline }: Envelope): number {
     const slot = message.type === 'put' ? this.slotOf(writtenBucket(message.key)) : otherSlot
     this.occupy(slot, deadline + graceMs)
-    if (this.ports.table.isClosing) this.ports.closing()
+    this.checkNodes()
     return slot
+  }
+
+  /** A killed holder does not announce its exit, but its successor fences all of its threads. */
+  checkNodes(): void {
+    const { table, isAttached, closing } = this.ports
+    if (table.isClosing || !isAttached()) closing()
   }
 
   ended(slot: number): void {

@@ -233,7 +233,10 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
         }
         // The first attempt copies the bytes synchronously. A second one takes them from that copy.
         entry = CacheEntry.of(head, entry?.encoded ?? encoded)
-        await leases.forbidStoring(leaseKey)
+        const latest = await leases.forbidStoring(leaseKey)
+        // A copied table may have been missing an earlier invalidation, which must not void this entry.
+        if (typeof latest === 'number' && latest > number)
+          entry = CacheEntry.of({ ...head, number: latest }, entry.encoded)
         if (tier !== undefined) {
           await tier.write(text, tierWrite(value, head, [...tags, ...prefixes], false))
           // A load that started in the meantime may have read the old value from the tier.

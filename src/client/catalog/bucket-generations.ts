@@ -2,7 +2,7 @@
 // (runtime/shared/generations.ts). Clears that are called together share one write of buckets.json.
 //
 // Invariant: a clear is acknowledged once its generation is on disk and then in shared memory, where every
-// request reads it, and once clients without shared memory have confirmed it. After a crash, the bucket is
+// request reads it, and once clients without shared memory are sure to see it. After a crash, the bucket is
 // either unchanged or cleared.
 
 import { generationMax } from '../../base/internal-key.js'
@@ -33,7 +33,7 @@ export interface GenerationPorts {
   write(changed: ReadonlyMap<string, number>, isRoutine: boolean): DiskSteps
   /** Runs a change in the directory's queue. */
   run(steps: DiskSteps): Promise<void>
-  /** Resolves when all clients without shared memory have the generations. Undefined if there are none. */
+  /** Resolves when all clients without shared memory will see the generations. Undefined without any. */
   confirm(): Promise<unknown> | undefined
 }
 

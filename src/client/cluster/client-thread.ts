@@ -5,10 +5,11 @@
 import { randomBytes } from 'node:crypto'
 import { availableParallelism } from 'node:os'
 import { GatewayRotation } from '../../actors/gateway/rotation.js'
+import { bucketOf } from '../../base/internal-key.js'
 import { seededRandom } from '../../base/random.js'
 import type { NodeId } from '../../base/units.js'
 import { singleAddress } from '../../core/protocol/address.js'
-import type { Envelope } from '../../core/protocol/envelope.js'
+import type { Envelope, Message } from '../../core/protocol/envelope.js'
 import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
 import { transitMsOf } from '../../core/protocol/reap.js'
 import { hashOf, packAndHash, type Ring } from '../../core/ring/ring.js'
@@ -16,6 +17,7 @@ import type { Timestamp } from '../../core/versions/object.js'
 import { ClientDispatcher } from '../../runtime/client-dispatcher.js'
 import type { ClientPorts, IncarnationInfo } from '../../runtime/ports.js'
 import type { ClientRelay } from '../../runtime/relay/client-relay.js'
+import type { RelayedReads } from '../../runtime/relay/relayed-reads.js'
 import { DeciderTable } from '../../runtime/shared/decider-table.js'
 import { Decisions, withDecisions } from '../../runtime/shared/decisions.js'
 import { Generations } from '../../runtime/shared/generations.js'
@@ -89,6 +91,8 @@ export class ClientThread {
   readonly status: StatusTable
   readonly decisions: Decisions
   readonly loop: Loop
+  readonly recorder: Recorder
+  private readonly relayedReads: RelayedReads | undefined
   private readonly gateways = new GatewayRotation()
   private readonly events: ClientEvents
   private readonly endLog: () => void = () => {}
@@ -103,7 +107,14 @@ export class ClientThread {
       relay?.transport(generation, messageBytesMax) ??
       new Transport(shared, thread, generation, messageBytesMax, portRouter)
     const requests = this.createRequests()
-    const generations = new Generations(shared.generations)
+    this.recorder = new Recorder(this.transport, thread)
+    this.relayedReads = relay?.openReads({
+      wOf: (key) => options.catalog.propertiesOf(bucketOf(key)).w,
+      messageOf: (request) => requests.messageOf(request),
+      respond: (response) => requests.receive(response),
+      sendToGateway: (request) => this.dispatch(request),
+    })
+    const generations = relay?.generations ?? new Generations(shared.generations)
     this.events = new ClientEvents({
       thread,
       send: (envelope) => this.deliver(envelope),
@@ -135,7 +146,7 @@ export class ClientThread {
     const { thread, intercept, observer, home, unstored } = this.options
     const path: RequestPath = {
       deliver: (envelope) => intercept(envelope) || this.deliver(envelope),
-      gateway: () => this.gateway(),
+      gateway: (message) => this.gateway(message),
       ended: (gateway, isInTime) => this.gateways.ended(this.dispatcher.gateway, gateway, isInTime, now()),
       passLock: (message, deadline) => passLock(this.core, message, deadline),
       gate: home && {
@@ -159,7 +170,7 @@ export class ClientThread {
       outside: (envelope) => {
         if (envelope.to.kind !== 'client') outside?.(envelope)
         else if (envelope.request === 0) this.events.receive(envelope)
-        else requests.receive(envelope)
+        else requests.receive(this.relayedReads?.withOwnWrites(envelope) ?? envelope)
       },
       count: (what, by) => this.status.counters.add(thread, what, by),
       note: (text, detail) => this.decisions.note(thread, wall(), text, detail),
@@ -193,6 +204,11 @@ export class ClientThread {
   /** Sends an envelope to an actor in this thread or on a node, or to the home if that decides it. */
   deliver(envelope: Envelope): void {
     if (this.options.home !== undefined && routeToHome(this.core.current, envelope)) return
+    // An explanation shows what each replica holds, which takes messages.
+    if (!this.relayedReads?.intercept(envelope, !this.recorder.isActive)) this.dispatch(envelope)
+  }
+
+  private dispatch(envelope: Envelope): void {
     this.transport.endIdle()
     if (envelope.to.node === this.options.thread) this.dispatcher.receive(envelope)
     else this.dispatcher.send(envelope)
@@ -203,13 +219,15 @@ export class ClientThread {
 
   /**
    * Picks the gateway for a request: this thread's own with routing 'client', or the healthy nodes in
-   * round-robin order with 'server'.
+   * round-robin order with 'server'. A relayed thread uses one gateway per key, which keeps that key's
+   * requests in order as its own gateway would.
    */
-  private gateway(): NodeId {
-    const { settings, thread } = this.options
+  private gateway(message?: Message): NodeId {
+    const { settings, thread, relay } = this.options
     if (settings.routing === 'client') return thread
     const isAlive = (node: NodeId) => this.status.isAlive(node, this.status.startCount(node))
-    return this.gateways.next(this.dispatcher.gateway, now(), isAlive) ?? thread
+    const hash = relay && message && 'hash' in message ? message.hash : undefined
+    return this.gateways.next(this.dispatcher.gateway, now(), isAlive, hash) ?? thread
   }
 
   /**
@@ -263,7 +281,7 @@ function createParts(
   options: ClientThreadOptions,
   connected: Pick<CoreParts, 'requests' | 'generations' | 'events'>,
 ): CoreParts {
-  const { status, decisions, dispatcher, transport } = client
+  const { status, decisions, dispatcher, recorder } = client
   const { shared, thread, generation, ring, relay, settings, catalog } = options
   const { requests, generations, events } = connected
   const reads = settings.routing === 'client' ? sharedReads(client, options) : undefined
@@ -295,7 +313,7 @@ function createParts(
     diskless: settings.diskless,
     partitions: ring.partitions,
     observed: {
-      record: new Recorder(transport, thread).record,
+      record: recorder.record,
       decisions,
       gateway: () => dispatcher.gateway,
     },

@@ -1,6 +1,6 @@
 // The client's side of the relay, used when a process cannot map the cluster's memory. It maintains a copy of
 // the shared state, which the holder process keeps up to date. This thread's transport, gateway and caches
-// use the copy as they would the real memory. Objects are not copied, so reads go to the nodes.
+// use the copy as they would the real memory. Objects are not copied, so the holder reads them.
 //
 // Invariant: table changes are applied before the frames that arrived with them.
 
@@ -9,7 +9,6 @@ import { limits } from '../../base/limits.js'
 import type { NodeId } from '../../base/units.js'
 import type { PoolUse } from '../../storage/buffer/pools.js'
 import { DeciderTable } from '../shared/decider-table.js'
-import { Generations } from '../shared/generations.js'
 import { createMailbox } from '../shared/mailbox.js'
 import { ServingTable } from '../shared/serving-table.js'
 import { StatusTable } from '../shared/status-table.js'
@@ -20,11 +19,26 @@ import { Transport } from '../threads/transport.js'
 import { within } from '../threads/within.js'
 import { beginAt } from './mailbox-ends.js'
 import { MailboxRelay } from './mailbox-relay.js'
-import type { Ask, RelayedNode, RelayStart, RelayToClient, RelayToHolder, TableChanges } from './messages.js'
+import type {
+  Ask,
+  RelayedNode,
+  RelayStart,
+  RelayToClient,
+  RelayToHolder,
+  Reply,
+  TableChanges,
+} from './messages.js'
 import { PortableTransport } from './portable-transport.js'
 import { type RelayedActivity, relayedActivity } from './relayed-activity.js'
 import { RelayedLeases } from './relayed-leases.js'
-import { changedParts, RelayedCacheOptions, RelayedInvalidations, takeParts } from './relayed-tables.js'
+import { type ReadPorts, RelayedReads } from './relayed-reads.js'
+import {
+  changedParts,
+  RelayedCacheOptions,
+  RelayedGenerations,
+  RelayedInvalidations,
+  takeParts,
+} from './relayed-tables.js'
 
 const countersEveryMs = 1_000
 /** How long to wait for a holder process that hangs or is being replaced. */
@@ -41,9 +55,11 @@ interface ClientRelayOptions {
   readonly arrived: () => void
   /** Called when a node has joined. */
   readonly joined: (wire: Wire) => void
+  /** Called before a generation is read. */
+  readonly catchUp: () => void
+  /** The routing that the application asked for. With 'server', every get goes to a node. */
+  readonly routing: 'client' | 'server'
 }
-
-type Reply = Lease | boolean | undefined
 
 export class ClientRelay {
   readonly shared: SharedState
@@ -51,14 +67,15 @@ export class ClientRelay {
   readonly invalidations: RelayedInvalidations
   readonly cacheOptions: RelayedCacheOptions
   readonly activity: RelayedActivity
+  readonly generations: RelayedGenerations
   private readonly status: StatusTable
-  private readonly generations: Generations
   private readonly deciders: DeciderTable
   private readonly clock: Float64Array
   private clockMovedMs: number
   private readonly mailboxes = new MailboxRelay()
   private readonly asks = new Map<number, (answer: Reply) => void>()
   private portable: PortableTransport | undefined
+  private reads: RelayedReads | undefined
   private lastAsk = 0
   private memoryUses = new Map<string, PoolUse>()
   private readonly knownCounters: Float64Array
@@ -74,7 +91,7 @@ export class ClientRelay {
     const { start, thread, partitions, post } = options
     this.shared = createCopy(partitions)
     this.status = new StatusTable(this.shared.status, this.shared.counters)
-    this.generations = new Generations(this.shared.generations)
+    this.generations = new RelayedGenerations(this.shared.generations, options.catchUp)
     this.activity = relayedActivity(post, (ask) => this.ask(ask))
     this.deciders = new DeciderTable(this.shared.deciders)
     this.clock = new Float64Array(this.shared.clock, 0, 1)
@@ -137,8 +154,17 @@ export class ClientRelay {
     return this.portable
   }
 
+  /** Returns undefined if all gets must go to the nodes. */
+  openReads(ports: ReadPorts): RelayedReads | undefined {
+    if (this.options.start.isPortable || this.options.routing === 'server') return undefined
+    this.reads = new RelayedReads(ports, (bytes) => this.postRequests({ type: 'relay-reads', bytes }))
+    return this.reads
+  }
+
   receive(message: RelayToClient): void {
     switch (message.type) {
+      case 'relay-reads':
+        return this.reads?.receive(message.bytes)
       case 'relay-news':
         if (message.news !== undefined) this.take(message.news)
         if (message.frames !== undefined) this.mailboxes.receive(message.frames, () => {})
@@ -171,7 +197,7 @@ export class ClientRelay {
   private take(news: TableChanges): void {
     const { status, generations = [], lastInvalidation, invalidations = [], cacheOptions = [] } = news
     if (status !== undefined) this.status.adopt(status)
-    for (const [bucket, startCount] of generations) this.generations.set(bucket, startCount)
+    for (const [bucket, generation] of generations) this.generations.set(bucket, generation)
     this.activity.adopt(news)
     for (const [slot, row] of invalidations) this.invalidations.restore(slot, row)
     if (lastInvalidation !== undefined) this.invalidations.adoptLast(lastInvalidation)

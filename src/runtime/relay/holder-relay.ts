@@ -4,23 +4,37 @@
 //
 // Invariant: a response reaches the client after all changes that were made before it.
 
+import { basename } from 'node:path'
+import { onlyMalformed } from '../../base/bytes.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
+import type { ChangeFileWriter } from '../../storage/change-file.js'
 import { CacheOptionsTable } from '../shared/cache-options.js'
 import { Invalidations } from '../shared/invalidations.js'
 import { type SharedActivity, sharedActivity } from '../shared/shared-activity.js'
+import type { SharedReads } from '../shared/shared-reads.js'
 import type { StatusTable } from '../shared/status-table.js'
 import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from '../threads/clock.js'
 import { Doorbell, type Ringer } from '../threads/doorbell.js'
-import { type Lease, Leases } from '../threads/leases.js'
+import { Leases } from '../threads/leases.js'
 import type { Switchboard } from '../threads/port-router.js'
 import { type SharedState, wireBetween } from '../threads/shared-state.js'
 import { Transport } from '../threads/transport.js'
 import { positionsOf, skipAll } from './mailbox-ends.js'
 import { MailboxRelay } from './mailbox-relay.js'
-import type { Ask, MemoryUses, RelayedNode, RelayStart, RelayToClient, RelayToHolder } from './messages.js'
+import type {
+  Ask,
+  MemoryUses,
+  RelayedNode,
+  RelayStart,
+  RelayToClient,
+  RelayToHolder,
+  Reply,
+  TableChanges,
+} from './messages.js'
 import { PortableRelay } from './portable-transport.js'
+import { answerReads } from './relayed-reads.js'
 import { takeParts } from './relayed-tables.js'
 import { TableWatch } from './table-watch.js'
 
@@ -31,6 +45,8 @@ interface HolderRelayOptions {
   readonly intercept: (request: Envelope, reply: (response: Envelope) => void) => boolean
   readonly messageBytesMax: number
   readonly shared: SharedState
+  readonly reads: SharedReads | undefined
+  readonly changeFile: ChangeFileWriter | undefined
   readonly status: StatusTable
   /** The client's thread number and start count. */
   readonly thread: NodeId
@@ -40,7 +56,7 @@ interface HolderRelayOptions {
   readonly post: (message: RelayToClient) => void
   /** Returns the memory usage of the buckets that have their own `memory` budget. */
   readonly memoryUses: () => MemoryUses
-  /** Called when the client does not respond in time. */
+  /** Called when the client does not respond in time, or sends malformed gets. */
   readonly cutOff: () => void
 }
 
@@ -50,8 +66,11 @@ const headsEveryMs: Millis = 2
 export const countersEveryMs: Millis = 1_000
 /** A client whose event loop is blocked for this long is disconnected when it must confirm a change. */
 const confirmMsMax: Millis = 5_000
+/** How long a client has to confirm a change before the holder writes it to the change file. */
+const publishAfterMs: Millis = 10
 
 export class HolderRelay {
+  readsChangeFile = false
   private readonly mailboxes = new MailboxRelay()
   /** Takes the place of `mailboxes` for a client of another release. */
   private readonly portable: PortableRelay | undefined
@@ -68,6 +87,7 @@ export class HolderRelay {
   /** The `confirm` calls that are waiting for the client, by number. */
   private readonly confirms = new Map<number, () => void>()
   private lastConfirm = 0
+  private changesAtLastConfirm = 0
   private isClosed = false
 
   constructor(private readonly options: HolderRelayOptions) {
@@ -105,6 +125,7 @@ export class HolderRelay {
       isPortable: this.options.isPortable,
       ...this.takeCounters(),
       process: this.invalidations.processOf(drawn),
+      changeFile: this.options.changeFile && basename(this.options.changeFile.path),
     }
     this.sleep()
     return start
@@ -144,7 +165,7 @@ export class HolderRelay {
     // Collect the table changes after the frames, so that they include every change made before any of the
     // frames.
     if ((frames ?? envelopes) !== undefined)
-      this.options.post({ type: 'relay-news', news: this.watch.take(), frames, envelopes })
+      this.options.post({ type: 'relay-news', news: this.takeChanges(), frames, envelopes })
     this.watchHeads()
   }
 
@@ -160,9 +181,16 @@ export class HolderRelay {
     }, headsEveryMs)
   }
 
+  private takeChanges(): TableChanges | undefined {
+    const news = this.watch.take()
+    const generations = news?.generations
+    if (generations !== undefined) this.options.changeFile?.add({ type: 'relay-news', news: { generations } })
+    return news
+  }
+
   /** Sends the client all changes so far. */
   sendChanges(): void {
-    const news = this.watch.take()
+    const news = this.takeChanges()
     if (news !== undefined) this.options.post({ type: 'relay-news', news, frames: undefined })
   }
 
@@ -189,6 +217,11 @@ export class HolderRelay {
     if (this.isClosed) return
     const { shared, ringer } = this.options
     switch (message.type) {
+      case 'relay-reads':
+        return this.read(message.bytes)
+      case 'relay-file-opened':
+        this.readsChangeFile = true
+        return
       case 'relay-frames':
         this.mailboxes.receive(message.frames, (node) => ringer.ring(node))
         this.watchHeads()
@@ -200,6 +233,7 @@ export class HolderRelay {
         this.respond(message.ask, message.call)
         return
       case 'relay-confirmed':
+        if (message.call === this.lastConfirm) this.options.changeFile?.confirmed(this.changesAtLastConfirm)
         this.confirms.get(message.call)?.()
         return
       case 'relay-release':
@@ -231,8 +265,19 @@ export class HolderRelay {
     }
   }
 
+  private read(gets: Uint8Array): void {
+    try {
+      const bytes = answerReads(this.options.reads, gets)
+      this.sendChanges()
+      this.options.post({ type: 'relay-reads', bytes })
+    } catch (error) {
+      onlyMalformed(error)
+      this.options.cutOff()
+    }
+  }
+
   private respond(ask: Ask, call: number): void {
-    const reply = (answer?: Lease | boolean) => {
+    const reply = (answer?: Reply) => {
       if (this.isClosed) return
       this.sendChanges()
       this.options.post({ type: 'relay-told', call, answer })
@@ -259,8 +304,9 @@ export class HolderRelay {
         return reply(leases.isAwaited(ask.lease))
       case 'forbid-storing': {
         const storing = leases.forbidStoring(ask.key)
-        if (storing === undefined) reply()
-        else void storing.then(() => reply())
+        const { last } = this.invalidations
+        if (storing === undefined) reply(last)
+        else void storing.then(() => reply(last))
         return
       }
       case 'open-snapshot':
@@ -273,25 +319,35 @@ export class HolderRelay {
     }
   }
 
-  /** Resolves when the client has received all changes so far, or has been disconnected. */
-  confirm(): Promise<void> {
+  /**
+   * Resolves when the client has received all changes so far, or has been disconnected. Unless it
+   * `mustRespond`, it is enough that its next call will find them in the change file.
+   */
+  confirm(mustRespond = false): Promise<void> {
     if (this.isClosed) return Promise.resolve()
     const call = ++this.lastConfirm
     this.sendChanges()
     this.options.post({ type: 'relay-confirm', call })
+    const { changeFile, cutOff } = this.options
+    this.changesAtLastConfirm = changeFile?.count ?? 0
     return new Promise((resolve) => {
-      const timer = setTimeout(this.options.cutOff, confirmMsMax)
-      this.confirms.set(call, () => {
-        clearTimeout(timer)
+      const done = () => {
+        for (const timer of timers) clearTimeout(timer)
         this.confirms.delete(call)
         resolve()
-      })
+      }
+      const publish = async () => {
+        if ((await changeFile?.publish()) && this.readsChangeFile && !mustRespond) done()
+      }
+      const timers = [setTimeout(publish, publishAfterMs), setTimeout(cutOff, confirmMsMax)]
+      this.confirms.set(call, done)
     })
   }
 
   /** Call this when the client has left or was disconnected, and its incarnation is fenced. */
   close(): void {
     this.isClosed = true
+    this.options.changeFile?.remove()
     this.unlisten()
     clearInterval(this.counting)
     clearTimeout(this.headsTimer)

@@ -5,9 +5,10 @@
 //       | relay-frames ----------------------> |   requests, for the nodes' mailboxes
 //       | <------------------------- relay-news |   responses, with all table changes so far
 //       | relay-envelopes -------------------> |   the same between releases (portable-transport.ts)
+//       | <---------- relay-reads -----------> |   gets, and their results (relayed-reads.ts)
 //       | relay-ask -------------------------> |
 //       | <------------------------ relay-told |
-//       | <--------------------- relay-confirm |   the holder waits for these when it clears a bucket
+//       | <--------------------- relay-confirm |   after a change to a bucket (storage/change-file.ts)
 //       | relay-confirmed -------------------> |
 
 import type { ErrorCode } from '../../base/errors.js'
@@ -74,7 +75,17 @@ export interface RelayStart {
   readonly counters: readonly CountersPart[]
   /** The name that identifies the cluster's process to tiers (runtime/shared/invalidations.ts). */
   readonly process: string
+  /** The name of the client's change file in DIR/processes, if it has one. */
+  readonly changeFile?: string | undefined
 }
+
+/** Only processes with the same memory layout exchange this message. */
+export interface RelayReads {
+  readonly type: 'relay-reads'
+  readonly bytes: Uint8Array
+}
+
+export type Reply = Lease | boolean | number | undefined
 
 export type MemoryUses = readonly (readonly [bucket: string, use: PoolUse])[]
 
@@ -86,12 +97,14 @@ export type Ask =
   | { readonly type: 'wait'; readonly lease: Lease }
   | { readonly type: 'begin-storing'; readonly lease: Lease; readonly msMax: Millis }
   | { readonly type: 'is-awaited'; readonly lease: Lease }
+  /** Since 0.3.0, the response is the number of the last invalidation before the request. */
   | { readonly type: 'forbid-storing'; readonly key: LeaseKey }
   | { readonly type: 'open-snapshot'; readonly entry: SnapshotEntry }
   /** The response confirms that all earlier messages have taken effect. */
   | { readonly type: 'sync' }
 
 export type RelayToClient =
+  | RelayReads
   | {
       readonly type: 'relay-news'
       readonly news: TableChanges | undefined
@@ -99,7 +112,7 @@ export type RelayToClient =
       readonly envelopes?: readonly Uint8Array[] | undefined
     }
   | { readonly type: 'relay-node'; readonly node: RelayedNode }
-  | { readonly type: 'relay-told'; readonly call: number; readonly answer: Lease | boolean | undefined }
+  | { readonly type: 'relay-told'; readonly call: number; readonly answer: Reply }
   | { readonly type: 'relay-confirm'; readonly call: number }
   | {
       readonly type: 'relay-counters'
@@ -109,6 +122,7 @@ export type RelayToClient =
     }
 
 export type RelayToHolder =
+  | RelayReads
   | { readonly type: 'relay-frames'; readonly frames: Uint8Array }
   /** `readBytes` is the size of the envelopes that the client has read since its last such message. */
   | {
@@ -118,6 +132,8 @@ export type RelayToHolder =
     }
   | { readonly type: 'relay-ask'; readonly call: number; readonly ask: Ask }
   | { readonly type: 'relay-confirmed'; readonly call: number }
+  /** The client can read its change file. Until then, the holder does not rely on the file. */
+  | { readonly type: 'relay-file-opened' }
   | { readonly type: 'relay-release'; readonly lease: Lease }
   | {
       readonly type: 'relay-invalidate'

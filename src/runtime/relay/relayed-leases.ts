@@ -7,7 +7,7 @@
 import { onAbort } from '../../base/abort.js'
 import type { Millis } from '../../base/units.js'
 import type { Lease, LeaseKey } from '../threads/leases.js'
-import { type Ask, idOf } from './messages.js'
+import { type Ask, idOf, type Reply } from './messages.js'
 
 export class RelayedLeases {
   private readonly sendRelease: (lease: Lease) => void
@@ -17,7 +17,7 @@ export class RelayedLeases {
 
   /** `ask` returns undefined once the holder process is gone. Values are then loaded but not cached. */
   constructor(
-    private readonly ask: (ask: Ask) => Promise<Lease | boolean | undefined>,
+    private readonly ask: (ask: Ask) => Promise<Reply>,
     release: (lease: Lease) => void,
   ) {
     this.sendRelease = release
@@ -76,8 +76,9 @@ export class RelayedLeases {
     })
   }
 
-  async forbidStoring(key: LeaseKey): Promise<void> {
-    await this.ask({ type: 'forbid-storing', key })
+  /** Resolves to the number of the last invalidation before the call, if the holder reports it. */
+  async forbidStoring(key: LeaseKey): Promise<number | undefined> {
+    return (await this.ask({ type: 'forbid-storing', key })) as number | undefined
   }
 
   /** Cancels all of this thread's waits. */

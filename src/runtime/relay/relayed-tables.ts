@@ -1,9 +1,10 @@
-// Copies of the cache tables, for a client that cannot map the cluster's memory. A change is sent to the
+// Copies of the small tables, for a client that cannot map the cluster's memory. A change is sent to the
 // holder process, and comes back with the next response.
 
 import type { Millis, NodeId } from '../../base/units.js'
 import { type CacheField, CacheOptionsTable } from '../shared/cache-options.js'
 import type { Counters } from '../shared/counters.js'
+import { Generations } from '../shared/generations.js'
 import { type How, Invalidations } from '../shared/invalidations.js'
 import type { CountersPart, RelayToHolder } from './messages.js'
 
@@ -37,6 +38,31 @@ export class RelayedInvalidations extends Invalidations {
 
   override raiseKey(slot: number, wall: Millis): void {
     this.post({ type: 'relay-invalidate', slots: [slot], how: 'gone', wall, isKey: true })
+  }
+}
+
+export class RelayedGenerations extends Generations {
+  /** `catchUp` applies the changes that have not arrived through the socket yet. */
+  constructor(
+    memory: SharedArrayBuffer,
+    private readonly catchUp: () => void,
+  ) {
+    super(memory)
+  }
+
+  override get changes(): number {
+    this.catchUp()
+    return super.changes
+  }
+
+  override of(bucket: string): number {
+    this.catchUp()
+    return super.of(bucket)
+  }
+
+  /** A generation may arrive twice, and the second time after a later one. */
+  override set(bucket: string, generation: number): void {
+    if (generation > super.of(bucket)) super.set(bucket, generation)
   }
 }
 

@@ -1,7 +1,8 @@
 // Searches for stale reads in the build given as the first argument. One thread reads continuously while this
-// thread changes keys in random order. If the last argument is a directory, the reader is another process,
+// thread changes keys in random order. If a directory is given, the reader is another process,
 // and the holder process is killed several times. Prints the number of reads, the number of hits and the
-// violations. With threads, the run stops at the first violation.
+// violations. With threads, the run stops at the first violation. A final argument `socket` makes both
+// processes use the socket.
 //
 // Each value has a version, and each key has a floor, the lowest version that a read may return. The floor is
 // raised after a change has returned, so a read that starts later must not see an earlier version. `ends`
@@ -15,7 +16,7 @@ import { setTimeout as pause, setImmediate } from 'node:timers/promises'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
 import { huntPlaces } from './stale-places.mjs'
 
-const [, , dist, seed = '1', stepsWanted = '1000', dir] = process.argv
+const [, , dist, seed = '1', stepsWanted = '1000', dir, memory] = process.argv
 const steps = Number(stepsWanted)
 const { Cluster } = await import(new URL('index.js', isMainThread ? dist : workerData.dist).href)
 
@@ -56,7 +57,7 @@ async function lookFromProcess() {
     floors[key] = least
     ends[key] = end
   })
-  const cluster = await Cluster.open({ dir, shared: true, log: () => {} })
+  const cluster = await Cluster.open({ dir, shared: { memory }, log: () => {} })
   const found = await look({ cluster, floors, ends, ready: () => process.send('ready') })
   process.send(found, () => process.disconnect())
 }
@@ -87,16 +88,16 @@ async function look({ cluster, floors, ends, ready, stop = () => {} }) {
   while (Atomics.load(floors, stopAt) === 0) {
     // A clear waits for this thread's event loop, so a long synchronous run reads keys in the middle of a
     // clear.
-    for (let left = random(10) === 0 ? 20_000 : 500; left > 0; left--) {
+    for (let left = !memory && random(10) === 0 ? 20_000 : 500; left > 0; left--) {
       const key = drawKey(random)
       const least = Atomics.load(floors, key)
       const end = ends[key]
       const at = Date.now()
-      const hit = partOf(key).peek(names[key])
+      const value = memory ? await partOf(key).get(names[key]) : partOf(key).peek(names[key])?.value
       looks++
-      if (hit === undefined) continue
+      if (value === undefined) continue
       hits++
-      const { version } = hit.value
+      const { version } = value
       if (version < least) faults.push(`key ${key}: ${version}, not ${least}`)
       if (version === least && end <= at) faults.push(`key ${key}: expired for ${at - end} ms`)
     }
@@ -273,7 +274,13 @@ async function huntInThreads(random) {
 
 /** Runs the reader in another process, while the holder process is killed repeatedly. */
 async function huntInProcesses(random) {
-  const cluster = await Cluster.open({ dir, shared: { lingerMs: 0 }, nodes: 3, partitions: 8, log: () => {} })
+  const cluster = await Cluster.open({
+    dir,
+    shared: { lingerMs: 0, memory },
+    nodes: 3,
+    partitions: 8,
+    log: () => {},
+  })
   const looker = fork(new URL(import.meta.url), process.argv.slice(2), {
     env: { ...process.env, LOOKS: '1' },
     // JSON cannot represent the infinite expiry times.
@@ -282,8 +289,9 @@ async function huntInProcesses(random) {
   await once(looker, 'message')
   const writer = openWriter(cluster, (...floor) => looker.send(floor), random)
   await writer.setAll()
-  const kill = () => process.kill(Number(readFileSync(join(dir, 'processes', 'pid'), 'latin1')), 'SIGKILL')
-  await change(writer, [kill, kill, kill])
+  const send = (signal) => () =>
+    process.kill(Number(readFileSync(join(dir, 'processes', 'pid'), 'latin1')), signal)
+  await change(writer, (memory ? ['SIGINT', 'SIGKILL'] : ['SIGKILL', 'SIGKILL', 'SIGKILL']).map(send))
   looker.send([stopAt, 1])
   const [found] = await once(looker, 'message')
   await cluster.close()

@@ -37,6 +37,16 @@ test.each(seeds(1, 1))(
   },
 )
 
+test.each(seeds(1, 1))(
+  'a socket client reads no stale value while holder processes are stopped and killed (seed %i)',
+  { timeout },
+  async (seed) => {
+    const { hits, faults, first } = await hunt({ seed, steps: 400, dir: sharedDirectory(), memory: 'socket' })
+    expect({ faults, first }).toEqual({ faults: 0, first: [] })
+    expect(hits).toBeGreaterThan(200)
+  },
+)
+
 test.each(Object.keys(lines))(
   'stale reads are detected in a build that ignores this condition: %s',
   { timeout },

@@ -21,10 +21,11 @@ interface Hunt {
   readonly steps: number
   /** If set, the reader is another process, and this directory's holder process is killed during the run. */
   readonly dir?: string
+  readonly memory?: 'socket'
 }
 
-export async function hunt({ dist = built, seed = 1, steps, dir }: Hunt): Promise<Found> {
-  const given = [dist, `${seed}`, `${steps}`, ...(dir === undefined ? [] : [dir])]
+export async function hunt({ dist = built, seed = 1, steps, dir, memory }: Hunt): Promise<Found> {
+  const given = [dist, `${seed}`, `${steps}`, ...[dir, memory].flatMap((each) => each ?? [])]
   const { stdout } = await promisify(execFile)(process.execPath, [script, ...given])
   return JSON.parse(stdout) as Found
 }

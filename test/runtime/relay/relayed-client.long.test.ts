@@ -134,6 +134,28 @@ describe('a client without shared memory', () => {
     await expect.poll(isBack, { timeout: 10_000 }).toBe(true)
   })
 
+  test('gets values and hits without a message to a node', async () => {
+    const { client, port } = await attachRelayed(cluster)
+    const [bucket, cache] = [client.bucket('direct'), client.cache('direct')]
+    await Promise.all([bucket.put('k', 1, { w: 3 }), cache.set('k', 2)])
+    const post = vi.spyOn(port, 'postMessage')
+    await vi.waitFor(async () => {
+      post.mockClear()
+      const found = await Promise.all([bucket.get('k'), cache.get('k'), cache.get('missing')])
+      expect(found).toMatchObject([{ value: 1 }, 2, undefined])
+      expect(post.mock.calls.map(([{ type }]) => type)).toEqual(['relay-reads'])
+    }, 30_000)
+  })
+
+  test('loses only its own connection if its gets are malformed', async () => {
+    const { port } = await attachRelayed(cluster)
+    const getWith = (n: number, r: number) => [0, 0, 0, 0, n, r, 1, 0, 128, 128, 8, ...Buffer.alloc(1 << 17)]
+    const bytes = Buffer.from([getWith(0, 0), getWith(200, 1), getWith(200, 200), [1, 2]].flat())
+    port.postMessage({ type: 'relay-reads', bytes })
+    await new Promise((resolve) => port.once('close', resolve))
+    expect(await (await attachRelayed(cluster)).client.bucket('direct').has('missing')).toBe(false)
+  })
+
   test('sees a clear immediately', async () => {
     const [{ client: first }, { client: second }] = [
       await attachRelayed(cluster),
