@@ -92,7 +92,7 @@ export const errorTable = {
   ),
   aborted: refused('send the request again if you still need it: it was aborted before it was sent'),
   expired: refused(
-    'raise the `timeout`, or reduce the number of concurrent requests: the deadline passed before processing started',
+    'if the deadline passed, raise the `timeout` or reduce the number of concurrent requests; if a read lost its snapshot, start it again',
   ),
   'handle-invalid': refused('pass the value returned by cluster.handle(), from the same version of ringspun'),
   'owner-only': refused('run the command named in the message, or open the cluster without `shared`'),

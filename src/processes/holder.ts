@@ -111,7 +111,8 @@ export function makeBackup(task: Parameters<typeof giveBackup>[0]): Promise<void
 
 function failureOf(error: unknown): StartupReport {
   if (!(error instanceof RingspunError)) return { state: 'failed', reason: String(error), details: {} }
-  return { state: 'failed', code: error.code, reason: error.message, details: error.details }
+  const { code, message: reason, details, remedy } = error
+  return { state: 'failed', code, reason, details, remedy }
 }
 
 /** Reports to the process that spawned this one. Returns false if that process has exited. */

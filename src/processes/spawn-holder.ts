@@ -7,7 +7,7 @@ import { closeSync, existsSync, openSync, readFileSync, statSync } from 'node:fs
 import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
-import { type ErrorCode, type ErrorDetails, isErrorCode, RingspunError } from '../base/errors.js'
+import { type ErrorCode, type ErrorDetails, isErrorCode, RingspunError, withRemedy } from '../base/errors.js'
 import { deploymentId, findProgram } from '../base/installation/installation.js'
 import { chosenCacheFolder } from '../base/installation/private-copy.js'
 import { renameWithRetry } from '../base/system/rename.js'
@@ -30,6 +30,7 @@ export type StartupReport =
       readonly code?: ErrorCode
       readonly reason: string
       readonly details: ErrorDetails
+      readonly remedy?: string
     }
 
 const logBytesMax = 1024 * 1024
@@ -51,9 +52,10 @@ export async function spawnHolder(folder: string, dir: string, options: HolderOp
   output.destroy()
   const report = line === '' ? undefined : (JSON.parse(line) as StartupReport)
   if (report?.state !== 'failed') return report !== undefined
-  const { code, reason, details } = report
-  if (code !== undefined && isErrorCode(code)) throw new RingspunError(code, reason, details)
-  throw holderFailed(folder, reason)
+  const { code, reason, details, remedy } = report
+  if (code === undefined || !isErrorCode(code)) throw holderFailed(folder, reason)
+  const error = new RingspunError(code, reason, details)
+  throw withRemedy(error, remedy ?? error.remedy)
 }
 
 /**

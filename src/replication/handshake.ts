@@ -5,7 +5,7 @@
 // The home accepts a heartbeat only as the replacement of this host's previous one. If the home no longer has
 // the last heartbeat that the host knows, it was rolled back and may be missing any entry.
 
-import { isErrorCode, RingspunError } from '../base/errors.js'
+import { isErrorCode, RingspunError, withRemedy } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import type { Home, HomeNews, HomeWatch, LocalCopies, Revision } from './home.js'
 import { parseHeartbeat } from './hosts.js'
@@ -241,7 +241,8 @@ async function joinFirstTime(parts: ReplicatorParts): Promise<Joined> {
       await pauses.for(backOff(failures, 50, 1_000, random))
       if (clock.now() + tryMsMin < until) continue
       const reason = `the home must be reachable on the first start of a host, but it did not respond: ${String(error)}`
-      throw new RingspunError('unavailable', reason, {}, error)
+      const remedy = "check the home's address, and that its server is running; nats-server needs --jetstream"
+      throw withRemedy(new RingspunError('unavailable', reason, {}, error), remedy)
     }
   }
 }

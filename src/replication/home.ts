@@ -9,7 +9,7 @@ import type { ErrorCode } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import type { StoredObject, Timestamp } from '../core/versions/object.js'
 
-/** Identifies a key in the home: 22 of the characters A-Z a-z 0-9 _ - (entry.ts). */
+/** Identifies a key in the home: 22 of the characters A-Z a-z 0-9 _ -. */
 export type HomeKey = string
 
 /** The sequence number of a stored entry, which increases across all keys. 0 means no entry. */
@@ -64,7 +64,7 @@ export interface Home {
   readonly messages?: HomeMessages | undefined
 
   /**
-   * Connects, and returns the home's descriptor (record.ts). If the home has none, and gets none within
+   * Connects, and returns the home's descriptor. If the home has none, and gets none within
    * `patienceMs` (default 0), `proposed` is stored as the descriptor. Throws `home-invalid` if the store
    * could discard entries on its own.
    */

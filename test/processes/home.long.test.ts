@@ -5,15 +5,23 @@ import { readFileSync } from 'node:fs'
 import { relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test, vi } from 'vitest'
-import type { ClusterStatus } from '../../dist/index.js'
+import { Cluster, type ClusterStatus } from '../../dist/index.js'
 import { hasNats, startNats } from '../adapters/nats-servers.js'
+import { temporary } from '../runtime/threads/cluster-helpers.js'
 import { killHolder, type Member, openMembers } from './members.js'
 
 const module = relative(process.cwd(), fileURLToPath(new URL('./home.mjs', import.meta.url)))
 
+/** The second process uses the socket. */
+async function openMixed(given: object): Promise<{ dir: string; members: [Member, Member] }> {
+  const { dir, members } = await openMembers(1, given)
+  const other = await openMembers(1, { ...given, dir, shared: { lingerMs: 0, memory: 'socket' } })
+  return { dir, members: [members[0], other.members[0]] }
+}
+
 test("processes write to their cluster's home, before and after the holder is replaced", async () => {
-  const { dir, members } = await openMembers(2, { home: module })
-  const [one, two] = members as [Member, Member]
+  const { dir, members } = await openMixed({ home: module })
+  const [one, two] = members
   await one.do('setBucket', { name: 'carts', properties: { home: 'all' } })
   await expect.poll(() => two.do('properties', { name: 'carts' })).toMatchObject({ home: 'all' })
   await two.do('put', { name: 'carts', key: 'k', value: 1, options: { home: true, timeout: 60_000 } })
@@ -29,7 +37,7 @@ test("processes write to their cluster's home, before and after the holder is re
 }, 180_000)
 
 test('processes share an exact bucket that the home decides', async () => {
-  const { members } = await openMembers(2, { home: module, timeout: 60_000 })
+  const { members } = await openMixed({ home: module, timeout: 60_000 })
   for (const member of members)
     await member.do('setBucket', { name: 'names', properties: { exact: true, home: 'all' } })
   const claims = await Promise.allSettled(
@@ -81,3 +89,11 @@ test('the holder signs off when all processes close at once', async () => {
   await Promise.all(members.map((member) => member.do('close')))
   expect(JSON.parse(readFileSync(`${dir}/home.checkpoint`, 'utf8'))).toMatchObject({ isDrained: true })
 }, 180_000)
+
+test("a holder that cannot load the home's module passes its remedy on", async () => {
+  const opening = Cluster.open({ dir: temporary(), shared: true, threads: 1, home: './missing.mjs' })
+  await expect(opening).rejects.toMatchObject({
+    code: 'option-invalid',
+    remedy: expect.stringContaining('npm install'),
+  })
+})

@@ -131,7 +131,10 @@ describe('while the home is unreachable', () => {
     await scene.wait((one as Host).begin())
     expect(at(one as Host, key)).toEqual(['milk'])
     const two = scene.add('two')
-    await expect(scene.wait(two.begin())).rejects.toMatchObject({ code: 'unavailable' })
+    await expect(scene.wait(two.begin())).rejects.toMatchObject({
+      code: 'unavailable',
+      remedy: expect.stringContaining("the home's address"),
+    })
   })
 
   it('a waiting write resolves when the home has it, and rejects when the cluster closes', async () => {

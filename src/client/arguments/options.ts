@@ -82,11 +82,6 @@ function checkExact(properties: BucketProperties): BucketProperties {
 }
 
 function isHomed(home: unknown): boolean {
-  if (home === 'used') {
-    const reason =
-      "home 'used', for hosts that hold only what they use, does not exist yet: use 'all' or 'none'"
-    throw new RingspunError('option-invalid', reason, { option: 'home' })
-  }
   return home !== undefined && checkOneOf('home', home, ['all', 'none']) === 'all'
 }
 

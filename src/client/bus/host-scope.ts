@@ -69,5 +69,8 @@ export function busOf({ current: { home } }: ClusterCore, call: string): BusLink
   if (home !== undefined) return home.bus
   const reason = `${call} with home: 'all' requires a cluster that was opened with a home`
   const error = new RingspunError('option-invalid', reason, { option: 'home' })
-  throw withRemedy(error, "set the home option of Cluster.open, or use home: 'none' on a single host")
+  throw withRemedy(
+    error,
+    "set the home option of Cluster.open, or use home: 'none' on a single host; a shared cluster applies a new home only after `npx ringspun stop --dir DIR`",
+  )
 }

@@ -3,7 +3,7 @@
 
 import { hash } from 'node:crypto'
 import { pathToFileURL } from 'node:url'
-import { RingspunError } from '../../base/errors.js'
+import { RingspunError, withRemedy } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { importModule } from '../../base/system/import-module.js'
 import type { Millis } from '../../base/units.js'
@@ -95,7 +95,8 @@ async function load(path: string): Promise<unknown> {
   const url = path.startsWith('file:') ? path : pathToFileURL(path).href
   const found = await importModule(url).catch((cause: unknown) => {
     const reason = `the module of the home cannot be loaded: ${(cause as Error).message}`
-    throw new RingspunError('option-invalid', reason, { option: 'home' }, cause)
+    const error = new RingspunError('option-invalid', reason, { option: 'home' }, cause)
+    throw withRemedy(error, 'check the path of the module, and add the packages it imports with npm install')
   })
   const settings = (found as { readonly home?: unknown }).home
   if (settings !== undefined) return settings

@@ -220,7 +220,7 @@ describe('invalid use of a home is refused', () => {
 
   test('options and operations that a bucket with a home excludes, or that require a home', async () => {
     const refused: readonly (readonly [object, string])[] = [
-      [{ home: 'used' }, 'does not exist yet'],
+      [{ home: 'used' }, 'must be one of all, none'],
       [{ home: true }, 'must be one of all, none'],
       [{ home: 'all', exact: true, conflicts: 'siblings' }, 'exact'],
       [{ home: 'all', durability: 'memory' }, 'durability'],
