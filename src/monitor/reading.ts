@@ -8,7 +8,7 @@ import type { ClusterStatus } from '../client/api/reports.js'
 import { cacheBucket, isCacheBucket } from '../client/arguments/keys.js'
 import type { WithCounters } from '../client/operator/status.js'
 import { sliceReasons } from '../runtime/background/admission.js'
-import type { Counters, Group } from '../runtime/shared/counters.js'
+import { type Counters, fieldsOf, type Group, type GroupKind } from '../runtime/shared/counters.js'
 import type { PoolUse } from '../storage/buffer/pools.js'
 
 /** A server's connection statistics. */
@@ -40,6 +40,8 @@ export interface Reading {
   readonly buckets: readonly GroupReading[]
   /** A limited number of caches. If there are more, the last item has the name '' and holds their totals. */
   readonly caches: readonly GroupReading[]
+  /** Also works for a bucket that has had no request, and therefore has no counters. */
+  memoryOf(bucket: string): GroupReading['memory']
   readonly disk: Disk | undefined
   readonly server: ServerCounts | undefined
 }
@@ -65,6 +67,7 @@ export class ClusterReader {
       counters,
       buckets: this.limited('bucket', counters.groups('bucket')),
       caches: this.limited('cache', counters.groups('cache')),
+      memoryOf: (name) => this.memoryOf({ kind: 'bucket', name }),
       disk: this.disk,
       server: this.server?.(),
     }
@@ -85,7 +88,7 @@ export class ClusterReader {
     return shown
   }
 
-  private memoryOf({ kind, name }: Group): GroupReading['memory'] {
+  private memoryOf({ kind, name }: Pick<Group, 'kind' | 'name'>): GroupReading['memory'] {
     const bucket = kind === 'cache' ? cacheBucket(name) : name
     const { core } = this.cluster
     const use = core.current.memoryOf(bucket)
@@ -108,4 +111,24 @@ export class ClusterReader {
 /** Returns the reason for the current limit on a node's background work. */
 export function sliceReason(counters: Counters, node: number): (typeof sliceReasons)[number] {
   return sliceReasons[counters.get(node, 'slicesReason')] ?? 'no-requests'
+}
+
+/** The number of a cache's leading counters that classify its calls by result. */
+const cacheResultFields = fieldsOf.cache.indexOf('loads')
+
+export const callsOf = ({ values }: GroupReading): number => sum(values.slice(0, cacheResultFields))
+export const hitsOf = (cache: GroupReading): number => fieldOf(cache, 'hits') + fieldOf(cache, 'staleHits')
+
+type Field = (typeof fieldsOf)[GroupKind][number]
+
+export function fieldOf({ kind, values }: GroupReading, name: Field): number {
+  return values[(fieldsOf[kind] as readonly string[]).indexOf(name)] ?? 0
+}
+
+export function totalOf(groups: readonly Group[], name: Field): number {
+  return sum(groups.map((group) => fieldOf(group, name)))
+}
+
+export function sum(values: readonly number[]): number {
+  return values.reduce((all, each) => all + each, 0)
 }

@@ -45,6 +45,8 @@ export interface Table {
 export interface Sample {
   /** One value for each line of each panel, in order, or null where there is no data. */
   readonly values: readonly (number | null)[]
+  /** The titles of the panels that do not apply at the moment. */
+  readonly hiddenPanels?: readonly string[]
   readonly tiles: readonly Tile[]
   readonly tables: readonly Table[]
   /** Descriptions of current abnormal conditions. */
@@ -56,9 +58,10 @@ export interface Sample {
 
 /** The distribution of replicas, and how many of them are reachable. */
 export interface ReplicaChart {
-  /** The number of replicas that each key should have, by the cluster's default. */
+  readonly about: string
+  /** The smallest n of any bucket, or 1 if there are only caches. */
   readonly wanted: number
-  /** The lowest number of reachable replicas of any key. */
+  /** How many of those replicas are reachable for the worst-affected key. */
   readonly fewest: number
   /** Each node's share of all replicas. */
   readonly nodes: readonly { readonly node: number; readonly share: number; readonly isAway: boolean }[]

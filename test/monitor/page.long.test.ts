@@ -18,7 +18,9 @@ const waiting = { timeout: 40_000, interval: 100 }
 test.runIf(hasChromium)(
   'the dashboard shows plots and replicas, and renders user-supplied names as text',
   async () => {
-    const monitor = await start()
+    const source = hostileSource()
+    let changes = {}
+    const monitor = await start(0, { ...source, sample: () => ({ ...source.sample(), ...changes }) })
     const page = await Page.open(`http://127.0.0.1:${monitor.port}/`)
     const seen = () =>
       page.evaluate(`({
@@ -47,6 +49,17 @@ test.runIf(hasChromium)(
         status: 'live',
       })
     }, waiting)
+    // Plots and columns appear and disappear while the page is open.
+    const shown = `[[...document.querySelectorAll('.plot svg')].filter((plot) => plot.getBoundingClientRect().width > 200).length, document.querySelector('th').textContent]`
+    const [table] = source.sample().tables
+    const hiddenPanels = source.panels.map(({ title }) => title)
+    changes = { hiddenPanels, tables: [{ ...table, columns: ['new', ...table.columns] }] }
+    await vi.waitFor(async () => expect(await page.evaluate(shown)).toEqual([0, 'new']), waiting)
+    changes = {}
+    await vi.waitFor(
+      async () => expect(await page.evaluate(shown)).toEqual([hiddenPanels.length, table.columns[0]]),
+      waiting,
+    )
     // The page's content security policy blocked nothing.
     expect(page.complaints).toEqual([])
   },

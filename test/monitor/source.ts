@@ -25,6 +25,7 @@ export function hostileSource(): MonitorSource {
       notices: [hostile],
       events: samples === 1 ? [hostile] : [],
       copies: {
+        about: hostile,
         wanted: 2,
         fewest: 1,
         nodes: [

@@ -20,6 +20,7 @@ interface Start {
 
 interface Plot {
   readonly panel: Panel
+  readonly card: HTMLElement
   readonly chart: LiveChart
   /** The index of the panel's first line in a sample's values. */
   readonly first: number
@@ -66,7 +67,7 @@ function begin(start: Start): void {
     place.setAttribute('aria-label', panel.title)
     card.append(element('h2', panel.title), element('p', panel.about), place)
     byId(panel.isOfNodes === true ? 'node-panels' : 'panels').append(card)
-    const plot = { panel, chart: openChart(place), first }
+    const plot = { panel, card, chart: openChart(place), first }
     first += panel.lines.length
     return plot
   })
@@ -87,7 +88,18 @@ function show(sample: Sample): void {
   // Update only on a change, because a screen reader announces every update.
   if (texts.join('\n') !== sample.notices.join('\n'))
     notices.replaceChildren(...sample.notices.map((text) => element('li', text)))
-  for (const plot of plots) draw(plot)
+  const { hiddenPanels = [] } = sample
+  const toggled = plots.filter(({ panel, card }) => card.hidden !== hiddenPanels.includes(panel.title))
+  for (const { card } of toggled) card.hidden = !card.hidden
+  // The visible plots share the width of the page.
+  drawPlots(toggled.length > 0)
+}
+
+function drawPlots(isResized: boolean): void {
+  for (const plot of plots.filter(({ card }) => !card.hidden)) {
+    if (isResized) plot.chart.resize()
+    draw(plot)
+  }
 }
 
 function draw({ panel, chart, first }: Plot): void {
@@ -129,9 +141,9 @@ function setTexts(parent: Element, texts: readonly string[]): void {
 }
 
 function showTables(place: HTMLElement, tables: readonly Table[]): void {
-  // The set of tables can change, for example when the first cache is created.
-  const titles = [...place.children].map((card) => card.querySelector('h2')?.textContent)
-  if (titles.join('\n') !== tables.map(({ title }) => title).join('\n'))
+  // The tables and their columns can change, for example when the first cache is created.
+  const headings = [...place.querySelectorAll('h2, th')].map((heading) => heading.textContent)
+  if (headings.join('\n') !== tables.flatMap(({ title, columns }) => [title, ...columns]).join('\n'))
     place.replaceChildren(...tables.map(tableCard))
   for (const [index, table] of tables.entries()) {
     const card = place.children[index] as Element
@@ -218,11 +230,6 @@ setInterval(() => {
     showStatus(`no update for ${Math.round(silentMs / 1000)} seconds`, false)
 }, 1_000)
 
-new ResizeObserver(() => {
-  for (const plot of plots) {
-    plot.chart.resize()
-    draw(plot)
-  }
-}).observe(byId('tiles'))
+new ResizeObserver(() => drawPlots(true)).observe(byId('tiles'))
 
 connect()

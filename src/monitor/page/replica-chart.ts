@@ -27,7 +27,7 @@ export function drawReplicaChart(replicas: ReplicaChart): void {
   const state = JSON.stringify(replicas)
   if (state === drawn) return
   drawn = state
-  const { wanted, fewest, nodes } = replicas
+  const { about, wanted, fewest, nodes } = replicas
   let from = 0
   const arcs = nodes.map(({ node, share, isAway }) => {
     const created = arc(from, from + share - (nodes.length > 1 ? gap : 0))
@@ -41,9 +41,8 @@ export function drawReplicaChart(replicas: ReplicaChart): void {
   if (fewest < wanted) text.classList.add('alarm')
   const place = document.getElementById('copies') as Element
   place.replaceChildren(...arcs, text)
-  const sentence = sentenceOf(replicas)
-  place.setAttribute('aria-label', sentence)
-  ;(document.getElementById('copies-text') as Element).textContent = sentence
+  place.setAttribute('aria-label', about)
+  ;(document.getElementById('copies-text') as Element).textContent = about
   ;(document.getElementById('legend') as Element).replaceChildren(
     ...nodes.map(({ node, share, isAway }) => {
       const line = document.createElement('li')
@@ -55,15 +54,6 @@ export function drawReplicaChart(replicas: ReplicaChart): void {
       return line
     }),
   )
-}
-
-function sentenceOf({ wanted, fewest }: ReplicaChart): string {
-  const each =
-    wanted === 1 ? 'Each key has one replica' : `Each key has ${wanted} replicas on different nodes`
-  if (fewest === wanted) return `${each}. All replicas are reachable.`
-  return fewest === 0
-    ? `${each}. Some keys are unreachable.`
-    : `${each}. Some keys have only ${fewest} reachable.`
 }
 
 function arc(from: number, to: number): SVGPathElement {

@@ -1,0 +1,160 @@
+// The tables on a cluster's dashboard and in `ringspun top`. Tables and columns that do not apply to the
+// application are left out.
+
+import { limits } from '../base/limits.js'
+import type { NodeStatus } from '../client/api/reports.js'
+import { conflictsOf, getsOf } from './cluster-metrics.js'
+import { bytes, count, duration, percent } from './format-number.js'
+import {
+  callsOf,
+  fieldOf,
+  type GroupReading,
+  hitsOf,
+  type Reading,
+  sliceReason,
+  sum,
+  totalOf,
+} from './reading.js'
+import type { Table, TableRow } from './source.js'
+import type { Usage } from './usage.js'
+
+/** The counters of the previous sample, from which the rates are computed. */
+export interface Before {
+  readonly nodes: readonly NodeStatus[]
+  readonly buckets: Usage['buckets']
+  readonly caches: Reading['caches']
+}
+
+export function tablesOf(reading: Reading, usage: Usage, before: Before, seconds: number): Table[] {
+  return [
+    ...(usage.has.caches ? [cacheTable(reading.caches, before.caches, seconds)] : []),
+    ...(usage.has.buckets ? [bucketTable(reading, usage, before.buckets, seconds)] : []),
+    nodeTable(reading, usage, before, seconds),
+  ]
+}
+
+const reasons = {
+  'no-requests': 'unthrottled',
+  'requests-late': 'throttled: requests are slow',
+  'requests-in-time': 'increasing: requests are fast',
+  'no-tasks': 'idle',
+} as const
+
+function nodeTable({ status, counters }: Reading, { has }: Usage, before: Before, seconds: number): Table {
+  const rows = status.nodes.map((node): TableRow => {
+    const last = before.nodes.find((each) => each.node === node.node)
+    const stored = Math.max(0, node.replications - (last?.replications ?? 0)) / seconds
+    return {
+      node: node.node,
+      isAlarming: node.state !== 'up',
+      cells: [
+        `Node ${node.node}`,
+        node.state,
+        count(stored),
+        count(node.objects),
+        bytes(node.bufferBytes),
+        count(node.evictions),
+        ...(has.buckets ? [count(node.hints)] : []),
+        count(Math.max(0, node.generation - 1)),
+        ...(has.buckets ? [reasons[sliceReason(counters, node.node)]] : []),
+      ],
+    }
+  })
+  return {
+    title: 'Nodes',
+    about: 'Each node stores a share of the data. When one fails, the others keep serving requests.',
+    isOfNodes: true,
+    columns: [
+      'node',
+      'state',
+      'replica writes per second',
+      'objects in memory',
+      'memory',
+      'evictions',
+      ...(has.buckets ? ['hints'] : []),
+      'restarts',
+      ...(has.buckets ? ['background work'] : []),
+    ],
+    rows,
+  }
+}
+
+const memoryColumns = ['memory', 'evictions'] as const
+
+/** Only buckets and caches with their own `memory` budget have memory metrics. */
+function memoryCells(memory: GroupReading['memory']): string[] {
+  return memory === undefined
+    ? ['shared', '–']
+    : [`${bytes(memory.bytes)} of ${bytes(memory.most)}`, count(memory.evictions)]
+}
+
+function bucketTable(reading: Reading, usage: Usage, before: Usage['buckets'], seconds: number): Table {
+  const { buckets, replicas, has } = usage
+  const named = [...replicas.keys()].slice(0, limits.bucketsNamedMax)
+  const hasOthers = replicas.size > named.length || buckets.some(({ name }) => name === '')
+  const rows = [...named, ...(hasOthers ? [''] : [])].map((row): TableRow => {
+    const isInRow = ({ name }: GroupReading) => (row === '' ? !named.includes(name) : name === row)
+    const [now, last] = [buckets.filter(isInRow), before.filter(isInRow)]
+    const gets = getsOf(now)
+    return {
+      cells: [
+        row === '' ? 'all others' : row,
+        String(replicas.get(row) ?? '–'),
+        gets === 0 ? '–' : percent(1 - totalOf(now, 'missing') / gets, 1),
+        count(Math.max(0, gets - getsOf(last)) / seconds),
+        count(Math.max(0, totalOf(now, 'writes') - totalOf(last, 'writes')) / seconds),
+        ...memoryCells(row === '' ? undefined : reading.memoryOf(row)),
+        ...(has.siblings ? [count(conflictsOf(now))] : []),
+      ],
+    }
+  })
+  return {
+    title: 'Buckets',
+    about: 'A bucket is a named set of keys with its own settings.',
+    columns: [
+      'bucket',
+      'replicas',
+      'keys found',
+      'gets per second',
+      'writes per second',
+      ...memoryColumns,
+      ...(has.siblings ? ['gets with siblings'] : []),
+    ],
+    rows,
+  }
+}
+
+function cacheTable(caches: Reading['caches'], before: Reading['caches'], seconds: number): Table {
+  const rows = caches.map((cache): TableRow => {
+    const last = before.filter(({ name }) => name === cache.name)
+    const calls = callsOf(cache)
+    const loads = fieldOf(cache, 'loads')
+    return {
+      cells: [
+        cache.name === '' ? 'all others' : cache.name,
+        calls === 0 ? '–' : percent(hitsOf(cache) / calls, 1),
+        count(Math.max(0, calls - sum(last.map(callsOf))) / seconds),
+        count(Math.max(0, loads - totalOf(last, 'loads')) / seconds),
+        loads === 0 ? '–' : duration(fieldOf(cache, 'loadMs') / loads),
+        count(fieldOf(cache, 'loadFailures')),
+        count(fieldOf(cache, 'loadTimeouts')),
+        ...memoryCells(cache.memory),
+      ],
+    }
+  })
+  return {
+    title: 'Caches',
+    about: 'A cache is shared by all threads. On a miss, only one of them calls the loader.',
+    columns: [
+      'cache',
+      'hits',
+      'calls per second',
+      'loads per second',
+      'mean load time',
+      'failed loads',
+      'timed out',
+      ...memoryColumns,
+    ],
+    rows,
+  }
+}
