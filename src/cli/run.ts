@@ -14,42 +14,52 @@ const help = `ringspun ${version}: a replicated, durable key-value store inside 
 
 Usage: ringspun COMMAND [OPTIONS]
 
-Commands:
-  serve     run a cluster and serve it over the Redis protocol
-  stop      shut down the server or holder process that has a data directory open
-  status    show the nodes of a running application or server: state, memory, operations per second
-  top       show a live view of requests, buckets, caches and nodes
-  buckets   list the buckets and caches, with their properties and sizes
-  keys      list the keys of a bucket or cache
-  get       print the value of a key, with its expiry and siblings
-  explain   read a key or a range, and show how each node responded
-  ring      show which nodes hold which partitions
-  nodes     show the nodes: state, data, hints, repairs
-  plan      plan a membership change: join, leave, replace, weight
-  commit    apply the latest plan
-  transfers show the progress of a membership change
-  hints     show, pause, resume or drop the writes stored for unreachable nodes
-  repair    show anti-entropy statistics; with --now, repair all replicas
-  backup    write a live backup, or check a backup file
-  restore   create a data directory from a backup
-  export    write a bucket as JSON Lines
-  import    fill a bucket from JSON, CSV or a Redis server
-  verify    compare all replicas and report differences
-  accept-loss  continue with the readable data after all replicas of some keys were corrupt
-  check     verify the files of a closed data directory
-  salvage   save all that is readable in a corrupt data directory as a backup
-  load      measure a cluster or a server under load, and check that no acknowledged write is missing
-  paper     repeat the experiments of the Dynamo paper, and write a page with plots
-  sim       run a simulated cluster with random faults, and check its guarantees
-  tune      recommend n, r, w and dw for your latency, staleness and availability targets
+Run a cluster:
+  serve        run a cluster and serve it over the Redis protocol
+  stop         shut down the server or holder process that has a data directory open
 
-  ringspun COMMAND --help shows the options of a command.
-  ringspun --version prints the version.
+Monitor a running application or server:
+  top          show a live view of requests, buckets, caches and nodes
+  status       show the load on each node, replication between hosts, and job queues
+  nodes        show the nodes: state, data, hints, repairs
+  explain      read a key or a range, and show how each node responded
+
+Read and write data:
+  buckets      list the buckets and caches, with their properties and sizes
+  keys         list the keys of a bucket or cache
+  get          print the value of a key, with its expiry and siblings
+  export       write a bucket as JSON Lines
+  import       fill a bucket from JSON, CSV or a Redis server
+
+Back up and recover:
+  backup       write a live backup, or check a backup file
+  restore      create a data directory from a backup
+  check        verify the files of a closed data directory
+  salvage      save all that is readable in a corrupt data directory as a backup
+  accept-loss  continue with the readable data after all replicas of some keys were corrupt
+
+Manage nodes and replicas:
+  ring         show which nodes hold which partitions
+  plan         plan a membership change: join, leave, replace, weight
+  commit       apply the latest plan
+  transfers    show the progress of a membership change
+  hints        show, pause, resume or drop the writes stored for unreachable nodes
+  verify       compare all replicas and report differences
+  repair       show anti-entropy statistics; with --now, repair all replicas
+
+Measure and test:
+  load         measure a cluster or a server under load, and check that no acknowledged write is missing
+  tune         recommend n, r, w and dw for your latency, staleness and availability targets
+  sim          run a simulated cluster with random faults, and check its guarantees
+  paper        repeat the experiments of the Dynamo paper, and write a page with plots
+
+ringspun COMMAND --help shows the options of a command, and ringspun --version prints the version.
+BUCKET is an operand, or --bucket BUCKET. Redis database 0 is the bucket "default", and 1 to 15 are @1 to @15.
 
 Examples:
-  ringspun serve --dir ./data --nodes 4
+  ringspun serve --dir ./data --threads 3
   redis-cli -p 7379 set greeting hello
-  ringspun status
+  ringspun status --dir ./data
   ringspun top --dir ./data`
 
 interface Command {

@@ -17,7 +17,7 @@ describe('the operator commands', () => {
     const ring = ask('ring', '--partitions')
     expect(ring).toMatchObject({ status: 0, stderr: '' })
     expect(ring.stdout).toMatch(
-      /^ring epoch 1 {2}16 partitions {2}3 replicas {2}hash halfsip {2}balance 1\.000$/m,
+      /^ring epoch 1 {2}16 partitions {2}3 replicas by default {2}hash halfsip {2}balance 1\.000$/m,
     )
     expect(ring.stdout).toMatch(/^ *1 +4 +12$/m)
     expect(ring.stdout).toMatch(/^ *15( +\d)( \d){2}$/m)

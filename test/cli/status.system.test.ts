@@ -24,10 +24,11 @@ describe('status', () => {
     expect(table).toMatchObject({ status: 0, stderr: '' })
     const lines = table.stdout.trimEnd().split('\n')
     expect(lines[0]).toMatch(/^cluster [0-9a-f]{32} {2}ringspun \d+\.\d+\.\d+ {2}up /)
-    expect(lines[1]).toBe('n=3 r=2 w=2 dw=1 durability=disk  16 partitions, ring epoch 1')
+    expect(lines[1]).toBe('bucket defaults n=3 r=2 w=2 dw=1 durability=disk  16 partitions, ring epoch 1')
     const titles = lines[3]?.trim().split(/ {2,}/) ?? []
     expect(titles.slice(0, 5)).toEqual(['node', 'state', 'starts', 'partitions', 'complete'])
-    const rows = lines.slice(4).map((line) => line.trim().split(/ {2,}/))
+    expect(lines.slice(-2)).toEqual(['', expect.stringContaining('ringspun top counts them')])
+    const rows = lines.slice(4, -2).map((line) => line.trim().split(/ {2,}/))
     expect(rows.map((row) => row[0])).toEqual(['1', '2', '3'])
     for (const row of rows) {
       expect(row).toHaveLength(titles.length)

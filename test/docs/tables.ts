@@ -83,11 +83,10 @@ const textBlock = (text: string) => `\`\`\`text\n${text}\`\`\``
 /** Renders the help of every command. The block of options that many of them share is printed once. */
 export async function commandReference(): Promise<string> {
   const overview = await helpOf()
-  const list = overview.split('Commands:\n')[1]?.split('\n\n')[0] ?? ''
   const connection = /^ {2}--dir [\s\S]+?^ {2}--tls-key .+\n/m.exec(await helpOf('status'))?.[0]
   if (connection === undefined) throw new Error('the help of status lists no connection options')
   const sections = [textBlock(overview), '## Connection options', textBlock(connection)]
-  for (const [, name = ''] of list.matchAll(/^ {2}([\w-]+)/gm)) {
+  for (const [, name = ''] of overview.matchAll(/^ {2}([\w-]+) {2}/gm)) {
     const help = (await helpOf(name)).replace(connection, '  [CONNECTION OPTIONS]\n')
     sections.push(`## ${name}`, textBlock(help.replace(/^ {2}--help .+\n/m, '')))
   }

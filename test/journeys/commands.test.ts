@@ -9,8 +9,8 @@ const onAnyDirectory = [
   ['buckets', /users/],
   ['keys users', /^ann$/m],
   ['get users ann', /Oslo/],
-  ['export --bucket users', /"key":"ann".+Oslo/, /^1 key exported /],
-  ['import --bucket carts carts.jsonl', /1 key/],
+  ['export users', /"key":"ann".+Oslo/, /^1 key exported /],
+  ['import carts carts.jsonl', /1 key/],
   ['backup shop.rsb', /2 keys/],
 ]
 const onOpenDirectory = [
@@ -61,7 +61,7 @@ async function expectSiblings(project) {
 
 test('every command has a journey', async () => {
   const help = await new Project({}).run('npx ringspun --help')
-  const listed = [.../Commands:\n(.+?)\n\n/s.exec(help)[1].matchAll(/^ {2}(\S+)/gm)].map(([, name]) => name)
+  const listed = [...help.matchAll(/^ {2}(\S+) {2}/gm)].map(([, name]) => name)
   const tables = [...onAnyDirectory, ...onOpenDirectory, ...onClosedDirectory, ...experiments]
   const covered = [...tables.map(([command]) => command.split(' ')[0]), 'top', 'restore', 'serve', 'stop']
   expect(covered.sort()).toEqual(listed.sort())

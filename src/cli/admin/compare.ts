@@ -1,23 +1,14 @@
 // `ringspun verify` compares all replicas. `ringspun repair` also repairs the replicas that differ.
 
+import type { Comparison } from '../../client/api/reports.js'
 import { sendCommand, serverOf, serverOptions } from '../connect/send-command.js'
 import { type Option, optionLines, readArguments } from '../terminal/arguments.js'
 import { print, printJson } from '../terminal/output.js'
 import { bytes, duration, table } from '../terminal/table.js'
 
-interface ComparisonReport {
-  readonly equal: boolean
-  readonly partitions: number
-  readonly missing: number
-  readonly listed: number
-  readonly differing: number
-  readonly damaged: number
+interface ComparisonReport extends Omit<Comparison, 'lost' | 'keys'> {
   /** Missing if the server runs an earlier release. */
   readonly lost?: number
-  readonly mended: number
-  readonly bytes: number
-  readonly messages: number
-  readonly ms: number
   readonly keys: readonly { readonly bucket: string; readonly key?: string; readonly hex?: string }[]
 }
 

@@ -8,7 +8,7 @@ import {
   listOption,
   type Option,
   optionLines,
-  readArguments,
+  readWithBucket,
   UsageError,
 } from '../terminal/arguments.js'
 import { print, printJson } from '../terminal/output.js'
@@ -45,16 +45,17 @@ Examples:
   ringspun explain range orders --index byCustomer --equals ann`
 
 async function explainRequest(args: readonly string[]): Promise<number> {
-  const [operation, bucket = '--', key = '--', ...rest] = args
-  const isRange = operation === 'range' && !bucket.startsWith('--')
-  if (!isRange && (operation !== 'get' || bucket.startsWith('--') || key.startsWith('--')))
-    throw new UsageError(
-      'name a bucket and a key, such as: explain get carts ann; or a range, such as: explain range carts',
-    )
-  const given = isRange
-    ? readArguments(args.slice(2), [...rangeOptions, ...serverOptions])
-    : readArguments(rest, serverOptions)
-  const subject = isRange ? JSON.stringify(rangeOf(given)) : key
+  const [operation, ...rest] = args
+  const isRange = operation === 'range'
+  if (!isRange && operation !== 'get')
+    throw new UsageError('missing get or range, as in: explain get carts ann, or: explain range carts')
+  // An operand before the first option may start with a single hyphen, like the key -1.
+  const firstOption = rest.findIndex((word) => word.startsWith('--'))
+  const leading = rest.splice(0, firstOption < 0 ? rest.length : firstOption)
+  const { given, bucket, words } = isRange
+    ? readWithBucket(rest, [...rangeOptions, ...serverOptions], [], leading)
+    : readWithBucket(rest, serverOptions, ['KEY'], leading)
+  const subject = words[0] ?? JSON.stringify(rangeOf(given))
   const command = ['RS.EXPLAIN', isRange ? 'RANGE' : 'GET', bucket, subject]
   const explained = (await sendCommand(serverOf(given), command)) as Explanation & { readonly text: string }
   const { text, ...explanation } = explained

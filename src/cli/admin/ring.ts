@@ -37,7 +37,7 @@ async function showRing(args: readonly string[]): Promise<number> {
   const most = Math.max(...nodes.map((node) => node.owned))
   const balance = most === 0 ? 1 : partitions / nodes.length / most
   print([
-    `ring epoch ${epoch}  ${partitions} partitions  ${copies} replicas  hash ${hash}  balance ${balance.toFixed(3)}`,
+    `ring epoch ${epoch}  ${partitions} partitions  ${copies} replicas by default  hash ${hash}  balance ${balance.toFixed(3)}`,
     '',
     ...table(
       ['node', 'owns', 'replica of'],

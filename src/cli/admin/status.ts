@@ -99,7 +99,7 @@ function homeLines({
   const line = `home ${connected ? 'connected' : 'unreachable'}  ${owedKeys.toLocaleString('en')} keys to upload${since}  ${behind}`
   // A server of an earlier release does not report readiness.
   const waiting = ready === false ? [`home: not ready, ${pendingEntries} entries to download`] : []
-  return [line, ...waiting, ...(lastError === undefined ? [] : [`home: ${lastError}`])]
+  return [line, ...waiting, ...(lastError === undefined ? [] : [`home: the last error was: ${lastError}`])]
 }
 
 function decisionLines({ decisions }: ClusterStatus): string[] {
@@ -113,7 +113,7 @@ function render(first: ClusterStatus, second: ClusterStatus): string[] {
   const { n, r, w, dw, durability, partitions, epoch, id, home, lostPartitions: lost } = second
   const head = [
     `cluster ${id}  ringspun ${second.version}  up ${duration(second.uptimeMs)}`,
-    `n=${n} r=${r} w=${w} dw=${dw} durability=${durability}  ${partitions} partitions, ring epoch ${epoch}`,
+    `bucket defaults n=${n} r=${r} w=${w} dw=${dw} durability=${durability}  ${partitions} partitions, ring epoch ${epoch}`,
     ...(home === undefined ? [] : homeLines(home)),
     ...(lost > 0 ? [`keys may be lost in ${lost} of the partitions: see ringspun accept-loss --help`] : []),
     '',
@@ -158,7 +158,8 @@ function render(first: ClusterStatus, second: ClusterStatus): string[] {
       `${node.loopDelayMs} ms`,
     ]
   })
-  return [...head, ...table(titles, rows), ...second.nodes.flatMap(buildLines)]
+  const note = 'Cache hits and most gets read shared memory without a node. ringspun top counts them.'
+  return [...head, ...table(titles, rows), ...second.nodes.flatMap(buildLines), '', note]
 }
 
 function buildLines({

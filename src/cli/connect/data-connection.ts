@@ -36,12 +36,6 @@ import {
 import { parseReport, unexpectedReply } from './reply-shapes.js'
 import { errorOf, type Server, sendCommand, serverOf, serverOptions } from './send-command.js'
 
-export const bucketOption: Option = {
-  name: 'bucket',
-  value: 'NAME',
-  help: 'the bucket; Redis database 0 is "default", and databases 1 to 15 are @1 to @15',
-}
-
 /** These override the options that the application used when it last opened the directory. */
 export const closedOptions: readonly Option[] = [
   {

@@ -9,7 +9,7 @@ import { checkStoredBucket } from '../../import-export/import-lines.js'
 import { writeAtomically } from '../../storage/atomic-file.js'
 import { type BackupHead, type BackupRow, headOf, rowsIn } from '../../storage/backup/contents.js'
 import { type Frame, FrameReader, jsonOf } from '../../storage/backup/frames.js'
-import { bucketOption, connectionOptions, openDataConnection } from '../connect/data-connection.js'
+import { connectionOptions, openDataConnection } from '../connect/data-connection.js'
 import {
   checkBackup,
   corruptObjects,
@@ -19,18 +19,17 @@ import {
   unpacked,
   writeToOutput,
 } from '../recovery/backup-file.js'
-import { type Option, optionLines, readWithPositional, UsageError } from '../terminal/arguments.js'
+import { type Option, optionLines, readWithBucket, UsageError } from '../terminal/arguments.js'
 import { print, printError } from '../terminal/output.js'
 import { duration, plural } from '../terminal/table.js'
 
 const options: readonly Option[] = [
-  bucketOption,
   { name: 'backup', value: 'FILE', help: 'read the bucket from this backup instead of a cluster' },
   { name: 'skip-corrupt', help: 'export the readable keys, instead of failing if some may be lost' },
   ...connectionOptions,
 ]
 
-const help = `Usage: ringspun export --bucket NAME [FILE] [OPTIONS]
+const help = `Usage: ringspun export BUCKET [FILE] [OPTIONS]
 
 Writes each key of a bucket as one line of JSON, to FILE or to standard output. ringspun import
 reads this format. The cluster keeps serving requests. FILE appears only when it is complete, and
@@ -40,9 +39,9 @@ Options:
 ${optionLines(options)}
 
 Examples:
-  ringspun export --bucket users | jq .key
-  ringspun export --bucket users users.jsonl --dir ./data
-  ringspun export --bucket users --backup shop.rsb | grep '"key":"ann"' | ringspun import --bucket users`
+  ringspun export users | jq .key
+  ringspun export users users.jsonl --dir ./data
+  ringspun export users --backup shop.rsb | grep '"key":"ann"' | ringspun import users`
 
 interface Counts {
   keys: number
@@ -51,9 +50,9 @@ interface Counts {
 }
 
 async function exportBucket(args: readonly string[]): Promise<number> {
-  const { given, word: file = '-' } = readWithPositional(args, options)
-  if (given['bucket'] === undefined) throw new UsageError('missing --bucket, as in: export --bucket users')
-  const bucket = checkStoredBucket(String(given['bucket']))
+  const { given, bucket, words } = readWithBucket(args, options, ['[FILE]'])
+  const [file = '-'] = words
+  checkStoredBucket(bucket)
   const startedAt = performance.now()
   const skipsCorrupt = given['skip-corrupt'] === true
   if (skipsCorrupt && given['backup'] !== undefined)

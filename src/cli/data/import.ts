@@ -4,7 +4,7 @@
 // first write. A source that cannot be read twice has all its valid records imported. In both cases, every
 // record that was not imported is reported.
 
-import { existsSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { type BucketRules, entryOf, liveVersions } from '../../import-export/entries.js'
@@ -19,7 +19,6 @@ import { isRedisUrl, withoutCredentials } from '../../redis-client/address.js'
 import { quotings } from '../../tables/rows.js'
 import { separators } from '../../tables/table.js'
 import {
-  bucketOption,
   closedOptions,
   connectionOptions,
   type DataConnection,
@@ -32,7 +31,7 @@ import {
   listOption,
   type Option,
   optionLines,
-  readWithPositional,
+  readWithBucket,
   UsageError,
 } from '../terminal/arguments.js'
 import { RedisSource } from './import-redis.js'
@@ -70,7 +69,6 @@ const fileOptions: readonly Option[] = [
 ]
 
 const options: readonly Option[] = [
-  bucketOption,
   { name: 'dry-run', help: 'validate the input and report what would be imported, without writing' },
   { name: 'exact', help: 'create the bucket as an exact one, for transactions' },
   ...fileOptions,
@@ -78,8 +76,8 @@ const options: readonly Option[] = [
   ...connectionOptions,
 ]
 
-const help = `Usage: ringspun import --bucket NAME [FILE] [OPTIONS]
-       ringspun import --bucket NAME redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE] [OPTIONS]
+const help = `Usage: ringspun import BUCKET [FILE] [OPTIONS]
+       ringspun import BUCKET redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE] [OPTIONS]
 
 Writes keys into a bucket while the cluster keeps serving requests. Existing keys are replaced.
 The input is JSON Lines (as written by ringspun export), a JSON array, CSV, or a running Redis,
@@ -97,21 +95,25 @@ Types:
   ${dateTypes.join(', ')}
 
 Examples:
-  ringspun import --bucket users users.jsonl
-  ringspun import --bucket users customers.csv --key id --dry-run
-  ringspun import --bucket prices prices.csv --key shop,sku --types price=number,since=date
-  ringspun import --bucket default redis://127.0.0.1:6379`
+  ringspun import users users.jsonl
+  ringspun import users customers.csv --key id --dry-run
+  ringspun import prices prices.csv --key shop,sku --types price=number,since=date
+  ringspun import default redis://127.0.0.1:6379`
 
 /** The size of one request to the server. */
 const batchLines = 1000
 const batchBytes = 1024 * 1024
 
 async function runImport(args: readonly string[]): Promise<number> {
-  const { given, word = '-' } = readImportArguments(args)
-  if (given['bucket'] === undefined) throw new UsageError('missing --bucket, as in: import --bucket users')
-  // If the name was left out, --bucket has taken the URL. No valid name looks like credentials.
-  const bucket = checkStoredBucket(withoutCredentials(String(given['bucket'])))
-  const source = sourceOf(word, given)
+  const { given, bucket: name, words } = readImportArguments(args)
+  // A file name is also a valid bucket name, and would silently import standard input into a new bucket.
+  if (given['bucket'] === undefined && words.length === 0 && (isRedisUrl(name) || isFile(name))) {
+    const shown = withoutCredentials(name)
+    throw new UsageError(`missing BUCKET before ${shown}; to read standard input, use: import BUCKET -`)
+  }
+  // A URL may be in the place of the bucket. No valid name looks like credentials.
+  const bucket = checkStoredBucket(withoutCredentials(name))
+  const source = sourceOf(words[0] ?? '-', given)
   const isDryRun = given['dry-run'] === true
   const isExact = given['exact'] === true
   const summary = new ImportSummary(bucket, source, { isDryRun, isJson: given['json'] === true })
@@ -139,12 +141,17 @@ async function runImport(args: readonly string[]): Promise<number> {
   return summary.isComplete ? 0 : 1
 }
 
+/** The extension also reveals a misspelled file name. */
+function isFile(path: string): boolean {
+  return /\.(jsonl?|ndjson|[ct]sv|txt|gz)$/i.test(path) || (existsSync(path) && statSync(path).isFile())
+}
+
 /** A usage error may quote an argument, and an argument may be a URL with a password. */
-function readImportArguments(args: readonly string[]): ReturnType<typeof readWithPositional> {
+function readImportArguments(args: readonly string[]): ReturnType<typeof readWithBucket> {
   try {
-    return readWithPositional(args, options)
+    return readWithBucket(args, options, ['[FILE]'])
   } catch (error) {
-    readWithPositional(args.map(withoutCredentials), options)
+    readWithBucket(args.map(withoutCredentials), options, ['[FILE]'])
     throw error
   }
 }
@@ -160,7 +167,7 @@ function sourceOf(word: string, given: Arguments): ImportSource {
   if ((shown !== word || word.includes('://')) && !existsSync(word))
     throw new UsageError(`${shown} is neither a file nor a redis://, rediss://, valkey:// or valkeys:// URL`)
   if (word === '-' && process.stdin.isTTY)
-    throw new UsageError('missing input file, as in: import --bucket users users.jsonl')
+    throw new UsageError('missing input file, as in: import users users.jsonl')
   return new FileSource(word === '-' ? process.stdin : word, file)
 }
 

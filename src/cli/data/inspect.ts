@@ -15,7 +15,7 @@ import {
   type Option,
   optionLines,
   readArguments,
-  readWithOperands,
+  readWithBucket,
   UsageError,
 } from '../terminal/arguments.js'
 import { print, printError, printJson } from '../terminal/output.js'
@@ -135,8 +135,7 @@ function propertiesText({ properties }: BucketSummary): string {
 }
 
 async function showKeys(args: readonly string[]): Promise<number> {
-  const { given, words } = readWithOperands(args, keysOptions, ['BUCKET'])
-  const [name = ''] = words
+  const { given, bucket: name } = readWithBucket(args, keysOptions)
   const prefix = keyOf(String(given['prefix'] ?? ''), given)
   const limit = integerOption(given, 'limit', 1, keysMax) ?? keysDefault
   const found: Buffer[] = []
@@ -165,8 +164,8 @@ async function showKeys(args: readonly string[]): Promise<number> {
 }
 
 async function showKey(args: readonly string[]): Promise<number> {
-  const { given, words } = readWithOperands(args, getOptions, ['BUCKET', 'KEY'])
-  const [name = '', text = ''] = words
+  const { given, bucket: name, words } = readWithBucket(args, getOptions, ['KEY'])
+  const [text = ''] = words
   const key = keyOf(text, given)
   const read = (connection: DataConnection) => connection.report('RS.VALUE', pathOf(name, given), key)
   const contents = (await connected(given, read)) as KeyContents

@@ -36,7 +36,7 @@ const options: readonly Option[] = [
     name: 'nodes',
     value: 'K',
     help: 'number of nodes; fixed when DIR is created',
-    default: 'cores, 3 to 16',
+    default: 'threads or cores, 3 to 16',
   },
   {
     name: 'threads',
@@ -123,7 +123,7 @@ Which failures a write survives depends on n, w, dw and durability (see docs/ref
   a cache         --durability memory --dw 0: nothing is written to disk
 
 Examples:
-  ringspun serve
+  ringspun serve --threads 3
   ringspun serve --dir /var/lib/ringspun --nodes 4 --port 7379
   ringspun serve --durability memory --dw 0 --memory 1024
   ringspun serve --host 0.0.0.0 --password-file password --tls-cert cert.pem --tls-key key.pem

@@ -33,15 +33,24 @@ export function readWithPositional(
   throw new UsageError(`unexpected argument ${JSON.stringify(second)}`)
 }
 
-/** Parses the options and one positional argument for each of the names. */
-export function readWithOperands(
+const bucketOption: Option = { name: 'bucket', value: 'BUCKET', help: 'replaces the operand BUCKET' }
+
+/**
+ * Parses the arguments of a command that takes a bucket, as its first operand or as --bucket. `names` are the
+ * further operands, with the optional ones in brackets. `leading` are operands that precede `args`.
+ */
+export function readWithBucket(
   args: readonly string[],
   options: readonly Option[],
-  names: readonly string[],
-): { readonly given: Arguments; readonly words: readonly string[] } {
-  const { given, words } = parse(args, options, true)
-  if (words.length < names.length) throw new UsageError(`missing ${names.slice(words.length).join(' and ')}`)
-  if (words.length === names.length) return { given, words }
+  names: readonly string[] = [],
+  leading: readonly string[] = [],
+): { readonly given: Arguments; readonly bucket: string; readonly words: readonly string[] } {
+  const { given, words: operands } = parse(args, [bucketOption, ...options], true)
+  const all = [...(given['bucket'] === undefined ? [] : [String(given['bucket'])]), ...leading, ...operands]
+  const missing = ['BUCKET', ...names].slice(all.length).filter((name) => !name.startsWith('['))
+  if (missing.length > 0) throw new UsageError(`missing ${missing.join(' and ')}`)
+  const [bucket = '', ...words] = all
+  if (words.length <= names.length) return { given, bucket, words }
   throw new UsageError(`unexpected argument ${JSON.stringify(words[names.length])}`)
 }
 
