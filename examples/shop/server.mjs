@@ -23,7 +23,11 @@ async function natsHome() {
   })
 }
 
-const cluster = await Cluster.open({ dir: DATA_DIR, nodes: 3, home: NATS_URL ? await natsHome() : undefined })
+const cluster = await Cluster.open({
+  dir: DATA_DIR,
+  threads: 3,
+  home: NATS_URL ? await natsHome() : undefined,
+})
 const home = NATS_URL ? 'all' : 'none'
 
 const exact = (name) => cluster.bucket(name, { exact: true, home })

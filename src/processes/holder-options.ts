@@ -5,6 +5,7 @@
 // same value on its own.
 
 import type { Cluster, ClusterOptions } from '../client/api/api.js'
+import { nodesMin } from '../client/arguments/default-sizes.js'
 import { checkClusterOptions, defaultNames } from '../client/arguments/options.js'
 
 /** The options for which the holder's values apply. The rest belong to one process, or to the directory. */
@@ -103,7 +104,9 @@ export function differences(given: ClusterOptions, running: RunningOptions): str
   const passed = commonOf(given)
   const isBucketDefault = (name: string) => defaultNames.some((each) => each === name)
   const own = { ...commonOf(resolve(passed, running.nodes) ?? {}, isBucketDefault), ...passed }
+  // Programs pass `threads: 3` to size a new directory, so a holder with one thread per node also suits them.
+  if (running.threads === undefined && (own.threads ?? 0) >= nodesMin) delete own.threads
   return commonNames
     .filter((name) => own[name] !== undefined && own[name] !== running[name])
-    .map((name) => `${name} is ${running[name]}, not ${own[name]}`)
+    .map((name) => `${name} is ${running[name] ?? 'unset'}, not ${own[name]}`)
 }

@@ -51,6 +51,13 @@ test('bucket defaults are reported as different even if the process has not pass
   expect(differences(volatile, holderWith(volatile))).toEqual([])
 })
 
+test('a holder with a thread per node differs only for a process that asks for fewer than three', () => {
+  expect(differences({ threads: 3 }, holderWith({}))).toEqual([])
+  expect(differences({}, holderWith({ threads: 3 }))).toEqual([])
+  expect(differences({ threads: 1 }, holderWith({}))).toEqual(['threads is unset, not 1'])
+  expect(differences({ threads: 3 }, holderWith({ threads: 1 }))).toEqual(['threads is 1, not 3'])
+})
+
 test('published options count only while their mark is locked', () => {
   const folder = mkdtempSync(join(tmpdir(), 'ringspun-test-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))

@@ -8,7 +8,7 @@ import { availableBytes } from '../../base/system/machine-memory.js'
 
 const MiB = 1024 * 1024
 /** Enough for three replicas, as in the paper. */
-const nodesMin = 3
+export const nodesMin = 3
 /** The memory a node needs under load besides its objects: its heap, its mailboxes and RocksDB's buffers. */
 export const nodeOverheadBytes = 128 * MiB
 /** The cluster leaves at least this share of the memory to the application. */
