@@ -6,6 +6,7 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { cpus, totalmem } from 'node:os'
 import { fileURLToPath } from 'node:url'
+import { UsageError } from './arguments.mjs'
 
 process.env.UV_THREADPOOL_SIZE ??= '16'
 
@@ -14,7 +15,7 @@ const here = fileURLToPath(new URL('.', import.meta.url))
 const files = new Map(
   ['publish', 'compare', 'scale', 'profile'].flatMap((folder) =>
     readdirSync(`${here}/${folder}`)
-      .filter((file) => !/-(worker|tables)\.mjs$/.test(file))
+      .filter((file) => !/-(worker|workloads|tables)\.mjs$/.test(file))
       .map((file) => [file.slice(0, -'.mjs'.length), `${folder}/${file}`]),
   ),
 )
@@ -28,7 +29,7 @@ for (let args = process.argv.slice(2); args.length > 0; ) {
   else given.push(first)
   args = rest
 }
-const [name] = given
+const [name, ...operands] = given
 if (name === undefined) {
   console.log('npm run bench -- NAME [--seconds S] [--OPTION VALUE]\n')
   for (const each of names) console.log(`  ${each.padEnd(9)}  ${question(each)}`)
@@ -51,16 +52,24 @@ console.log(
   `${name}: ${machine.cpu}, ${machine.cores} cores, ${machine.memoryGiB} GiB, Node ${machine.node}\n`,
 )
 const { run } = await import(`./${files.get(name)}`)
-const results = await run({ seconds, options })
 mkdirSync(`${here}/results`, { recursive: true })
+let results
+try {
+  if (!(seconds > 0)) throw new UsageError(`--seconds must be a positive number, got "${options.seconds}"`)
+  results = await run({ seconds, options, operands, machine })
+} catch (error) {
+  if (!(error instanceof UsageError)) throw error
+  console.error(error.message)
+  process.exit(64)
+}
 const file = `${here}/results/${name}.json`
 writeFileSync(
   file,
-  `${JSON.stringify({ name, at: new Date().toISOString(), machine, seconds, options, results }, null, 2)}\n`,
+  `${JSON.stringify({ name, at: new Date().toISOString(), machine, seconds, options, operands, results }, null, 2)}\n`,
 )
 console.log(`\nwritten to bench/results/${name}.json`)
 // Some client libraries of the compared stores leave a timer running.
-process.exit(0)
+process.exit()
 
 /** Returns the first sentence of a benchmark's header comment. */
 function question(of) {

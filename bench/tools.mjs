@@ -236,7 +236,7 @@ function cell(value) {
 
 export function temporaryDirectory(parent = tmpdir()) {
   const dir = mkdtempSync(join(parent, 'ringspun-bench-'))
-  return { dir, remove: () => rmSync(dir, { recursive: true, force: true }) }
+  return { dir, remove: () => rmSync(dir, { recursive: true, force: true, maxRetries: 5 }) }
 }
 
 /**

@@ -1,5 +1,6 @@
 # `quick` gives a first result within minutes, and `platforms` runs `npm test` and tests the package on other
 # systems. `check` calls .ci/run, so that the full checks run the same way here and on a maintainer's machine.
+# A manual run starts only `scaling`, which measures throughput on the cores of the chosen runner.
 name: CI
 
 on:
@@ -8,16 +9,23 @@ on:
   pull_request:
   schedule:
     - cron: '17 2 * * *'
+  workflow_dispatch:
+    inputs:
+      runner:
+        description: The runner for the scaling benchmark, such as macos-15, windows-2025 or a larger one
+        default: ubuntu-24.04
+        required: true
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}-${{ inputs.runner }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
   quick:
+    if: github.event_name != 'workflow_dispatch'
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     steps:
@@ -75,6 +83,7 @@ jobs:
         if: ${{ !matrix.image }}
 
   check:
+    if: github.event_name != 'workflow_dispatch'
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ github.event_name == 'schedule' && 300 || 90 }}
     # The script installs Debian packages as root. Its rounds for power failures and full disks mount images,
@@ -100,3 +109,26 @@ jobs:
           init-shell: none
           generate-run-shell: false
       - run: bash .ci/run ${{ github.event_name == 'schedule' && 'short nightly' || '' }}
+
+  scaling:
+    if: github.event_name == 'workflow_dispatch'
+    runs-on: ${{ inputs.runner }}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version-file: .node-version
+      # Redis has no build for Windows, where the benchmark measures ringspun alone.
+      - run: sudo apt-get update && sudo apt-get install -y redis-server
+        if: runner.os == 'Linux'
+      - run: brew install redis
+        if: runner.os == 'macOS'
+      - run: npm ci
+      - run: npm run bench -- scaling
+        shell: bash
+      - uses: actions/upload-artifact@v4
+        with:
+          name: scaling
+          path: bench/results/scaling.*
+          if-no-files-found: error
