@@ -24,7 +24,7 @@ export interface BullmqOptions {
   readonly home?: 'none' | undefined
 }
 
-/** BullMQ requires a `connection` option, which ringspun ignores. Pass the exported {@link connection}. */
+/** BullMQ requires a `connection` option, which ringspun ignores. Pass the exported `connection`. */
 export type NoConnection = object
 
 /** The part of a cluster that the queues use. Any open, attached or shared cluster fits. */

@@ -37,6 +37,9 @@ function overrunBudget(): void {
 
 /** The methods of a type that return a promise, according to the API reference. */
 function methodsOf(type: string): string[] {
+  // The reference leaves the methods of an adapter to its framework's manual.
+  if (type === 'KeyvStore')
+    return ['get', 'getMany', 'has', 'set', 'setMany', 'delete', 'deleteMany', 'clear']
   const reference = readFileSync(new URL('../../docs/reference/api.md', import.meta.url), 'utf8')
   const section = reference.split(/^### /m).find((each) => each.startsWith(`${type}\n`)) as string
   const methods = Array.from(

@@ -33,7 +33,11 @@ const plain = (code: string) => code.replace(/^(?:export )?(?:declare )?/, '').r
 /** Renders a member. If the options page describes it, only its type, default and examples remain. */
 function renderMember(text: string, member: Node, isOption: boolean): string {
   const code = text.slice(member.start, member.end).replaceAll(/\/\*[\s\S]*?\*\//g, '')
-  const signature = plain(oneLine(code.replaceAll(/\breadonly (?=\w+\??:)/g, '')))
+  const declared = plain(oneLine(code.replaceAll(/\breadonly (?=\w+\??:)/g, '')))
+  // The question mark already says that a property may be undefined.
+  const signature = declared
+    .replaceAll(/(\w\?: [\w']+) \| undefined;/g, '$1;')
+    .replace(/^(\w+\?: (?:[^=]+|\(.+\))) \| undefined$/, '$1')
   const doc = docBefore(text, member.start)
   const [first, ...rest] = doc.paragraphs
   const paragraphs = isOption
@@ -54,6 +58,8 @@ function bodyOf(statement: Node): Node | undefined {
 function renderStatement(text: string, statement: Node, options: ReadonlySet<Node>): string[] {
   const doc = blocksOf(docBefore(text, statement.start))
   const body = bodyOf(statement)
+  // Applications never call an interface that an adapter implements, and its library documents the members.
+  if (/^The (?:[\w ]+ interface|subset of .+) that .+ calls?\b/.test(doc[0] ?? '')) return doc
   if (body === undefined) return [fenced(plain(text.slice(statement.start, statement.end))), ...doc]
   const members = [...childrenOf(body, 'body'), ...childrenOf(body, 'members')]
     .filter((member) => member['computed'] !== true)
@@ -61,12 +67,19 @@ function renderStatement(text: string, statement: Node, options: ReadonlySet<Nod
   if (childrenOf(body, 'body').some((member) => options.has(member)))
     doc.push('See [Options](options.md) for the descriptions.')
   const header = plain(text.slice(statement.start, body.start).trim()).replace(/:$/, '')
-  return [fenced(header), ...doc, ...(members.length === 0 ? [] : [members.join('\n')])]
+  // A header without type parameters or a base type would only repeat the heading.
+  const headers = /^interface \w+$/.test(header) ? [] : [fenced(header)]
+  return [...headers, ...doc, ...(members.length === 0 ? [] : [members.join('\n')])]
 }
 
 /** These come first, and the other names follow in alphabetical order. */
 const leading = ['Cluster', 'Bucket', 'Cache']
 const rankOf = (name: string) => (leading.includes(name) ? leading.indexOf(name) : leading.length)
+
+/** Replaces the examples in doc comments with spaces, which keeps the offsets of the declarations valid. */
+function withoutExamples(text: string): string {
+  return text.replaceAll(/@example[\s\S]*?(?=@defaultValue|\*\/)/g, (it) => it.replaceAll(/[^\n*]/g, ' '))
+}
 
 function renderEntry(
   specifier: string,
@@ -85,9 +98,11 @@ function renderEntry(
     const namesakes = declarations.filter((it) => it.name === name)
     const isShown = (it: Node) => namesakes.length === 1 || bare(it).type !== 'TSTypeAliasDeclaration'
     const body = namesakes
-      .flatMap(({ text, statements }) =>
-        statements.filter(isShown).flatMap((statement) => renderStatement(text, statement, options)),
-      )
+      .flatMap(({ text, statements }) => {
+        // Most other examples would repeat a program in the guides.
+        const source = leading.includes(name) ? text : withoutExamples(text)
+        return statements.filter(isShown).flatMap((statement) => renderStatement(source, statement, options))
+      })
       .join('\n\n')
     // Several entry points may export the same declaration.
     const isRepeated = rendered.has(body)

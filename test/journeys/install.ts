@@ -46,6 +46,6 @@ export default function install({ provide }) {
   const modules = join(installed, 'node_modules')
   const cores = Number(process.env.RINGSPUN_CORES ?? availableParallelism())
   if (cores !== availableParallelism()) patch(join(modules, 'ringspun/dist'), [fakeCores(cores)])
-  provide('installation', { folder, modules, user, env, cores })
+  provide('installation', { folder, tarball: path, modules, user, env, cores })
   return () => rmSync(folder, { recursive: true, force: true, maxRetries: 20 })
 }

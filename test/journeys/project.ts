@@ -25,6 +25,9 @@ const toolFiles = [/^home\/\.npm\//, /^home\/\.config\//, /^tmp\/(node-compile-c
 /** The documented advice to an application that runs more than three nodes in its own process. */
 const poolAdvice = /^ringspun warn: \d+ nodes share the 4 threads that Node\.js uses for files/
 
+/** The manual's programs ask for three nodes. A run with faked cores tests the default of one per core. */
+export const usesEveryCore = process.env.RINGSPUN_CORES !== undefined
+
 export const program = (name) =>
   readFileSync(new URL(`../../scripts/package/journeys/${name}`, import.meta.url), 'utf8')
 
@@ -47,7 +50,7 @@ export class Project {
 
   write(name, text) {
     mkdirSync(dirname(join(this.dir, name)), { recursive: true })
-    writeFileSync(join(this.dir, name), text)
+    writeFileSync(join(this.dir, name), usesEveryCore ? text.replaceAll(', threads: 3', '') : text)
   }
 
   /** Starts a command line in a process group of its own. `stderr` matches the lines that it may log. */

@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, inject, test } from 'vitest'
 import { blocksOf, promisedOutput, textOf } from '../docs/pages.js'
-import { Project, privateCopy } from './project.js'
+import { Project, privateCopy, usesEveryCore } from './project.js'
 
 const page = 'docs/getting-started.md'
 const files = Object.fromEntries(blocksOf(page, 'ts').map((text) => [/^\/\/ (\S+)\n/.exec(text)?.[1], text]))
@@ -29,11 +29,11 @@ test("the README's program runs on a new, an open and a closed directory", async
   }
 })
 
-test("the holder of the README's program runs a node per core, from 3 to 16", async () => {
+test("the holder of the README's program runs three nodes, or one per core without `threads`", async () => {
   const project = new Project({ 'first.mjs': first }, privateCopy)
   await project.run('node first.mjs')
   const { nodes } = JSON.parse(await project.run('ringspun status --json --dir ./data'))
-  expect(nodes).toHaveLength(Math.max(3, Math.min(inject('installation').cores, 16)))
+  expect(nodes).toHaveLength(usesEveryCore ? Math.max(3, Math.min(inject('installation').cores, 16)) : 3)
 })
 
 test("without its directory, the README's program writes no file", async () => {

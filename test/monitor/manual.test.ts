@@ -24,7 +24,7 @@ test.runIf(hasPromtool).each([
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
 })
 
-test.runIf(hasPromtool)('alerts fire only when the server is down or refuses requests', () => {
+test.runIf(hasPromtool)('alerts fire only when the server is down, refuses requests or has lost data', () => {
   const server = '{job="ringspun",instance="a:9464"}'
   const operations = (outcome: string) => `ringspun_operations_total{operation="put",outcome="${outcome}"}`
   const check = (alert: string, minutes: number, labels?: Readonly<Record<string, string>>) => ({
@@ -48,6 +48,10 @@ test.runIf(hasPromtool)('alerts fire only when the server is down or refuses req
     {
       input_series: series({ [operations('ok')]: '0+600x60', [operations('refused')]: '0x30 0+60x30' }),
       alert_rule_test: [check('RingspunRequestsFail', 30), check('RingspunRequestsFail', 45, {})],
+    },
+    {
+      input_series: series({ ringspun_lost_partitions: '0x9 2x9' }),
+      alert_rule_test: [check('RingspunDataLost', 9), check('RingspunDataLost', 10, {})],
     },
   ].map((story) => ({ interval: '1m', ...story }))
   const dir = mkdtempSync(join(tmpdir(), 'ringspun-alerts-'))

@@ -454,8 +454,8 @@ export interface Cluster extends AsyncDisposable, Messaging, Locking, Transactin
   ): Bucket<T, Index>
   /**
    * Returns a cache, creating it on first use. All threads and processes of the cluster share its entries and
-   * options, and the most recently passed value of an option wins. `codec` and `values` apply only to the
-   * returned object, and `tier` only to this thread.
+   * options, and the most recently passed value of an option wins. `codec`, `values` and `uncacheable` apply
+   * only to the returned object. If the cache has a `tier`, every thread that changes it must pass one.
    * @example const users = cluster.cache<User>('users', { ttl: 60_000, grace: 600_000 })
    */
   cache(name: string, options?: CacheOptions<unknown>): UntypedCache
