@@ -195,4 +195,8 @@ const loader = 'const load = createRequire(import.meta.url);'
 appendFileSync(`${root}/dist/ringspun.js`, traced(`${loader}\nreturn [${references.join(',\n')}];`))
 appendFileSync(`${root}/dist/ringspun.cjs`, traced("return import('./ringspun.js');"))
 
+// Node.js parses the `exports` of the nearest manifest again for every import. This short manifest spares the
+// tests that work, since they load the modules one by one. It is not part of the package.
+writeFileSync(`${root}/dist/package.json`, JSON.stringify({ type: manifest.type }))
+
 writeFileSync(stamp, sources)

@@ -3,10 +3,16 @@
 // bugs, thread exits at chosen stages, and tracing, so that the product needs no code for them.
 
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { isAbsolute, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
+const nodeModule = 'runtime/threads/node-thread.js'
+
+function setNodeProgram(dist, file) {
+  const program = `exports.live = async (task) => (await import('./${file}')).live(task)\n`
+  writeFileSync(join(dist, 'node.cjs'), program)
+}
 
 /** Creates the copy in an existing directory, and returns the path of its dist/. */
 export function copyBuild(home) {
@@ -14,9 +20,7 @@ export function copyBuild(home) {
   cpSync(join(root, 'dist'), dist, { recursive: true, filter: (from) => !/\.(map|d\.ts)$/.test(from) })
   symlinkSync(join(root, 'node_modules'), join(home, 'node_modules'), 'junction')
   cpSync(join(root, 'package.json'), join(home, 'package.json'))
-  const program =
-    "exports.live = async (task) => (await import('./runtime/threads/node-thread.js')).live(task)\n"
-  writeFileSync(join(dist, 'node.cjs'), program)
+  setNodeProgram(dist, nodeModule)
   writeFileSync(join(dist, 'serve.js'), "export { serve } from './cli/serve/serve.js'\n")
   return dist
 }
@@ -60,6 +64,20 @@ export const planted = (file, name, original) => all[file][name](original)\n`,
     }
     writeFileSync(path, `${first} ${code}\n${last}\n`)
   }
+}
+
+/** Bundles the modules of a patched copy's nodes, which pays off if a test starts more than a few of them. */
+export async function bundleNodes(dist) {
+  const { build } = await import('rolldown')
+  const file = 'node-planted.js'
+  await build({
+    input: join(dist, nodeModule),
+    platform: 'node',
+    external: (id) => !id.startsWith('.') && !isAbsolute(id),
+    treeshake: false,
+    output: { file: join(dist, file), format: 'esm', comments: false },
+  })
+  setNodeProgram(dist, file)
 }
 
 /**

@@ -4,7 +4,7 @@
 
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { copyBuild, plant } from '../copy-build.mjs'
+import { bundleNodes, copyBuild, plant } from '../copy-build.mjs'
 import { check, Load } from './load.mjs'
 import { births, stages } from './stage-plants.mjs'
 import { Victims } from './threads.mjs'
@@ -32,6 +32,7 @@ export async function staged(cycles, only = '') {
   const all = [...stages, ...births].filter(({ stage }) => stage.includes(only))
   const dist = copyBuild(folder())
   await plant(dist, new URL('./stage-plants.mjs', import.meta.url).href)
+  await bundleNodes(dist)
   const { Cluster } = await import(pathToFileURL(join(dist, 'index.js')).href)
   const tally = new Tally(`threads that end at each of ${all.length} stages, w 1, dw 0`)
   const cluster = await Cluster.open({

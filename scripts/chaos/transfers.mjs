@@ -18,7 +18,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs, promisify } from 'node:util'
 import { randomBelow, seededRandom } from '../../dist/base/random.js'
-import { Cluster, RingspunError } from '../../dist/index.js'
+import { Cluster, RingspunError } from '../../dist/ringspun.js'
 
 const accounts = Array.from({ length: 20 }, (_, at) => `account ${at}`)
 const opening = 100

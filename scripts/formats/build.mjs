@@ -29,12 +29,20 @@ export function written(write, ...values) {
   return hex(writer.copy())
 }
 
+/** A step changes a few words of a table of megabytes, so equal pages are skipped with one comparison. */
+const pageBytes = 16 * 1024
+
 /** Lists the runs of 32-bit words in which two buffers differ, as OFFSET:BYTES, and any partial last word. */
 export function differences(before, after) {
   const runs = []
   const differs = (at) =>
     at + 4 <= after.length ? before.readInt32LE(at) !== after.readInt32LE(at) : at < after.length
+  const startsEqualPage = (at) =>
+    at % pageBytes === 0 &&
+    at + pageBytes <= after.length &&
+    before.compare(after, at, at + pageBytes, at, at + pageBytes) === 0
   for (let at = 0; at < after.length; at += 4) {
+    while (startsEqualPage(at)) at += pageBytes
     const start = at
     while (differs(at)) at += 4
     if (at > start) runs.push(`${start}:${hex(after.subarray(start, at))}`)

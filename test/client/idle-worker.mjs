@@ -1,7 +1,7 @@
 // The tasks of a Piscina worker, whose event loop stops between them (idle-worker.long.test.ts).
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Cluster } from '../../dist/index.js'
+import { Cluster } from '../../dist/ringspun.js'
 
 const patient = { timeout: 60_000 }
 const buckets = new Map()

@@ -2,7 +2,7 @@
 // because anti-entropy would repair a replica that never received its write.
 
 import { pathToFileURL } from 'node:url'
-import { copyBuild, plant } from '../../scripts/copy-build.mjs'
+import { bundleNodes, copyBuild, plant } from '../../scripts/copy-build.mjs'
 
 export const plants = () => ({ 'actors/anti-entropy/anti-entropy.js': { arm: () => () => {} } })
 
@@ -10,5 +10,6 @@ export const plants = () => ({ 'actors/anti-entropy/anti-entropy.js': { arm: () 
 export async function buildWithoutAntiEntropy(home) {
   const dist = copyBuild(home)
   await plant(dist, import.meta.url)
+  await bundleNodes(dist)
   return pathToFileURL(dist).href
 }

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
-import { copyBuild, plant } from '../../../scripts/copy-build.mjs'
+import { bundleNodes, copyBuild, plant } from '../../../scripts/copy-build.mjs'
 import { sharedDirectory } from '../../processes/members.js'
 import { seeds } from '../../support/runs.js'
 import { hunt } from './stale.js'
@@ -55,6 +55,7 @@ test.each(Object.keys(lines))(
     onTestFinished(() => rmSync(home, { recursive: true, force: true }))
     const copy = copyBuild(home)
     await plant(copy, new URL('./stale-plants.mjs', import.meta.url).href, line)
+    await bundleNodes(copy)
     const steps = needNoChanges.includes(line) ? 0 : 1_000
     const dist = `${pathToFileURL(copy).href}/`
     // Some stale values are visible for only a few milliseconds, during which the reader may have no CPU.

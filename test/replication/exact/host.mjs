@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '@nats-io/transport-node'
 import { jetstream } from '../../../dist/adapters/jetstream.js'
-import { Cluster } from '../../../dist/index.js'
+import { Cluster } from '../../../dist/ringspun.js'
 
 const { host, dir, servers, skipsSequenceCheck } = JSON.parse(process.argv[2])
 // The servers advertise their own addresses, which would lead around the test's proxies.

@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { Cluster as ClusterClass } from '../../../dist/index.js'
 import type { StoreKind } from '../../../dist/storage/store.js'
-import { copyBuild, plant } from '../../../scripts/copy-build.mjs'
+import { bundleNodes, copyBuild, plant } from '../../../scripts/copy-build.mjs'
 import { quick, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 import { availableStores } from '../../support/stores.js'
 
@@ -28,6 +28,7 @@ async function plantedBuild(store: StoreKind) {
   const flag = join(home, 'full')
   const dist = copyBuild(home)
   await plant(dist, plants, flag)
+  await bundleNodes(dist)
   // Imported by Node itself: vitest would transform each module of the copy.
   const { Cluster } = createRequire(import.meta.url)(join(dist, 'index.js')) as {
     readonly Cluster: typeof ClusterClass

@@ -1,7 +1,7 @@
 // Writes one round of changes to a directory for verdict.long.test.ts. As a program, it then crashes.
 
 import { fileURLToPath } from 'node:url'
-import { Cluster } from '../../../dist/index.js'
+import { Cluster } from '../../../dist/ringspun.js'
 
 export const bucketNames = ['latest', 'siblings', 'single']
 const properties = { latest: { conflicts: 'last-write-wins' }, siblings: {}, single: { n: 1, w: 1, dw: 1 } }

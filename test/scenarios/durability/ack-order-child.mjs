@@ -2,7 +2,7 @@
 // output with a separate system call. Arguments: directory, dw, durability, number of puts.
 
 import { writeSync } from 'node:fs'
-import { Cluster } from '../../../dist/index.js'
+import { Cluster } from '../../../dist/ringspun.js'
 
 const [dir, dw, durability, count] = process.argv.slice(2)
 const cluster = await Cluster.open({

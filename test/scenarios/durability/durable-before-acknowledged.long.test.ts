@@ -20,7 +20,7 @@ function traced(dw: number, durability: string): Call[] {
   const file = join(place, 'strace.txt')
   const calls = 'trace=write,pwrite64,writev,pwritev,pwritev2,fdatasync,fsync,openat'
   // Prints enough bytes of each call to include the value.
-  const args = ['-f', '-y', '-qq', '-s', '4096', '-o', file, '-e', calls]
+  const args = ['-f', '--seccomp-bpf', '-y', '-qq', '-s', '4096', '-o', file, '-e', calls]
   const program = [process.execPath, child, join(place, 'data'), String(dw), durability, String(puts)]
   execFileSync('strace', [...args, ...program], { stdio: 'ignore' })
   return parseStrace(readFileSync(file, 'utf8'))

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Cluster } from '../../../dist/index.js'
-import { copyBuild, plant } from '../../../scripts/copy-build.mjs'
+import { bundleNodes, copyBuild, plant } from '../../../scripts/copy-build.mjs'
 import { openCluster, quick, temporary } from '../../runtime/threads/cluster-helpers.js'
 
 const home = mkdtempSync(join(tmpdir(), 'ringspun-test-'))
@@ -16,6 +16,7 @@ const program = join(home, 'first.mjs')
 beforeAll(async () => {
   const dist = copyBuild(home)
   await plant(dist, new URL('./kill-plants.mjs', import.meta.url).href)
+  await bundleNodes(dist)
   const text =
     "import { Cluster } from './dist/index.js'; await Cluster.open({ dir: process.argv[2], partitions: 16 })"
   writeFileSync(program, text)
