@@ -10,9 +10,8 @@ import { births, stages } from './stage-plants.mjs'
 import { Victims } from './threads.mjs'
 import { commonOptions, folder, random, Tally } from './tools.mjs'
 
-/** Makes one node exit at the stage. Returns false if it did not exit there and restart. */
-async function endAt({ stage, passes }, { channel, cluster, victims, load }, isBirth) {
-  const node = await victims.wait()
+/** Makes the node exit at the stage. Returns false if it did not exit there and restart. */
+async function endAt(node, { stage, passes }, { channel, cluster, victims, load }, isBirth) {
   const generation = victims.generation(node)
   const order = { node, stage, passes: random(passes), startCount: generation + 1 }
   // A starting thread gets its order from the environment, since it receives no messages yet.
@@ -47,6 +46,8 @@ export async function staged(cycles, only = '') {
   const channel = new BroadcastChannel('chaos')
   const hands = { channel, cluster, load, victims: new Victims(cluster) }
   const lanes = 4
+  // Lanes must not share a node, because one exit would then count for two stages.
+  const taken = new Set()
   // With one death for each stage, the check for losses runs once, at the end.
   for (const group of cycles === 1 ? [all] : all.map((each) => [each])) {
     load.start()
@@ -54,8 +55,12 @@ export async function staged(cycles, only = '') {
     const queue = group.flatMap((each) => Array.from({ length: cycles }, () => each))
     const lane = async () => {
       for (let each = queue.shift(); each !== undefined; each = queue.shift()) {
-        if (await endAt(each, hands, births.includes(each))) tally.cycles++
+        // Batches can be seconds apart, so a single cycle stops at one of the first passes.
+        const passes = cycles === 1 ? Math.ceil(each.passes / 5) : each.passes
+        const node = await hands.victims.wait(taken)
+        if (await endAt(node, { ...each, passes }, hands, births.includes(each))) tally.cycles++
         else tally.strange.push(`${each.stage}: the node did not die here, or did not restart`)
+        taken.delete(node)
       }
     }
     await Promise.all(Array.from({ length: lanes }, lane))

@@ -126,11 +126,11 @@ export class Victims {
   }
 
   /** A node that is up and may die, or undefined. */
-  next() {
+  next(spared) {
     const { nodes } = this.cluster.status()
     const { node, state } = nodes[random(nodes.length)]
     const recent = (this.deaths.get(node) ?? []).filter((when) => when > performance.now() - 61_000)
-    if (recent.length >= 8 || state !== 'up') return undefined
+    if (recent.length >= 8 || state !== 'up' || spared?.has(node)) return undefined
     this.died(node)
     return node
   }
@@ -139,12 +139,12 @@ export class Victims {
     this.deaths.set(node, [...(this.deaths.get(node) ?? []), performance.now()])
   }
 
-  async wait() {
-    for (;;) {
-      const node = this.next()
-      if (node !== undefined) return node
-      await sleep(5)
-    }
+  /** Waits for a node that may die and is not in `taken`, and adds it to that set. */
+  async wait(taken) {
+    let node = this.next(taken)
+    for (; node === undefined; node = this.next(taken)) await sleep(5)
+    taken?.add(node)
+    return node
   }
 
   generation(node) {
