@@ -2,7 +2,7 @@
 // docs/operations/running.md shows the actual ready line of the server.
 
 import { execFile } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -11,6 +11,7 @@ import { withoutSlowWarnings } from '../support/slow-warnings.js'
 import { blocksOf, manual, promisedOutput, root, textOf } from './pages.js'
 
 const node = promisify(execFile)
+const cli = join(root, 'dist/cli/main.js')
 
 /** The programs in the manual, verbatim. */
 const programs = manual.flatMap((page) =>
@@ -28,7 +29,12 @@ describe('the programs in the manual', () => {
       symlinkSync(join(root, 'node_modules', name), join(dir, 'node_modules', name), 'junction')
   })
 
-  afterAll(() => rmSync(dir, { recursive: true, force: true }))
+  afterAll(async () => {
+    // The holder of the last program is still running, and would write to the directory during its removal.
+    const data = join(dir, 'data')
+    if (existsSync(data)) await node(process.execPath, [cli, 'stop', '--dir', data])
+    rmSync(dir, { recursive: true, force: true })
+  }, 60_000)
 
   it('are all found', () => {
     expect(programs.map(({ name }) => name)).toEqual([
@@ -98,7 +104,7 @@ describe('the programs in the manual', () => {
 
 describe('the command line', () => {
   const help = async (...command: string[]) => {
-    const { stdout } = await node(process.execPath, [join(root, 'dist/cli/main.js'), ...command, '--help'])
+    const { stdout } = await node(process.execPath, [cli, ...command, '--help'])
     return stdout
   }
 

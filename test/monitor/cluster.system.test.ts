@@ -64,10 +64,10 @@ test.each([undefined, 'socket'] as const)(
     const cluster = await Cluster.open({ ...options, shared: { lingerMs: 0, memory } })
     onTestFinished(() => cluster.close())
     await writer.bucket('carts').put('cart', 'a')
-    const monitor = await monitorCluster(cluster, { port: 0 })
-    onTestFinished(() => monitor.close())
     const count = 'ringspun_bucket_operations_total{bucket="carts",operation="write"} 1\n'
     await vi.waitFor(() => expect(metricsOf(cluster)).toContain(count), 10_000)
+    const monitor = await monitorCluster(cluster, { port: 0 })
+    onTestFinished(() => monitor.close())
     const page = await fetch(`http://127.0.0.1:${monitor.port}/events`)
     const { value } = await (page.body as ReadableStream<Uint8Array>).getReader().read()
     expect(Buffer.from(value as Uint8Array).toString()).toContain('"wanted":3')
