@@ -10,6 +10,15 @@ import { onTestFinished } from 'vitest'
 
 export const hasChromium = spawnSync('chromium', ['--version']).status === 0
 
+/** These flags keep the browser from contacting its vendor. */
+const offline = [
+  '--no-first-run',
+  '--disable-quic',
+  '--disable-background-networking',
+  '--disable-component-update',
+  '--disable-sync',
+]
+
 type Reply = { readonly result?: Record<string, unknown>; readonly error?: { readonly message: string } }
 
 export class Page {
@@ -33,7 +42,9 @@ export class Page {
 
   static async open(url: string): Promise<Page> {
     const profile = mkdtempSync(join(tmpdir(), 'ringspun-page-'))
-    const flags = ['--headless', '--no-sandbox', '--disable-gpu', '--remote-debugging-pipe']
+    const flags = ['--headless', '--disable-gpu', '--remote-debugging-pipe', ...offline]
+    // Chromium's sandbox does not start as root.
+    if (process.getuid?.() === 0) flags.push('--no-sandbox')
     const child = spawn('chromium', [...flags, `--user-data-dir=${profile}`, 'about:blank'], {
       stdio: ['ignore', 'ignore', 'ignore', 'pipe', 'pipe'],
     })
