@@ -15,6 +15,8 @@ export const hasNats = spawnSync('nats-server', ['--version']).status === 0
 /** The path of a nats-server that is older than the manual asks for. */
 export const oldNats = process.env['RINGSPUN_OLD_NATS']
 
+const attemptsMax = 5
+
 export interface TestNats {
   /** The addresses of the servers. */
   readonly servers: readonly string[]
@@ -34,6 +36,33 @@ export async function startNats(
   settings: readonly string[] = [],
   program = 'nats-server',
 ): Promise<TestNats> {
+  // The first election of nats-server 2.10 can leave a connected server out of the JetStream group, or end
+  // without a leader. Waiting does not help, so such a cluster is replaced before any test uses it.
+  for (let attempt = 1; ; attempt++) {
+    const nats = await startServers(count, settings, program)
+    try {
+      await untilReady(nats)
+      return nats
+    } catch (error) {
+      if (attempt === attemptsMax) throw error
+      await Promise.all(nats.servers.map((_, server) => nats.kill(server)))
+    }
+  }
+}
+
+/** A cluster is ready only once it has elected a leader that knows the other servers. */
+async function untilReady(nats: TestNats): Promise<void> {
+  const connection = await nats.connect()
+  const probe = { name: 'probe', subjects: ['probe'], num_replicas: nats.servers.length }
+  const isReady = async () => {
+    const { streams } = await jetstreamManager(connection)
+    await streams.add(probe)
+    await streams.delete(probe.name)
+  }
+  await vi.waitFor(isReady, { timeout: 18_000, interval: 100 }).finally(() => connection.close())
+}
+
+async function startServers(count: number, settings: readonly string[], program: string): Promise<TestNats> {
   const folder = folderOfFile('ringspun-nats-')
   const ports = await freePorts(2 * count)
   const [clients, routes] = [ports.slice(0, count), ports.slice(count)]
@@ -50,16 +79,6 @@ export async function startNats(
   const servers = clients.map((port) => `127.0.0.1:${port}`)
   const open = (options: ConnectionOptions = {}) =>
     connect({ servers: [...servers], reconnectTimeWait: 100, maxReconnectAttempts: -1, ...options })
-  const connection = await open()
-  // A cluster is ready only once it has elected a leader that knows the other servers.
-  const probe = { name: 'probe', subjects: ['probe'], num_replicas: count }
-  const isReady = async () => {
-    const { streams } = await jetstreamManager(connection)
-    await streams.add(probe)
-    await streams.delete(probe.name)
-  }
-  await vi.waitFor(isReady, { timeout: 90_000, interval: 100 })
-  await connection.close()
   return {
     servers,
     connect: open,
