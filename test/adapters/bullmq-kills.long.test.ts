@@ -12,7 +12,7 @@ import { temporary, until } from '../runtime/threads/cluster-helpers.js'
 import { runs } from '../support/runs.js'
 
 const program = fileURLToPath(new URL('./job-process.mjs', import.meta.url))
-/** One round of each kind. RINGSPUN_RUNS=25 runs 100 rounds of each test, and 100,000 jobs in total. */
+/** RINGSPUN_RUNS=25 runs 100 rounds of each test, and 100,000 jobs in total. */
 const rounds = runs(4)
 /**
  * Jobs per round when processes share the cluster. The single-process test runs few, because each of its
@@ -154,7 +154,8 @@ test(
     const start = () => Promise.all((['add', 'work', 'work'] as const).map((role) => processes.start(role)))
     const killAll = () => Promise.all(members.map((member) => processes.kill(member)))
     let members = await start()
-    for (let round = 0; round < rounds; round++) {
+    // It takes four rounds to reach every kind of kill.
+    for (let round = 0; round < Math.max(4, rounds); round++) {
       await processes.untilJobsAreDone(jobsOfRound)
       await pause()
       if (round % 4 === 1) await killHolder(processes.dir)

@@ -152,7 +152,7 @@ describe('a full disk', () => {
       settle(world)
       expect(workload.finish().lost, `seed ${seed}`).toEqual([])
     }
-    expect(times).toBeGreaterThan(runs(30) - 6)
+    expect(times).toBeGreaterThan(Math.max(0, runs(30) - 6))
   })
 })
 
