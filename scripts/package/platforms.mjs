@@ -4,10 +4,19 @@
 // - `start(tools, project, tarball)` installs ringspun in the project and returns the output of the
 //   scenarios.
 
-import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import {
+  closeSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
+import { basename, dirname, join } from 'node:path'
 import { fetchNode } from './fetch-node.mjs'
-import { installing, run } from './tools.mjs'
+import { emptyFolder, installing, run } from './tools.mjs'
 
 export const scenarios = 'consumer-scenarios.mjs'
 
@@ -54,8 +63,20 @@ const quiet = {
 const runScenarios = (command, args, options) =>
   run(command, [...args, scenarios], { ...options, stdio: ['ignore', 'pipe', 'inherit'] })
 
+const installations = new Map()
+/** Runs npm once for each list of arguments, and gives every project its own copy of the result. */
+function installWithNpm(project, ...args) {
+  const key = args.join(' ')
+  if (!installations.has(key)) {
+    const cwd = emptyFolder(dirname(project), `${basename(project)}-installed`)
+    run('npm', [...installing, ...args], { cwd })
+    installations.set(key, cwd)
+  }
+  cpSync(installations.get(key), project, { recursive: true, verbatimSymlinks: true })
+}
+
 function runAfterNpm(command, args, project, tarball) {
-  run('npm', [...installing, tarball], { cwd: project })
+  installWithNpm(project, tarball)
   return runScenarios(command, args, {
     cwd: project,
     env: withEnv({ ...quiet, DENO_DIR: join(project, 'cache') }),
@@ -63,7 +84,10 @@ function runAfterNpm(command, args, project, tarball) {
 }
 
 let wine
-/** Returns Node.js for Windows, and the environment of a Wine prefix of its own. Wine must be installed. */
+/**
+ * Returns Node.js for Windows, and the environment of a Wine prefix of its own. Wine must be installed with
+ * its preloader, which Debian packages separately.
+ */
 function prepareWine(folder) {
   if (wine !== undefined) return wine
   run('wine', ['--version'])
@@ -82,11 +106,15 @@ function prepareWine(folder) {
   const env = withEnv({
     WINEPREFIX: join(folder, 'wine'),
     WINEARCH: 'win64',
-    WINEDEBUG: '-all',
+    // Node.js reports only "spawn UNKNOWN" if a process cannot start, and Wine's errors give the reason.
+    WINEDEBUG: '-all,err+all',
     WINEDLLOVERRIDES: 'mscoree=;mshtml=;winemenubuilder.exe=',
     LANG: 'C.UTF-8',
   })
   const found = { node: join(prefix, 'node.exe'), env }
+  // The server would otherwise shut down after each program, while the next one is starting.
+  mkdirSync(env.WINEPREFIX, { recursive: true })
+  run('wineserver', ['--persistent=120'], { env, stdio: 'ignore' })
   // Node.js refuses to start on Windows 7, which Wine claims to be by default.
   runInWine(found, ['winecfg', '-v', 'win10'], folder)
   runInWine(found, [found.node, '--version'], folder)
@@ -121,9 +149,7 @@ export function stopWine(folder) {
 const onWindows =
   (...args) =>
   (tools, project, tarball) => {
-    run('npm', [...installing, '--ignore-scripts', '--os', 'win32', '--cpu', 'x64', tarball], {
-      cwd: project,
-    })
+    installWithNpm(project, '--ignore-scripts', '--os', 'win32', '--cpu', 'x64', tarball)
     return runInWine(tools, [tools.node, scenarios, ...args], project)
   }
 
@@ -146,7 +172,7 @@ export const platforms = {
     title: 'Node.js 24 without RocksDB',
     tools: fetchNode24,
     start(node, project, tarball) {
-      run('npm', [...installing, tarball], { cwd: project })
+      installWithNpm(project, tarball)
       // Neither package has a build for musl.
       for (const name of ['rocksdb', 'fs-native-extensions'])
         rmSync(join(project, 'node_modules', name), { recursive: true })
