@@ -5,8 +5,8 @@
 // - Tries the adapters with the oldest and newest versions of their libraries
 //   (scripts/package/check-adapters.mjs).
 // - On each supported major version of Node.js (scripts/package/fetch-node.mjs), runs
-//   scripts/package/consumer.mjs, the checks in test/assumptions, and the tests of how threads wake each
-//   other. The long tests run only on the first and the last version.
+//   scripts/package/consumer.mjs and the checks in test/assumptions. With --thread-tests, it also repeats
+//   the tests of how threads wake each other, the long ones only on the first and the last version.
 //
 // `node scripts/package/check-package.mjs 22 24` tries only those major versions.
 import { spawn } from 'node:child_process'
@@ -14,10 +14,15 @@ import { once } from 'node:events'
 import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { parseArgs } from 'node:util'
 import { fetchNode } from './fetch-node.mjs'
 import { emptyFolder, installing, pack, root, run, say } from './tools.mjs'
 
-const lines = process.argv.length > 2 ? process.argv.slice(2) : ['20', '22', '24', '26']
+const { values, positionals } = parseArgs({
+  options: { 'thread-tests': { type: 'boolean' } },
+  allowPositionals: true,
+})
+const lines = positionals.length > 0 ? positionals : ['20', '22', '24', '26']
 const peers = Object.keys(JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).peerDependencies)
 const temporary = mkdtempSync(join(tmpdir(), 'ringspun-package-'))
 
@@ -128,7 +133,7 @@ function tryLine(line, home) {
     `test/scenarios/application/attached-threads.${kind}.test.ts`,
     `test/runtime/threads/doorbell.${kind}.test.ts`,
   ])
-  if (files.length > 0) run(node, [vitest, 'run', ...files])
+  if (values['thread-tests'] && files.length > 0) run(node, [vitest, 'run', ...files])
   return `${said.trim()}; ${assumed.trim()}`
 }
 
