@@ -5,12 +5,12 @@
 // the names of our own types nor the order of their declarations.
 
 import { join } from 'node:path'
-import { API, SymbolFlags } from 'typescript/unstable/sync'
+import { API, SymbolFlags } from 'typescript/sync'
 import { root } from './build.mjs'
 
 const api = new API({ cwd: root })
 const [{ program, checker }] = api
-  .updateSnapshot({ openProjects: [join(root, 'tsconfig.json')] })
+  .createSnapshot({ openProjects: [join(root, 'tsconfig.json')] })
   .getProjects()
 export const closeChecker = () => api.close()
 
