@@ -4,11 +4,12 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { LocalCluster } from '../../dist/client/cluster/cluster.js'
 import { transactionsOf } from '../../dist/client/transactions/ports.js'
 import type { Bucket } from '../../dist/index.js'
 import { Activity } from '../../dist/transactions/activity.js'
+import { Sweeper } from '../../dist/transactions/sweeper.js'
 import { currentView } from '../../dist/transactions/view.js'
 import { abandon } from './abandoned-transaction.js'
 import { errorOf, expectRefused, openShared, openSmall } from './helpers.js'
@@ -294,6 +295,12 @@ describe.each([
   const objectOf = (entries: readonly { key: string; value: unknown }[]) =>
     Object.fromEntries(entries.map(({ key, value }) => [key, value]))
   const keysIn = ({ entries }: { entries: readonly { key: string }[] }) => entries.map(({ key }) => key)
+
+  // A periodic sweep could otherwise unlock the keys before the request under test meets them.
+  beforeAll(() => {
+    const sweep = vi.spyOn(Sweeper.prototype, 'sweepRecord').mockResolvedValue(undefined)
+    return () => sweep.mockRestore()
+  })
 
   const readers: Record<string, (bucket: Bucket<Ranked>) => Promise<unknown>> = {
     async get(bucket) {
