@@ -7,11 +7,16 @@ import { join } from 'node:path'
 const partBytes = 1024 * 1024
 const reserveBytes = 16 * 1024 * 1024
 
+/** Returns the free space that the file system reports, which ignores quotas. */
+export async function freeDiskBytes(dir: string): Promise<number> {
+  const { bavail, bsize } = await statfs(dir)
+  return bavail * bsize
+}
+
 /** Whether `bytes` can be written to this directory. */
 export async function hasDiskSpace(dir: string, bytes: number): Promise<boolean> {
   try {
-    const { bavail, bsize } = await statfs(dir)
-    if (bavail * bsize < bytes) return false
+    if ((await freeDiskBytes(dir)) < bytes) return false
     await writeProbe(dir, bytes)
     return true
   } catch {
@@ -23,8 +28,8 @@ export async function hasDiskSpace(dir: string, bytes: number): Promise<boolean>
  * Whether optional work may use `bytes` and still leave a reserve. It writes nothing, so it misses quotas.
  */
 export function reportsDiskSpace(dir: string, bytes: number): Promise<boolean> {
-  return statfs(dir).then(
-    ({ bavail, bsize }) => bavail * bsize >= bytes + reserveBytes,
+  return freeDiskBytes(dir).then(
+    (free) => free >= bytes + reserveBytes,
     () => false,
   )
 }

@@ -259,6 +259,26 @@ describe('#56 disks', () => {
     await expectServes(dir)
   })
 
+  test.for([
+    { size: 64, nodes: 3, least: 3.5 },
+    { size: 96, nodes: 5, least: 3.5 },
+    { size: 512, nodes: 3, least: 24 },
+  ])('#56 $nodes nodes do not reserve all of a $size MiB disk', async ({ size, nodes, least }, context) => {
+    const place = disk(size * MiB)
+    if (place === undefined) return context.skip('this process may not mount')
+    const dir = join(place, 'data')
+    const cluster = await openCluster({ dir, nodes, store: 'rocksdb' })
+    await cluster.bucket('first').put('k', 1)
+    await cluster.close()
+    // The reservations last only milliseconds, but each is 1.1 times the write buffer that RocksDB logs.
+    const buffers = Array.from({ length: nodes }, (_, at) => {
+      const log = readFileSync(join(dir, `node-${at + 1}`, 'objects', 'LOG'), 'utf8')
+      return Number(/Options\.write_buffer_size: (\d+)/.exec(log)?.[1]) / MiB
+    })
+    expect(buffers.reduce((sum, each) => sum + each)).toBeLessThanOrEqual(size / 2)
+    expect(Math.min(...buffers)).toBeGreaterThanOrEqual(least)
+  })
+
   test('#56 a new cluster is refused on a full disk, and created once there is space', async (context) => {
     const place = disk(16 * 1024)
     if (place === undefined) return context.skip('this process may not mount')

@@ -28,6 +28,7 @@ import type { Meta } from '../../storage/meta.js'
 import { objectsFolder, olderStoresIn } from '../../storage/missing-store.js'
 import type { Adopted, Verdict } from '../../storage/recovery.js'
 import { checkpointStore, compactionOf, type LogScan } from '../../storage/redo-log/logged-store.js'
+import { fitWriteBuffer } from '../../storage/rocksdb/preallocation.js'
 import { includesAll } from '../../storage/row-ranges.js'
 import type { ReaderOptions } from '../../storage/salvage/store-reader.js'
 import { isCorruption, isDiskFull, type Store, StoreCorruption } from '../../storage/store.js'
@@ -213,8 +214,9 @@ export class NodeData {
   }
 
   private async openIn(dir: string, scan: LogScan = {}): Promise<void> {
+    const writeBufferBytes = await fitWriteBuffer(this.task.writeBufferBytes, dir, this.ring.nodes.length)
     const options = {
-      ...withStaggeredSizes(this.storeOptions, this.task.node),
+      ...withStaggeredSizes({ ...this.storeOptions, writeBufferBytes }, this.task.node),
       ...(this.usesIoThread && { io: ioThreads }),
       scan,
     }

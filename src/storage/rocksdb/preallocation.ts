@@ -6,10 +6,12 @@
 
 import { closeSync, fstatSync, ftruncateSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { freeDiskBytes } from '../free-space.js'
 import type { Database } from './binding.js'
 
 /** RocksDB preallocates with `fallocate`, which only Linux has. */
 const preallocates = process.platform === 'linux'
+const writeBufferBytesMin = 4 * 1024 * 1024
 
 /**
  * Background work is the only other writer of the manifest. The order matters: work that is no longer pending
@@ -21,6 +23,16 @@ const backgroundWork = [
   'rocksdb.num-running-flushes',
   'rocksdb.num-running-compactions',
 ]
+
+/**
+ * Shrinks a write buffer so that the WALs of all `stores` reserve only about half of the free space. They
+ * reserve it at the same moment, and any other write would fail if they filled the disk.
+ */
+export async function fitWriteBuffer(bytes: number, dir: string, stores: number): Promise<number> {
+  if (!preallocates) return bytes
+  const free = await freeDiskBytes(dir).catch(() => Number.POSITIVE_INFINITY)
+  return Math.min(bytes, Math.max(writeBufferBytesMin, Math.floor(free / stores / 2)))
+}
 
 /** Call it between two batches. RocksDB reserves the space when it writes the first one. */
 export function trimWal(file: number): void {
