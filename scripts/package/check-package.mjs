@@ -84,7 +84,9 @@ const isPacked = step('npm pack', () => {
 })
 if (isPacked) {
   step('publint', () => void run(tool('publint'), ['run', packed, '--strict']))
-  step('attw', () => void run(tool('attw'), [packed, '--profile', 'esm-only', '--no-emoji']))
+  step('attw', () => {
+    run(tool('attw'), [packed, '--profile', 'esm-only', '--no-emoji'], { timeout: 600_000 })
+  })
   // The steps from here on have deadlines, so they run alone.
   await byGit?.ended
   const home = emptyFolder(temporary, 'home')
