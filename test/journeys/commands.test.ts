@@ -34,7 +34,8 @@ const experiments = [
   [
     "load --workload cart --event '5s kill node 2'",
     /\S/,
-    /^(writing up|warm-up|[\d.]+ m?s left|verifying|ringspun warn: node 2 ended)/,
+    // The node restarts under a load that saturates a small machine, so it may be slow while it catches up.
+    /^(writing up|warm-up|[\d.]+ m?s left|verifying|ringspun warn: node 2 (ended|is slow))/,
   ],
   ['paper --quick --only fig-8', /ringspun-paper\.html/, /^fig-8: /],
   ['sim --seeds 1', /\S/],
