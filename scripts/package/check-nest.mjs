@@ -44,6 +44,8 @@ async function check(name, packages) {
   copyFileSync(join(root, 'scripts/package/consumer-nest.mjs'), join(cwd, 'main.mjs'))
   await run(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), '-p', '.'], { cwd })
   const { stdout } = await run(process.execPath, ['main.mjs'], { cwd, timeout: 180_000 })
+  // The holder outlives the program, and would write to the directory during its removal.
+  await run(process.execPath, ['node_modules/ringspun/dist/cli/main.js', 'stop', '--dir', 'data'], { cwd })
   process.stdout.write(`${name}: ${stdout}`)
 }
 
