@@ -287,3 +287,34 @@ it('refuses the calls that cannot work across hosts, and a home without atomic p
   await expect(cluster.lock('job', () => 1, { home: 'all' })).rejects.toMatchObject({ code: 'home-invalid' })
   expect((await carts.put('k', 1, { home: true })).existed).toBe(false)
 })
+
+/** Makes a host defer requests, as it does after a handover, until one of them has timed out. */
+function catchUpSlowly(cluster: Cluster): Promise<void> {
+  const { home, requests } = cluster.core.current
+  const serves = vi.spyOn(home, 'serves').mockReturnValue(false)
+  const sendRaw = requests.sendRaw.bind(requests)
+  return new Promise((resolve) => {
+    vi.spyOn(requests, 'sendRaw').mockImplementation((...given) =>
+      sendRaw(...given).catch((error) => {
+        if (error.code === 'home-not-ready') resolve(serves.mockRestore())
+        throw error
+      }),
+    )
+  })
+}
+
+it('renews and releases a lock after an attempt has timed out during a catch-up', async () => {
+  const { a, b } = await pair()
+  const options = { home: 'all', ttl: 600_000 } as const
+  const renewing = async ({ signal }: { signal: AbortSignal }) => {
+    await catchUpSlowly(a.cluster)
+    await a.stock().get('k')
+    return signal.aborted
+  }
+  const releasing = async () => {
+    await b.cluster.lock('released', () => void catchUpSlowly(b.cluster), options)
+    return a.cluster.lock('released', () => 'free', options)
+  }
+  const results = await Promise.allSettled([a.cluster.lock('renewed', renewing, options), releasing()])
+  expect(results).toMatchObject([{ value: false }, { value: 'free' }])
+})
