@@ -86,6 +86,8 @@ export default defineConfig({
     // The timeouts are generous, so that a busy machine does not fail a test.
     testTimeout: 180_000,
     hookTimeout: 180_000,
+    // The summary at the end of a CI run has only the first line of each failure, so that line shows values.
+    chaiConfig: { truncateThreshold: 1_000 },
     expect: { poll: { timeout: 30_000 } },
     coverage: { provider: 'v8', include: ['src/**/*.ts'], reporter: ['text'] },
   },
