@@ -116,7 +116,7 @@ class Attempt {
         ])
       })
     await this.rollBack((node) => failures.length > 0 || node.tree.error !== undefined)
-    const isCommitted = failures.length === 0 && (await this.extend({ isCommitted: true }))
+    const isCommitted = failures.length === 0 && (await this.commit(record))
     if (!isCommitted) await this.rollBack(() => true)
     // Parents first, so that a child that finishes at once finds its parent waiting.
     for (const level of this.levels)
@@ -127,6 +127,14 @@ class Attempt {
     await store.remove(this.key)
     if (failures.length > 0) throw failures[0]
     return isCommitted
+  }
+
+  /**
+   * If the acknowledgement is lost, another process may complete the flow and remove its record before the
+   * retry. Unlike an abort, that leaves a tombstone which names the record.
+   */
+  private async commit({ born }: FlowRecord): Promise<boolean> {
+    return (await this.extend({ isCommitted: true })) || this.queue.store.wasRemoved(this.key, born)
   }
 
   private async renew(): Promise<void> {

@@ -18,3 +18,11 @@ test.each([...new Set([...seeds(1, 40), ...pinned])])(
     expect(await simulate(bullmq, seed)).toEqual([])
   },
 )
+
+// Seed 15 loses the acknowledgement of a flow's commit.
+test.each([...new Set([...seeds(1, 40), 15])])(
+  'the invariants hold if an outage follows each lost acknowledgement, with seed %i',
+  async (seed) => {
+    expect(await simulate(bullmq, seed, true)).toEqual([])
+  },
+)

@@ -284,3 +284,29 @@ test('the flow of a dead producer is rolled back although the wall clock has mov
   await addFlow('child')
   expect([hasStalled, (await other.take())?.id]).toEqual([true, 'child'])
 })
+
+test.each(['lost request', 'lost acknowledgement'] as const)(
+  'a flow runs once if another process recovers it after a %s of any write',
+  async (fault) => {
+    for (let write = 1, isReached = true; isReached; write++) {
+      const store = new MemoryStore()
+      const starts = recordStarts(store)
+      const other = await startProcess(store)
+      const drain = async () => {
+        while (inList(store, 'wait').length > 0) await complete(await other.take())
+      }
+      let left = write
+      const isDue = () => --left === 0
+      const producer = await startWithFault(store, fault, isDue, async () => {
+        skipTime(6_000)
+        await other.recover()
+        while (inList(store, 'flows').length + inList(store, 'adding').length > 0) await noFaults.point()
+        await drain()
+      })
+      await producer.addFlow('child')
+      await drain()
+      expect(starts, `write ${write}`).toEqual(['child', 'parent'])
+      isReached = producer.hasHappened()
+    }
+  },
+)

@@ -29,6 +29,8 @@ interface Rates {
   readonly crash: number
   readonly stall: number
   readonly loss: number
+  /** A process stalls after each lost acknowledgement, as it does when the holder has died. */
+  readonly hasOutages?: boolean
 }
 
 const calm: Rates = { crash: 0, stall: 0, loss: 0 }
@@ -53,6 +55,7 @@ class World {
     const { random, ledger } = this
     let host: Host
     let isDead = false
+    let isCutOff = false
     const faults: Faults = {
       point: () => {
         if (!isDead && random() < this.rates.crash) {
@@ -61,10 +64,18 @@ class World {
           this.spawn(calls)
         }
         if (isDead) return never()
-        if (random() < this.rates.stall) return sleep(3_000 + random() * 9_000)
+        if (isCutOff || random() < this.rates.stall) {
+          isCutOff = false
+          return sleep(3_000 + random() * 9_000)
+        }
         return sleep(random() < 0.03 ? random() * 300 : random() * 3)
       },
-      happens: (fault) => (fault === 'not in memory' ? isDead || random() < 0.2 : random() < this.rates.loss),
+      happens: (fault) => {
+        if (fault === 'not in memory') return isDead || random() < 0.2
+        const isLost = random() < this.rates.loss
+        isCutOff = isLost && fault === 'lost acknowledgement' && this.rates.hasOutages === true
+        return isLost
+      },
     }
     const { Queue, Worker, FlowProducer } = withBackend(await this.factory(memoryCluster(this.store, faults)))
     const report = (error: Error) =>
@@ -169,7 +180,7 @@ class World {
 }
 
 /** Returns the first violation of a seed, if there is one. */
-export async function simulate(factory: Factory, seed: number): Promise<string[]> {
+export async function simulate(factory: Factory, seed: number, hasOutages = false): Promise<string[]> {
   const random = seededRandom(seed)
   const timers = ['setTimeout', 'clearTimeout', 'setImmediate', 'setInterval', 'clearInterval'] as const
   vi.useFakeTimers({ now: Date.UTC(2030, 0), toFake: [...timers, 'Date', 'performance'] })
@@ -179,7 +190,7 @@ export async function simulate(factory: Factory, seed: number): Promise<string[]
     const store = new MemoryStore()
     const world = new World(factory, random, store, new Ledger(store))
     const rate = (most: number) => (random() < 0.35 ? 0 : random() * most)
-    world.rates = { crash: rate(0.004), stall: rate(0.002), loss: rate(0.02) }
+    world.rates = { crash: rate(0.004), stall: rate(0.002), loss: hasOutages ? 0.04 : rate(0.02), hasOutages }
     const calls = Array.from({ length: 3 }, () => ({ left: 8 }))
     for (const each of calls) world.spawn(each)
     await world.runUntil(() => calls.every(({ left }) => left === 0), 300_000)
