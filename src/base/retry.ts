@@ -24,13 +24,8 @@ export interface RetryPolicy {
   readonly pauseMsMax?: Millis
   /** Reports an earlier indeterminate error in place of a final refusal. */
   readonly isWrite?: boolean
-  /** Replaces `mayRecover`, for steps that also lose races or that fail with errors of other libraries. */
+  /** Replaces `isTemporary`, for steps that also lose races or that fail with errors of other libraries. */
   readonly isRetryable?: (error: unknown) => boolean
-}
-
-/** A step with a timeout of its own can also fail while the host is catching up with its home. */
-function mayRecover(error: unknown): boolean {
-  return (error instanceof RingspunError && error.code === 'home-not-ready') || isTemporary(error)
 }
 
 /**
@@ -42,7 +37,7 @@ export async function retry<R>(
   policy: RetryPolicy,
   step: (mayHaveApplied: boolean) => Promise<R>,
 ): Promise<R> {
-  const { deadline, signal, pauseMsMin = 2, pauseMsMax = 200, isWrite, isRetryable = mayRecover } = policy
+  const { deadline, signal, pauseMsMin = 2, pauseMsMax = 200, isWrite, isRetryable = isTemporary } = policy
   let indeterminate: RingspunError | undefined
   for (let pauseMs = pauseMsMin; ; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
     try {

@@ -5,6 +5,7 @@
 // deletes a claim that is in use. The steps of a lease run one at a time, so no write follows the release.
 
 import { randomUUID } from 'node:crypto'
+import { isTemporary, RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
 import type { Context, StoredObject } from '../../core/versions/object.js'
@@ -38,6 +39,11 @@ export const allHosts: LockScope = {
   bucket: homeLocksBucket,
   ttlDefault: limits.homeLeaseMsMax,
   leaseMsMax: limits.homeLeaseMsMax,
+}
+
+/** An attempt to renew or release a lock can also time out while the host is catching up with its home. */
+export function isRetryableStep(error: unknown): boolean {
+  return (error instanceof RingspunError && error.code === 'home-not-ready') || isTemporary(error)
 }
 
 interface Found {

@@ -4,7 +4,7 @@
 // Invariant: however a call ends, its release is retried until it succeeds, the lease has expired, or the
 // cluster has closed.
 
-import { RingspunError } from '../../base/errors.js'
+import { isTemporary, RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { retry } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
@@ -25,7 +25,7 @@ import type { ClusterCore } from '../cluster/core.js'
 import { transactionsOf } from '../transactions/ports.js'
 import { Acquisition } from './acquisition.js'
 import type { HeldLock, LockOptions } from './api.js'
-import { allHosts, LockLease, type LockScope, thisHost } from './lease.js'
+import { allHosts, isRetryableStep, LockLease, type LockScope, thisHost } from './lease.js'
 import { lockLost, Tenure } from './tenure.js'
 
 const lockShape = {
@@ -81,7 +81,7 @@ export class Locks {
       tenure = new Tenure(core, lease, ticket.leave)
       result = await tenure.run(work, signal)
     } finally {
-      const released = release(lease).then(allowClose)
+      const released = release(core, lease).then(allowClose)
       if (tenure !== undefined) await within(released, { ms: releaseMsMax })
       abandoned.add(lease.claim)
       void released.then(() => abandoned.delete(lease.claim))
@@ -110,6 +110,11 @@ export class Locks {
 }
 
 /** Never fails: a lock that cannot be released expires. */
-function release(lease: LockLease): Promise<void> {
-  return retry(threadClock, { deadline: now() + lease.ttl }, () => lease.release()).catch(() => {})
+function release(core: ClusterCore, lease: LockLease): Promise<void> {
+  // A cluster that is closing does not wait for a catch-up.
+  const isRetryable = (error: unknown) =>
+    core.current.requests.refuses(undefined) ? isTemporary(error) : isRetryableStep(error)
+  return retry(threadClock, { deadline: now() + lease.ttl, isRetryable }, () => lease.release()).catch(
+    () => {},
+  )
 }

@@ -9,7 +9,7 @@ import { clearTimeout, now, setTimeout, threadClock } from '../../runtime/thread
 import { describe } from '../arguments/keys.js'
 import type { ClusterCore } from '../cluster/core.js'
 import type { HeldLock } from './api.js'
-import { type LockLease, pollMsMax } from './lease.js'
+import { isRetryableStep, type LockLease, pollMsMax } from './lease.js'
 
 export class Tenure {
   private readonly working = new AbortController()
@@ -61,7 +61,12 @@ export class Tenure {
 
   private async renew(): Promise<void> {
     const { lease } = this
-    const policy = { deadline: lease.safeUntil, signal: this.ended.signal, pauseMsMax: pollMsMax }
+    const policy = {
+      deadline: lease.safeUntil,
+      signal: this.ended.signal,
+      pauseMsMax: pollMsMax,
+      isRetryable: isRetryableStep,
+    }
     try {
       if (await retry(threadClock, policy, () => lease.renew())) this.schedule()
       else this.lose('it has expired or was deleted')
