@@ -102,7 +102,8 @@ class Attempt {
     const queues = [...new Set(this.levels.flat().map(({ queue }) => queue.name))]
     const lease = { rank: Date.now() + this.leaseMs, leaseMs: this.leaseMs }
     const record: FlowRecord = { queue: name, list: 'flows', ...lease, turn: 0, born: store.token(), queues }
-    await store.insert(this.key, record)
+    // A retried insert would bring back a record that another process has aborted.
+    if (!(await store.swap(this.key, '', record))) return false
     const failures: unknown[] = []
     for (const level of this.levels)
       await inChunks(level, async (node) => {

@@ -55,7 +55,8 @@ export async function completeAbandoned(queue: JobQueue, ageMs = abandonedMs): P
     if ((await flowVerdict(queue, key)) === undefined) continue
     for (const member of flow.queues.map((name) => queue.sibling(name)))
       await completeAll(member, await member.lists.all('adding'), ({ staging }) => staging?.flow === key)
-    await store.remove(key)
+    // The producer takes this tombstone as proof of its commit.
+    await store.remove<FlowRecord>(key, ({ isCommitted }) => isCommitted === true)
   }
 }
 

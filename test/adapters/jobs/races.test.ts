@@ -310,3 +310,40 @@ test.each(['lost request', 'lost acknowledgement'] as const)(
     }
   },
 )
+
+test('a producer never takes the removal of its aborted flow for a commit', async () => {
+  const store = new MemoryStore()
+  const until = async (holds: () => boolean) => {
+    while (!holds()) await noFaults.point()
+  }
+  const isStaged = () => inList(store, 'unprocessed').length > 0
+  let hasAborted = false
+  let hasStalled = false
+  store.onWrite = (before, after) => {
+    hasAborted ||= before?.list === 'flows' && after?.gone !== undefined
+  }
+  // This worker aborts the flow and reads the result, and continues when the producer has staged its jobs.
+  let left = 3
+  const slow = await startProcess(store, () => hasAborted && --left <= 0 && until(() => hasStalled))
+  const other = await startProcess(store)
+  const intercept = async () => {
+    if (!hasAborted && inList(store, 'flows').length > 0) {
+      skipTime(6_000)
+      await slow.recover()
+      await until(() => left <= 0)
+    }
+    if (hasStalled || !isStaged()) return
+    hasStalled = true
+    for (let turn = 0; turn < 200; turn++) await noFaults.point()
+    skipTime(12_000)
+    await other.recover()
+    await until(() => !store.live().some(({ job }) => job))
+  }
+  const producer = await startProcess(
+    store,
+    intercept,
+    (fault) => fault === 'lost acknowledgement' && !hasAborted && inList(store, 'flows').length > 0,
+  )
+  await producer.addFlow('child')
+  expect([hasStalled, (await other.take())?.id]).toEqual([true, 'child'])
+})
