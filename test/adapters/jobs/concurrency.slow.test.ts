@@ -19,8 +19,8 @@ test.each([...new Set([...seeds(1, 40), ...pinned])])(
   },
 )
 
-// Seed 15 loses the acknowledgement of a flow's commit.
-test.each([...new Set([...seeds(1, 40), 15])])(
+// Seed 15 reuses a custom id, and seed 30 loses the acknowledgement of a flow's commit.
+test.each([...new Set([...seeds(1, 40), 15, 30])])(
   'the invariants hold if an outage follows each lost acknowledgement, with seed %i',
   async (seed) => {
     expect(await simulate(bullmq, seed, true)).toEqual([])

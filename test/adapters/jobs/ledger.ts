@@ -24,6 +24,9 @@ export class Ledger {
   readonly violations: string[] = []
   /** The processes that are in the middle of a call. */
   readonly calling = new Set<object>()
+  /** A job that reuses a custom id overwrites the tombstone that a stalled producer needs (see jobs.md). */
+  allowsRepeatAfterReuse = false
+  private readonly lastWithId = new Map<string, string>()
   private readonly store: MemoryStore
   private offers: Offer[] = []
   private facts: Fact[] = []
@@ -95,6 +98,7 @@ export class Ledger {
 
   private observe(before: Stored | undefined, after: Stored | undefined): void {
     if (after !== undefined && hidesResult(after)) this.note(`added again ${after.child?.id}`)
+    if (this.allowsRepeatAfterReuse && after?.job?.id === 'same') this.noteReuse(after)
     if (before?.job === undefined) return
     const { uid, group } = payloadOf(before)
     if (group !== undefined && (before.list === 'active' || before.list === 'ending'))
@@ -117,6 +121,13 @@ export class Ledger {
     if (!/^(simple|latest)/.test(`${group}`) || after === undefined || !isAlive(after)) return
     const alive = this.store.live().filter((stored) => isAlive(stored) && payloadOf(stored).group === group)
     if (alive.length > 1) this.fail(`deduplication id ${group} has ${alive.length} jobs`)
+  }
+
+  private noteReuse(stored: Stored): void {
+    const { uid } = payloadOf(stored)
+    const last = this.lastWithId.get(`${stored.queue}`) ?? uid
+    if (last !== uid) this.completed.delete(last)
+    this.lastWithId.set(`${stored.queue}`, uid)
   }
 
   private nextJobs(queue: string): Stored[] {

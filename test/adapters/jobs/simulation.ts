@@ -189,6 +189,7 @@ export async function simulate(factory: Factory, seed: number, hasOutages = fals
   try {
     const store = new MemoryStore()
     const world = new World(factory, random, store, new Ledger(store))
+    world.ledger.allowsRepeatAfterReuse = hasOutages
     const rate = (most: number) => (random() < 0.35 ? 0 : random() * most)
     world.rates = { crash: rate(0.004), stall: rate(0.002), loss: hasOutages ? 0.04 : rate(0.02), hasOutages }
     const calls = Array.from({ length: 3 }, () => ({ left: 8 }))
