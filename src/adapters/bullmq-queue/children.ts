@@ -127,6 +127,9 @@ function derive(
   // A backup can hold the staged child together with its later result.
   const isNew = child.list === 'adding' && child.staging?.retriedFrom === undefined
   if (isNew && link !== undefined && link.token === token) return undefined
+  // Another process may have published that child meanwhile. Only a retry, which is staged, drops the result.
+  const hasResult = link?.token === token && (known === 'processed' || known === 'ignored')
+  if (hasResult && state === 'unprocessed' && child.list !== 'adding') return undefined
   // An attempt to add the child again was rolled back, which must not erase the earlier result.
   if (state === 'lost' && known !== 'unprocessed') return undefined
   if (state === 'lost' && link?.earlier !== undefined)

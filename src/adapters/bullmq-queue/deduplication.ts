@@ -11,6 +11,7 @@ import { newJob } from './new-job.js'
 import type { JobQueue } from './queue.js'
 import { delayed, isFinished, type JobFields, numberOf, type StoredJob } from './records.js'
 import { commitStaged, replacing, type Show, staged } from './staging.js'
+import { tombstoneMs } from './store.js'
 
 type Options = NonNullable<JobJson['opts']['deduplication']>
 
@@ -28,9 +29,9 @@ function indexed(queue: JobQueue, marker: Marker, holdsJob = Boolean(marker.next
   return { ...marker, queue: queue.name, list: 'markers', rank: holdsJob ? 1 : 0, turn: 0 }
 }
 
-/** The bucket expires the marker of a finished job. */
+/** The bucket expires the marker of a finished job, but not while a retry could take the key for unused. */
 function write(queue: JobQueue, id: string, version: string, marker: Marker | undefined): Promise<boolean> {
-  const ttl = marker?.isEnded ? marker.until - Date.now() + 1_000 : undefined
+  const ttl = marker?.isEnded ? Math.max(marker.until - Date.now() + 1_000, tombstoneMs) : undefined
   return queue.store.swap(markerKey(queue, id), version, marker && indexed(queue, marker), ttl)
 }
 

@@ -19,7 +19,7 @@ const pauses = { pauseMsMin: 50, pauseMsMax: 50 }
 const patienceMs: Millis = 30_000
 export const endless: Millis = Number.POSITIVE_INFINITY
 /** Longer than `patienceMs`, because a retried insert may look for the tombstone. */
-const tombstoneMs: Millis = 60_000
+export const tombstoneMs: Millis = 60_000
 
 /** Application tests often fake `Date`, while the bucket expires keys by the real clock. */
 function expiryAfter(ms: Millis): Millis {

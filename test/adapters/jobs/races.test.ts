@@ -347,3 +347,41 @@ test('a producer never takes the removal of its aborted flow for a commit', asyn
   await producer.addFlow('child')
   expect([hasStalled, (await other.take())?.id]).toEqual([true, 'child'])
 })
+
+test('a debounced job runs once if its period ends before its producer retries', async () => {
+  const store = new MemoryStore()
+  const starts = recordStarts(store)
+  const other = await startProcess(store)
+  const isMarked = () => inList(store, 'markers').length > 0
+  const producer = await startWithFault(store, 'lost acknowledgement', isMarked, async () => {
+    await other.queue.getDeduplicationJobId('once')
+    await other.completeNext('done')
+    skipTime(25_000)
+  })
+  const deduplication = { id: 'once', ttl: 20_000, replace: true }
+  await producer.queue.add('job', {}, { deduplication, removeOnComplete: true })
+  expect(await other.queue.getDeduplicationJobId('once')).toBeNull()
+  expect([starts, inList(store, 'wait')]).toEqual([['job'], []])
+})
+
+test('a restored child keeps its result if two processes complete its addition', async () => {
+  for (let step = 1; step <= 30; step++) {
+    const store = new MemoryStore()
+    const other = await startProcess(store)
+    let staged: object | undefined
+    store.onWrite = (_, after) => {
+      if (after?.job?.id === 'child') staged ??= after
+    }
+    await other.addFlow('child')
+    await other.completeNext('one')
+    const parent = (await other.take()) as Job
+    store.write('job:bull:q:child', { ...staged, staging: { ...staged.staging, flow: undefined } })
+    let left = Number.POSITIVE_INFINITY
+    const settle = ({ queue }: Process) => queue.add('child', {}, { jobId: 'child' })
+    const slow = await startProcess(store, () => --left === 0 && settle(other))
+    left = step
+    await settle(slow)
+    left = Number.POSITIVE_INFINITY
+    expect(await parent.getChildrenValues(), `step ${step}`).toEqual({ 'bull:q:child': 'one' })
+  }
+})
