@@ -2,6 +2,8 @@
 // virtual time. A seed decides their calls, and every delay, stall, crash and lost message. The checker then
 // restores backups taken in the middle of that history, and runs those as well.
 
+import crypto from 'node:crypto'
+import { syncBuiltinESMExports } from 'node:module'
 import { type Job, WaitingChildrenError, withBackend } from 'bullmq'
 import { vi } from 'vitest'
 import type { bullmq } from '../../../dist/adapters/bullmq.js'
@@ -179,13 +181,27 @@ class World {
   }
 }
 
+/** Seeds `Math.random` and UUIDs, which decide the order of some keys. Returns a function that undoes it. */
+function seedGlobals(seed: number): () => void {
+  const install = (random: Random, randomUUID: () => string) => {
+    Math.random = random
+    Object.assign(crypto, { randomUUID })
+    syncBuiltinESMExports()
+  }
+  const real = [Math.random, crypto.randomUUID] as const
+  const digits = seededRandom(seed, 2)
+  install(seededRandom(seed, 1), () =>
+    'xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx'.replaceAll('x', () => randomBelow(digits, 16).toString(16)),
+  )
+  return () => install(...real)
+}
+
 /** Returns the first violation of a seed, if there is one. */
 export async function simulate(factory: Factory, seed: number, hasOutages = false): Promise<string[]> {
   const random = seededRandom(seed)
   const timers = ['setTimeout', 'clearTimeout', 'setImmediate', 'setInterval', 'clearInterval'] as const
   vi.useFakeTimers({ now: Date.UTC(2030, 0), toFake: [...timers, 'Date', 'performance'] })
-  const realRandom = Math.random
-  Math.random = seededRandom(seed, 1)
+  const restoreGlobals = seedGlobals(seed)
   try {
     const store = new MemoryStore()
     const world = new World(factory, random, store, new Ledger(store))
@@ -210,7 +226,7 @@ export async function simulate(factory: Factory, seed: number, hasOutages = fals
     await after.finish()
     return after.ledger.violations.slice(0, 1).map((violation) => `after a restore, ${violation}`)
   } finally {
-    Math.random = realRandom
+    restoreGlobals()
     vi.useRealTimers()
   }
 }
