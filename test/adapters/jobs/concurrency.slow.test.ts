@@ -10,7 +10,7 @@ import { simulate } from './simulation.js'
  * Regression seeds. races.test.ts pins their interleavings, since a change to the backend can shift what a
  * seed does.
  */
-const pinned = [80, 100, 103, 201, 409]
+const pinned = [80, 100, 103, 196, 201, 409]
 
 test.each([...new Set([...seeds(1, 40), ...pinned])])(
   'no invariant of the queues is violated with seed %i',

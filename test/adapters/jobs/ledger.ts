@@ -24,6 +24,8 @@ export class Ledger {
   readonly violations: string[] = []
   /** The processes that are in the middle of a call. */
   readonly calling = new Set<object>()
+  /** The number of calls to remove a scheduler that have not returned. */
+  pendingRemovals = 0
   /** A job that reuses a custom id overwrites the tombstone that a stalled producer needs (see jobs.md). */
   allowsRepeatAfterReuse = false
   private readonly lastWithId = new Map<string, string>()

@@ -158,6 +158,11 @@ class World {
     this.rates = calm
     // Longer than any stall, and than the interval of any scheduler.
     await this.runUntil(() => false, 13_000)
+    // An interrupted removal leaves a scheduler without its job until an audit, which a new worker runs.
+    if (ledger.pendingRemovals > 0) {
+      this.spawn()
+      await this.runUntil(() => false, 5_000)
+    }
     const host = [...this.hosts][0] as Host
     await this.complete(
       'adding',

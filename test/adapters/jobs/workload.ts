@@ -116,7 +116,11 @@ const calls = {
       if (error.code !== -10) throw error
     })
   },
-  removeScheduler: ({ queue }: Call) => queue.removeJobScheduler('tick'),
+  async removeScheduler({ queue, ledger }: Call) {
+    ledger.pendingRemovals++
+    await queue.removeJobScheduler('tick')
+    ledger.pendingRemovals--
+  },
   async remove({ queue, ledger, random }: Call) {
     const job = pick(random, await queue.getJobs(['waiting-children', 'waiting', 'delayed', 'completed']))
     if (job === undefined || job.repeatJobKey || job.data.flow === 'shared') return
