@@ -123,13 +123,16 @@ function derive(
     return known === 'unprocessed' ? { ...base, list: listOf(family, 'lost'), turn } : undefined
   const { state, ...details } = outcomeOf(child)
   const token = child.attachment?.token
-  if (link?.token === token && (known === state || known === 'forgotten')) return undefined
+  // A restored link can hold the result of another run, which the run that is ending replaces.
+  const isEnding = child.list === 'ending'
+  const isCurrent = known === state && (!isEnding || link?.value === details.value)
+  if (link?.token === token && (isCurrent || known === 'forgotten')) return undefined
   // A backup can hold the staged child together with its later result.
   const isNew = child.list === 'adding' && child.staging?.retriedFrom === undefined
   if (isNew && link !== undefined && link.token === token) return undefined
-  // Another process may have published that child meanwhile. Only a retry, which is staged, drops the result.
+  // Another process may have published that child meanwhile. Only a retry or a failure drops the result.
   const hasResult = link?.token === token && (known === 'processed' || known === 'ignored')
-  if (hasResult && state === 'unprocessed' && child.list !== 'adding') return undefined
+  if (hasResult && state === 'unprocessed' && child.list !== 'adding' && !isEnding) return undefined
   // An attempt to add the child again was rolled back, which must not erase the earlier result.
   if (state === 'lost' && known !== 'unprocessed') return undefined
   if (state === 'lost' && link?.earlier !== undefined)

@@ -385,3 +385,22 @@ test('a restored child keeps its result if two processes complete its addition',
     expect(await parent.getChildrenValues(), `step ${step}`).toEqual({ 'bull:q:child': 'one' })
   }
 })
+
+test.each([
+  ['fails', (job: Job) => job.moveToFailed(new Error('no'), 'token'), 'waiting-children', undefined],
+  ['completes', (job: Job) => job.moveToCompleted('two', 'token', false), 'waiting', 'two'],
+])('a restored result from before a retry is dropped when the child %s', async (_, finish, state, result) => {
+  const store = new MemoryStore()
+  const { queue, addFlow, take, completeNext } = await startProcess(store)
+  const { job: parent } = await addFlow('sibling')
+  const sibling = (await take()) as Job
+  const child = await queue.add('child', {}, { jobId: 'child', parent: { id: 'parent', queue: 'bull:q' } })
+  await completeNext('one')
+  const [{ storedKey, ...link }] = inList(store, 'processed')
+  await child.retry('completed')
+  store.write(storedKey, link)
+  await finish((await take()) as Job)
+  await complete(sibling)
+  const values = await parent.getChildrenValues()
+  expect([await parent.getState(), values['bull:q:child']]).toEqual([state, result])
+})
