@@ -39,10 +39,11 @@ export async function retry<R>(
 ): Promise<R> {
   const { deadline, signal, pauseMsMin = 2, pauseMsMax = 200, isWrite, isRetryable = isTemporary } = policy
   let indeterminate: RingspunError | undefined
-  for (let pauseMs = pauseMsMin; ; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
+  for (let failures = 0; ; failures++) {
     try {
       return await step(indeterminate !== undefined)
     } catch (error) {
+      const pauseMs = backOff(failures, pauseMsMin, pauseMsMax)
       const isOwn = error instanceof RingspunError
       if (isOwn && error.outcome === 'indeterminate') indeterminate = error
       const isInDoubt = isWrite === true && indeterminate !== undefined
@@ -55,6 +56,14 @@ export async function retry<R>(
       }
     }
   }
+}
+
+/**
+ * Returns a pause that doubles with each failure, up to `msMax`. `random` adds jitter, so that hosts that
+ * fail together do not retry together.
+ */
+export function backOff(failures: number, msMin: Millis, msMax: Millis, random?: () => number): Millis {
+  return Math.min(msMax, msMin * 2 ** Math.min(failures, 30)) * (random ? 0.5 + random() / 2 : 1)
 }
 
 /** Resolves after `ms`, or as soon as the signal is aborted. It never rejects. */
@@ -76,4 +85,40 @@ export function sleep(clock: Clock, ms: Millis, signal?: AbortSignal): Promise<v
 /** Returns the time until the deadline as a valid `timeout`: an integer of at least 1. */
 export function timeLeft(clock: Clock, deadline: Millis): Millis {
   return Math.max(1, Math.ceil(deadline - clock.now()))
+}
+
+export interface Signalled {
+  readonly signal?: AbortSignal | undefined
+  /** Creates the error to throw when the signal is aborted. The default is the signal's reason. */
+  readonly aborted?: (() => unknown) | undefined
+}
+
+export interface Limited extends Signalled {
+  readonly ms: Millis
+  /** Creates the error to throw when the wait exceeds `ms`. Without it, the wait resolves to undefined. */
+  readonly late?: (() => unknown) | undefined
+}
+
+/** Waits for a promise until a timeout or an abort. The work continues, and its result is then ignored. */
+export function withinOn<R>(
+  clock: Clock,
+  work: PromiseLike<R>,
+  { signal, aborted, ms, late }: Signalled & Partial<Limited>,
+): Promise<R | undefined> {
+  return new Promise((resolve, reject) => {
+    const end = (settle: () => void) => {
+      if (typeof cancel === 'function') cancel()
+      unsubscribe()
+      settle()
+    }
+    const abort = () => end(() => reject(aborted === undefined ? signal?.reason : aborted()))
+    const expire = () => end(() => (late === undefined ? resolve(undefined) : reject(late())))
+    const cancel = ms === undefined ? undefined : clock.after(ms, expire)
+    const unsubscribe = onAbort(signal, abort)
+    work.then(
+      (result) => end(() => resolve(result)),
+      (error: unknown) => end(() => reject(error)),
+    )
+    if (signal?.aborted) abort()
+  })
 }

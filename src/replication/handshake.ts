@@ -6,13 +6,14 @@
 // the last heartbeat that the host knows, it was rolled back and may be missing any entry.
 
 import { isErrorCode, RingspunError, withRemedy } from '../base/errors.js'
+import { backOff } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
 import type { Home, HomeNews, HomeWatch, LocalCopies, Revision } from './home.js'
 import { parseHeartbeat } from './hosts.js'
 import type { ReplicatorParts } from './parts.js'
 import type { Progress } from './progress.js'
 import { homeText, type Identity, newIdentity, parseHomeText } from './record.js'
-import { backOff, type ReplicatorClock, withTimeout } from './timing.js'
+import { type ReplicatorClock, withTimeout } from './timing.js'
 
 type HeartbeatNews = Extract<HomeNews, { type: 'beat' }>
 
@@ -262,14 +263,14 @@ async function hasEntries(home: Home, clock: ReplicatorClock): Promise<boolean> 
   const found = new Promise<boolean>((resolve) => {
     end = resolve
   })
-  const timer = clock.after(silentMsMax, () => end(false))
+  const cancelTimer = clock.after(silentMsMax, () => end(false))
   const watch = await openWatch(home, clock, 0, (news) => {
     if (news.type === 'entry') end(true)
     else if (news.pending === 0) end(false)
   })
   if (watch.isAtEnd) end(false)
   const has = await found
-  timer.cancel()
+  cancelTimer()
   watch.close()
   return has
 }

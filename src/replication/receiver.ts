@@ -5,6 +5,7 @@
 // reconciliation tries it again.
 
 import { RingspunError } from '../base/errors.js'
+import { backOff } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
 import { readEntry } from './entry.js'
 import { type HomedKey, type HomeEntry, type HomeKey, neverMerged, type Revision } from './home.js'
@@ -12,7 +13,6 @@ import type { KeySync } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
 import { deathOf, type Purger } from './purger.js'
 import type { Reconciliation } from './reconciliation.js'
-import { backOff } from './timing.js'
 import { WatchPosition } from './watch-position.js'
 
 const mergingMax = 256

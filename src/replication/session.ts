@@ -11,6 +11,7 @@
 // a long absence (resynchronization.ts).
 
 import { RingspunError } from '../base/errors.js'
+import { backOff } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
 import { homeKeyOf } from './entry.js'
 import { type HandshakeResult, handshake, joinAgain, openWatch } from './handshake.js'
@@ -22,7 +23,7 @@ import type { Progress } from './progress.js'
 import type { Purger } from './purger.js'
 import type { Receiver } from './receiver.js'
 import { Reconciliation } from './reconciliation.js'
-import { backOff, responseMsMax, withTimeout } from './timing.js'
+import { responseMsMax, withTimeout } from './timing.js'
 import type { UnsentScans } from './unsent-scans.js'
 import type { Uploader } from './uploader.js'
 import { WatchPosition } from './watch-position.js'

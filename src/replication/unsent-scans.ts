@@ -1,11 +1,11 @@
 // Scans the local keys by timestamp, to find unsent keys that were never reported to the replicator. This is
 // needed after a start, and after events were missed.
 
+import { backOff } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
 import type { HomedKey } from './home.js'
 import type { ReplicatorParts } from './parts.js'
-import { backOff } from './timing.js'
 import { unsentKeysMax } from './unsent-keys.js'
 
 const never: Timestamp = Number.POSITIVE_INFINITY

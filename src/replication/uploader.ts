@@ -8,12 +8,12 @@
 // An object's size is known only once it has been read. The number of keys in flight therefore grows with
 // each success, and shrinks when the link is saturated.
 
+import { backOff } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
 import type { HomedKey } from './home.js'
 import type { KeySync, UploadResult } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
 import type { Throttle } from './throttle.js'
-import { backOff } from './timing.js'
 import type { UnsentKey } from './unsent-keys.js'
 
 /** Time between two rounds. */
@@ -42,7 +42,7 @@ export class Uploader {
   private window = initialWindow
   private failures = 0
   private backoffUntil: Millis = 0
-  private timer: { cancel(): void } | undefined
+  private cancelTimer: (() => void) | undefined
   private timerAt: Millis = Number.POSITIVE_INFINITY
   private roundAt: Millis = 0
 
@@ -58,7 +58,7 @@ export class Uploader {
   /** Stops starting uploads. Those in flight continue. */
   pause(): void {
     this.isOpen = false
-    this.timer?.cancel()
+    this.cancelTimer?.()
     this.timerAt = Number.POSITIVE_INFINITY
   }
 
@@ -100,9 +100,9 @@ export class Uploader {
     const isPaced = nextDue <= now && !throttle.allows(nextDue, now)
     const due = Math.max(isPaced ? throttle.nextAt(nextDue) : nextDue, rest)
     if (due <= now || due >= this.timerAt) return
-    this.timer?.cancel()
+    this.cancelTimer?.()
     this.timerAt = due
-    this.timer = clock.after(Math.max(1, Math.ceil(due - now)), () => {
+    this.cancelTimer = clock.after(Math.max(1, Math.ceil(due - now)), () => {
       this.timerAt = Number.POSITIVE_INFINITY
       this.pump()
     })

@@ -7,7 +7,7 @@ const clock = {
   wall: Date.now,
   after(ms, run) {
     const timer = setTimeout(run, ms).unref()
-    return { cancel: () => clearTimeout(timer) }
+    return () => clearTimeout(timer)
   },
 }
 

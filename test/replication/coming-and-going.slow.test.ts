@@ -169,7 +169,7 @@ it('the purger removes every entry in the order of expiry, even if they do not a
   stored.set(homeKeyOf(key), 0)
   let now = 0
   const hosts = new Hosts([])
-  const clock = { now: () => now, wall: () => now, after: () => ({ cancel() {} }) }
+  const clock = { now: () => now, wall: () => now, after: () => () => {} }
   const home = { forget: async (name: string) => stored.delete(name) }
   const times = { forgetAfterMs: 1_000, hostAwayMs: day, transitMsMax: 0 }
   const purger = new Purger({ hosts, host: 'one', clock, home, ...times } as never)

@@ -14,7 +14,7 @@ describeHome('the simulated home', () => {
       wall: () => Date.now(),
       after: (ms, run) => {
         const timer = setTimeout(run, ms)
-        return { cancel: () => clearTimeout(timer) }
+        return () => clearTimeout(timer)
       },
     },
     random: seededRandom(1),

@@ -15,13 +15,11 @@ export class VirtualTime {
   private readonly events = new Heap<Event>((a, b) => a.at < b.at || (a.at === b.at && a.number < b.number))
   private lastNumber = 0
 
-  after(ms: number, run: () => void): { cancel(): void } {
+  after(ms: number, run: () => void): () => void {
     const event = { at: this.now + Math.max(0, ms), number: ++this.lastNumber, run, isCancelled: false }
     this.events.push(event)
-    return {
-      cancel() {
-        event.isCancelled = true
-      },
+    return () => {
+      event.isCancelled = true
     }
   }
 

@@ -6,9 +6,9 @@
 
 import { type JetStreamClient, type JetStreamManager, jetstreamManager } from '@nats-io/jetstream'
 import { RingspunError } from '../../base/errors.js'
+import { backOff } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import { describe } from '../../client/arguments/keys.js'
-import { backOff } from '../../replication/timing.js'
 import { clearTimeout, setTimeout } from '../../runtime/threads/clock.js'
 import type { NatsMessages } from './messages.js'
 import { Puts } from './publisher.js'

@@ -53,7 +53,7 @@ const clock = {
   wall,
   after: (ms: Millis, run: () => void) => {
     const timer = setTimeout(run, ms).unref()
-    return { cancel: () => clearTimeout(timer) }
+    return () => clearTimeout(timer)
   },
 }
 

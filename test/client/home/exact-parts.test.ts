@@ -61,7 +61,7 @@ it.each([
     }
     const after = (_ms: number, run: () => void) => {
       queueMicrotask(run)
-      return { cancel() {} }
+      return () => {}
     }
     const session = { isSteady: true, phase: 'caught-up', beat }
     const confirmations = new Confirmations({

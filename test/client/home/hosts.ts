@@ -11,7 +11,7 @@ const clock = {
   wall: Date.now,
   after(ms: number, run: () => void) {
     const timer = setTimeout(run, ms).unref()
-    return { cancel: () => clearTimeout(timer) }
+    return () => clearTimeout(timer)
   },
 }
 

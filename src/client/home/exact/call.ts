@@ -14,7 +14,7 @@ export class Call {
   openPuts = 0
   /** The response, once it is certain. The call may still wait for this host's copy to be updated. */
   decided: ExactResponse | undefined
-  private readonly timer: { cancel(): void }
+  private readonly cancelTimer: () => void
 
   /** `obstacle` describes what the call is waiting for. */
   constructor(
@@ -24,12 +24,12 @@ export class Call {
     clock: ReplicatorClock,
     private readonly obstacle: () => string,
   ) {
-    this.timer = clock.after(Math.max(0, Math.ceil(deadline - clock.now())), () => this.expire())
+    this.cancelTimer = clock.after(Math.max(0, Math.ceil(deadline - clock.now())), () => this.expire())
   }
 
   end(response: ExactResponse): void {
     this.isOver = true
-    this.timer.cancel()
+    this.cancelTimer()
     this.resolve(response)
   }
 

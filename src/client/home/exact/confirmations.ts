@@ -95,11 +95,11 @@ export class Confirmations {
   private untilDelivered(revision: Revision): Promise<void> {
     return new Promise((resolve) => {
       const end = () => {
-        timer.cancel()
+        cancelTimer()
         if (this.awaited?.end === end) this.awaited = undefined
         resolve()
       }
-      const timer = this.parts.clock.after(deliveryMsMax, end)
+      const cancelTimer = this.parts.clock.after(deliveryMsMax, end)
       this.awaited = { revision, end }
     })
   }

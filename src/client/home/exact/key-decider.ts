@@ -9,6 +9,7 @@
 // twice.
 
 import { isTemporary, RingspunError } from '../../../base/errors.js'
+import { backOff } from '../../../base/retry.js'
 import type { Millis } from '../../../base/units.js'
 import { latestOf, merge } from '../../../core/versions/merge.js'
 import type { StoredObject, VersionVector } from '../../../core/versions/object.js'
@@ -16,7 +17,7 @@ import { liveSiblings } from '../../../core/versions/read.js'
 import { encodeEntry, homeKeyOf, readEntry, versionsOf } from '../../../replication/entry.js'
 import type { HomedKey, HomeKey, Revision } from '../../../replication/home.js'
 import type { AllParts } from '../../../replication/replicator.js'
-import { backOff, withTimeout } from '../../../replication/timing.js'
+import { withTimeout } from '../../../replication/timing.js'
 import { homeLocksBucket } from '../../catalog/internal-buckets.js'
 import { Call } from './call.js'
 import type { Confirmation, Confirmations } from './confirmations.js'

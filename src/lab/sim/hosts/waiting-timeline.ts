@@ -19,17 +19,15 @@ export class WaitingTimeline extends Timeline {
   }
 
   /** Schedules a callback that may resolve promises. */
-  after(ms: Millis, run: () => void): { cancel(): void } {
+  after(ms: Millis, run: () => void): () => void {
     let isCancelled = false
     this.schedule(ms, () => {
       if (isCancelled) return
       this.wakes()
       run()
     })
-    return {
-      cancel: () => {
-        isCancelled = true
-      },
+    return () => {
+      isCancelled = true
     }
   }
 

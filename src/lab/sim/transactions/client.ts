@@ -141,7 +141,7 @@ export class TransactionClient implements TransactionPorts {
   }
 
   after(ms: Millis, run: () => void): () => void {
-    return this.environment.timeline.after(Math.max(0, ms), () => this.isDead || run()).cancel
+    return this.environment.timeline.after(Math.max(0, ms), () => this.isDead || run())
   }
 
   newId(): string {
