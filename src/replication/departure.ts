@@ -27,17 +27,11 @@ export class Departure {
     private readonly session: Session,
   ) {}
 
-  /** True while a scan or a reconciliation may still find keys that the home is missing. */
-  private get isSearching(): boolean {
-    const { scans, receiver } = this.parts
-    return Math.min(scans.since, receiver.reconciliation?.since ?? never) < never
-  }
-
   /** Counts the keys that became unsent by `at`. The result is 0 only if the home has all those writes. */
   owedKeys(at: Millis = never): number {
-    const { unsent } = this.parts
+    const { unsent, progress } = this.parts
     const known = at === never ? unsent.size : [...unsent.olderThan(at)].length
-    return Math.max(known, this.isSearching ? 1 : 0)
+    return Math.max(known, progress.isSearching ? 1 : 0)
   }
 
   /**
@@ -60,12 +54,12 @@ export class Departure {
     const { progress } = this.parts
     const { isSignedOff } = progress
     this.signOns++
-    progress.isSignedOff = false
+    progress.signOn()
     return isSignedOff
   }
 
   private async upload(writes: WriteSubscription, until: Millis): Promise<number> {
-    const { clock, unsent, uploader } = this.parts
+    const { clock, unsent, uploader, progress } = this.parts
     let isReported = false
     void writes.flush().then(() => {
       isReported = true
@@ -74,7 +68,7 @@ export class Departure {
     // and only the keys that were on it at this time are awaited.
     let listedAt = never
     const isUploaded = () => {
-      if (!isReported || this.isSearching) {
+      if (!isReported || progress.isSearching) {
         listedAt = never
         return false
       }
@@ -96,11 +90,10 @@ export class Departure {
     const { session } = this
     if (progress.isSignedOff) return true
     await this.poll(() => session.hasMergedAll || session.phase === 'closed', until)
-    if (!(await this.roundTrip(until)) || !isWanted() || this.isSearching) return false
-    progress.isSignedOff = true
+    if (!(await this.roundTrip(until)) || !isWanted() || progress.isSearching) return false
     // No later deletion is purged before `forgetAfterMs` anyway, and an earlier return needs no full
     // download.
-    progress.awayMs = Math.min(hostAwayMs, Math.max(awayMsMin, forgetAfterMs))
+    progress.signOff(Math.min(hostAwayMs, Math.max(awayMsMin, forgetAfterMs)))
     await progress.save()
     return progress.saved.awayMs !== undefined && this.roundTrip(until)
   }

@@ -16,6 +16,7 @@ import { homeText, type Identity, newIdentity, parseHomeText } from './record.js
 import { type ReplicatorClock, withTimeout } from './timing.js'
 
 type HeartbeatNews = Extract<HomeNews, { type: 'beat' }>
+type HandshakeParts = ReplicatorParts & { readonly progress: Readonly<Progress> }
 
 const triesMax = 5
 const silentMsMax: Millis = 2_000
@@ -34,7 +35,7 @@ export interface HandshakeResult {
 
 /** Performs the handshake. `text` builds the content of each heartbeat. */
 export async function handshake(
-  parts: ReplicatorParts & { readonly progress: Progress },
+  parts: HandshakeParts,
   text: (isAfterLoss: boolean) => string,
 ): Promise<HandshakeResult> {
   const { home, clock, host } = parts
@@ -77,7 +78,7 @@ export async function handshake(
  * Whether the home still has this directory's sign-off under an earlier host name. A volume that moves to
  * another machine must not mistake the absence of its new name for a rollback.
  */
-async function hasSignOff(parts: ReplicatorParts & { readonly progress: Progress }): Promise<boolean> {
+async function hasSignOff(parts: HandshakeParts): Promise<boolean> {
   const { awayMs, beat, beatAt, directory } = parts.progress
   const isSignOff = ({ text, at }: HeartbeatNews) => {
     const found = parseHeartbeat(text)

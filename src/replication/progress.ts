@@ -1,13 +1,15 @@
 // Tracks this host's replication progress, and checkpoints it to disk.
 //
 // Invariants: the checkpoint is accurate whenever the process dies. Heartbeats never report a later position
-// than the checkpoint has.
+// than the checkpoint has. Other components see the fields as read-only, and change them through the named
+// transitions.
 
+import { assert } from '../base/assert.js'
 import type { Millis } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
 import { clockTimestamp } from '../core/versions/timestamp.js'
 import type { Revision } from './home.js'
-import { Proofs } from './hosts.js'
+import { type Heartbeat, Proofs } from './hosts.js'
 import type { KeySync } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
 import type { Receiver } from './receiver.js'
@@ -51,7 +53,7 @@ export class Progress {
   /** The checkpoint that is on disk. */
   saved: HostRecord
   /** True if something was written or received since the last checkpoint. */
-  isDirty = false
+  private isDirty = false
   private savedAt: Millis = Number.NEGATIVE_INFINITY
   private isOver = false
 
@@ -79,6 +81,86 @@ export class Progress {
     const { wallWindow, unsent, scans, receiver } = this.parts
     const reconciliation = receiver.reconciliation?.since ?? Number.POSITIVE_INFINITY
     return Math.min(wallWindow.least, unsent.leastTimestamp, scans.since, reconciliation)
+  }
+
+  /** True while a scan or a reconciliation may still find keys that the home is missing. */
+  get isSearching(): boolean {
+    const { scans, receiver } = this.parts
+    return Number.isFinite(scans.since) || Number.isFinite(receiver.reconciliation?.since)
+  }
+
+  observe(observer: SessionObserver): void {
+    assert(this.observer === undefined, 'a session has at most one observer')
+    this.observer = observer
+  }
+
+  /** Starts from nothing, because the directory has joined its first home or a different one. */
+  joinedNewHome(identity: Identity, isFounder: boolean): void {
+    assert(identity.set !== this.identity.set, 'progress is discarded only for a different home')
+    this.identity = identity
+    this.isFounder = isFounder
+    this.beat = 0
+    this.beatAt = 0
+    this.comparedAt = 0
+    this.proven = 0
+    this.awayMs = undefined
+    this.isIncomplete = true
+  }
+
+  /** Records that the home has all writes of the earlier runs. */
+  resumedDrained(): void {
+    assert(this.saved.isDrained === true, 'only a drained directory skips the search for unsent keys')
+    this.proven = this.parts.wallWindow.least
+  }
+
+  /** Records the heartbeat of a handshake. After a rollback, its revision may be lower than the last one. */
+  handshaken(revision: Revision, at: Millis): void {
+    const { settled } = this.parts.receiver.position
+    assert(settled <= this.beat, 'a session resumes no later than the last heartbeat of the previous one')
+    this.beat = revision
+    this.beatAt = at
+    if (!this.isSignedOff) this.awayMs = undefined
+  }
+
+  /** Records that the home has stored a heartbeat under this host's name. */
+  heartbeatStored(revision: Revision): void {
+    this.beat = Math.max(this.beat, revision)
+  }
+
+  /** Records that the watch has delivered a heartbeat of this run. */
+  heartbeatReturned({ directory, through, awayMs }: Heartbeat, at: Millis): void {
+    assert(directory === this.directory, "only a directory's own heartbeat proves its uploads")
+    this.beatAt = at
+    this.proven = through
+    if (!this.isSignedOff) this.awayMs = awayMs
+  }
+
+  /** Records that this host has compared all its keys with the home. */
+  reconciled(): void {
+    assert(this.beat > 0, 'a reconciliation follows a handshake')
+    this.comparedAt = this.beatAt
+  }
+
+  /** Records that the directory has caught up with its home for the first time. */
+  completed(): void {
+    assert(this.isIncomplete && this.beat > 0, 'a directory becomes complete once, after a handshake')
+    this.isIncomplete = false
+  }
+
+  signOff(awayMs: Millis): void {
+    assert(!this.isSearching, 'a host signs off only after it has found all unsent keys')
+    this.isSignedOff = true
+    this.awayMs = awayMs
+  }
+
+  /** `awayMs` stays set, because the other hosts act on the sign-off until the next heartbeat. */
+  signOn(): void {
+    this.isSignedOff = false
+  }
+
+  /** Makes a checkpoint due. */
+  markDirty(): void {
+    this.isDirty = true
   }
 
   private get record(): HostRecord {

@@ -51,7 +51,7 @@ export class Readiness {
     if (!hasMergedAll)
       log('warn', 'this host has not caught up with the home, and serves its own copy in the meantime')
     if (!progress.isIncomplete) return
-    progress.isIncomplete = false
+    progress.completed()
     void progress.save()
   }
 

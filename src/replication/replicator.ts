@@ -19,7 +19,7 @@ import { Purger } from './purger.js'
 import { Readiness } from './readiness.js'
 import { Receiver } from './receiver.js'
 import { Reconciliation } from './reconciliation.js'
-import { type HostRecord, randomName } from './record.js'
+import { type HostRecord, type Identity, randomName } from './record.js'
 import { dotsOf } from './resynchronization.js'
 import { heartbeatEveryMs, Session, type SessionParts } from './session.js'
 import { Throttle } from './throttle.js'
@@ -83,9 +83,7 @@ export class Replicator {
           else void scans.requestAfter(until, wallWindow.least)
         },
       )
-      if (identity.set !== record?.set) this.forgetHome()
-      progress.identity = identity
-      progress.isFounder = isFounder === true
+      if (identity.set !== record?.set) this.changeHome(identity, isFounder === true)
       if (record === undefined && !(await hasKeys(local))) this.startEmpty()
       else this.resume(identity.set === record?.set ? record : undefined)
       await progress.write()
@@ -100,17 +98,12 @@ export class Replicator {
   }
 
   /** Discards all state about the previous home, because the data directory is joining a different one. */
-  private forgetHome(): void {
+  private changeHome(identity: Identity, isFounder: boolean): void {
     const { known, hosts, receiver, progress } = this.parts
     known.clear()
     hosts.clear()
     receiver.position = new WatchPosition(0)
-    progress.beat = 0
-    progress.beatAt = 0
-    progress.comparedAt = 0
-    progress.proven = 0
-    progress.awayMs = undefined
-    progress.isIncomplete = true
+    progress.joinedNewHome(identity, isFounder)
   }
 
   /**
@@ -123,9 +116,9 @@ export class Replicator {
   }
 
   private resume(record: HostRecord | undefined): void {
-    const { receiver, sync, scans, clock, progress, wallWindow } = this.parts
+    const { receiver, sync, scans, clock, progress } = this.parts
     if (record?.isDrained && record.renewSince === undefined) {
-      progress.proven = wallWindow.least
+      progress.resumedDrained()
       return
     }
     // If the clock has moved backwards, timestamps cannot identify the new writes.
@@ -273,7 +266,7 @@ function newParts(options: ReplicatorOptions, failed: ReplicatorParts['failed'])
   const { clock, local, random, transitMsMax } = options
   const record = options.record ?? emptyRecord(random)
   const onUnsent = () => {
-    parts.progress.isDirty = true
+    parts.progress.markDirty()
     parts.uploader.wake()
   }
   const shared: ReplicatorParts = {

@@ -59,7 +59,7 @@ export interface SessionParts extends ReplicatorParts {
   readonly scans: UnsentScans
   readonly receiver: Receiver
   readonly purger: Purger
-  readonly progress: Progress
+  readonly progress: Readonly<Progress>
 }
 
 /**
@@ -245,9 +245,7 @@ export class Session {
     const { reconciliation } = receiver
     if (reconciliation !== undefined)
       reconciliation.position = Math.min(reconciliation.position, progress.beat)
-    if (!progress.isSignedOff) progress.awayMs = undefined
-    progress.beat = revision
-    progress.beatAt = at
+    progress.handshaken(revision, at)
     known.latest = Math.max(known.latest, revision)
   }
 
@@ -319,7 +317,7 @@ export class Session {
       else if (response <= latest) this.isRolledBack = true
       else {
         this.refusals = 0
-        progress.beat = Math.max(progress.beat, response)
+        progress.heartbeatStored(response)
         return response
       }
     } catch (error) {
@@ -336,7 +334,7 @@ export class Session {
     if (news.type === 'entry') {
       const { key, entry } = news
       known.latest = Math.max(known.latest, entry.revision)
-      progress.isDirty = true
+      progress.markDirty()
       this.entryAt = this.deliveredAt
       const room = receiver.receive(key, entry)
       this.checkCaughtUp(entry.revision)
@@ -354,12 +352,10 @@ export class Session {
     hosts.recordHeartbeat(host, beat?.position ?? 0, revision, at, beat?.awayMs)
     if (host !== own) return this.checkCaughtUp(revision)
     const isLater = revision > progress.beat
-    progress.beat = Math.max(progress.beat, revision)
+    progress.heartbeatStored(revision)
     if (beat !== undefined && isLater && beat.directory !== progress.directory) this.reportDuplicateHost(beat)
     if (beat?.life !== instanceId) return
-    progress.beatAt = at
-    progress.proven = beat.through
-    if (!progress.isSignedOff) progress.awayMs = beat.awayMs
+    progress.heartbeatReturned(beat, at)
     this.receivedUntil = beat.sent
     this.measureSkew(clock.wall() - (clock.now() - beat.sent), at)
     if (beat.sent >= this.startedAt) this.returnedBeats++
@@ -437,7 +433,7 @@ export class Session {
     receiver.reconciliation = reconciliation.isOutdated ? new Reconciliation(0, true) : undefined
     if (reconciliation.isOutdated) this.restart()
     sync.renewSince = undefined
-    progress.comparedAt = progress.beatAt
+    progress.reconciled()
     await progress.save()
     if (this.isOpen) uploader.open()
   }

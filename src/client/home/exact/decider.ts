@@ -42,7 +42,7 @@ export class HomeDecider implements SessionObserver {
       readCopy: (key) => copies.readCopy(key),
       checkGuards: (bucket, grantsLock) => this.checkGuards(bucket, grantsLock),
     }
-    parts.progress.observer = this
+    parts.progress.observe(this)
   }
 
   /** Resolves by the deadline. A failure is a response too. */

@@ -148,7 +148,7 @@ export class Recovery {
     if (session.phase !== 'caught-up') return []
     this.isInformed = true
     if (loss === undefined && seeding.size === 0) return []
-    progress.isDirty = true
+    progress.markDirty()
     if (!this.isUploaded()) return []
     seeding.clear()
     if (loss === undefined) return []
