@@ -83,3 +83,21 @@ test('a request beyond the in-flight limit is refused, and the error suggests pu
   last.requests.close()
   expect(new Set(await Promise.all(waiting))).toEqual(new Set(['coordinator-lost']))
 })
+
+test('only the late writes that block another write, or that a transaction can repeat, are hurried', async () => {
+  const { requests, sent } = open(70)
+  const write = (key: string) => {
+    const message = { ...put(key), exact: true }
+    const queue = requests.writes.create(message.key, message.hash).occupy()
+    requests.sendWrite(message, 60_000, undefined, { onResponse() {} }, queue).catch(() => {})
+    return queue
+  }
+  write('alone')
+  write('before a write that has timed out').add({ isSettled: true })
+  write('before a waiting write').add({ isSettled: false })
+  requests.sendRaw({ ...put('in a transaction'), exact: true }, sent[0].deadline).catch(() => {})
+  await expect
+    .poll(() => new Set(sent.at(-1)?.message.requests))
+    .toEqual(new Set([sent[2].request, sent[3].request]))
+  requests.close()
+})

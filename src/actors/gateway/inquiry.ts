@@ -18,7 +18,6 @@ import { type GatewayTurn, nextRequest } from '../actor.js'
 import { putForRead } from './ask-decider.js'
 import { deciderResponded, retry } from './decided.js'
 import { addPending, fail, isPastDeadline, type RequestKind } from './pending-requests.js'
-import { healthyQuorum, outcomeWaitMs } from './silent-decider.js'
 import type { GatewayState, PendingDecision, PendingInquiry } from './state.js'
 
 export function inquire(
@@ -77,8 +76,8 @@ function detailsOf({ decision }: PendingInquiry) {
 export const inquiryKind: RequestKind<PendingInquiry> = {
   nodesChanged() {},
 
-  /** Outside exact buckets, an inquiry reads every live primary. A hung one must not block the key. */
-  due(state, request, pending, turn) {
+  /** Outside exact buckets, an inquiry reads every live primary. This notes a hung one for `hurry`. */
+  due(state, _request, pending, turn) {
     const put = pending.envelope.message as Put
     if (put.exact || state.ring === undefined) return false
     // On an overloaded machine, some node is slow at most times. Only one that stays unhealthy is hung.
@@ -86,13 +85,8 @@ export const inquiryKind: RequestKind<PendingInquiry> = {
       const primaries = preferenceList(state.ring, partitionOf(state.ring, put.hash)).slice(0, put.n)
       const node = primaries.find((each) => isAlive(state, each) && !isHealthy(state, each))
       pending.silent = node === undefined ? undefined : { node, since: turn.now }
-      return false
     }
-    if (turn.now < pending.silent.since + outcomeWaitMs) return false
-    if (healthyQuorum(state, state.ring, put).length === 0) return false
-    state.pending.delete(request)
-    fail(pending, 'coordinator-lost', detailsOf(pending), turn)
-    return true
+    return false
   },
 
   details: detailsOf,

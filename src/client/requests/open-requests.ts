@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { NumberMap } from '../../base/number-map.js'
 import type { Millis, RequestId } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
+import { outcomeWaitMs } from '../../core/protocol/write.js'
 import { clearInterval, now, setInterval } from '../../runtime/threads/clock.js'
 import type { OpenRequest } from './open-request.js'
 
@@ -29,6 +30,8 @@ export class OpenRequests {
   constructor(
     private readonly observer: RequestObserver | undefined,
     private readonly onOverdue: (open: OpenRequest) => void,
+    /** Called on each sweep with the requests that have taken longer than `outcomeWaitMs`, if any. */
+    private readonly onLate: (late: readonly OpenRequest[]) => void,
   ) {}
 
   get size(): number {
@@ -102,10 +105,13 @@ export class OpenRequests {
     // This thread was blocked, so responses may be waiting in its mailboxes. Receive them before failing any
     // request.
     if (this.mayReceiveFirst) return
+    const late: OpenRequest[] = []
     for (const [id, open] of this.byId) {
-      if (at < open.envelope.deadline + graceMs) continue
-      this.remove(id)
-      this.onOverdue(open)
+      if (at >= open.envelope.deadline + graceMs) {
+        this.remove(id)
+        this.onOverdue(open)
+      } else if (at >= open.begunAt + outcomeWaitMs) late.push(open)
     }
+    if (late.length > 0) this.onLate(late)
   }
 }

@@ -11,7 +11,7 @@ import type { Key, Millis, NodeId, RequestId } from '../../base/units.js'
 import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
 import type { ClientMessage, Envelope, GatewayMessage } from '../../core/protocol/envelope.js'
 import type { Scan } from '../../core/protocol/pages.js'
-import type { Put } from '../../core/protocol/write.js'
+import { isDecided, outcomeWaitMs, type Put } from '../../core/protocol/write.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import type { Conflicts, Context, StoredObject } from '../../core/versions/object.js'
 import type { ClientDispatcher } from '../../runtime/client-dispatcher.js'
@@ -64,7 +64,11 @@ export interface SimRead {
   readonly via?: NodeId | 'turn'
 }
 
+const hurryEveryMs: Millis = 100
+
 export class SimClient {
+  /** Whether late writes are hurried, as if other writes were waiting for their keys. */
+  hurries = true
   private readonly open = new Map<RequestId, SimRequest>()
   private last: RequestId = 0
   /** The dispatcher of the client's thread. It tracks which nodes have yet to respond. */
@@ -78,6 +82,7 @@ export class SimClient {
     private readonly ring: Ring,
     private readonly deliver: (envelope: Envelope) => void,
     private readonly now: () => Millis,
+    private readonly schedule: (delay: Millis, run: () => void) => void,
   ) {}
 
   join(dispatcher: ClientDispatcher, wake: () => void): void {
@@ -189,9 +194,21 @@ export class SimClient {
       deadline,
       message,
     }
-    if (via === supervisorThread) this.deliver(envelope)
-    else this.sendTo(envelope)
+    this.sendToGateway(envelope)
+    if (message.type === 'put' && isDecided(message)) this.schedule(outcomeWaitMs, () => this.hurry(envelope))
     return request
+  }
+
+  private sendToGateway(envelope: Envelope): void {
+    if (envelope.to.node === supervisorThread) this.deliver(envelope)
+    else this.sendTo(envelope)
+  }
+
+  private hurry(put: Envelope): void {
+    if (!this.open.has(put.request) || this.now() > put.deadline) return
+    const message = { type: 'hurry', requests: [put.request] } as const
+    if (this.hurries) this.sendToGateway({ ...put, request: 0, deadline: 0, message })
+    this.schedule(hurryEveryMs, () => this.hurry(put))
   }
 
   private nextGateway(): NodeId {

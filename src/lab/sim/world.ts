@@ -150,6 +150,7 @@ export class World implements SimNodeWorld {
         this.deliverHere(envelope)
       },
       () => this.timeline.now,
+      (delay, run) => this.schedule(delay, run),
     )
     this.members = new SimMembership(this, nodes)
     this.dispatcher = new ClientDispatcher(this.ports(), { supervisor: true })

@@ -156,6 +156,7 @@ export const generators = {
     result: optional(bytes),
   }),
   'put-failed': failed('put-failed'),
+  hurry: fc.record({ type: fc.constant('hurry'), requests: fc.array(small) }),
   replicate: fc.record({ type: fc.constant('replicate'), key, hash: u32, object: bytes, level }),
   replicated: fc
     .record({ type: fc.constant('replicated'), level, before: optional(whole) })

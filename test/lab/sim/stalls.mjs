@@ -1,6 +1,6 @@
 // A short simulation in which nothing fails, but nodes, links and disks keep stalling while clients contend
 // for a few keys. Besides the simulator's own checks, no request may fail. The only exception is a decided
-// write whose outcome is hidden by a concurrent request to its key, or by a stall of more than a second.
+// write whose outcome is hidden by a concurrent request to its key, or that is hurried after a second.
 
 const spanMs = 3_000
 const timeoutMs = 120_000
@@ -25,6 +25,7 @@ export async function stallRunner(load) {
       counts[name] = (counts[name] ?? 0) + 1
     }
     const extend = (sessions, checks, nemesis) => {
+      sessions.world.client.hurries = seed % 2 === 1
       sessions.world.observers.push(
         failureChecker(sessions.world, checks, count),
         deciderStalls(sessions, nemesis, below),
@@ -118,7 +119,7 @@ function failureChecker(world, checks, count) {
       open.delete(request)
       count(isContended ? 'contended' : 'uncontended')
       if (code === undefined || code === 'condition-failed') return
-      const isLate = world.now() - sentAt >= outcomeWaitMs
+      const isLate = world.client.hurries && world.now() - sentAt >= outcomeWaitMs
       if (code === 'coordinator-lost' && mayBeHidden && (isContended || isLate)) count('indeterminate')
       else checks.fail('an invariant is broken', `${key} failed with ${code}, although no node has failed`)
     },

@@ -78,7 +78,28 @@ describe.each(buckets)('in %s bucket', (_name, options) => {
     expect(resultOf(add())).toBe(3)
   })
 
-  it('a write that a hung decider has started is indeterminate a second after the takeover', () => {
+  it.each([1_500, 20_000])('a write that blocks no other waits %i ms for its decider', (ms) => {
+    const { world, add, resultOf, stallAfterWrite } = scenario(options)
+    world.client.hurries = false
+    const first = add()
+    stallAfterWrite(ms)
+    expect([resultOf(first), resultOf(add())]).toEqual([2, 3])
+  })
+
+  it('a write that has waited for long gives up as soon as it blocks another', () => {
+    const { world, add, resultOf, stallAfterWrite } = scenario(options)
+    world.client.hurries = false
+    const first = add()
+    stallAfterWrite(60_000)
+    world.pass(10_000)
+    expect(first.response).toBeUndefined()
+    world.client.hurries = true
+    world.pass(150)
+    expect(first.response).toMatchObject({ code: 'coordinator-lost' })
+    expect(resultOf(add())).toBe(3)
+  })
+
+  it('a hurried write that a hung decider has started is indeterminate a second after the takeover', () => {
     const { world, add, resultOf, stallAfterWrite } = scenario(options)
     const sentAt = world.now()
     const first = add()
@@ -124,7 +145,18 @@ describe.each(buckets)('in %s bucket', (_name, options) => {
   )
 })
 
-it('an inquiry does not wait for a third primary that hangs', () => {
+it('the inquiry of a write that blocks no other waits for a third primary', () => {
+  const { world, add, resultOf, others, stallAfterWrite } = scenario(plain)
+  world.client.hurries = false
+  const [third] = others()
+  const first = add()
+  stallAfterWrite(1_000)
+  world.pass(500)
+  world.pause(third, 10_000)
+  expect(resultOf(first)).toBe(2)
+})
+
+it('the inquiry of a hurried write does not wait for a third primary that hangs', () => {
   const { world, add, resultOf, others, stallAfterWrite } = scenario(plain)
   const sentAt = world.now()
   const [third] = others()
