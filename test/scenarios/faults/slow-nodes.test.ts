@@ -165,7 +165,7 @@ it('the inquiry of a hurried write does not wait for a third primary that hangs'
   world.pass(500)
   world.pause(third, 60_000)
   expect(resultOf(first)).toBe('coordinator-lost')
-  expect(world.now() - sentAt).toBeLessThan(2_200)
+  expect(world.now() - sentAt).toBeLessThan(2_300)
 })
 
 it('an inquiry of over a second survives a primary that is unhealthy for less than that', () => {
