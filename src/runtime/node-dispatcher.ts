@@ -196,7 +196,8 @@ export class NodeDispatcher implements Dispatcher {
       if (hint === undefined) return this.deliver(envelope)
       const { ring } = this.cluster
       const { hash } = message as { readonly hash: number }
-      if (ring === undefined || reads.holdIfMissing(hint, partitionOf(ring, hash), envelope)) return
+      if (ring === undefined || backpressure.holds(envelope)) return
+      if (reads.holdIfMissing(hint, partitionOf(ring, hash), envelope)) return backpressure.reserve(envelope)
     }
     this.deliver(envelope)
   }
@@ -205,7 +206,7 @@ export class NodeDispatcher implements Dispatcher {
   private readonly resume = (envelope: Envelope, fetched: FetchedRows): void => {
     if (this.cleanup.blocks(envelope)) return
     const { objects, backpressure } = this.engine
-    if (envelope.to.kind === 'vnode' && backpressure.holdsAfterRead(envelope)) return
+    if (backpressure.holdsAfterRead(envelope)) return
     objects.fetched = fetched
     this.deliver(envelope)
     objects.fetched = undefined

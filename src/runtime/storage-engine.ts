@@ -4,7 +4,8 @@
 
 import { lostCopy } from '../actors/actor.js'
 import type { Partitions } from '../actors/storage.js'
-import type { Key, Millis, Partition } from '../base/units.js'
+import type { Key, Millis, NodeId, Partition } from '../base/units.js'
+import { singleAddress, supervisorThread } from '../core/protocol/address.js'
 import type { Envelope } from '../core/protocol/envelope.js'
 import { hashOf as hashInRing, partitionOf } from '../core/ring/ring.js'
 import { objectRow } from '../storage/row-keys.js'
@@ -90,7 +91,20 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
     hintPages: new HintPages(ports, storage, { ...parts, volatileKeys: walks.volatileKeys }),
     prefetch: new TurnPrefetch(storage),
     reads: new PendingReads(ports, storage, parts.isDeleted, parts.storedKeys),
-    backpressure: new Backpressure(router.clock, objects, journal),
+    backpressure: new Backpressure(router.clock, objects, journal, () =>
+      router.release(diskHung(ports.thread)),
+    ),
+  }
+}
+
+function diskHung(node: NodeId): Envelope {
+  const to = singleAddress('supervisor', supervisorThread)
+  return {
+    to,
+    from: singleAddress('host', node),
+    request: 0,
+    deadline: 0,
+    message: { type: 'disk-hung', node },
   }
 }
 

@@ -16,6 +16,9 @@ import type { Actor, Turn } from '../actor.js'
 interface NodeRecord {
   state: NodeState
   startCount: number
+  /** The two reasons for the state `slow`: a missing heartbeat, and a recent report of a hung disk. */
+  isSilent: boolean
+  diskHungAt: Millis | undefined
   /** Times of the failures within limits.restartWindowMs, oldest first. */
   readonly failures: Millis[]
 }
@@ -29,6 +32,8 @@ export interface SupervisorState {
 /** The delay before the first restart. It doubles with each failure in the window, up to `backoffMsMax`. */
 const backoffMsMin: Millis = 20
 const backoffMsMax: Millis = 5_000
+/** A report of a hung disk lapses after this long, so a lost message cannot leave a node slow for good. */
+const diskReportMs: Millis = 500
 
 export const supervisorActor: Actor<SupervisorState, SupervisorMessage> = {
   start(): SupervisorState {
@@ -50,6 +55,10 @@ export const supervisorActor: Actor<SupervisorState, SupervisorMessage> = {
         return nodeResponsive(state, message.node, turn)
       case 'node-full':
         return nodeFull(state, message.node, turn)
+      case 'disk-hung':
+        return diskHung(state, message.node, turn)
+      case 'disk-check-due':
+        return diskCheckDue(state, message.node, turn)
       case 'restart-due':
         return restartDue(state, message.node, turn)
     }
@@ -60,7 +69,7 @@ export const supervisorActor: Actor<SupervisorState, SupervisorMessage> = {
 function recordOf(state: SupervisorState, node: NodeId): NodeRecord {
   let record = state.nodes.get(node)
   if (record === undefined) {
-    record = { state: 'starting', startCount: 0, failures: [] }
+    record = { state: 'starting', startCount: 0, isSilent: false, diskHungAt: undefined, failures: [] }
     state.nodes.set(node, record)
   }
   return record
@@ -69,6 +78,7 @@ function recordOf(state: SupervisorState, node: NodeId): NodeRecord {
 function nodeReady(state: SupervisorState, node: NodeId, startCount: number, turn: Turn): void {
   const record = recordOf(state, node)
   record.state = 'up'
+  record.isSilent = false
   record.startCount = startCount
   turn.note(`node ${node} is up, start ${startCount}`)
   publishNodes(state, turn)
@@ -118,11 +128,31 @@ function restartDue(state: SupervisorState, node: NodeId, turn: Turn): void {
 }
 
 function nodeSlow(state: SupervisorState, node: NodeId, turn: Turn): void {
+  const record = state.nodes.get(node)
+  if (record !== undefined) record.isSilent = true
   changeState(state, node, 'up', 'slow', turn)
 }
 
 function nodeResponsive(state: SupervisorState, node: NodeId, turn: Turn): void {
-  changeState(state, node, 'slow', 'up', turn)
+  const record = state.nodes.get(node)
+  if (record === undefined) return
+  record.isSilent = false
+  if (record.diskHungAt === undefined) changeState(state, node, 'slow', 'up', turn)
+}
+
+function diskHung(state: SupervisorState, node: NodeId, turn: Turn): void {
+  const record = state.nodes.get(node)
+  if (record === undefined) return
+  record.diskHungAt = turn.now
+  turn.after(diskReportMs, singleAddress('supervisor', supervisorThread), { type: 'disk-check-due', node })
+  changeState(state, node, 'up', 'slow', turn, ': its disk hangs')
+}
+
+function diskCheckDue(state: SupervisorState, node: NodeId, turn: Turn): void {
+  const record = state.nodes.get(node)
+  if (record?.diskHungAt === undefined || turn.now < record.diskHungAt + diskReportMs) return
+  record.diskHungAt = undefined
+  if (!record.isSilent) changeState(state, node, 'slow', 'up', turn)
 }
 
 /** Marks the node as `full`. It keeps that state until it restarts, even while it is slow. */
@@ -138,11 +168,18 @@ const reasonOf: Partial<Record<NodeState, string>> = {
   full: ': its disk is out of space',
 }
 
-function changeState(state: SupervisorState, node: NodeId, from: NodeState, to: NodeState, turn: Turn): void {
+function changeState(
+  state: SupervisorState,
+  node: NodeId,
+  from: NodeState,
+  to: NodeState,
+  turn: Turn,
+  reason: string = reasonOf[to] ?? '',
+): void {
   const record = state.nodes.get(node)
   if (record?.state !== from) return
   record.state = to
-  turn.note(`node ${node} is ${to}, and was ${from}${reasonOf[to] ?? ''}`)
+  turn.note(`node ${node} is ${to}, and was ${from}${reason}`)
   publishNodes(state, turn)
 }
 

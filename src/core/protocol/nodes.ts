@@ -12,7 +12,7 @@ import type { Ring } from '../ring/ring.js'
 
 /**
  * The state of a node.
- * - `slow`: its event loop is blocked. It is not dead, and messages to it are kept.
+ * - `slow`: its event loop is blocked, or its disk hangs. It is not dead, and messages to it are kept.
  * - `suspected`: it has not responded to this thread (membership/suspicion). Other threads are not notified.
  * - `full`: its disk is full. It serves reads, but refuses writes until it restarts.
  * - `failed`: it has crashed too often in a row, and is restarted only occasionally.
@@ -107,6 +107,18 @@ export interface NodeResponsive {
 /** Machine to supervisor: the node's disk is full. The node restarts once space is available again. */
 export interface NodeFull {
   readonly type: 'node-full'
+  readonly node: NodeId
+}
+
+/** Node to supervisor, repeated while it lasts: the node has no room for writes, because its disk hangs. */
+export interface DiskHung {
+  readonly type: 'disk-hung'
+  readonly node: NodeId
+}
+
+/** The supervisor's timer for noticing that a node no longer sends `disk-hung`. */
+export interface DiskCheckDue {
+  readonly type: 'disk-check-due'
   readonly node: NodeId
 }
 

@@ -438,6 +438,7 @@ export const generators = {
     reason: text,
     failure: fc.boolean(),
   }),
+  'disk-hung': fc.record({ type: fc.constant('disk-hung'), node: small }),
   'node-slow': fc.record({ type: fc.constant('node-slow'), node: small, silentMs: millis }),
   'node-responsive': ofNode('node-responsive'),
   'node-full': ofNode('node-full'),
