@@ -1,9 +1,12 @@
-// Writes wait for a flush that is behind, but not for a disk that hangs.
+// Writes wait for a flush that is behind, and for a disk that hangs until their deadline.
 
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { Backpressure } from '../../dist/runtime/backpressure.js'
 
-const write = (key: string, bytes = 1) => ({ message: { type: 'replicate', key, object: { length: bytes } } })
+const write = (key: string, bytes = 1) => ({
+  deadline: 60_000,
+  message: { type: 'replicate', key, object: { length: bytes } },
+})
 
 function behind() {
   const turn = {
@@ -13,13 +16,14 @@ function behind() {
       return this.unflushedBytesLeft < 0
     },
   }
-  const backpressure = new Backpressure(turn, turn, { isEnding: false, busySince: 0 })
+  const reportHang = vi.fn()
+  const backpressure = new Backpressure(turn, turn, { isEnding: false, busySince: 0 }, reportHang)
   const release = () => {
     const keys = []
     backpressure.release((envelope) => backpressure.holds(envelope) || keys.push(envelope.message.key))
     return keys
   }
-  return { turn, backpressure, release }
+  return { turn, backpressure, release, reportHang }
 }
 
 test('reads pass the waiting writes, but later writes do not', () => {
@@ -33,12 +37,19 @@ test('reads pass the waiting writes, but later writes do not', () => {
   expect(backpressure.holds(write('c'))).toBe(false)
 })
 
-test('the wait ends when one batch has taken three seconds', () => {
-  const { turn, backpressure, release } = behind()
-  backpressure.holds(write('a'))
+test('a batch of three seconds is reported, and each write waits until its own deadline', () => {
+  const { turn, backpressure, release, reportHang } = behind()
+  backpressure.holds(write('copy'))
+  backpressure.holds({ deadline: 5_000, message: { type: 'put', key: 'put', value: { length: 1 } } })
   expect(backpressure.nextDue()).toBe(3_000)
   turn.now = 3_000
-  expect(release()).toEqual(['a'])
+  expect(release()).toEqual([])
+  expect(reportHang).toHaveBeenCalledOnce()
+  turn.now = 4_800
+  expect(release()).toEqual(['put'])
+  turn.now = 60_001
+  expect(release()).toEqual(['copy'])
+  turn.unflushedBytesLeft = 1_000
   expect(backpressure.nextDue()).toBeUndefined()
 })
 
