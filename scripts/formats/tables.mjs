@@ -66,6 +66,7 @@ async function partitionTables() {
   const word = deciderWord(time + 1, 2)
   record('deciders', {
     start: () => deciders.startAbove(time),
+    'changed quorums': () => deciders.changed.set('users', { n: 3, r: 2, isJoint: true }),
     quorums: () => deciders.setQuorums('@commits', { n: 5, r: 2, w: 4 }),
     take: () => deciders.replace(3, deciders.read(3), word),
     term: () => deciders.publishTerm(3, time + 2, 9),

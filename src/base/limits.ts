@@ -118,6 +118,8 @@ export const limits = {
   transactionKeyBytesMax: 60 * KiB,
   /** Maximum number of internal exact buckets: those of queues, and four for locks and transactions. */
   managedBucketsMax: 4096,
+  /** Buckets with changed quorums. While further ones are being copied, all others read every replica. */
+  changedBucketsMax: 4096,
   /** How long the `id` of a committed transaction is remembered. */
   transactionIdMs: 86_400_000 as Millis,
   /** Maximum number of buckets that have taken part in a transaction. */

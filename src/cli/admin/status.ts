@@ -116,6 +116,9 @@ function render(first: ClusterStatus, second: ClusterStatus): string[] {
     `bucket defaults n=${n} r=${r} w=${w} dw=${dw} durability=${durability}  ${partitions} partitions, ring epoch ${epoch}`,
     ...(home === undefined ? [] : homeLines(home)),
     ...(lost > 0 ? [`keys may be lost in ${lost} of the partitions: see ringspun accept-loss --help`] : []),
+    ...(second.partitionsToCopy > 0
+      ? [`n or r is changing: ${second.partitionsToCopy} partitions to copy`]
+      : []),
     '',
   ]
   const titles = [

@@ -69,8 +69,8 @@ export interface BucketProperties {
    */
   readonly conflicts: Conflicts
   /**
-   * The number of replicas of each value, from 1 to 16 and at most `nodes`. If you raise it, existing values
-   * are copied in the background. Until that finishes, a read may miss them unless its r equals n.
+   * The number of replicas of each value, from 1 to 16 and at most `nodes`. If you change it, existing values
+   * are copied in the background, and stay readable.
    * @defaultValue 3
    */
   readonly n: number

@@ -126,6 +126,8 @@ export interface ClusterStatus {
   readonly readRepairs: number
   /** Partitions in which keys may be lost, because all replicas were corrupt. See the error `data-lost`. */
   readonly lostPartitions: number
+  /** Partitions that remain to be copied after a change of `n` or `r`, summed over the buckets. */
+  readonly partitionsToCopy: number
   readonly nodes: readonly NodeStatus[]
   /** The replication status. Present only if the cluster has a home. */
   readonly home?: HomeStatus

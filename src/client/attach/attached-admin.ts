@@ -54,7 +54,9 @@ export class ForwardingAdmin implements AttachedAdmin {
   }
 
   repair(options: CompareOptions = {}): Promise<Comparison> {
-    return repairReplicas(this.ports.core, this.ports.attachment().currentBuckets().replicasMax(), options)
+    const attachment = this.ports.attachment()
+    const finishCopies = () => attachment.askOwningThread({ type: 'finish-copies' })
+    return repairReplicas(this.ports.core, attachment.currentBuckets().replicasMax(), options, finishCopies)
   }
 
   async makeExact(bucket: string): Promise<void> {

@@ -77,6 +77,7 @@ export interface AttachedThreadsOptions {
   readonly home: HostHome | undefined
   readonly isHolder: boolean
   readonly admin: () => Admin
+  readonly finishCopies: () => Promise<void>
   readonly ring: () => Ring
   readonly view: () => NodesChanged | undefined
 }
@@ -276,6 +277,7 @@ export class AttachedThreads {
     if (wanted.type === 'set-bucket')
       return buckets.change(wanted.bucket[0], this.storeBucket(wanted.bucket, wanted.isWritten))
     if (wanted.type === 'clear') return core.current.beginGeneration(wanted.bucket)
+    if (wanted.type === 'finish-copies') return this.options.finishCopies()
     if (wanted.type === 'declare-types') return core.current.declareTypes()
     if (wanted.type === 'declare-transactional') return core.current.declareTransactional(wanted.bucket)
     if (wanted.type === 'resume-snapshots')

@@ -171,6 +171,7 @@ export class Attachment {
       home: this.homeOf(welcome, options),
       intercept: (envelope) => this.intercept(gate, envelope),
       unstored: this.unstored,
+      storedQuorums: this.unstored.storedQuorums,
       observer: this.published ?? this.unpublishedRequests(),
       relay,
     })

@@ -113,6 +113,8 @@ export type OwnerRequest =
   /** Clears a bucket by starting a new generation. If it cannot, the result is false and nothing changes. */
   | { readonly type: 'clear'; readonly bucket: string }
   | { readonly type: 'declare-types' }
+  /** Waits for the buckets whose quorums are changing. */
+  | { readonly type: 'finish-copies' }
   | { readonly type: 'declare-transactional'; readonly bucket: string }
   /** The result is a `Resumption` too. */
   | { readonly type: 'resume-snapshots'; readonly pid: number; readonly request: Resumption }

@@ -10,6 +10,7 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Buckets } from '../catalog/buckets.js'
 import type { Given } from '../catalog/given-properties.js'
 import { isPlainCache } from '../catalog/internal-buckets.js'
+import { keepQuorums, type StoredQuorums } from '../catalog/stored-quorums.js'
 import { refusedPut } from '../catalog/write-gate.js'
 import type { UnstoredProperties } from '../requests/deferred-requests.js'
 import type { Failure } from './handle.js'
@@ -39,7 +40,7 @@ interface Unstored {
 
 export interface UnstoredPorts {
   readonly buckets: Buckets
-  /** Without a data directory nothing is stored, and writes wait only for `record` and managed quorums. */
+  /** Without a data directory nothing is stored, and writes wait only for `record` and new quorums. */
   readonly hasDirectory: boolean
   /** Asks the owning thread to store the properties. Never calls back once that thread is gone. */
   readonly store: (
@@ -53,6 +54,7 @@ export interface UnstoredPorts {
 }
 
 export class UnstoredBuckets implements UnstoredProperties {
+  readonly storedQuorums: StoredQuorums = new Map()
   private readonly unstored = new Map<string, Unstored>()
 
   constructor(private readonly ports: UnstoredPorts) {}
@@ -63,7 +65,7 @@ export class UnstoredBuckets implements UnstoredProperties {
     this.dropRejected(name)
     const last = this.unstored.get(name)?.changes.at(-1)
     if (buckets.has(name) && !buckets.isChange(name, properties) && last?.caller === undefined) return
-    buckets.set(name, properties)
+    this.apply(name, properties)
     this.enqueue(name, { properties })
   }
 
@@ -71,7 +73,7 @@ export class UnstoredBuckets implements UnstoredProperties {
   set(name: string, properties: Given): Promise<void> {
     return new Promise((resolve, reject) => {
       this.dropRejected(name)
-      this.ports.buckets.set(name, properties)
+      this.apply(name, properties)
       this.enqueue(name, { properties, caller: { resolve, reject } })
     })
   }
@@ -79,6 +81,11 @@ export class UnstoredBuckets implements UnstoredProperties {
   /** Applies properties that the owning thread has accepted. Unsent changes stay on top of them. */
   decided(name: string, properties: Given): void {
     this.ports.buckets.set(name, properties, true)
+    const kept = this.storedQuorums.get(name)
+    if (kept !== undefined) {
+      const { n = kept.n, r = kept.r } = properties
+      this.storedQuorums.set(name, { ...kept, n, r: Math.min(r, n) })
+    }
     for (const change of this.unstored.get(name)?.changes.slice(1) ?? []) this.reapply(name, change)
   }
 
@@ -99,7 +106,8 @@ export class UnstoredBuckets implements UnstoredProperties {
     if (bucket === undefined || bucket.changes.every(({ properties }) => isPlainCache(name, properties)))
       return false
     const isRecording = bucket.changes.some(({ isWritten }) => isWritten)
-    if (!this.ports.hasDirectory && !isRecording && !this.ports.buckets.isManaged(name)) return false
+    const awaitsQuorums = this.storedQuorums.has(name) || this.ports.buckets.isManaged(name)
+    if (!this.ports.hasDirectory && !isRecording && !awaitsQuorums) return false
     // A read waits only to keep its place behind a write.
     if (message.type === 'get' && bucket.waiting.length === 0) return false
     bucket.waiting.push(envelope)
@@ -139,6 +147,14 @@ export class UnstoredBuckets implements UnstoredProperties {
     this.unstored.clear()
   }
 
+  private apply(name: string, properties: Given): void {
+    const { buckets, hasDirectory } = this.ports
+    // Another process may have written to the bucket without giving it any properties.
+    const before = hasDirectory ? buckets.inspect(name) : buckets.find(name)
+    const after = buckets.set(name, properties)
+    if (before !== undefined) keepQuorums(this.storedQuorums, name, before, after)
+  }
+
   private enqueue(name: string, change: PropertyChange): void {
     const bucket = this.unstored.get(name) ?? {
       changes: [],
@@ -156,6 +172,7 @@ export class UnstoredBuckets implements UnstoredProperties {
     const [change] = bucket.changes
     if (change === undefined) {
       this.unstored.delete(name)
+      this.storedQuorums.delete(name)
       for (const envelope of bucket.waiting) this.ports.send(envelope)
       return
     }
@@ -213,7 +230,7 @@ export class UnstoredBuckets implements UnstoredProperties {
   private reapply(name: string, { properties, isWritten }: PropertyChange): void {
     if (isWritten) return
     try {
-      this.ports.buckets.set(name, properties)
+      this.apply(name, properties)
     } catch {
       // The owning thread rejects the change for the same reason, and that reaches the caller.
     }

@@ -44,6 +44,10 @@ import {
 /** The rest of the cluster, as the owning thread's catalog sees it. */
 export interface CatalogOwner extends Pick<GenerationPorts, 'confirm'> {
   demand(): Demand
+  /** Runs before the properties of a bucket that may have objects are replaced. */
+  prepare(name: string, from: BucketProperties, to: BucketProperties): DiskSteps
+  /** The largest n of the buckets whose quorums are changing. */
+  jointReplicas(): number
   /** Wraps the steps that store that an existing bucket now has a home. */
   joinHome(name: string, store: DiskSteps): DiskSteps
   /** Called after given properties have been stored. */
@@ -370,6 +374,8 @@ export class Buckets {
     if (plan === undefined) return yield* this.dropped.has(name) ? this.reopen(name) : this.create(name)
     const { wanted, given, effective, startsOver } = plan
     const { conflicts: mode } = this.find(name) ?? {}
+    if (this.owner && this.has(name) && !startsOver)
+      yield* this.owner.prepare(name, this.get(name), effective)
     if (this.isListed(name, this.given.get(name)) || this.isListed(name, given))
       yield* this.savePlan(name, plan)
     this.apply(name, given)
@@ -450,7 +456,7 @@ export class Buckets {
   /** The largest n of any bucket, including the cluster's default. */
   replicasMax(): number {
     // A ring change that starts during the write must already move the additional replicas.
-    let most = Math.max(this.settings.defaults.n, this.storingReplicas)
+    let most = Math.max(this.settings.defaults.n, this.storingReplicas, this.owner?.jointReplicas() ?? 0)
     for (const { n } of this.effective.values()) most = Math.max(most, n)
     return most
   }

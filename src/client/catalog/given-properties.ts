@@ -62,6 +62,11 @@ export function resolveProperties(settings: ClusterSettings, name: string, given
   return Object.freeze(checkProperties(given, base, nMax, diskless))
 }
 
+/** Whether the application can change the bucket's n. */
+export function hasTunableQuorums(name: string, { exact, home }: Given): boolean {
+  return !isCacheBucket(name) && (exact !== true || home === 'all')
+}
+
 /** Returns the properties that a conversion gives the bucket, or throws if it cannot be converted. */
 export function exactVersionOf(
   settings: ClusterSettings,

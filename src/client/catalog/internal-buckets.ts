@@ -4,7 +4,7 @@
 // expire, evict or lose data. They do not depend on whether a reader or the feature opens it first.
 
 import { limits } from '../../base/limits.js'
-import { type ExactQuorums, majorityOf } from '../../core/quorum/transition.js'
+import { type BucketQuorums, majorityOf } from '../../core/quorum/transition.js'
 import { isTransactionBucket, receiptsBucket } from '../../transactions/ports.js'
 import type { BucketProperties } from '../api/api.js'
 import { isCacheBucket } from '../arguments/keys.js'
@@ -85,7 +85,7 @@ export function isPlainCache(name: string, given: Given): boolean {
   return isCacheBucket(name) && Object.entries(given).every(([key, value]) => implied[key] === value)
 }
 
-export function managedProperties({ n, r, w }: ExactQuorums, hasDisk: boolean): BucketProperties {
+export function managedProperties({ n, r, w }: BucketQuorums, hasDisk: boolean): BucketProperties {
   return { ...common, exact: true, n, r, w, dw: w, durability: hasDisk ? 'disk' : 'os' }
 }
 
@@ -95,14 +95,14 @@ export interface Demand {
   readonly nodes: number
   /** The cluster's default n, which can only add replicas. */
   readonly n: number
-  readonly transactional: readonly ExactQuorums[]
+  readonly transactional: readonly BucketQuorums[]
 }
 
 /** The fewest replicas with which a majority survives the loss of one. */
 const replicasMin = 3
 
 /** Returns the quorums that a managed bucket should have. It loses replicas only when nodes leave. */
-export function wantedQuorums(name: string, current: Given, demand: Demand): ExactQuorums {
+export function wantedQuorums(name: string, current: Given, demand: Demand): BucketQuorums {
   const decided = rowOf(name, current)?.replicas === 'transactions' ? demand.transactional : []
   const w = Math.max(1, ...decided.map((each) => each.w))
   const most = Math.max(replicasMin, demand.n, current.n ?? 1, ...decided.map((each) => each.n))

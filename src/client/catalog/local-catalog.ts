@@ -12,6 +12,7 @@ import type { BucketProperties } from '../api/api.js'
 import type { Buckets } from './buckets.js'
 import { definedOf, type Given } from './given-properties.js'
 import { isManaged } from './internal-buckets.js'
+import { keepQuorums, type StoredQuorums } from './stored-quorums.js'
 import { type GatePorts, refusedPut, refusesWrite } from './write-gate.js'
 
 /** The properties that a bucket will have once this thread's changes, `asked`, are stored. */
@@ -27,6 +28,7 @@ interface Held {
 }
 
 export class LocalCatalog implements GatePorts {
+  readonly storedQuorums: StoredQuorums = new Map()
   private readonly previews = new Map<string, Preview>()
   private readonly held = new Map<string, Held>()
 
@@ -55,6 +57,8 @@ export class LocalCatalog implements GatePorts {
   set(name: string, asked: Given): Promise<BucketProperties> {
     const preview = this.previewOf(name, asked)
     if (preview !== undefined) this.previews.set(name, preview)
+    const known = this.buckets.find(name)
+    if (preview && known) keepQuorums(this.storedQuorums, name, known, preview.properties)
     const stored = this.buckets.change(name, this.store(name, asked, preview))
     if (preview !== undefined) this.holdWrites(name, stored)
     return stored
@@ -80,6 +84,7 @@ export class LocalCatalog implements GatePorts {
       return yield* this.buckets.setSteps(name, asked)
     } finally {
       if (this.previews.get(name) === preview) this.previews.delete(name)
+      if (!this.previews.has(name)) this.storedQuorums.delete(name)
     }
   }
 

@@ -7,7 +7,7 @@
 
 import type { Millis } from '../../base/units.js'
 import { transitMsOf } from '../../core/protocol/reap.js'
-import { areSameQuorums, type ExactQuorums, jointQuorums } from '../../core/quorum/transition.js'
+import { areSameQuorums, type BucketQuorums, jointQuorums } from '../../core/quorum/transition.js'
 import { DeciderTable } from '../../runtime/shared/decider-table.js'
 import { LockTable } from '../../runtime/shared/lock-table.js'
 import { clearTimeout, setTimeout } from '../../runtime/threads/clock.js'
@@ -132,11 +132,11 @@ export class ManagedQuorums {
     }
   }
 
-  private wanted(name: string): ExactQuorums {
+  private wanted(name: string): BucketQuorums {
     return wantedQuorums(name, this.ports.buckets.get(name), this.demand())
   }
 
-  private *store(name: string, { n, r, w }: ExactQuorums): DiskSteps {
+  private *store(name: string, { n, r, w }: BucketQuorums): DiskSteps {
     yield* this.ports.buckets.setSteps(name, { n, r, w, dw: w }, true)
   }
 
@@ -156,14 +156,14 @@ export class ManagedQuorums {
     this.transitions.set(name, this.finish(name, wanted).catch(failed).then(ended))
   }
 
-  private async finish(name: string, wanted: ExactQuorums): Promise<void> {
+  private async finish(name: string, wanted: BucketQuorums): Promise<void> {
     const { core, buckets, settings } = this.ports
     const joint = buckets.get(name)
     await copyBucket(core, name, joint, transitMsOf(settings.reapAfterMs))
     await buckets.queue.run(this.leaveJoint(name, joint, wanted))
   }
 
-  private *leaveJoint(name: string, joint: ExactQuorums, wanted: ExactQuorums): DiskSteps {
+  private *leaveJoint(name: string, joint: BucketQuorums, wanted: BucketQuorums): DiskSteps {
     const { buckets, settings, membership } = this.ports
     // Every change creates a new object. The next review then starts over.
     if (!this.isRunning || buckets.get(name) !== joint) return

@@ -31,7 +31,7 @@ export class NodeSettings {
   }
 
   /** Sends each bucket's n to the nodes, which copy existing values if it was raised. */
-  private sendReplicaCounts(nodes: readonly NodeId[] = this.nodes()): void {
+  sendReplicaCounts(nodes: readonly NodeId[] = this.nodes()): void {
     const defaultN = this.buckets.settings.defaults.n
     const nByBucket = this.buckets.names().flatMap((name) => {
       const { n } = this.buckets.inspect(name)

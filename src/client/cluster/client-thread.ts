@@ -41,6 +41,7 @@ import type { ClusterSettings } from '../arguments/options.js'
 import { DecodedMemory } from '../cache/decoded-values.js'
 import { CacheTables } from '../cache/tables.js'
 import { memoryUse } from '../catalog/bucket-memory.js'
+import { type StoredQuorums, withStoredQuorums } from '../catalog/stored-quorums.js'
 import { bucketOfRequest, isCatchingUp, progressOf } from '../home/catching-up.js'
 import { routeToHome } from '../home/exact/route.js'
 import type { HomeLink } from '../home/home-link.js'
@@ -75,6 +76,7 @@ interface ClientThreadOptions {
   readonly outside?: (envelope: Envelope) => void
   /** Sees every request before it is sent. If it returns true, it has taken the request over. */
   readonly intercept: (envelope: Envelope) => boolean
+  readonly storedQuorums: StoredQuorums
   readonly unstored?: UnstoredProperties
   readonly observer?: RequestObserver | undefined
   readonly more?: Partial<ClientPorts>
@@ -202,7 +204,8 @@ export class ClientThread {
   }
 
   /** Sends an envelope to an actor in this thread or on a node, or to the home if that decides it. */
-  deliver(envelope: Envelope): void {
+  deliver(request: Envelope): void {
+    const envelope = withStoredQuorums(this.options.storedQuorums, request)
     if (this.options.home !== undefined && routeToHome(this.core.current, envelope)) return
     // An explanation shows what each replica holds, which takes messages.
     if (!this.relayedReads?.intercept(envelope, !this.recorder.isActive)) this.dispatch(envelope)
@@ -332,11 +335,13 @@ function createParts(
 
 function sharedReads(
   { dispatcher, status }: ClientThread,
-  { shared, thread }: ClientThreadOptions,
+  { shared, thread, storedQuorums }: ClientThreadOptions,
 ): SharedReads {
   const links = new Links(shared.links)
   return new SharedReads(dispatcher.gateway, {
     serving: new ServingTable(shared.serving, shared.partitions),
+    changed: new DeciderTable(shared.deciders).changed,
+    unstored: storedQuorums,
     status,
     memoryOf: (node) => shared.memories[node],
     now,

@@ -7,6 +7,7 @@ import { supervisorThread } from '../../core/protocol/address.js'
 import { transitMsOf } from '../../core/protocol/reap.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { ClientDispatcher } from '../../runtime/client-dispatcher.js'
+import { DeciderTable } from '../../runtime/shared/decider-table.js'
 import { now } from '../../runtime/threads/clock.js'
 import { isPoolShared } from '../../runtime/threads/libuv-pool.js'
 import { Links } from '../../runtime/threads/links.js'
@@ -27,17 +28,21 @@ import { countExpiring, type KeyCount } from '../bucket/count.js'
 import { ValueReads } from '../bucket/value-reads.js'
 import { Buckets } from '../catalog/buckets.js'
 import { CatalogFiles } from '../catalog/buckets-file.js'
+import { copyBucket } from '../catalog/copy-bucket.js'
 import type { WithDatabases } from '../catalog/databases.js'
 import { LeftoverOptions } from '../catalog/leftover-options.js'
 import { LocalCatalog } from '../catalog/local-catalog.js'
 import { ManagedQuorums } from '../catalog/managed-quorums.js'
+import { QuorumChanges } from '../catalog/quorum-changes.js'
+import { quorumsFile } from '../catalog/quorums-file.js'
 import type { HostHome } from '../home/host-home.js'
 import { LocalAdmin } from '../operator/admin.js'
-import { BucketChanges } from '../operator/bucket-changes.js'
+import { BucketChanges, untilSettled } from '../operator/bucket-changes.js'
 import { LocalFaults } from '../operator/faults.js'
 import type { RingState } from '../operator/membership.js'
 import { statusOf } from '../operator/status.js'
 import { Housekeeping } from '../transactions/housekeeping.js'
+import { threadTiming } from '../watch/event-clock.js'
 import { ClientThread } from './client-thread.js'
 import { ClusterBase } from './cluster-base.js'
 import type { ClusterCore } from './core.js'
@@ -67,6 +72,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   private readonly attached: AttachedThreads
   private readonly housekeeping: Housekeeping
   private readonly managed: ManagedQuorums
+  readonly quorums: QuorumChanges
   private readonly bypass = new PoolBypass()
   private readonly openedAt = now()
   private closing: Promise<void> | undefined
@@ -80,7 +86,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   constructor(
     private readonly settings: ClusterSettings,
     private readonly directory: DataDirectory | undefined,
-    stored: RingState,
+    /** `lastCopies` is the default n of the ring as it was found on disk. */
+    stored: RingState & { readonly lastCopies: number | undefined },
     private readonly id: string,
     private readonly hooks: DirectoryHooks,
     private readonly home?: HostHome,
@@ -103,6 +110,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       resized: () => this.managed.review(),
       isClosing: () => this.closing !== undefined,
     })
+    this.quorums = this.createQuorums(stored.lastCopies)
     this.client = this.createClient()
     this.core = this.client.core
     const { shared, machine, membership, messageBytesMax } = this.nodes
@@ -118,6 +126,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       openedAt: this.openedAt,
       messageBytesMax,
       admin: () => this.admin,
+      finishCopies: () => this.quorums.finish(),
       ring: () => this.dispatcher.gateway.ring ?? this.ring,
       view: () => this.dispatcher.view,
     })
@@ -132,10 +141,13 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     const { settings, directory, home } = this
     return new Buckets(settings, directory && new CatalogFiles(directory, settings), {
       demand: () => this.managed.demand(),
+      prepare: (name, from, to) => this.quorums.prepare(name, from, to),
+      jointReplicas: () => this.quorums.replicasMax,
       confirm: () => this.attached.confirm(),
       joinHome: (name, store) => home?.joinBucket(name, store) ?? store,
       changed: (name, given) => {
         this.managed.publish(name)
+        this.quorums.publish(name)
         this.attached.broadcastBucket([name, given])
         this.nodes.nodeSettings.sendChange(name, given)
         home?.bucketChanged(name)
@@ -147,18 +159,47 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       dropped: (name) => {
         this.attached.broadcastDrop(name)
         this.managed.forget(name)
+        this.quorums.publish(name)
         this.nodes.nodeSettings.sendAll()
       },
     })
   }
 
+  private createQuorums(lastCopies: number | undefined): QuorumChanges {
+    const { catalog, directory, settings } = this
+    const { shared, machine, membership, nodeSettings } = this.nodes
+    const travelMs = transitMsOf(settings.reapAfterMs)
+    return new QuorumChanges({
+      buckets: catalog,
+      store: directory && quorumsFile(directory, lastCopies),
+      table: new DeciderTable(shared.deciders).changed,
+      clock: threadTiming,
+      partitions: shared.partitions,
+      untilSettled: async () => (await this.untilSettled()) && this.ring.change === undefined,
+      copy: (name, n, copied) =>
+        copyBucket(this.core, name, { ...catalog.get(name), n }, travelMs, { copied }),
+      progress: (left) => machine.status.setCounter(supervisorThread, 'partitionsToCopy', left),
+      ended: () => {
+        nodeSettings.sendReplicaCounts()
+        void membership.beginNextChange()
+      },
+    })
+  }
+
+  private untilSettled(): Promise<boolean> {
+    return untilSettled(
+      this.core,
+      () => this.status().nodes,
+      (owner) => this.nodes.serving.hasHintsBeside(owner, []),
+    )
+  }
+
   private createAdmin(): LocalAdmin {
-    const { machine, membership, serving } = this.nodes
+    const { machine, membership } = this.nodes
     const changes = new BucketChanges({
       core: this.core,
       buckets: this.catalog,
-      nodes: () => this.status().nodes,
-      hasHints: (owner) => serving.hasHintsBeside(owner, []),
+      untilSettled: () => this.untilSettled(),
       announce: (name, drains) => this.attached.announceBucket(name, drains),
     })
     return new LocalAdmin(machine, this, membership, this.catalog, changes, () => this.dispatcher.transfers)
@@ -172,6 +213,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     machine.status.setState(supervisorThread, 'up')
     return new ClientThread({
       intercept: (envelope) => this.local.intercept(envelope),
+      storedQuorums: this.local.storedQuorums,
       shared,
       thread: supervisorThread,
       generation,
@@ -243,8 +285,11 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   /** Starts all nodes, stopping everything on failure. `isNewRing` is true if the ring is not on disk yet. */
   async start(isNewRing: boolean, acceptsLoss = false): Promise<void> {
     try {
+      // A node that catches up must know all the replicas.
+      this.quorums.load()
       await this.nodes.start(isNewRing, acceptsLoss)
       for (const repair of this.directory?.repair() ?? []) this.settings.log('warn', repair)
+      await this.quorums.start()
       await this.managed.start()
       this.housekeeping.startSweeping()
       await this.home?.start(transitMsOf(this.settings.reapAfterMs))
@@ -318,6 +363,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     // 1. Stop the background work.
     this.nodes.membership.close()
     this.managed.close()
+    this.quorums.close()
     this.housekeeping.close()
     // 2. Let all threads finish their calls. Replication closes after the writes that the home must receive.
     const { home } = this
@@ -363,6 +409,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   private async abandon(error?: RingspunError): Promise<void> {
     this.nodes.membership.close()
     this.managed.close()
+    this.quorums.close()
     this.housekeeping.abandon()
     void this.attached.close(0, error?.message)
     this.core.current.requests.close(error)

@@ -15,7 +15,7 @@ import type { ClusterOptions } from '../api/api.js'
 import { type ClusterSettings, checkClusterOptions } from '../arguments/options.js'
 import { HostHome } from '../home/host-home.js'
 import { readHomeSettings } from '../home/settings.js'
-import { foundingHistory, type RingState, readRing } from '../operator/membership.js'
+import { foundingHistory, readRing } from '../operator/membership.js'
 import { type DirectoryHooks, LocalCluster } from './cluster.js'
 import { type Overrides, recordOptions, recordOverrides } from './last-options.js'
 
@@ -107,9 +107,8 @@ export async function openCluster(
         hash: identity?.hash ?? settings.hash ?? 'halfsip',
         seed: identity?.seed ?? [randomBytes(4).readUInt32LE(0), randomBytes(4).readUInt32LE(0)],
       })
-    const founding = found === undefined ? foundingHistory(nodes) : undefined
-    const history = founding ?? (found as RingState).history
-    const ringState = { ring, history, settled: founding ?? (found as RingState).settled }
+    const history = found?.history ?? foundingHistory(nodes)
+    const ringState = { ring, history, settled: found?.settled ?? history, lastCopies: found?.ring.copies }
     const id = identity?.id ?? randomBytes(8).toString('hex')
     const home =
       homeSettings && directory && new HostHome(homeSettings, directory, settings.log, hooks.mayRollBack)

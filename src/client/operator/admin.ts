@@ -14,6 +14,7 @@ import type { Admin, BackupReport, ByteStream, PlanOptions } from '../api/operat
 import type { ChangeReport, Comparison, HintReport, Plan, RingReport } from '../api/reports.js'
 import { checkNode } from '../arguments/option-checks.js'
 import type { Buckets } from '../catalog/buckets.js'
+import type { QuorumChanges } from '../catalog/quorum-changes.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { paceMethods } from '../requests/pace.js'
 import type { BucketChanges } from './bucket-changes.js'
@@ -28,7 +29,7 @@ const flushMsMax: Millis = 600_000
 /** The pause before retrying a node that is down. */
 const flushRetryMs: Millis = 20
 
-type Owner = Pick<Cluster, 'handle'> & { readonly core: ClusterCore }
+type Owner = Pick<Cluster, 'handle'> & { readonly core: ClusterCore; readonly quorums: QuorumChanges }
 
 export class LocalAdmin implements Admin {
   private readonly paused = new Set<NodeId>()
@@ -106,7 +107,9 @@ export class LocalAdmin implements Admin {
   }
 
   repair(options: CompareOptions = {}): Promise<Comparison> {
-    return repairReplicas(this.cluster.core, this.catalog.replicasMax(), options)
+    return repairReplicas(this.cluster.core, this.catalog.replicasMax(), options, () =>
+      this.cluster.quorums.finish(),
+    )
   }
 
   verify(options: CompareOptions = {}): Promise<Comparison> {

@@ -25,8 +25,7 @@ export const settleMsMax: Millis = 10_000
 interface ChangePorts {
   readonly core: ClusterCore
   readonly buckets: Buckets
-  readonly nodes: () => readonly NodeStatus[]
-  readonly hasHints: (owner: NodeId) => boolean
+  readonly untilSettled: () => Promise<boolean>
   /** See `announceBucket` in attach/attached-threads.ts. */
   readonly announce: (name: string, drains: boolean) => Promise<boolean>
 }
@@ -50,7 +49,9 @@ export class BucketChanges {
         yield* buckets.setSteps(name, exact, true)
       }
       await this.whileFrozen(name, true, async () => {
-        await this.untilSettled(name)
+        // Exact reads ignore hints, so a hinted write would be missing at first, and appear later.
+        if (!(await this.ports.untilSettled()))
+          throw unchanged(name, 'a node is down, is out of space, or has writes to deliver')
         const volatile = await copyBucket(core, name, exact, transitMsOf(buckets.settings.reapAfterMs))
         if (volatile > 0 && core.current.diskless === undefined) throw stillInMemory(name, volatile)
         await buckets.change(name, commit())
@@ -100,19 +101,21 @@ export class BucketChanges {
       await announce(name, false)
     }
   }
+}
 
-  /** Exact reads ignore hints, so a hinted write would be missing at first, and appear later. */
-  private async untilSettled(name: string): Promise<void> {
-    const { core, nodes, hasHints } = this.ports
-    const isSettled = () => {
-      core.current.requests.check(undefined)
-      return nodes().every(
-        ({ node, state, complete }) => (state === 'up' || state === 'slow') && complete && !hasHints(node),
-      )
-    }
-    if (!(await pollUntil(isSettled, settleMsMax)))
-      throw unchanged(name, 'a node is down, is out of space, or has writes to deliver')
+/** Resolves to whether all nodes have become writable and complete in time, and have received their hints. */
+export function untilSettled(
+  core: ClusterCore,
+  nodes: () => readonly NodeStatus[],
+  hasHints: (owner: NodeId) => boolean,
+): Promise<boolean> {
+  const isSettled = () => {
+    core.current.requests.check(undefined)
+    return nodes().every(
+      ({ node, state, complete }) => (state === 'up' || state === 'slow') && complete && !hasHints(node),
+    )
   }
+  return pollUntil(isSettled, settleMsMax)
 }
 
 /** Resolves to whether this thread's writes to a frozen bucket have ended in time. */

@@ -5,6 +5,7 @@ import { timeLeft } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import { type AuditResponse, addReports, emptyReport } from '../../core/protocol/sync.js'
 import { now, threadClock } from '../../runtime/threads/clock.js'
+import { within } from '../../runtime/threads/within.js'
 import type { RequestOptions } from '../api/api.js'
 import type { Comparison } from '../api/reports.js'
 import { splitKey } from '../arguments/keys.js'
@@ -17,13 +18,14 @@ export const comparisonMsDefault: Millis = 600_000
 
 export type CompareOptions = RequestOptions & { readonly deep?: boolean }
 
-/** Compares and repairs all replicas. `replicaCount` is the largest n of any bucket. */
+/** Finishes changes of quorums, and repairs all replicas. `replicaCount` is the largest n of any bucket. */
 export function repairReplicas(
   core: ClusterCore,
   replicaCount: number,
   options: CompareOptions,
+  finishCopies: () => Promise<unknown>,
 ): Promise<Comparison> {
-  return compare(core, replicaCount, 'repair', options)
+  return compare(core, replicaCount, 'repair', options, finishCopies)
 }
 
 export function verifyReplicas(
@@ -39,6 +41,7 @@ async function compare(
   replicaCount: number,
   method: 'repair' | 'verify',
   options: CompareOptions,
+  prepare?: () => Promise<unknown>,
 ): Promise<Comparison> {
   checkOptions(options, { ...requestShape, deep: onUse }, method)
   const repairs = method === 'repair'
@@ -48,6 +51,8 @@ async function compare(
   const begun = now()
   const asked = checkWaitOptions(options)
   const until = begun + (asked ?? Math.max(comparisonMsDefault, core.current.timeoutMs))
+  // The requests below report an abort, a timeout or a closed cluster. An older holder has nothing to finish.
+  if (prepare) await within(prepare(), { ms: until - begun, signal }).catch(() => {})
   let sum = emptyReport
   let missing = 0
   let next = 0

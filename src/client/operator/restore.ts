@@ -142,13 +142,12 @@ export class Restore {
   }
 
   private async write(bucket: string, { key: text, object: stored }: BackupRow): Promise<void> {
-    const { core, options } = this.cluster
+    const { core } = this.cluster
     const key = (bucketPrefix(bucket) + text) as Key
     const hash = core.current.hash(key)
     const object = decodeObject(stored, hash)
-    const { conflicts, exact, n: bucketN } = core.current.propertiesOf(bucket)
-    // An exact bucket needs all its replicas at once, and a managed one may have more than in the backup.
-    const n = exact ? bucketN : Math.min(replicaCountOf(object), options.nodes)
+    // The object may have been written before its bucket's n changed.
+    const { conflicts, n } = core.current.propertiesOf(bucket)
     const placed = n === replicaCountOf(object) ? object : withPlace(object, false, n)
     if (object.siblings.some(({ type }) => type !== undefined)) await core.current.declareTypes()
     const needs = { conflicts, n, r: n, w: n, dw: 0, level: 'disk', clockEntriesMax } as const

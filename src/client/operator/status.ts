@@ -3,6 +3,7 @@
 
 import type { Millis, NodeId } from '../../base/units.js'
 import { version } from '../../base/version.js'
+import { supervisorThread } from '../../core/protocol/address.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { Counters } from '../../runtime/shared/counters.js'
@@ -61,6 +62,7 @@ export function statusOf(
     requestsInFlight: client.core.current.requests.inFlight,
     readRepairs: client.status.counters.total('readRepairs'),
     lostPartitions: client.core.current.lostPartitions(),
+    partitionsToCopy: client.status.counter(supervisorThread, 'partitionsToCopy'),
     nodes: nodeStatuses(client, ring, n, now() - lagMs),
     ...(home !== undefined && { home: home.status() }),
     ...(checkFlag('verbose', options.verbose) && { decisions: client.decisions.after() }),

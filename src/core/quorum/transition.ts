@@ -1,4 +1,4 @@
-// Changes the quorums of an exact bucket that has data, in two steps. First, requests use joint quorums,
+// Changes the quorums of a bucket that has data, in two steps. First, requests use joint quorums,
 // whose reads overlap the old writes and whose writes overlap the new reads. Once every key has been copied
 // to all replicas, the new quorums apply. A key's replicas are always the first n nodes of one list.
 //
@@ -6,27 +6,48 @@
 // so a transition resumes after a crash, and can change its target halfway.
 
 /** A write reaches w of the first n replicas, and a read asks r of them. */
-export interface ExactQuorums {
+export interface BucketQuorums {
   readonly n: number
   readonly r: number
   readonly w: number
 }
 
-export function areSameQuorums(a: ExactQuorums, b: ExactQuorums): boolean {
+/** A read of any r of the first n replicas. */
+export type ReadQuorum = Pick<BucketQuorums, 'n' | 'r'>
+
+/** The quorums that override those of a request. Joint quorums also override a caller's lower r. */
+export interface ChangedQuorums extends ReadQuorum {
+  readonly isJoint: boolean
+}
+
+/** Returns the r for a read that has asked for r of n replicas. */
+export function readQuorumOf(current: ChangedQuorums, n: number, r: number): number {
+  return n === current.n && !current.isJoint ? r : Math.max(current.r, Math.min(r, current.n))
+}
+
+/** A lower r needs a transition only if it still promises to find every write. */
+export function needsTransition(from: ReadQuorum, to: BucketQuorums): boolean {
+  return from.n !== to.n || (to.r < from.r && to.r + to.w > to.n)
+}
+
+export function areSameQuorums(a: BucketQuorums, b: BucketQuorums): boolean {
   return a.n === b.n && a.r === b.r && a.w === b.w
 }
 
 /** Returns quorums whose writes reach a majority of n replicas, and at least `wMin` of them. */
-export function majorityOf(n: number, wMin = 1): ExactQuorums {
+export function majorityOf(n: number, wMin = 1): BucketQuorums {
   const w = Math.min(n, Math.max(wMin, Math.floor(n / 2) + 1))
   return { n, r: n - w + 1, w }
 }
 
 /** Returns the quorums to use while keys are copied. They equal `to` if nothing needs copying. */
-export function jointQuorums(from: ExactQuorums, to: ExactQuorums): ExactQuorums {
+export function jointQuorums(from: BucketQuorums, to: BucketQuorums): BucketQuorums {
+  const { n, r } = jointRead(from, to)
+  return { n, r, w: to.w + n - to.n }
+}
+
+export function jointRead(from: ReadQuorum, to: ReadQuorum): ReadQuorum {
   const n = Math.max(from.n, to.n)
-  const w = to.w + n - to.n
   // `from` may be joint itself, so only its r says how many replicas certainly have each write.
-  const copies = Math.min(w, from.n - from.r + 1)
-  return { n, r: n - copies + 1, w }
+  return { n, r: Math.max(to.r, from.r + n - from.n) }
 }

@@ -24,6 +24,8 @@ const wordsUsual = 32
 
 export class KeyWords {
   readonly head: string
+  /** A string that starts with the prefix of the key's bucket, or '' if only `text` can tell. */
+  prefix: string
   /** The last word that holds a byte is padded with zeros. If all words are full, a zero word follows. */
   words = new Int32Array(wordsUsual)
   /** The length in bytes, including the head. */
@@ -41,6 +43,7 @@ export class KeyWords {
   /** `head` is the prefix of every key, with one byte per character. */
   constructor(head = '', placed?: KeyWords) {
     this.head = head
+    this.prefix = head
     this.placed = placed
     this.reserve(head.length)
     for (let at = 0; at < head.length; at++) {
@@ -98,6 +101,7 @@ export class KeyWords {
 
   /** Copies another instance's key and hash but not its head, so no further key can be packed here. */
   copyFrom(other: KeyWords): void {
+    this.prefix = other.prefix
     const { length } = other
     if (length >= this.words.length * 4) this.reserve(length)
     const { words } = this

@@ -6,7 +6,7 @@
 import type { Deciders, DeciderWord, SettledTerm } from '../../actors/deciders.js'
 import { deciderWord, timestampIn } from '../../actors/deciders.js'
 import type { Key, Millis, NodeId, Partition } from '../../base/units.js'
-import type { ExactQuorums } from '../../core/quorum/transition.js'
+import type { BucketQuorums } from '../../core/quorum/transition.js'
 import type { Timestamp } from '../../core/versions/object.js'
 
 /** An interruption of an access: another node takes the ownership word, or the thread stalls for `ms`. */
@@ -33,7 +33,11 @@ export class InterruptedDeciders implements Deciders {
     return isReplaced
   }
 
-  quorumsOf(key: Key): ExactQuorums | undefined {
+  get changed(): Deciders['changed'] {
+    return this.table.changed
+  }
+
+  quorumsOf(key: Key): BucketQuorums | undefined {
     return this.table.quorumsOf(key)
   }
 

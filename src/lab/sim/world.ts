@@ -163,6 +163,7 @@ export class World implements SimNodeWorld {
   private sharedReads(): SharedReads {
     return new SharedReads(this.dispatcher.gateway, {
       serving: this.serving,
+      changed: this.deciders.changed,
       status: statusTableOf(this.nodes),
       memoryOf: (node) => this.nodes.get(node)?.memory,
       now: () => this.now(),

@@ -109,6 +109,8 @@ export class MeasuredCluster {
     const { properties } = this.cluster.bucket(name)
     if (properties.r !== r || properties.w !== w || properties.dw !== dw)
       await this.cluster.setBucket(name, { r, w, dw })
+    // A lower r applies only once the bucket has been copied.
+    await this.cluster.quorums.finish()
   }
 
   /** Measures one setting. This thread writes, while another thread reads the written keys. */

@@ -37,7 +37,8 @@ export function answerReads(shared: SharedReads | undefined, gets: Uint8Array): 
     const hash = reader.u32()
     const [n, r, w] = [reader.u8(), reader.u8(), reader.u8()]
     const conflicts = reader.u8() === 1 ? 'siblings' : 'last-write-wins'
-    sought.pack(reader.latin1(reader.varint()))
+    sought.prefix = reader.latin1(reader.varint())
+    sought.pack(sought.prefix)
     sought.hash = hash
     if (shared === undefined) writeResult(0)
     else if (r + w > n) {

@@ -109,6 +109,7 @@ const counterNames = [
   'listsBuiltPercent',
   'purgedUntil',
   'lostPartitions',
+  'partitionsToCopy',
 ] as const
 
 export type CounterName = (typeof counterNames)[number]

@@ -1,6 +1,6 @@
 // The ownership word of each partition, and what its decider has published (actors/deciders.ts), in shared
 // memory. The table is created whenever the cluster is opened. A relayed copy of the table has only the
-// ownership words, so no term is ever settled in it. The quorums of the managed buckets precede the words.
+// ownership words, so no term is ever settled in it. The two tables of quorums precede the words.
 //
 // Invariant: the initial timestamps are greater than every timestamp that a node has stored.
 
@@ -16,9 +16,10 @@ import { bucketOf } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
-import type { ExactQuorums } from '../../core/quorum/transition.js'
+import type { BucketQuorums } from '../../core/quorum/transition.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import { NameTable, tableBytes } from './name-table.js'
+import { QuorumTable } from './quorum-table.js'
 
 /** Each ownership word has its own cache line, because partitions have different deciders. */
 const wordBytes = 64
@@ -29,7 +30,8 @@ const sinceOffset = 2
 const strayUntilOffset = 3
 const endedOffset = 4
 
-const wordsAt = Math.ceil(tableBytes(limits.managedBucketsMax) / wordBytes) * wordBytes
+const changedAt = tableBytes(limits.managedBucketsMax)
+const wordsAt = Math.ceil((changedAt + tableBytes(limits.changedBucketsMax)) / wordBytes) * wordBytes
 
 export function createDeciderTable(partitions: number): SharedArrayBuffer {
   return createSharedMemory('decider table', wordsAt + partitions * wordBytes)
@@ -39,6 +41,7 @@ export type DeciderChanges = readonly (readonly [Partition, DeciderWord])[]
 
 /** A view of the table, usable from any thread. */
 export class DeciderTable implements Deciders {
+  readonly changed: QuorumTable
   private readonly words: BigInt64Array
   private readonly halves: Int32Array
   private readonly quorums: NameTable
@@ -46,16 +49,17 @@ export class DeciderTable implements Deciders {
   constructor(memory: SharedArrayBuffer) {
     this.halves = new Int32Array(memory, wordsAt, (memory.byteLength - wordsAt) / 4)
     this.words = new BigInt64Array(memory, wordsAt, (memory.byteLength - wordsAt) / 8)
+    this.changed = new QuorumTable(memory, changedAt)
     this.quorums = new NameTable(memory, limits.managedBucketsMax)
   }
 
-  quorumsOf(key: Key): ExactQuorums | undefined {
+  quorumsOf(key: Key): BucketQuorums | undefined {
     const packed = this.quorums.numberOf(bucketOf(key))
     return packed === 0 ? undefined : { n: packed >>> 16, r: (packed >>> 8) & 0xff, w: packed & 0xff }
   }
 
   /** Only the owning thread may call this. */
-  setQuorums(bucket: string, quorums: ExactQuorums | undefined): void {
+  setQuorums(bucket: string, quorums: BucketQuorums | undefined): void {
     const packed = quorums === undefined ? 0 : (quorums.n << 16) | (quorums.r << 8) | quorums.w
     if (this.quorums.numberOf(bucket) !== packed) this.quorums.set(bucket, packed)
   }

@@ -30,9 +30,10 @@ export class NameTable {
   constructor(
     memory: SharedArrayBuffer,
     private readonly entriesMax: number,
+    offset = 0,
   ) {
-    this.words = new Int32Array(memory, 0, memory.byteLength >>> 2)
-    this.bytes = Buffer.from(memory, 0, memory.byteLength)
+    this.words = new Int32Array(memory, offset, (memory.byteLength - offset) >>> 2)
+    this.bytes = Buffer.from(memory, offset, memory.byteLength - offset)
   }
 
   indexOf(name: string): number | undefined {

@@ -1,7 +1,7 @@
 // Checks every transition between quorums of up to five replicas, including a change of target halfway.
 
 import { expect, test } from 'vitest'
-import { type ExactQuorums, jointQuorums, majorityOf } from '../../../dist/core/quorum/transition.js'
+import { type BucketQuorums, jointQuorums, majorityOf } from '../../../dist/core/quorum/transition.js'
 
 const upTo = (most: number) => Array.from({ length: most }, (_, at) => at + 1)
 const starts = upTo(5).flatMap((n) => upTo(n).map((w) => ({ n, r: n - w + 1, w })))
@@ -12,7 +12,7 @@ function setsOf(n: number, size: number): number[] {
   return upTo(2 ** n - 1).filter((set) => set.toString(2).replaceAll('0', '').length === size)
 }
 
-function sees(reader: ExactQuorums, writer: ExactQuorums): boolean {
+function sees(reader: BucketQuorums, writer: BucketQuorums): boolean {
   const [reads, writes] = [setsOf(reader.n, reader.r), setsOf(writer.n, writer.w)]
   const overlap = reads.every((read) => writes.every((write) => (read & write) !== 0))
   return overlap && reads.length > 0 && writes.length > 0

@@ -1,0 +1,45 @@
+// Stores the transitions of quorum-changes.ts. They have their own file, which earlier releases neither read
+// nor rewrite, so a transition survives a rollback. Its name does not end in .json, because the end of a
+// transition must not make a file watcher restart the application.
+
+import { limits } from '../../base/limits.js'
+import type { ReadQuorum } from '../../core/quorum/transition.js'
+import { corruptFile, type DataDirectory } from '../../storage/data-directory.js'
+import type { DiskSteps } from '../../storage/disk-steps.js'
+import { lastOptionsOf } from '../cluster/last-options.js'
+
+const file = 'quorums.state'
+
+export interface QuorumRecord {
+  /** The cluster defaults with which the buckets may last have been written. */
+  readonly defaults: readonly ReadQuorum[]
+  /** The reads that find every write of each bucket that is in a transition. */
+  readonly joint: readonly (readonly [bucket: string, quorum: ReadQuorum])[]
+}
+
+export interface QuorumStore {
+  load(): QuorumRecord
+  save(record: QuorumRecord): DiskSteps
+}
+
+/** `ringCopies` is the default n according to the stored ring. */
+export function quorumsFile(directory: DataDirectory, ringCopies: number | undefined): QuorumStore {
+  return {
+    load() {
+      const stored = directory.readJson(file) as QuorumRecord | undefined
+      if (stored !== undefined && !isRecord(stored)) throw corruptFile(directory.path, file, '')
+      const { defaults = [], joint = [] } = stored ?? {}
+      // The file exists only after a change, and an earlier release may have used other defaults since.
+      const { n, r } = lastOptionsOf(directory.path, stored ? undefined : ringCopies).application
+      return { joint, defaults: n === undefined ? defaults : [...defaults, { n, r: r ?? Math.min(2, n) }] }
+    },
+    save: (record) => directory.steps.writeJson(file, record),
+  }
+}
+
+function isRecord(record: QuorumRecord): boolean {
+  if (!Array.isArray(record?.defaults) || !Array.isArray(record.joint)) return false
+  const isCount = (value: number) => Number.isInteger(value) && value >= 1 && value <= limits.replicasMax
+  const quorums = [...record.defaults, ...record.joint.map((entry) => entry?.[1])]
+  return quorums.every((each) => isCount(each?.n) && isCount(each.r) && each.r <= each.n)
+}
