@@ -9,7 +9,8 @@ import { RingspunError } from '../../base/errors.js'
 import { backOff } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import { describe } from '../../client/arguments/keys.js'
-import { clearTimeout, setTimeout } from '../../runtime/threads/clock.js'
+import { setTimeout } from '../../runtime/threads/clock.js'
+import { within } from '../../runtime/threads/within.js'
 import type { NatsMessages } from './messages.js'
 import { Puts } from './publisher.js'
 import { type NatsConnection, newInbox } from './stream.js'
@@ -65,7 +66,8 @@ export class Link {
 
   session(): Promise<Session> {
     if (this.current !== undefined) return this.current
-    const opening = withTimeout(waitMsMax, this.begin())
+    const late = () => new Error(`NATS did not respond within ${waitMsMax} ms`)
+    const opening = within(this.begin(), { ms: waitMsMax, late })
     this.current = opening
     const onFailure = () => {
       const retry = () => {
@@ -212,16 +214,8 @@ async function leaveIfHung(connection: NatsConnection): Promise<void> {
   const ping = Promise.allSettled([connection.flush()])
   // A single long wait would also run out if this thread were blocked.
   for (let waits = 0; waits < pingWaitsMax; waits++) {
-    const settled = await withTimeout(pingWaitMs, ping).catch(() => undefined)
+    const settled = await within(ping, { ms: pingWaitMs })
     if (settled !== undefined || connection.stats().inMsgs !== inMsgs) return
   }
   await connection.reconnect()
-}
-
-function withTimeout<T>(ms: Millis, work: Promise<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const late = () => reject(new Error(`NATS did not respond within ${ms} ms`))
-    const timer = setTimeout(late, ms).unref()
-    work.then(resolve, reject).finally(() => clearTimeout(timer))
-  })
 }

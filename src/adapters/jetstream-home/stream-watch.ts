@@ -2,8 +2,12 @@
 // the server, and replaces that consumer if it goes quiet, skips a message, or belongs to a lost connection.
 // Consumers die silently with their server.
 //
-// Invariant: every message with a revision above `after` that is still in the stream is delivered exactly
-// once.
+// Messages wait in a backlog while the receiver applies backpressure. NATS doubles a consumer's window with
+// each flow control reply, from 2 MiB to 32 MiB, so a watch that is behind does not reply. It works off its
+// backlog, and continues with a new consumer. A pull consumer would need an additional permission.
+//
+// Invariants: every message with a revision above `after` that is still in the stream is delivered exactly
+// once. The backlog exceeds `backlogBytesMax` by at most one message.
 
 import type { Millis } from '../../base/units.js'
 import { clearInterval, now, setInterval } from '../../runtime/threads/clock.js'
@@ -36,6 +40,8 @@ interface Consumer {
   /** The number of messages that the consumer has sent. */
   sent: number
   receivedAt: Millis
+  /** True if the consumer is waiting for a flow control reply that it will not get. */
+  isStalled?: boolean
 }
 
 /** The interval at which an idle consumer sends heartbeats. */
@@ -44,6 +50,10 @@ const silentMsMax: Millis = 3_000
 const checkEveryMs: Millis = 200
 /** The server removes a consumer that has had no subscriber for this long. */
 const inactiveMsMax: Millis = 10_000
+/** The first window of a consumer fits, so only a window that has grown is cut short. */
+const backlogBytesMax = 8_388_608
+/** The approximate heap size of a waiting message, without its payload. */
+const messageBytes = 512
 
 const nanosecondsOf = (ms: Millis): number => ms * 1_000_000
 
@@ -58,8 +68,10 @@ export class StreamWatch {
   private isOpening = false
   private timer: NodeJS.Timeout | undefined
   private isClosed = false
-  /** The result of the last delivery, which is a promise while the receiver applies backpressure. */
-  private lastDelivery: void | Promise<void> = undefined
+  private readonly backlog: StreamMessage[] = []
+  private backlogBytes = 0
+  /** True from the receiver's backpressure until the backlog is empty. */
+  private isBehind = false
 
   constructor(
     private readonly link: Link,
@@ -95,7 +107,11 @@ export class StreamWatch {
       if (now() - consumer.createdAt > silentMsMax) this.failures = 0
       return
     }
-    if (this.isOpening || now() < this.tryAt) return
+    if (now() >= this.tryAt) this.replace()
+  }
+
+  private replace(): void {
+    if (this.isOpening || this.isBehind || this.isClosed) return
     // After a failure there is no consumer, so the next check retries.
     this.open().catch(() => {})
   }
@@ -181,7 +197,35 @@ export class StreamWatch {
     }
     consumer.sent = number
     this.after = revision
-    this.lastDelivery = this.deliver({ subject: message.subject, bytes: message.data, revision, at, pending })
+    this.accept({ subject: message.subject, bytes: message.data, revision, at, pending })
+  }
+
+  private accept(message: StreamMessage): void {
+    if (this.isBehind) {
+      this.backlog.push(message)
+      this.backlogBytes += messageBytes + message.bytes.length
+      if (this.backlogBytes > backlogBytesMax) this.drop()
+      return
+    }
+    const room = this.deliver(message)
+    if (room instanceof Promise) void this.drain(room)
+  }
+
+  private async drain(firstRoom: Promise<void>): Promise<void> {
+    this.isBehind = true
+    await Promise.allSettled([firstRoom])
+    while (this.backlog.length > 0) {
+      for (const message of this.backlog.splice(0)) {
+        if (this.isClosed) return
+        this.backlogBytes -= messageBytes + message.bytes.length
+        const room = this.deliver(message)
+        if (room instanceof Promise) await Promise.allSettled([room])
+      }
+    }
+    this.isBehind = false
+    if (this.consumer !== undefined && !this.consumer.isStalled) return
+    this.failures = 0
+    this.replace()
   }
 
   private receiveStatus(consumer: Consumer, { headers, reply }: Message): void {
@@ -195,15 +239,11 @@ export class StreamWatch {
       this.drop()
       return
     }
-    // Flow control: the server sends only a limited amount before it needs a reply to this subject.
-    const flowControlSubject = reply || headers.get('Nats-Consumer-Stalled')
-    if (flowControlSubject === '') return
-    const respond = () => {
-      if (consumer === this.consumer && !consumer.session.connection.isClosed())
-        consumer.session.connection.publish(flowControlSubject)
-    }
-    if (this.lastDelivery === undefined) respond()
-    else this.lastDelivery.then(respond, respond)
+    const { connection } = consumer.session
+    // A stall also occurs if the reply was lost, or if the user is not permitted to send it.
+    if (headers.get('Nats-Consumer-Stalled') !== '') this.drop()
+    else if (reply && this.isBehind) consumer.isStalled = true
+    else if (reply && !connection.isClosed()) connection.publish(reply)
   }
 }
 
