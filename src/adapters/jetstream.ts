@@ -18,17 +18,27 @@ import {
   onUse,
   shortName,
 } from '../client/arguments/option-checks.js'
-import type { Home, HomeEntry, HomeKey, HomeNews, HomeWatch, Revision } from '../replication/home.js'
+import type {
+  Home,
+  HomeEntry,
+  HomeKey,
+  HomeNews,
+  HomeUsage,
+  HomeWatch,
+  Revision,
+} from '../replication/home.js'
 import type { HomeSettings } from '../replication/replicator.js'
 import { now, threadClock } from '../runtime/threads/clock.js'
 import { hedge } from './jetstream-home/hedge.js'
 import { Link, type Session } from './jetstream-home/link.js'
 import { NatsMessages } from './jetstream-home/messages.js'
-import { type Headers, headersFrom } from './jetstream-home/publisher.js'
+import { entryOf, type Headers, headersFrom } from './jetstream-home/publisher.js'
 import { refuseOldServer, warnOfOldServer } from './jetstream-home/server-warning.js'
 import {
+  isOutOfSpace,
   isRevisionConflict,
   type NatsConnection,
+  type NewStream,
   notEnabled,
   prepareStream,
 } from './jetstream-home/stream.js'
@@ -54,6 +64,12 @@ export interface JetstreamOptions extends Omit<HomeSettings, 'home'> {
    * @defaultValue 3, or 1 if the server is not part of a NATS cluster
    */
   readonly replicas?: number | undefined
+  /**
+   * The size limit of the stream in bytes, which some NATS accounts require. It applies when the stream is
+   * created.
+   * @defaultValue no limit
+   */
+  readonly maxBytes?: number | undefined
 }
 
 /** `name` is restricted because it becomes part of every subject. */
@@ -62,6 +78,7 @@ const shape: Shape<JetstreamOptions> = {
   host: nonEmptyString('a non-empty string'),
   connect: callable('a function that opens a connection to NATS'),
   replicas: integer(1, 5),
+  maxBytes: integer(1, Number.MAX_SAFE_INTEGER),
   join: onUse,
   forgetAfterMs: onUse,
   hostAwayMs: onUse,
@@ -78,8 +95,8 @@ export function jetstream(options: JetstreamOptions): HomeSettings {
   checkPeerVersion('@nats-io/jetstream')
   checkOptions(options, shape, 'jetstream')
   for (const needed of ['name', 'connect'] as const) shape[needed](needed, options[needed])
-  const { connect, replicas, ...settings } = options
-  return { ...settings, home: new JetstreamHome(options.name, options.host, connect, replicas) }
+  const { connect, replicas, maxBytes, ...settings } = options
+  return { ...settings, home: new JetstreamHome(options.name, options.host, connect, { replicas, maxBytes }) }
 }
 
 const responseMsMax: Millis = 5_000
@@ -88,6 +105,8 @@ const headerBytesMax = 512
 /** The descriptor normally exists after one attempt, or after two if another host has just written it. */
 const joinTriesMax = 5
 const joinPollMs: Millis = 100
+/** The home counts as full for this long after a refusal. A host retries its heartbeat more often. */
+const fullMs: Millis = 3_000
 
 class JetstreamHome implements Home {
   entryBytesMax = 0
@@ -103,6 +122,7 @@ class JetstreamHome implements Home {
   private createdAt: string | undefined
   /** The server version that `checkAtomicPuts` last accepted. */
   private atomicVersion: string | undefined
+  private fullUntil: Millis = 0
   private readonly link: Link
   private readonly watches = new Set<StreamWatch>()
 
@@ -110,14 +130,14 @@ class JetstreamHome implements Home {
     name: string,
     private readonly host: string | undefined,
     connect: JetstreamOptions['connect'],
-    replicas: number | undefined,
+    settings: NewStream,
   ) {
     this.stream = `${name}-0`
     this.prefix = `${name}.0.`
     this.messages = new NatsMessages(`${name}.messages`)
     this.link = new Link(connect, this.messages, async (session) => {
       const subjects = `${this.prefix}>`
-      const { config, created } = await prepareStream(session.manager, this.stream, subjects, replicas)
+      const { config, created } = await prepareStream(session.manager, this.stream, subjects, settings)
       this.learnLimits(session.connection, config)
       if (this.createdAt !== undefined && this.createdAt !== created) this.link.changes++
       this.createdAt = created
@@ -143,11 +163,16 @@ class JetstreamHome implements Home {
     throw new Error(`JetStream has no descriptor for the home ${this.stream}, and does not accept a new one`)
   }
 
-  put(key: HomeKey, bytes: Uint8Array, expected: Revision): Promise<Revision | 'changed'> {
+  put(
+    key: HomeKey,
+    bytes: Uint8Array,
+    expected: Revision,
+    lastExpiry?: Millis,
+  ): Promise<Revision | 'changed'> {
     const subject = `${this.prefix}k.${key}`
     const { headers } = this
     if (headers === undefined) return this.publish(subject, bytes, expected)
-    return this.call(({ puts }) => puts.send(subject, bytes, headers, expected))
+    return this.call(({ puts }) => puts.send(subject, bytes, headers, expected, lastExpiry))
   }
 
   checkAtomicPuts(): void {
@@ -199,6 +224,13 @@ class JetstreamHome implements Home {
     })
   }
 
+  async usage(): Promise<HomeUsage> {
+    const { manager } = await this.link.session()
+    const { state, ts } = await manager.streams.info(this.stream)
+    const at = ts === undefined ? undefined : Date.parse(ts)
+    return { bytes: state.bytes, entries: state.messages, isFull: now() < this.fullUntil, at }
+  }
+
   async close(): Promise<void> {
     for (const watch of this.watches) watch.close()
     await this.link.close()
@@ -242,8 +274,9 @@ class JetstreamHome implements Home {
     const query = { last_by_subj: subject }
     const found = await this.call(({ manager }) => manager.streams.getMessage(this.stream, query))
     if (found === null) return undefined
+    const entry = entryOf(found.seq, found.data, found.header)
     this.headers ??= headersFrom(found.header, this.stream)
-    return { revision: found.seq, bytes: found.data }
+    return entry
   }
 
   private async call<R>(work: (session: Session) => Promise<R>): Promise<R> {
@@ -251,6 +284,11 @@ class JetstreamHome implements Home {
     try {
       return await work(session)
     } catch (error) {
+      if (isOutOfSpace(error)) {
+        this.fullUntil = now() + fullMs
+        const reason = `the stream ${this.stream} is full (${(error as Error).message}): raise its limit in NATS, or wait until expired keys are purged`
+        throw new Error(reason, { cause: error })
+      }
       // This recreates the stream if it was deleted.
       this.link.recheck(session)
       if ((error as Error).message !== notEnabled) throw error
@@ -260,11 +298,11 @@ class JetstreamHome implements Home {
   }
 
   /** Converts a stream message. Returns undefined for the home's descriptor and other programs' messages. */
-  private newsOf({ subject, bytes, revision, at, pending }: StreamMessage): HomeNews | undefined {
+  private newsOf({ subject, entry, at, pending }: StreamMessage): HomeNews | undefined {
     const { prefix } = this
+    const { bytes, revision } = entry
     const id = subject.slice(prefix.length + 2)
-    if (subject.startsWith('k.', prefix.length))
-      return { type: 'entry', key: id, entry: { revision, bytes }, pending }
+    if (subject.startsWith('k.', prefix.length)) return { type: 'entry', key: id, entry, pending }
     if (subject.startsWith('h.', prefix.length))
       return { type: 'beat', host: id, text: Buffer.from(bytes).toString(), revision, at, pending }
     return undefined

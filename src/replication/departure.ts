@@ -9,13 +9,12 @@
 
 import type { Millis } from '../base/units.js'
 import type { WriteSubscription } from './home.js'
+import { shortAwayMs } from './hosts.js'
 import type { Session, SessionParts } from './session.js'
 
 const pollMs: Millis = 10
 /** While the home is unreachable, a departing host tries to connect this often. */
 const reconnectEveryMs: Millis = 100
-/** A host that keeps running after its sign-off must not count as gone between two heartbeats. */
-const awayMsMin: Millis = 10_000
 const never = Number.POSITIVE_INFINITY
 
 export class Departure {
@@ -86,14 +85,12 @@ export class Departure {
   }
 
   private async signOff(until: Millis, isWanted: () => boolean): Promise<boolean> {
-    const { progress, forgetAfterMs, hostAwayMs } = this.parts
+    const { progress } = this.parts
     const { session } = this
     if (progress.isSignedOff) return true
     await this.poll(() => session.hasMergedAll || session.phase === 'closed', until)
     if (!(await this.roundTrip(until)) || !isWanted() || progress.isSearching) return false
-    // No later deletion is purged before `forgetAfterMs` anyway, and an earlier return needs no full
-    // download.
-    progress.signOff(Math.min(hostAwayMs, Math.max(awayMsMin, forgetAfterMs)))
+    progress.signOff(shortAwayMs(this.parts))
     await progress.save()
     return progress.saved.awayMs !== undefined && this.roundTrip(until)
   }

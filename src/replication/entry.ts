@@ -9,6 +9,7 @@
 import { hash } from 'node:crypto'
 import { Malformed, onlyMalformed, Reader, Writer } from '../base/bytes.js'
 import { crc32 } from '../base/crc.js'
+import type { Millis } from '../base/units.js'
 import { withPlace } from '../core/versions/mode.js'
 import type { Sibling, StoredObject, Timestamp } from '../core/versions/object.js'
 import { decodeObject, encodeObject } from '../core/versions/object-codec.js'
@@ -22,6 +23,8 @@ const scratch = new Writer(scratchBytes)
 export interface KeyedObject {
   readonly key: HomedKey
   readonly object: StoredObject
+  /** The home stores this beside the entry's bytes (lifetime.ts). */
+  readonly lastExpiry?: Millis | undefined
 }
 
 export function homeKeyOf(key: HomedKey): HomeKey {

@@ -8,18 +8,18 @@
 import { isErrorCode, RingspunError, withRemedy } from '../base/errors.js'
 import { backOff } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
-import type { Home, HomeNews, HomeWatch, LocalCopies, Revision } from './home.js'
+import type { Home, HomeNews, LocalCopies, Revision } from './home.js'
 import { parseHeartbeat } from './hosts.js'
 import type { ReplicatorParts } from './parts.js'
 import type { Progress } from './progress.js'
 import { homeText, type Identity, newIdentity, parseHomeText } from './record.js'
 import { type ReplicatorClock, withTimeout } from './timing.js'
+import { openWatch, readUntil, silentMsMax } from './watches.js'
 
 type HeartbeatNews = Extract<HomeNews, { type: 'beat' }>
 type HandshakeParts = ReplicatorParts & { readonly progress: Readonly<Progress> }
 
 const triesMax = 5
-const silentMsMax: Millis = 2_000
 
 export interface HandshakeResult {
   readonly revision: Revision
@@ -95,66 +95,8 @@ async function nextHeartbeat(
   after: Revision,
   matches = (news: HeartbeatNews) => news.host === parts.host,
 ): Promise<HeartbeatNews | undefined> {
-  const { home, clock } = parts
-  let receivedAt = clock.now()
-  let found: HeartbeatNews | undefined
-  let isOver = false
-  let end = () => {}
-  const ended = new Promise<void>((resolve) => {
-    end = () => {
-      isOver = true
-      resolve()
-    }
-  })
-  const watch = await openWatch(home, clock, after, (news) => {
-    receivedAt = clock.now()
-    if (news.type === 'beat' && matches(news)) found ??= news
-    if (found !== undefined || news.pending === 0) end()
-  })
-  const checkTimeout = () => {
-    if (isOver) return
-    const silentMs = clock.now() - receivedAt
-    if (silentMs >= silentMsMax) end()
-    else clock.after(Math.max(1, silentMsMax - silentMs), checkTimeout)
-  }
-  if (watch.isAtEnd) end()
-  checkTimeout()
-  await ended
-  watch.close()
-  return found
-}
-
-/** Opens a watch with a timeout. A watch that opens after the timeout is closed, and delivers nothing. */
-export async function openWatch(
-  home: Home,
-  clock: ReplicatorClock,
-  after: Revision,
-  onNews: (news: HomeNews) => void | Promise<void>,
-  interrupted: () => void = () => {},
-): Promise<HomeWatch> {
-  let isOver = false
-  const opening = home.watch(
-    after,
-    (news) => (isOver ? undefined : onNews(news)),
-    () => isOver || interrupted(),
-  )
-  try {
-    const watch = await withTimeout(clock, 'a watch', () => opening)
-    return {
-      isAtEnd: watch.isAtEnd === true,
-      close() {
-        isOver = true
-        watch.close()
-      },
-    }
-  } catch (error) {
-    isOver = true
-    opening.then(
-      (watch) => watch.close(),
-      () => {},
-    )
-    throw error
-  }
+  const found = await readUntil(parts, after, (news) => news.type === 'beat' && matches(news))
+  return found as HeartbeatNews | undefined
 }
 
 // Joining: checks whether a home is the one that the data directory belongs to.

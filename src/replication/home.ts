@@ -19,6 +19,19 @@ export type Revision = number
 export interface HomeEntry {
   readonly revision: Revision
   readonly bytes: Uint8Array
+  /** The `lastExpiry` that was passed to `put`. */
+  readonly lastExpiry?: Millis | undefined
+}
+
+/** The size of a home. */
+export interface HomeUsage {
+  readonly bytes: number
+  /** The number of entries and heartbeats. */
+  readonly entries: number
+  /** True if the home has refused a write of this host for lack of space in the last few seconds. */
+  readonly isFull: boolean
+  /** The time on the home's clock. Without it, a full home is not purged. */
+  readonly at?: Millis | undefined
 }
 
 /**
@@ -70,8 +83,12 @@ export interface Home {
    */
   join(proposed: string, patienceMs?: Millis): Promise<string>
 
-  /** Stores an entry if the key's latest revision is `expected`. Pass 0 if the key should have no entry. */
-  put(key: HomeKey, bytes: Uint8Array, expected: Revision): Promise<Revision | 'changed'>
+  /**
+   * Stores an entry if the key's latest revision is `expected`. Pass 0 if the key should have no entry.
+   * `lastExpiry` is the time by which all versions of the key expire. If the home does not return it with the
+   * entry, expired keys are retained like deleted ones.
+   */
+  put(key: HomeKey, bytes: Uint8Array, expected: Revision, lastExpiry?: Millis): Promise<Revision | 'changed'>
 
   /**
    * Exact buckets and locks need this method. By returning, it promises that the home never accepts two puts
@@ -103,6 +120,9 @@ export interface Home {
    * passes `host`, under which watches must deliver the heartbeat: 1 to 32 of the characters A-Z a-z 0-9 _ -.
    */
   beat(text: string, expected: Revision, host?: string): Promise<Revision | 'changed'>
+
+  /** Reports the home's size. It is called every few seconds. */
+  usage?(): Promise<HomeUsage>
 
   close(): Promise<void>
 }

@@ -8,7 +8,7 @@
 import type { Millis } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
 import { clockTimestamp } from '../core/versions/timestamp.js'
-import type { HomeKey, Revision } from './home.js'
+import type { HomeKey, HomeNews, Revision } from './home.js'
 
 /** The content of a heartbeat. */
 export interface Heartbeat {
@@ -23,8 +23,18 @@ export interface Heartbeat {
   readonly through: Timestamp
   /** True if the home had lost the last heartbeat that this host knew, meaning that it was rolled back. */
   readonly isAfterLoss: boolean
-  /** Set if the host has signed off. If no heartbeat follows, the others wait for it only this long. */
+  /**
+   * Set if the host has signed off, or has never been ready. If no heartbeat follows, the others wait for it
+   * only this long.
+   */
   readonly awayMs?: Millis | undefined
+  /**
+   * Set if the host has never been ready. Its download started at this revision, so it needs no earlier
+   * tombstone. 0 stands for the revision of this heartbeat.
+   */
+  readonly startedAt?: Revision | undefined
+  /** True if the host takes a share of the expired entries. Earlier releases do not. */
+  readonly purgesExpired?: boolean | undefined
 }
 
 export function parseHeartbeat(text: string): Heartbeat | undefined {
@@ -36,7 +46,11 @@ export function parseHeartbeat(text: string): Heartbeat | undefined {
     const position = countOf(found.position)
     const through = countOf(found.through)
     const awayMs = countOf(found.awayMs) || undefined
-    return { directory, life, sent, position, through, isAfterLoss: isAfterLoss === true, awayMs }
+    return {
+      ...{ directory, life, sent, position, through, isAfterLoss: isAfterLoss === true, awayMs },
+      startedAt: found.startedAt === undefined ? undefined : countOf(found.startedAt),
+      purgesExpired: found.purgesExpired === true || undefined,
+    }
   } catch {
     return undefined
   }
@@ -57,12 +71,36 @@ export interface HostSeen {
 
 /** Hosts that have sent a heartbeat within this time share the work of purging. */
 const presentMs: Millis = 60_000
+/** The same for expired entries, which must not wait for a host that has crashed. */
+const activeMs: Millis = 5_000
+/** A host that keeps running must not count as gone between two heartbeats. */
+const awayMsMin: Millis = 10_000
 
 export class Hosts {
   private readonly seen = new Map<string, HostSeen>()
+  /** When each host last offered to purge expired entries. */
+  private readonly purgers = new Map<string, Millis>()
 
   constructor(known: readonly HostSeen[]) {
     for (const each of known) this.seen.set(each.host, each)
+  }
+
+  /** Records a heartbeat from a watch. `beat` is undefined if its text is corrupt. */
+  received({ host, revision, at }: Extract<HomeNews, { type: 'beat' }>, beat: Heartbeat | undefined): void {
+    const needsNoneUpTo = beat?.startedAt === 0 ? revision - 1 : (beat?.startedAt ?? 0)
+    this.recordHeartbeat(host, Math.max(beat?.position ?? 0, needsNoneUpTo), revision, at, beat?.awayMs)
+    if (beat?.purgesExpired) this.purgers.set(host, at)
+    else this.purgers.delete(host)
+  }
+
+  lastSeenAt(host: string): Millis {
+    return this.seen.get(host)?.at ?? 0
+  }
+
+  /** Records a position that the host cannot announce. */
+  advance(host: string, position: Revision): void {
+    const seen = this.seen.get(host)
+    if (seen !== undefined && position > seen.position) this.seen.set(host, { ...seen, position })
   }
 
   /**
@@ -97,6 +135,12 @@ export class Hosts {
     return least === Number.POSITIVE_INFINITY ? 0 : least
   }
 
+  /** Among the hosts that have not received this revision, returns the one that has been silent longest. */
+  missing(revision: Revision, at: Millis, hostAwayMs: Millis): string | undefined {
+    const behind = this.list(at, hostAwayMs).filter(({ position }) => position < revision)
+    return behind.sort((a, b) => a.at - b.at)[0]?.host
+  }
+
   /**
    * Returns a test for the keys that `host` must purge. Each key belongs to one of the hosts that are online.
    */
@@ -104,8 +148,13 @@ export class Hosts {
     const present = this.list(at, presentMs)
       .filter((each) => each.awayMs === undefined)
       .map((each) => each.host)
-    present.sort()
-    return (key) => present[(key.charCodeAt(0) + 31 * key.charCodeAt(1)) % present.length] === host
+    return shareAmong(present, host)
+  }
+
+  /** Like `shareOf`, for expired entries. */
+  expiredShareOf(host: string, at: Millis): (key: HomeKey) => boolean {
+    for (const [each, offeredAt] of this.purgers) if (at - offeredAt >= activeMs) this.purgers.delete(each)
+    return shareAmong([...new Set([host, ...this.purgers.keys()])], host)
   }
 
   /** Lists the hosts, except those that have been offline for so long that they must resynchronize. */
@@ -114,6 +163,19 @@ export class Hosts {
       (each) => at - each.at < Math.min(hostAwayMs, each.awayMs ?? hostAwayMs),
     )
   }
+}
+
+function shareAmong(hosts: string[], host: string): (key: HomeKey) => boolean {
+  hosts.sort()
+  return (key) => hosts[(key.charCodeAt(0) + 31 * key.charCodeAt(1)) % hosts.length] === host
+}
+
+/**
+ * Returns the `awayMs` of a host that may never return. No later deletion is purged before `forgetAfterMs`
+ * anyway, and an earlier return needs no full download.
+ */
+export function shortAwayMs(times: { readonly forgetAfterMs: Millis; readonly hostAwayMs: Millis }): Millis {
+  return Math.min(times.hostAwayMs, Math.max(awayMsMin, times.forgetAfterMs))
 }
 
 // Tracks how long the home has had this host's versions. That determines which tombstones the host must keep,

@@ -2,7 +2,8 @@
 //
 // THE RULE: whenever the home shows a host less than that host has, the host must upload the difference. A
 // home may accept two puts for one revision, or lose entries, and still no write is lost: some host has the
-// write, and will see that the home is missing it.
+// write, and will see that the home is missing it. An expired object is exempt while the home has no
+// entry for it to replace.
 
 import type { Millis } from '../base/units.js'
 import { conflictsOf } from '../core/versions/mode.js'
@@ -12,9 +13,9 @@ import { encodeEntry, homeKeyOf, type KeyedObject, leastTimestamp, readEntry, ve
 import { isExactName } from './exact-names.js'
 import type { HomedKey, HomeKey, Revision } from './home.js'
 import type { KnownEntry } from './known-entries.js'
+import { deathOf, graceOf, hasTombstone, lastExpiryOf } from './lifetime.js'
 import { OwnPuts } from './own-puts.js'
 import type { ReplicatorParts } from './parts.js'
-import { deathOf } from './purger.js'
 import { withoutPurged } from './resynchronization.js'
 import { withTimeout } from './timing.js'
 
@@ -35,12 +36,19 @@ const mergeMsMax: Millis = 5_000
 const othersFirstMs: Millis = 20
 const othersFirstRandomMs: Millis = 80
 
+interface SyncParts extends ReplicatorParts {
+  /** Returns the latest known time on the home's clock. */
+  readonly homeTime: () => Millis
+  /** Whether the home may be missing versions of any age, as after a rollback. */
+  readonly isRefilling: () => boolean
+}
+
 export class KeySync {
   /** Set while this host is resynchronizing after a long absence (resynchronization.ts). */
   renewSince: Timestamp | undefined
   readonly ownPuts: OwnPuts
 
-  constructor(private readonly parts: ReplicatorParts) {
+  constructor(private readonly parts: SyncParts) {
     this.ownPuts = new OwnPuts(parts.home, parts.clock)
   }
 
@@ -54,23 +62,41 @@ export class KeySync {
     if (object === undefined) return 'uploaded'
     const versions = versionsOf(object)
     if (before?.versions === versions) return 'uploaded'
+    if (before === undefined && this.mayBePurged(key, object)) return mustFetch ? 'uploaded' : 'fetch'
     // An exact key is always merged with its entry first, so that an upload never takes a decision back.
     if (!mustFetch && before !== undefined && (isExactName(key) || !hasSeen(object, before))) return 'fetch'
     const bytes = encodeEntry(key, object)
     if (bytes.length > home.entryBytesMax) return 'too-large'
     if (this.ownPuts.bytesInFlight >= sentBytesMax) return 'full'
     const name = before?.name ?? homeKeyOf(key)
-    const response = await this.ownPuts.put(
-      name,
-      { key, bytes, diesAt: deathOf(object) },
-      before?.revision ?? 0,
-    )
+    const lastExpiry = this.lastExpiryFor(key, object, before)
+    const put = { key, bytes, diesAt: deathOf(object), isDeleted: hasTombstone(object) }
+    const response = await this.ownPuts.put(name, put, before?.revision ?? 0, lastExpiry)
     const now = known.get(key)
     if (response === 'changed') return now === before ? 'fetch' : 'again'
     // Ignore a late response: the watch has delivered a newer entry, which may be missing these versions.
     if (response > (now?.revision ?? 0))
-      known.set(key, { name, revision: response, versions, clock: object.clock })
+      known.set(key, { name, revision: response, versions, clock: object.clock, lastExpiry })
     return 'uploaded'
+  }
+
+  /** Returns the `lastExpiry` for a put. During a refill, the home does not show what the put replaces. */
+  lastExpiryFor(
+    key: HomedKey,
+    object: StoredObject,
+    replaced: Pick<KnownEntry, 'lastExpiry'> | undefined,
+  ): Millis | undefined {
+    const { isRetained, isRefilling } = this.parts
+    const lastExpiry = lastExpiryOf(object, replaced)
+    return lastExpiry === undefined || isRetained?.(key) || isRefilling() ? undefined : lastExpiry
+  }
+
+  /** Whether the object has expired, so that a purge may be the reason why the home has no entry for it. */
+  mayBePurged(key: HomedKey, object: StoredObject | undefined): boolean {
+    const { isRetained, homeTime, clock } = this.parts
+    if (object === undefined || hasTombstone(object) || isRetained?.(key)) return false
+    // The last heartbeat's time lags behind the clock of the host that purges.
+    return deathOf(object) + graceOf(this.parts) / 2 <= Math.min(homeTime(), clock.wall())
   }
 
   /**
@@ -86,7 +112,7 @@ export class KeySync {
       known.delete(key)
       return Number.POSITIVE_INFINITY
     }
-    const { revision } = entry
+    const { revision, lastExpiry } = entry
     const remote = readEntry(entry.bytes)
     if (remote?.key !== key) {
       // The entry is corrupt in the home. The next put replaces it.
@@ -98,7 +124,13 @@ export class KeySync {
     // If the entry is older than the known one, either the response is late or the home was rolled back. The
     // next put will reveal which.
     const isEarlier = revision < (known.get(key)?.revision ?? 0)
-    known.set(key, { name, revision, versions: isEarlier ? '' : versions, clock: remote.object.clock })
+    known.set(key, {
+      name,
+      revision,
+      versions: isEarlier ? '' : versions,
+      clock: remote.object.clock,
+      lastExpiry,
+    })
     return this.needsUpload(versions, merged) ? leastTimestamp(merged) : Number.POSITIVE_INFINITY
   }
 
@@ -115,7 +147,7 @@ export class KeySync {
   async receive(
     name: HomeKey,
     revision: Revision,
-    { key, object }: KeyedObject,
+    { key, object, lastExpiry }: KeyedObject,
     isForced = false,
   ): Promise<void> {
     const { clock, unsent, known } = this.parts
@@ -128,7 +160,7 @@ export class KeySync {
     known.postpone(key, clock.now() + mergeMsMax)
     const merged = await this.merge(key, object)
     if (revision > (known.get(key)?.revision ?? 0))
-      known.set(key, { name, revision, versions, clock: object.clock })
+      known.set(key, { name, revision, versions, clock: object.clock, lastExpiry })
     const due = clock.now() + this.othersFirst()
     known.postpone(key, due)
     if (this.needsUpload(versions, merged))
@@ -157,6 +189,7 @@ export class KeySync {
   async drop(key: HomedKey, since: Timestamp): Promise<void> {
     const { local, nextDot } = this.parts
     const held = await local.read(key)
+    if (this.mayBePurged(key, held)) return
     const rest = held && withoutPurged(held, undefined, since, nextDot)
     if (rest !== undefined) await local.merge(key, rest)
   }

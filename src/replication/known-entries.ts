@@ -20,6 +20,7 @@ export interface KnownEntry {
   readonly versions: string
   /** The version clock of the entry's object. */
   readonly clock: VersionVector
+  readonly lastExpiry?: Millis | undefined
 }
 
 export class KnownEntries {

@@ -13,6 +13,7 @@ interface OwnPut {
   readonly bytes: Uint8Array
   /** When the object's last value is deleted or expires. */
   readonly diesAt: Millis
+  readonly isDeleted?: boolean | undefined
 }
 
 interface Sent extends OwnPut {
@@ -44,15 +45,31 @@ export class OwnPuts {
   ) {}
 
   /** Calls `Home.put`. Its response may be lost, so delivery by the watch also confirms the put. */
-  put(name: HomeKey, { key, bytes, diesAt }: OwnPut, expected: Revision): Promise<Revision | 'changed'> {
+  put(
+    name: HomeKey,
+    { key, bytes, diesAt, isDeleted }: OwnPut,
+    expected: Revision,
+    lastExpiry?: Millis,
+  ): Promise<Revision | 'changed'> {
     return new Promise((resolve, reject) => {
       const at = this.clock.now()
-      const sent: Sent = { name, key, bytes, diesAt, at, isOver: false, revision: 0, resolve, reject }
+      const sent: Sent = {
+        name,
+        key,
+        bytes,
+        diesAt,
+        isDeleted,
+        at,
+        isOver: false,
+        revision: 0,
+        resolve,
+        reject,
+      }
       this.sent.delete(name)
       this.sent.set(name, sent)
       this.bytesInFlight += bytes.length
       this.scheduleCheck()
-      this.home.put(name, bytes, expected).then(
+      this.home.put(name, bytes, expected, lastExpiry).then(
         (response) => this.acknowledged(sent, response),
         (error: unknown) => this.failed(sent, error),
       )

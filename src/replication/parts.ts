@@ -13,7 +13,7 @@
 
 import type { Millis } from '../base/units.js'
 import type { Dot } from '../core/versions/object.js'
-import type { Home, LocalCopies } from './home.js'
+import type { Home, HomedKey, LocalCopies } from './home.js'
 import type { Hosts } from './hosts.js'
 import type { KnownEntries } from './known-entries.js'
 import type { HostRecord } from './record.js'
@@ -43,6 +43,8 @@ export interface ReplicatorOptions {
   readonly forgetAfterMs: Millis
   readonly hostAwayMs: Millis
   readonly join: boolean
+  /** Whether every host must receive the key's entries, even after they have expired. */
+  readonly isRetained?: (key: HomedKey) => boolean
 }
 
 export interface ReplicatorParts extends ReplicatorOptions {

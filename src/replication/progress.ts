@@ -9,9 +9,10 @@ import type { Millis } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
 import { clockTimestamp } from '../core/versions/timestamp.js'
 import type { Revision } from './home.js'
-import { type Heartbeat, Proofs } from './hosts.js'
+import { type Heartbeat, Proofs, shortAwayMs } from './hosts.js'
 import type { KeySync } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
+import type { Purger } from './purger.js'
 import type { Receiver } from './receiver.js'
 import type { HostRecord, Identity } from './record.js'
 import type { SessionObserver } from './session-observer.js'
@@ -23,6 +24,7 @@ const saveEveryMs: Millis = 30_000
 interface ProgressParts extends ReplicatorParts {
   readonly sync: KeySync
   readonly receiver: Receiver
+  readonly purger: Purger
   readonly scans: UnsentScans
   readonly wallWindow: WallWindow
 }
@@ -43,6 +45,11 @@ export class Progress {
   readonly proofs: Proofs
   /** True until the directory has caught up with its home for the first time. */
   isIncomplete: boolean
+  /**
+   * Set while a directory that started empty has never been ready. All its versions with earlier timestamps
+   * came from the home. The other hosts do not wait for such a directory, so it resynchronizes if it returns.
+   */
+  emptyAt: Timestamp | undefined
   /** True while no application uses this host, and the home has all its writes (departure.ts). */
   isSignedOff = false
   /** Set from a sign-off until the home has stored an ordinary heartbeat again. */
@@ -107,6 +114,20 @@ export class Progress {
     this.isIncomplete = true
   }
 
+  /** Records that the directory has no version of its own with a timestamp before this one. */
+  startedEmpty(stamp: Timestamp): void {
+    assert(this.isIncomplete, 'a directory that has been ready may have versions of its own')
+    this.emptyAt = stamp
+    this.proven = stamp
+    this.awayMs = shortAwayMs(this.parts)
+  }
+
+  /** Records that the home may be missing any version of this host, so none may be dropped. */
+  mustUploadAll(): void {
+    this.emptyAt = undefined
+    this.parts.sync.renewSince = undefined
+  }
+
   /** Records that the home has all writes of the earlier runs. */
   resumedDrained(): void {
     assert(this.saved.isDrained === true, 'only a drained directory skips the search for unsent keys')
@@ -119,7 +140,7 @@ export class Progress {
     assert(settled <= this.beat, 'a session resumes no later than the last heartbeat of the previous one')
     this.beat = revision
     this.beatAt = at
-    if (!this.isSignedOff) this.awayMs = undefined
+    if (!this.isSignedOff && this.emptyAt === undefined) this.awayMs = undefined
   }
 
   /** Records that the home has stored a heartbeat under this host's name. */
@@ -145,6 +166,7 @@ export class Progress {
   completed(): void {
     assert(this.isIncomplete && this.beat > 0, 'a directory becomes complete once, after a handshake')
     this.isIncomplete = false
+    this.emptyAt = undefined
   }
 
   signOff(awayMs: Millis): void {
@@ -164,10 +186,11 @@ export class Progress {
   }
 
   private get record(): HostRecord {
-    const { clock, receiver, sync, hosts, hostAwayMs } = this.parts
+    const { clock, receiver, sync, hosts, hostAwayMs, purger } = this.parts
     const { set, secret } = this.identity
     const { beat, beatAt, comparedAt, directory, proven, proofs } = this
     const exact = this.observer?.checkpoint
+    const renewSince = sync.renewSince ?? this.emptyAt
     return {
       set,
       secret,
@@ -178,12 +201,13 @@ export class Progress {
       savedAt: clock.wall(),
       directory,
       comparedAt,
-      ...(sync.renewSince !== undefined && { renewSince: sync.renewSince }),
+      ...(renewSince !== undefined && { renewSince }),
       hosts: hosts.list(beatAt, hostAwayMs),
       proofs: proofs.list,
       ...(exact !== undefined && { exact }),
       ...(this.isIncomplete && { isIncomplete: true }),
       ...(this.awayMs !== undefined && { awayMs: this.awayMs }),
+      ...(purger.hasExpiring && { hasExpiring: true }),
       // `through` is 0 if the home has turned out to be missing entries since the sign-off.
       ...(this.isSignedOff && this.through > 0 && { isDrained: true }),
     }

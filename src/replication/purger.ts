@@ -1,134 +1,199 @@
 // Purges dead entries from the home: those whose values are all deleted or expired. If an entry were purged
-// too early, a host that has an older value and has not received the deletion would resurrect that value.
+// too early, a host that has an older value and has not received the entry would resurrect that value.
 //
-// An entry is therefore purged only once every host has received it, and it has been dead for `forgetAfterMs`
-// on both this host's clock and the home's. The hosts divide the work among themselves. A reconciliation
-// finds whatever one of them leaves behind.
+// - An expired entry is purged soon after its `lastExpiry` (lifetime.ts), whichever hosts have received it.
+// - Any other dead entry is purged once it has been dead for `forgetAfterMs`, and every host has received it.
 //
-// If there are more entries than fit in memory, the purger keeps those that die first. It asks for a
-// reconciliation when the first of the others is due.
+// Those times must have passed on both this host's clock and the home's. The hosts divide the work among
+// themselves. The session's watch reports most entries, and a *sweep* reads the home to find the others.
 
 import type { Millis } from '../base/units.js'
-import type { StoredObject } from '../core/versions/object.js'
-import { timestampMillis } from '../core/versions/timestamp.js'
-import type { HomeKey, Revision } from './home.js'
+import { readEntry } from './entry.js'
+import type { HomeKey, HomeNews, HomeUsage, Revision } from './home.js'
+import { parseHeartbeat } from './hosts.js'
+import { deathOf, graceOf, hasTombstone } from './lifetime.js'
 import type { ReplicatorParts } from './parts.js'
+import { PurgeQueue, type Queued } from './purge-queue.js'
 import { withTimeout } from './timing.js'
+import { readUntil } from './watches.js'
 
-const entriesMax = 131_072
-/** The share of the entries that stay when there are too many. */
-const keptShare = 0.75
-/**
- * A reconciliation reads the whole home, so the purger asks for one only when this share of its table is
- * left.
- */
-const refillShare = 0.125
-const refillEveryMs: Millis = 600_000
 const never = Number.POSITIVE_INFINITY
-const inFlightMax = 256
-
-interface Dead {
-  readonly revision: Revision
-  /** When the entry's last value was deleted or expires. */
-  readonly diesAt: Millis
-  /** When the entry was received, on the monotonic clock. */
-  readonly receivedAt: Millis
-}
+const inFlightMax = 32
+/** A host remembers another host's expired entries for this long, and takes over if that host stops. */
+const takeoverMs: Millis = 15_000
+const usageEveryMs: Millis = 5_000
+/** A sweep is followed by a pause of at least this length, and of several times its own duration. */
+const sweepPauseMs: Millis = 10_000
+const sweepPauseFactor = 4
+/** A sweep yields after this many entries, so that it does not crowd out other responses of the home. */
+const sweepBatch = 256
 
 export class Purger {
-  private readonly dead = new Map<HomeKey, Dead>()
-  /** Entries that die at this time or later may be missing from `dead`. */
-  private horizon: Millis = never
-  /** No tracked entry dies before this time. */
-  private earliest: Millis = never
-  private inFlight = 0
+  /** The home's last report of its size. */
+  usage: HomeUsage | undefined
+  /** The host that has not received an entry that is otherwise due. */
+  heldBackBy: string | undefined
+  /** The queues are separate, so that entries that wait for an offline host do not displace the others. */
+  private readonly expiring = new PurgeQueue()
+  private readonly retained = new PurgeQueue()
+  /** The purges that may start before the next tick, last first. */
+  private due: (readonly [PurgeQueue, HomeKey, Queued])[] = []
+  private readonly inFlight = new Set<Queued>()
+  /** True until a sweep has found the entries that an earlier run or a full queue has left out. */
+  private needsSweep: boolean
+  private sweepAt: Millis = 0
+  private usageAt: Millis = 0
+  private rollbacks = 0
 
-  constructor(private readonly parts: ReplicatorParts) {}
+  constructor(private readonly parts: ReplicatorParts) {
+    this.needsSweep = parts.record?.hasExpiring === true
+  }
 
   /** True if the home has more dead or expiring entries than this host can track. */
   get isOverfull(): boolean {
-    return this.horizon < never
+    return Math.min(this.expiring.horizon, this.retained.horizon) < never
   }
 
-  /** Records an entry from the watch. `diesAt` is the result of `deathOf` for its object. */
-  track(key: HomeKey, revision: Revision, diesAt: Millis): void {
-    this.dead.delete(key)
-    if (diesAt >= this.horizon) return
-    this.dead.set(key, { revision, diesAt, receivedAt: this.parts.clock.now() })
-    this.earliest = Math.min(this.earliest, diesAt)
-    if (this.dead.size > entriesMax) this.dropLatest()
+  /** True if the next run must search the home for expiring entries. */
+  get hasExpiring(): boolean {
+    return this.needsSweep || this.expiring.entries.size > 0 || this.expiring.horizon < never
   }
 
-  private dropLatest(): void {
-    const deaths = Float64Array.from(this.dead.values(), ({ diesAt }) => diesAt).sort()
-    const kept = Math.floor(entriesMax * keptShare)
-    const cut = deaths[kept] as Millis
-    // Any number of keys may have the same expiry.
-    let ties = kept - deaths.indexOf(cut)
-    for (const [key, { diesAt }] of this.dead)
-      if (diesAt > cut || (diesAt === cut && ties-- <= 0)) this.dead.delete(key)
-    this.horizon = cut
-  }
-
-  /** Whether untracked entries are due, and there is room for them. Both times are on the home's clock. */
-  needsRefill(at: Millis, reconciledAt: Millis): boolean {
-    const { forgetAfterMs } = this.parts
-    if (!this.isOverfull || at - reconciledAt < Math.min(refillEveryMs, forgetAfterMs)) return false
-    return this.horizon <= at - forgetAfterMs && this.dead.size <= entriesMax * refillShare
+  /** Records an entry. `diesAt` is the result of `deathOf`. Pass no `lastExpiry` for a tombstone. */
+  track(key: HomeKey, revision: Revision, diesAt: Millis, lastExpiry: Millis = never): void {
+    const { parts, expiring, retained } = this
+    const receivedAt = parts.clock.now()
+    const dueAt = diesAt + parts.forgetAfterMs
+    expiring.entries.delete(key)
+    retained.entries.delete(key)
+    if (lastExpiry < diesAt || lastExpiry >= dueAt) retained.add(key, { revision, dueAt, receivedAt })
+    else expiring.add(key, { revision, dueAt: lastExpiry + graceOf(parts), receivedAt })
   }
 
   /** Called when the home starts to redeliver all entries, including dead ones that did not fit before. */
   restartTracking(): void {
-    this.horizon = never
+    this.expiring.horizon = never
+    this.retained.horizon = never
   }
 
   /** Discards all tracked entries, because the home was rolled back. */
   clear(): void {
-    this.dead.clear()
+    this.rollbacks++
+    this.expiring.entries.clear()
+    this.retained.entries.clear()
     this.restartTracking()
   }
 
   /**
-   * Purges the entries that are due. Call this every second while the host is caught up. `at` is the time on
-   * the home's clock.
+   * Call this every second. `at` is the time on the home's clock, or undefined unless the host is caught up.
+   * `merged` is the revision up to which it has merged all entries. Never rejects.
    */
-  purgeDue(at: Millis): void {
-    const { hosts, host, clock, forgetAfterMs, hostAwayMs, transitMsMax } = this.parts
-    const diedBefore = Math.min(at, clock.wall()) - forgetAfterMs
-    if (this.earliest > diedBefore) return
+  async tick(at: Millis | undefined, merged: Revision): Promise<void> {
+    const { hosts, host } = this.parts
+    this.due = []
+    if (at !== undefined) {
+      this.purgeDue(at)
+      this.needsSweep ||= this.needsRefill(at)
+      if (this.needsSweep) void this.sweep()
+    }
+    const usage = await this.readUsage()
+    // A full home refuses heartbeats, so no host has a session until something is purged.
+    if (at !== undefined || !usage?.isFull || usage.at === undefined || !(await this.sweep())) return
+    hosts.advance(host, merged)
+    this.purgeDue(usage.at, true)
+  }
+
+  /** Whether untracked entries are due, and there is room for them. */
+  needsRefill(at: Millis): boolean {
+    return this.expiring.needsRefill(at) || this.retained.needsRefill(at)
+  }
+
+  /** Purges this host's share of the entries that are due, or all of them. */
+  purgeDue(at: Millis, takesAll = false): void {
+    const { hosts, host, clock, hostAwayMs, transitMsMax } = this.parts
+    const { expiring, retained } = this
+    const [time, now] = [Math.min(at, clock.wall()), clock.now()]
+    const [ownsExpired, ownsRetained] = [hosts.expiredShareOf(host, at), hosts.shareOf(host, at)]
     const receivedByAll = hosts.receivedByAll(at, hostAwayMs)
-    // A replica from before the deletion may still be in flight for this long.
-    const receivedBefore = clock.now() - transitMsMax
-    const isOwn = hosts.shareOf(host, at)
-    let earliest = never
-    for (const [key, { revision, diesAt, receivedAt }] of this.dead) {
-      if (diesAt < earliest) earliest = diesAt
-      if (diesAt > diedBefore || revision > receivedByAll || receivedAt > receivedBefore) continue
-      if (this.inFlight >= inFlightMax) return
-      this.dead.delete(key)
-      if (isOwn(key)) void this.purge(key, revision)
-    }
-    this.earliest = earliest
+    this.due = []
+    this.heldBackBy = undefined
+    expiring.forEachDue(time, (key, entry) => {
+      const overdueMs = time - entry.dueAt
+      const wasLeftBehind = overdueMs - (now - entry.receivedAt) > takeoverMs
+      if (takesAll || wasLeftBehind || ownsExpired(key)) this.due.push([expiring, key, entry])
+      else if (overdueMs > takeoverMs) expiring.entries.delete(key)
+    })
+    retained.forEachDue(time, (key, entry) => {
+      // A replica from before the deletion may still be in flight for this long.
+      if (now - entry.receivedAt < transitMsMax) return
+      if (entry.revision > receivedByAll) this.heldBackBy ??= hosts.missing(entry.revision, at, hostAwayMs)
+      else if (takesAll || ownsRetained(key)) this.due.push([retained, key, entry])
+      else retained.entries.delete(key)
+    })
+    this.due.reverse()
+    for (let running = this.inFlight.size; running < inFlightMax; running++) void this.purge()
   }
 
-  private async purge(key: HomeKey, revision: Revision): Promise<void> {
+  private async purge(): Promise<void> {
+    const { home, clock, pauses, failed } = this.parts
+    for (let next = this.due.pop(); next !== undefined; next = this.due.pop()) {
+      const [{ entries }, key, entry] = next
+      if (entries.get(key) !== entry || this.inFlight.has(entry)) continue
+      this.inFlight.add(entry)
+      try {
+        await withTimeout(clock, 'a purge', () => home.forget(key, entry.revision))
+        if (entries.get(key) === entry) entries.delete(key)
+      } catch (error) {
+        // The entry stays in its queue for the next tick.
+        this.due = []
+        if (!pauses.isOver) failed(error)
+      }
+      this.inFlight.delete(entry)
+    }
+  }
+
+  /** Resolves to undefined if it is too early for another report, or if the home gives none. */
+  private async readUsage(): Promise<HomeUsage | undefined> {
     const { home, clock } = this.parts
-    this.inFlight++
-    try {
-      await withTimeout(clock, 'a purge', () => home.forget(key, revision))
-    } catch {
-      // The next reconciliation will find the entry again.
-    }
-    this.inFlight--
+    if (clock.now() < this.usageAt) return undefined
+    this.usageAt = clock.now() + usageEveryMs
+    // The session reports an unreachable home.
+    const usage = await home.usage?.().catch(() => undefined)
+    this.usage = usage ?? this.usage
+    return usage
   }
-}
 
-/** Returns when the object's last value was deleted or expires, or Infinity if it has a permanent value. */
-export function deathOf({ siblings }: StoredObject): Millis {
-  let last = 0
-  for (const { deleted, stamp, expires } of siblings) {
-    if (!deleted && expires === 0) return Number.POSITIVE_INFINITY
-    last = Math.max(last, deleted ? timestampMillis(stamp) : expires)
+  /** Reads the home without merging anything. Resolves to false if it was too early, or did not finish. */
+  private async sweep(): Promise<boolean> {
+    const { clock, pauses, failed } = this.parts
+    const { rollbacks } = this
+    const startedAt = clock.now()
+    if (startedAt < this.sweepAt) return false
+    this.sweepAt = never
+    this.restartTracking()
+    let count = 0
+    const isLast = (news: HomeNews) => {
+      if (rollbacks === this.rollbacks) this.found(news)
+      return news.pending === 0
+    }
+    const pace = () => (++count % sweepBatch === 0 ? pauses.for(1) : undefined)
+    const last = await readUntil(this.parts, 0, isLast, pace).catch(failed)
+    this.sweepAt = clock.now() + Math.max(sweepPauseMs, sweepPauseFactor * (clock.now() - startedAt))
+    this.needsSweep = last === undefined || rollbacks !== this.rollbacks
+    return !this.needsSweep
   }
-  return last
+
+  /** Records the result of a sweep, unless the session's watch has delivered the same or a later one. */
+  private found(news: HomeNews): void {
+    const { hosts } = this.parts
+    if (news.type === 'beat') {
+      if (news.at > hosts.lastSeenAt(news.host)) hosts.received(news, parseHeartbeat(news.text))
+      return
+    }
+    const { key, entry } = news
+    const queued = this.expiring.entries.get(key) ?? this.retained.entries.get(key)
+    const object = entry.revision > (queued?.revision ?? 0) ? readEntry(entry.bytes)?.object : undefined
+    if (object !== undefined)
+      this.track(key, entry.revision, deathOf(object), hasTombstone(object) ? undefined : entry.lastExpiry)
+  }
 }

@@ -1,8 +1,8 @@
 // The receiver merges the entries that the watch delivers, many at a time, and tracks this host's position.
 //
-// Invariant: the position passes an entry only once it has been merged, or can never be merged because it is
-// corrupt or this host cannot store it. Waiting for such an entry would block all later ones. The next
-// reconciliation tries it again.
+// Invariant: the position passes an entry only once it has been merged, is not needed, or can never be merged
+// because it is corrupt or this host cannot store it. Waiting for such an entry would block all later ones.
+// The next reconciliation tries it again.
 
 import { RingspunError } from '../base/errors.js'
 import { backOff } from '../base/retry.js'
@@ -10,8 +10,9 @@ import type { Millis } from '../base/units.js'
 import { readEntry } from './entry.js'
 import { type HomedKey, type HomeEntry, type HomeKey, neverMerged, type Revision } from './home.js'
 import type { KeySync } from './key-sync.js'
+import { deathOf, hasTombstone } from './lifetime.js'
 import type { ReplicatorParts } from './parts.js'
-import { deathOf, type Purger } from './purger.js'
+import type { Purger } from './purger.js'
 import type { Reconciliation } from './reconciliation.js'
 import { WatchPosition } from './watch-position.js'
 
@@ -56,18 +57,32 @@ export class Receiver {
     const own = this.parts.sync.ownPuts.match(name, entry)
     if (own === undefined || this.reconciliation?.mergesAll) void this.merge(name, entry, merged)
     else {
-      this.note(name, entry.revision, own.key, own.diesAt)
+      this.note(name, entry, own.key, own.diesAt, own.isDeleted)
       merged()
     }
     return this.untilRoom()
   }
 
   /** Records a delivered entry. `diesAt` is when its last value is deleted or expires. */
-  private note(name: HomeKey, revision: Revision, key: HomedKey, diesAt: Millis): void {
+  private note(name: HomeKey, entry: HomeEntry, key: HomedKey, diesAt: Millis, isDeleted = false): void {
+    const { revision, lastExpiry } = entry
     // An older revision than the known one means that the home was rolled back and has grown again since.
     if (revision >= (this.undelivered.get(key) ?? 0)) this.undelivered.delete(key)
     this.reconciliation?.record(name, revision)
-    this.parts.purger.track(name, revision, diesAt)
+    this.parts.purger.track(name, revision, diesAt, isDeleted ? undefined : lastExpiry)
+  }
+
+  /**
+   * Whether an empty host can skip a dead entry. It has no older version, and needs the entry only to correct
+   * a home that is restored from a backup with a live one.
+   */
+  private isNeedless({ revision, lastExpiry }: HomeEntry, diesAt: Millis): boolean {
+    const { reconciliation } = this
+    const { forgetAfterMs, clock } = this.parts
+    if (reconciliation?.start === undefined || reconciliation.needsScan) return false
+    const { start } = reconciliation
+    const neededUntil = Math.min(lastExpiry ?? Number.POSITIVE_INFINITY, diesAt + forgetAfterMs)
+    return revision < start.revision && Math.max(diesAt, neededUntil) <= Math.min(start.at, clock.wall())
   }
 
   /** Returns a promise that resolves when there is room for the next entry, or undefined if it fits now. */
@@ -85,13 +100,16 @@ export class Receiver {
       failed(new Error(`the home has a corrupt entry, with revision ${entry.revision}`))
       return merged()
     }
-    this.note(name, entry.revision, remote.key, deathOf(remote.object))
+    const { key, object } = remote
+    const diesAt = deathOf(object)
+    this.note(name, entry, key, diesAt, hasTombstone(object))
+    if (this.isNeedless(entry, diesAt)) return merged()
     const isForced = this.reconciliation?.mergesAll === true
     this.merging++
     this.mergingBytes += entry.bytes.length
     for (let failures = 0; !pauses.isOver; failures++) {
       try {
-        await sync.receive(name, entry.revision, remote, isForced)
+        await sync.receive(name, entry.revision, { key, object, lastExpiry: entry.lastExpiry }, isForced)
         merged()
         break
       } catch (error) {

@@ -4,6 +4,7 @@
 // A reconciliation runs after the first handshake, when the home was rolled back, when a bucket is given a
 // home, and once a week.
 
+import type { Millis } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
 import type { HomeKey, Revision } from './home.js'
 import { NamedKeys } from './known-entries.js'
@@ -30,6 +31,8 @@ export class Reconciliation {
   mergesAll: boolean
   /** True if the host had no keys when it started to follow its writes. */
   wasEmpty = false
+  /** The heartbeat of the handshake after which the delivery started. */
+  start: { readonly revision: Revision; readonly at: Millis } | undefined
 
   constructor(
     /** The home may be missing versions from this timestamp on. Infinity if only unsent keys are missing. */

@@ -52,6 +52,8 @@ export interface HostRecord extends Identity {
   readonly awayMs?: Millis | undefined
   /** True if the home has every write of this directory, whatever `through` says. */
   readonly isDrained?: boolean | undefined
+  /** True if the home had expiring entries (purger.ts). The checksum omits it, as earlier releases do. */
+  readonly hasExpiring?: boolean | undefined
 }
 
 export function randomName(random: () => number): string {

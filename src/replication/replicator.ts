@@ -71,6 +71,8 @@ export class Replicator {
       if (hasResponded) session.phase = 'opening'
       this.subscription = local.follow(
         (key, stamp) => {
+          // The nodes also report the merges of a download.
+          if (stamp < (progress.emptyAt ?? 0)) return
           const now = clock.now()
           unsent.markUnsent(key, now, {
             stamp,
@@ -110,7 +112,8 @@ export class Replicator {
    * An empty host downloads everything, but need not search its own keys for any that the home is missing.
    */
   private startEmpty(): void {
-    const { receiver } = this.parts
+    const { receiver, progress, wallWindow } = this.parts
+    progress.startedEmpty(wallWindow.least)
     receiver.reconciliation ??= new Reconciliation(Number.POSITIVE_INFINITY)
     receiver.reconciliation.wasEmpty = true
   }
@@ -129,6 +132,7 @@ export class Replicator {
     scans.request(record.through)
     if (record.renewSince === undefined) return
     sync.renewSince = record.renewSince
+    if (record.isIncomplete) progress.startedEmpty(Math.min(record.renewSince, record.through))
     receiver.reconciliation = new Reconciliation(Number.POSITIVE_INFINITY)
   }
 
@@ -144,7 +148,8 @@ export class Replicator {
       await progress.saveIfDue()
       const { homeTime } = session
       if (homeTime !== undefined) this.parts.hosts.prune(homeTime, this.parts.hostAwayMs)
-      if (homeTime !== undefined && !progress.isSignedOff) purger.purgeDue(homeTime)
+      const mayPurge = session.isSteady && !progress.isSignedOff
+      void purger.tick(mayPurge ? homeTime : undefined, receiver.position.merged)
       this.keepTombstones()
     }
   }
@@ -194,11 +199,11 @@ export class Replicator {
    * the bucket's keys.
    */
   bucketJoined(): void {
-    const { receiver, session, sync, progress } = this.parts
+    const { receiver, session, progress } = this.parts
     const { reconciliation } = receiver
     // The bucket's existing keys were never in the home, so their absence does not mean that another host
     // deleted them.
-    sync.renewSince = undefined
+    progress.mustUploadAll()
     if (reconciliation === undefined || reconciliation.stage === 'scanning') {
       receiver.reconciliation = new Reconciliation(0, true)
       session.restart()
@@ -282,13 +287,17 @@ function newParts(options: ReplicatorOptions, failed: ReplicatorParts['failed'])
     hosts: new Hosts(record.hosts),
   }
   shared.known.latest = Math.max(record.position, record.beat)
-  const sync = new KeySync(shared)
+  const sync: KeySync = new KeySync({
+    ...shared,
+    homeTime: () => progress.beatAt,
+    isRefilling: () => progress.through === 0,
+  })
   const purger = new Purger(shared)
   const scans = new UnsentScans(shared)
   const wallWindow = new WallWindow(transitMsMax, heartbeatEveryMs, clock.wall())
   const uploader = new Uploader({ ...shared, sync, throttle: new Throttle(() => local.areRequestsLate()) })
   const receiver = new Receiver({ ...shared, sync, purger }, record.position)
-  const progress = new Progress({ ...shared, sync, receiver, scans, wallWindow }, record)
+  const progress = new Progress({ ...shared, sync, receiver, purger, scans, wallWindow }, record)
   const parts = { ...shared, sync, purger, scans, wallWindow, uploader, receiver, progress }
   return { ...parts, session: new Session(parts) }
 }

@@ -14,7 +14,7 @@ import { RingspunError } from '../base/errors.js'
 import { backOff } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
 import { homeKeyOf } from './entry.js'
-import { type HandshakeResult, handshake, joinAgain, openWatch } from './handshake.js'
+import { type HandshakeResult, handshake, joinAgain } from './handshake.js'
 import type { HomeNews, Revision } from './home.js'
 import { type Heartbeat, parseHeartbeat } from './hosts.js'
 import type { KeySync } from './key-sync.js'
@@ -27,6 +27,7 @@ import { responseMsMax, withTimeout } from './timing.js'
 import type { UnsentScans } from './unsent-scans.js'
 import type { Uploader } from './uploader.js'
 import { WatchPosition } from './watch-position.js'
+import { openWatch } from './watches.js'
 
 export const heartbeatEveryMs: Millis = 1_000
 const silentMsMax: Millis = 5_000
@@ -181,6 +182,7 @@ export class Session {
     const { reconciliation, position } = receiver
     if (reconciliation?.stage === 'waiting') {
       reconciliation.stage = 'receiving'
+      reconciliation.start = { revision: progress.beat, at: progress.beatAt }
       purger.restartTracking()
     }
     const isReceivingAll = reconciliation?.stage === 'receiving'
@@ -250,20 +252,19 @@ export class Session {
   }
 
   private startOver(): void {
-    const { known, purger, hosts, receiver, sync } = this.parts
+    const { known, purger, hosts, receiver, sync, progress } = this.parts
     known.clear()
     sync.ownPuts.clear()
     receiver.undelivered.clear()
     purger.clear()
     hosts.resetPositions()
-    sync.renewSince = undefined
+    progress.mustUploadAll()
     receiver.position = new WatchPosition(0)
     receiver.reconciliation = new Reconciliation(0)
   }
 
   private isReconcileDue(at: Millis): boolean {
-    const { progress, purger } = this.parts
-    return at - progress.comparedAt >= reconcileEveryMs || purger.needsRefill(at, progress.comparedAt)
+    return at - this.parts.progress.comparedAt >= reconcileEveryMs
   }
 
   /** Throws if the session has been lost. */
@@ -285,7 +286,7 @@ export class Session {
   }
 
   private heartbeatText(isAfterLoss = false): string {
-    const { clock, instanceId, progress } = this.parts
+    const { clock, instanceId, progress, receiver } = this.parts
     const { directory, saved, through } = progress
     const now = clock.now()
     // While two hosts share a name, the heartbeats report the position of the host that is further behind.
@@ -295,8 +296,14 @@ export class Session {
         : never
     const position = Math.min(saved.position, others)
     // The checkpoint must record a sign-off before any other host can act on it.
-    const awayMs = progress.isSignedOff && others === never ? saved.awayMs : undefined
-    const beat: Heartbeat = { directory, life: instanceId, sent: now, position, through, isAfterLoss, awayMs }
+    const isNew = progress.emptyAt !== undefined && !isAfterLoss
+    const awayMs = (progress.isSignedOff || isNew) && others === never ? saved.awayMs : undefined
+    const download = isNew && others === never ? receiver.reconciliation : undefined
+    const beat: Heartbeat = {
+      ...{ directory, life: instanceId, sent: now, position, through, isAfterLoss, awayMs },
+      startedAt: download && (download.start?.revision ?? 0),
+      purgesExpired: this.phase === 'caught-up' && !progress.isSignedOff,
+    }
     return JSON.stringify({ ...beat, exact: progress.observer?.announcement })
   }
 
@@ -346,10 +353,11 @@ export class Session {
     return receiver.untilRoom()
   }
 
-  private receiveHeartbeat({ host, text, revision, at }: Extract<HomeNews, { type: 'beat' }>): void {
+  private receiveHeartbeat(news: Extract<HomeNews, { type: 'beat' }>): void {
+    const { host, text, revision, at } = news
     const { instanceId, hosts, progress, clock, host: own } = this.parts
     const beat = parseHeartbeat(text)
-    hosts.recordHeartbeat(host, beat?.position ?? 0, revision, at, beat?.awayMs)
+    hosts.received(news, beat)
     if (host !== own) return this.checkCaughtUp(revision)
     const isLater = revision > progress.beat
     progress.heartbeatStored(revision)
@@ -401,13 +409,15 @@ export class Session {
   }
 
   private caughtUp(revision: Revision): void {
-    const { clock, receiver, known, unsent } = this.parts
+    const { clock, receiver, known, unsent, progress } = this.parts
     this.phase = 'caught-up'
     this.caughtUpAt = revision
-    // The home has lost every known entry that the new watch did not deliver again.
+    // The home has lost or purged every known entry that the new watch did not deliver again.
     for (const key of receiver.undelivered.keys()) {
+      const isExpired = (known.get(key)?.lastExpiry ?? never) <= progress.beatAt
       known.delete(key)
-      unsent.markUnsent(key, clock.now(), { stamp: 0, due: clock.now(), mustFetch: true })
+      // An expired entry hid nothing, so its absence does not make the home count as being refilled.
+      unsent.markUnsent(key, clock.now(), { stamp: isExpired ? 1 : 0, due: clock.now(), mustFetch: true })
     }
     receiver.undelivered.clear()
     const { reconciliation } = receiver
@@ -416,17 +426,18 @@ export class Session {
 
   /** The second half of a reconciliation: finds local keys that the home did not mention. Never rejects. */
   private async findUnnamed(reconciliation: Reconciliation): Promise<void> {
-    const { clock, pauses, receiver, sync, scans, unsent, known, progress, uploader } = this.parts
+    const { clock, pauses, receiver, sync, scans, unsent, known, progress, uploader, local } = this.parts
     reconciliation.stage = 'scanning'
     const { renewSince } = sync
     const { beat } = progress
     if (reconciliation.needsScan)
-      await scans.visit(0, (key) => {
+      await scans.visit(0, async (key) => {
         if (receiver.reconciliation !== reconciliation || reconciliation.named.has(homeKeyOf(key)))
           return undefined
         if (renewSince !== undefined) return sync.drop(key, renewSince)
         // The home had this key before the heartbeat, and has lost it.
         if ((known.get(key)?.revision ?? 0) < beat) known.delete(key)
+        if (reconciliation.since > 0 && sync.mayBePurged(key, await local.read(key))) return undefined
         return unsent.markUnsent(key, clock.now(), { stamp: 0, due: clock.now() })
       })
     if (receiver.reconciliation !== reconciliation || pauses.isOver) return

@@ -184,7 +184,7 @@ it('the purger removes every entry in the order of expiry, even if they do not a
     hosts.recordHeartbeat('one', 1, 2, now)
     purger.purgeDue(now)
     await new Promise(setImmediate)
-    if (purger.needsRefill(now, 0)) reconcile()
+    if (purger.needsRefill(now)) reconcile()
   }
   reconcile()
   await tick()

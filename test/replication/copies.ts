@@ -9,7 +9,7 @@ import { contextOf } from '../../dist/core/versions/read.js'
 import { clockTimestamp, timestampSeconds } from '../../dist/core/versions/timestamp.js'
 import { nextWriteTimestamp, write } from '../../dist/core/versions/write.js'
 import type { HomedKey, LocalCopies, WriteSubscription } from '../../dist/replication/home.js'
-import { deathOf } from '../../dist/replication/purger.js'
+import { deathOf } from '../../dist/replication/lifetime.js'
 import type { VirtualTime } from './virtual-time.js'
 
 /** These hosts use short times, since a scenario lasts only a minute or two. */
@@ -151,7 +151,13 @@ export class Copies implements LocalCopies {
     this.follower?.missed(until)
   }
 
-  put(key: HomedKey, value: string | undefined, isBlind: boolean, conflicts: Conflicts): Written {
+  put(
+    key: HomedKey,
+    value: string | undefined,
+    isBlind: boolean,
+    conflicts: Conflicts,
+    expires = 0,
+  ): Written {
     const { wall } = this.options
     const held = this.memory.get(key)
     const context = isBlind || held === undefined ? undefined : contextOf(held)
@@ -161,7 +167,7 @@ export class Copies implements LocalCopies {
     const sibling: Sibling = {
       dot,
       stamp,
-      expires: 0,
+      expires,
       deleted: value === undefined,
       encoding: withMode(0, conflicts, false, copies),
       value: Buffer.from(value ?? ''),

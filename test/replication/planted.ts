@@ -147,7 +147,7 @@ export const plantedBugs: readonly PlantedBug[] = [
 ]
 
 /** Plants the bug, and returns a function that removes it. */
-export function plant({ of, method, plant: make }: PlantedBug): () => void {
+export function plant({ of, method, plant: make }: Pick<PlantedBug, 'of' | 'method' | 'plant'>): () => void {
   const found = Object.getOwnPropertyDescriptor(of.prototype, method)
   const original = found?.get ?? found?.value
   if (found === undefined || typeof original !== 'function')

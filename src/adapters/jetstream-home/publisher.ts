@@ -5,13 +5,15 @@
 
 import { JetStreamApiError, type StoredMsg } from '@nats-io/jetstream'
 import type { Millis } from '../../base/units.js'
-import type { Revision } from '../../replication/home.js'
+import type { HomeEntry, Revision } from '../../replication/home.js'
 import { responseMsMax } from '../../replication/timing.js'
 import { clearInterval, setInterval } from '../../runtime/threads/clock.js'
 import { isRevisionConflict, type Message, type NatsConnection, notEnabled } from './stream.js'
 
 const expectedStream = 'Nats-Expected-Stream'
 const expectedRevision = 'Nats-Expected-Last-Subject-Sequence'
+/** Earlier releases ignore this header, and their puts do not have it. */
+const lastExpiryHeader = 'Ringspun-Expiry'
 const tickEveryMs: Millis = 1_000
 const ticksMax = responseMsMax / tickEveryMs
 
@@ -25,6 +27,12 @@ export function headersFrom(read: Headers, stream: string): Headers {
   for (const name of read.keys()) read.delete(name)
   read.set(expectedStream, stream)
   return read
+}
+
+/** Returns the entry that a stored message represents. */
+export function entryOf(revision: Revision, bytes: Uint8Array, headers: Headers | undefined): HomeEntry {
+  const lastExpiry = Number(headers?.get(lastExpiryHeader) || undefined)
+  return lastExpiry >= 0 ? { revision, bytes, lastExpiry } : { revision, bytes }
 }
 
 interface Put {
@@ -68,11 +76,14 @@ export class Puts {
     bytes: Uint8Array,
     headers: Headers,
     expected: Revision,
+    lastExpiry: Millis | undefined,
   ): Promise<Revision | 'changed'> {
     return new Promise((resolve, reject) => {
       if (this.refusal !== undefined) throw this.refusal
       const number = ++this.lastNumber
       headers.set(expectedRevision, String(expected))
+      if (lastExpiry === undefined) headers.delete(lastExpiryHeader)
+      else headers.set(lastExpiryHeader, String(lastExpiry))
       // `publish` encodes the headers synchronously, so they can be reused.
       this.connection.publish(subject, bytes, { headers, reply: `${this.inbox}.${number}` })
       this.open.set(number, { subject, tick: this.ticks, resolve, reject })

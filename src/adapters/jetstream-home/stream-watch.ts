@@ -10,16 +10,17 @@
 // once. The backlog exceeds `backlogBytesMax` by at most one message.
 
 import type { Millis } from '../../base/units.js'
+import type { HomeEntry } from '../../replication/home.js'
 import { clearInterval, now, setInterval } from '../../runtime/threads/clock.js'
 import { hedge } from './hedge.js'
 import { type Link, pauseAfter, type Session } from './link.js'
+import { entryOf } from './publisher.js'
 import { type Message, newInbox, type Subscription } from './stream.js'
 
 export interface StreamMessage {
   readonly subject: string
-  readonly bytes: Uint8Array
-  /** The message's sequence number in the stream. */
-  readonly revision: number
+  /** Its revision is the message's sequence number in the stream. */
+  readonly entry: HomeEntry
   /** When the server stored the message, on its own clock. */
   readonly at: Millis
   /** The number of messages that the consumer has yet to send. */
@@ -197,13 +198,18 @@ export class StreamWatch {
     }
     consumer.sent = number
     this.after = revision
-    this.accept({ subject: message.subject, bytes: message.data, revision, at, pending })
+    this.accept({
+      subject: message.subject,
+      entry: entryOf(revision, message.data, message.headers),
+      at,
+      pending,
+    })
   }
 
   private accept(message: StreamMessage): void {
     if (this.isBehind) {
       this.backlog.push(message)
-      this.backlogBytes += messageBytes + message.bytes.length
+      this.backlogBytes += messageBytes + message.entry.bytes.length
       if (this.backlogBytes > backlogBytesMax) this.drop()
       return
     }
@@ -217,7 +223,7 @@ export class StreamWatch {
     while (this.backlog.length > 0) {
       for (const message of this.backlog.splice(0)) {
         if (this.isClosed) return
-        this.backlogBytes -= messageBytes + message.bytes.length
+        this.backlogBytes -= messageBytes + message.entry.bytes.length
         const room = this.deliver(message)
         if (room instanceof Promise) await Promise.allSettled([room])
       }

@@ -10,7 +10,7 @@ import {
   type StreamConfig,
   type StreamInfo,
 } from '@nats-io/jetstream'
-import { RingspunError } from '../../base/errors.js'
+import { RingspunError, withRemedy } from '../../base/errors.js'
 
 /** The settings with which a stream keeps the last entry of each subject until ringspun removes it. */
 const needed = {
@@ -32,21 +32,30 @@ const noCluster = 10_074
  * before 3.3 have no name for it.
  */
 const wrongLastUnknown = 10_164
+/** The error codes for a message that exceeds the storage of the account or the server. */
+const storageExceeded = [10_002, 10_023]
+/** The error code for a message that the stream did not store. The description names the limit, if any. */
+const storeFailed = 10_077
+/** The error codes for a new stream that needs a size, is too large, or is one stream too many. */
+const streamRefused = [10_113, 10_122, 10_047, 10_002, 10_027]
+
+/** The settings that apply only to a new stream. */
+export interface NewStream {
+  readonly replicas: number | undefined
+  readonly maxBytes: number | undefined
+}
 
 /** The client library's error message when no server responds for a subject. */
 export const notEnabled = 'jetstream is not enabled'
 
-/**
- * Finds or creates the stream, and validates it. `replicas` applies only to a new stream, and defaults to 3,
- * or to 1 on a non-clustered server.
- */
+/** Finds or creates the stream, and validates it. */
 export async function prepareStream(
   manager: JetStreamManager,
   name: string,
   subject: string,
-  replicas: number | undefined,
+  settings: NewStream,
 ): Promise<StreamInfo> {
-  const stream = (await find(manager, name)) ?? (await create(manager, name, subject, replicas))
+  const stream = (await find(manager, name)) ?? (await create(manager, name, subject, settings))
   check(stream.config, subject)
   return stream
 }
@@ -64,20 +73,23 @@ async function create(
   manager: JetStreamManager,
   name: string,
   subject: string,
-  replicas: number | undefined,
+  { replicas, maxBytes }: NewStream,
 ): Promise<StreamInfo> {
   const num_replicas = replicas ?? replicasDefault
   try {
     const description = 'A home of ringspun'
     const config = { ...needed, name, subjects: [subject], description, allow_direct: false, num_replicas }
-    return await manager.streams.add(config)
+    return await manager.streams.add({ ...config, max_bytes: maxBytes ?? -1 })
   } catch (error) {
-    if (replicas === undefined && codeOf(error) === noCluster) return create(manager, name, subject, 1)
+    if (replicas === undefined && codeOf(error) === noCluster)
+      return create(manager, name, subject, { replicas: 1, maxBytes })
     // Another host may have created the stream in the meantime.
     const existing = await find(manager, name)
     if (existing !== undefined) return existing
     const reason = `JetStream could not create the stream ${name} with ${num_replicas} replicas: ${(error as Error).message}`
-    throw new Error(reason, { cause: error })
+    if (!streamRefused.includes(codeOf(error) ?? 0)) throw new Error(reason, { cause: error })
+    const remedy = "pass jetstream() a maxBytes that the NATS account allows, or raise the account's limits"
+    throw withRemedy(new RingspunError('home-invalid', reason, { stream: name }, error), remedy)
   }
 }
 
@@ -102,6 +114,12 @@ function codeOf(error: unknown): number | undefined {
 export function isRevisionConflict(error: unknown): boolean {
   const code = codeOf(error)
   return code === JetStreamApiCodes.StreamWrongLastSequence || code === wrongLastUnknown
+}
+
+/** Whether a message was refused because the stream, the account or the server has reached its limit. */
+export function isOutOfSpace(error: unknown): boolean {
+  const code = codeOf(error) ?? 0
+  return storageExceeded.includes(code) || (code === storeFailed && /maximum/.test((error as Error).message))
 }
 
 // The parts of the core NATS client that the adapter uses in addition to JetStream.

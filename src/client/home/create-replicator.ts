@@ -4,6 +4,7 @@
 import type { LocalCopies } from '../../replication/home.js'
 import type { ReplicatorOptions } from '../../replication/parts.js'
 import { Replicator } from '../../replication/replicator.js'
+import { invalidationsBucket } from '../catalog/internal-buckets.js'
 import { ExactCopies } from './exact/copies.js'
 import { HomeDecider } from './exact/decider.js'
 import type { ClusterCopies } from './local-copies.js'
@@ -14,7 +15,9 @@ export function createReplicator(
   copies: ClusterCopies,
 ): { replicator: Replicator; decider: HomeDecider } {
   const local = new ExactCopies(withoutDataTypes(options.local, options.log), copies, options)
-  const replicator = new Replicator({ ...options, local })
+  // An offline host must still learn of an invalidation whose segment has expired.
+  const isRetained = (key: string) => key.startsWith(`${invalidationsBucket}\0`)
+  const replicator = new Replicator({ ...options, local, isRetained })
   return { replicator, decider: new HomeDecider(replicator.parts, local) }
 }
 

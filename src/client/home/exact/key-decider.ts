@@ -16,6 +16,7 @@ import type { StoredObject, VersionVector } from '../../../core/versions/object.
 import { liveSiblings } from '../../../core/versions/read.js'
 import { encodeEntry, homeKeyOf, readEntry, versionsOf } from '../../../replication/entry.js'
 import type { HomedKey, HomeKey, Revision } from '../../../replication/home.js'
+import { deathOf } from '../../../replication/lifetime.js'
 import type { AllParts } from '../../../replication/replicator.js'
 import { withTimeout } from '../../../replication/timing.js'
 import { homeLocksBucket } from '../../catalog/internal-buckets.js'
@@ -48,6 +49,7 @@ export interface KeyParts extends AllParts {
 interface Base {
   readonly revision: Revision
   readonly writers: VersionVector
+  readonly lastExpiry?: Millis | undefined
   readonly object: StoredObject | undefined
   /** Set if a heartbeat has followed the round's start. */
   readonly confirmation?: Confirmation | undefined
@@ -154,7 +156,8 @@ export class KeyDecider {
     if ((entry?.revision ?? 0) <= this.doubted || recovery.seeding.has(this.bucket)) return undefined
     if (object === undefined) return entry === undefined ? absent : undefined
     if (entry?.versions !== versionsOf(object)) return undefined
-    return { revision: entry.revision, writers: entry.clock, object: withoutPlaceholder(object) }
+    const { revision, clock: writers, lastExpiry } = entry
+    return { revision, writers, lastExpiry, object: withoutPlaceholder(object) }
   }
 
   private async fetch(): Promise<Base> {
@@ -162,19 +165,20 @@ export class KeyDecider {
     const { home, clock, confirmations, sync } = this.parts
     const { revision: confirmed } = confirmations
     const entry = await withTimeout(clock, 'a get', () => home.get(name))
-    const revision = entry?.revision ?? 0
+    const { revision = 0, lastExpiry } = entry ?? {}
     // An old or missing entry may be all that is left after a rollback.
     const confirmation = revision > confirmed && confirmations.isRecent ? undefined : await this.confirm()
     this.checkGuards()
     const remote = entry && readEntry(entry.bytes)
     if (entry !== undefined && remote?.key !== key)
       throw new RingspunError('unreadable', `the home has a corrupt entry, with revision ${revision}`)
-    if (remote !== undefined) await sync.receive(name, revision, remote, true).catch(this.parts.failed)
+    if (remote !== undefined)
+      await sync.receive(name, revision, { ...remote, lastExpiry }, true).catch(this.parts.failed)
     const copy = await this.parts.readCopy(key)
     const object = withoutPlaceholder(
       remote ? merge(copy, objectOf(latestOf(remote.object)), 'last-write-wins') : copy,
     )
-    return { revision, writers: remote?.object.clock ?? [], object, confirmation }
+    return { revision, writers: remote?.object.clock ?? [], lastExpiry, object, confirmation }
   }
 
   private async confirm(): Promise<Confirmation> {
@@ -194,6 +198,12 @@ export class KeyDecider {
   /** Ends the open puts whose fate the entry shows. Returns true if one of them has taken effect. */
   private resolveOpen({ revision, writers, object }: Base): boolean {
     let isStored = false
+    // A purge also removes the list of writers, so an expired put may have taken effect without a trace.
+    for (const plan of this.open) {
+      const isListed = wasStored(latestOf(plan.object as StoredObject), writers)
+      if (!isListed && this.parts.sync.mayBePurged(this.key, plan.object))
+        abandon(plan, "the home's response was lost")
+    }
     const ended = this.open.filter(({ base }) => base.revision < revision)
     this.open = this.open.filter(({ base }) => base.revision >= revision)
     for (const plan of ended) {
@@ -244,17 +254,20 @@ export class KeyDecider {
       const { call } = steps.findLast(({ isWrite }) => isWrite) ?? (steps[0] as Plan['steps'][0])
       return call.fail('value-too-large', `the home accepts at most ${home.entryBytesMax} bytes`)
     }
-    const revision = await this.put(plan, bytes)
+    // Without an entry, the put replaces at most this host's copy.
+    const replaced = base.revision > 0 ? base : base.object && { lastExpiry: deathOf(base.object) }
+    const lastExpiry = sync.lastExpiryFor(key, object, replaced)
+    const revision = await this.put(plan, bytes, lastExpiry)
     if (revision === 'changed') return this.conflicted()
     for (const each of this.open.splice(0)) countOpen(each, -1)
     for (const { call, response } of steps) call.decided = response
     this.doubted = -1
     // If this host cannot store the entry now, its watch will.
-    await sync.receive(name, revision, { key, object }).catch(failed)
+    await sync.receive(name, revision, { key, object, lastExpiry }).catch(failed)
     this.respond(plan)
   }
 
-  private async put(plan: Plan, bytes: Uint8Array): Promise<Revision | 'changed'> {
+  private async put(plan: Plan, bytes: Uint8Array, lastExpiry?: Millis): Promise<Revision | 'changed'> {
     const { home, clock, known, session, confirmations, recovery } = this.parts
     const { latest } = known
     const expected = plan.base.revision
@@ -263,7 +276,9 @@ export class KeyDecider {
     this.doubted = expected
     this.obstacle = noResponse
     try {
-      const response = await withTimeout(clock, 'a put', () => home.put(this.name, bytes, expected))
+      const response = await withTimeout(clock, 'a put', () =>
+        home.put(this.name, bytes, expected, lastExpiry),
+      )
       if (this.losses !== recovery.losses) throw new Error('the home has lost entries')
       if (response === 'changed' || response > latest) return response
       session.isRolledBack = true

@@ -154,14 +154,19 @@ export class SimulatedHome {
     if (this.random() < 0.5) this.afterLatency(() => reject(new Error('no connection to the home')))
   }
 
-  replace(subject: Subject, bytes: Uint8Array, expected: Revision): Revision | 'changed' {
+  replace(
+    subject: Subject,
+    bytes: Uint8Array,
+    expected: Revision,
+    lastExpiry?: Millis,
+  ): Revision | 'changed' {
     const { stored, clock } = this
     const last = stored.lastOf(subject)
     const isRight = expected === (last?.revision ?? 0)
     if (isRight && (this.happens('refused') || (this.isConfused && last?.previous !== undefined)))
       return 'changed'
     if (!isRight && !(this.isReplacedJustNow(last, expected) && this.happens('twice'))) return 'changed'
-    const revision = stored.store(subject, bytes, clock.wall())
+    const revision = stored.store(subject, bytes, clock.wall(), lastExpiry)
     for (const watch of this.watches) watch.wake()
     return revision
   }
@@ -222,9 +227,14 @@ class Connection implements Home {
     return text
   }
 
-  put(key: HomeKey, bytes: Uint8Array, expected: Revision): Promise<Revision | 'changed'> {
+  put(
+    key: HomeKey,
+    bytes: Uint8Array,
+    expected: Revision,
+    lastExpiry?: Millis,
+  ): Promise<Revision | 'changed'> {
     if (bytes.length > this.home.entryBytesMax) return Promise.reject(new Error('the entry is too large'))
-    return this.call(() => this.home.replace(`key ${key}`, bytes, expected))
+    return this.call(() => this.home.replace(`key ${key}`, bytes, expected, lastExpiry))
   }
 
   checkAtomicPuts(): void {
@@ -235,7 +245,7 @@ class Connection implements Home {
   get(key: HomeKey): Promise<HomeEntry | undefined> {
     return this.call(() => {
       const found = this.home.find(`key ${key}`)
-      return found && { revision: found.revision, bytes: found.bytes }
+      return found && entryOf(found)
     })
   }
 
@@ -314,9 +324,14 @@ class SimulatedWatch implements HomeWatch {
   }
 }
 
-function newsOf({ subject, revision, bytes, at }: Stored, pending: number): HomeNews {
+function entryOf({ revision, bytes, lastExpiry }: Stored): HomeEntry {
+  return { revision, bytes, lastExpiry }
+}
+
+function newsOf(stored: Stored, pending: number): HomeNews {
+  const { subject, revision, bytes, at } = stored
   const id = subject.slice(subject.indexOf(' ') + 1)
-  if (subject.startsWith('key ')) return { type: 'entry', key: id, entry: { revision, bytes }, pending }
+  if (subject.startsWith('key ')) return { type: 'entry', key: id, entry: entryOf(stored), pending }
   return { type: 'beat', host: id, text: Buffer.from(bytes).toString(), revision, at, pending }
 }
 
@@ -327,10 +342,8 @@ function newsOf({ subject, revision, bytes, at }: Stored, pending: number): Home
 /** Identifies a key's entry or a host's heartbeat. */
 export type Subject = `key ${HomeKey}` | `host ${string}`
 
-export interface Stored {
+export interface Stored extends HomeEntry {
   readonly subject: Subject
-  readonly revision: Revision
-  readonly bytes: Uint8Array
   readonly at: Millis
   /** The entry that this one replaced. */
   readonly previous: Stored | undefined
@@ -368,7 +381,7 @@ class StoredHome {
     return this.all.filter(({ subject, goneAt }) => goneAt === undefined && subject.startsWith('key '))
   }
 
-  store(subject: Subject, bytes: Uint8Array, at: Millis): Revision {
+  store(subject: Subject, bytes: Uint8Array, at: Millis, lastExpiry?: Millis): Revision {
     const previous = this.last.get(subject)
     const revision = ++this.latest
     if (previous !== undefined) previous.goneAt = revision
@@ -376,6 +389,7 @@ class StoredHome {
       subject,
       revision,
       bytes: new Uint8Array(bytes),
+      lastExpiry,
       at,
       previous,
       goneAt: undefined,
