@@ -7,7 +7,7 @@ import { chmodSync, chownSync, mkdirSync, rmSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
 import { basename, dirname, join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { type BucketProperties, Cluster, type ClusterStatus } from '../../dist/index.js'
+import { Cluster, type ClusterStatus } from '../../dist/index.js'
 import { openCluster, quick, refusalOf, temporary, until } from '../runtime/threads/cluster-helpers.js'
 import { replaceFile } from '../storage/replace-file.js'
 import { buildWithoutAntiEntropy } from '../support/without-anti-entropy.mjs'
@@ -62,8 +62,8 @@ test('bucket properties that one process sets apply in all processes', async () 
   const { members } = await openMembers(2)
   const [one, two] = members as Two
   await one.do('setBucket', { name: 'carts', properties: { r: 1 } })
-  let r = 0
-  while (r !== 1) r = ((await two.do('properties', { name: 'carts' })) as BucketProperties).r
+  const properties = () => two.do('properties', { name: 'carts' })
+  await expect.poll(properties).toMatchObject({ r: 1 })
   expect(await two.say('setBucket', { name: 'carts', properties: { n: 9 } })).toMatchObject({
     code: 'quorum-invalid',
   })
@@ -73,7 +73,7 @@ test('bucket properties that one process sets apply in all processes', async () 
     one.do('detach'),
   ])
   expect(set.code).toBeUndefined()
-  while (r !== 3) r = ((await two.do('properties', { name: 'carts' })) as BucketProperties).r
+  await expect.poll(properties).toMatchObject({ r: 3 })
   expect(await one.say('setBucket', { name: 'carts', properties: { r: 2 } })).toMatchObject({
     code: 'closed',
   })
@@ -84,11 +84,12 @@ test('bucket properties that one process sets apply in all processes', async () 
  * total number of loads.
  */
 async function loadAndKeep(member: Member, key: string): Promise<number> {
-  for (let last = 0; ; ) {
+  for (let last = 0, end = performance.now() + 30_000; performance.now() < end; ) {
     const { loads } = (await member.do('load', { key, calls: 1 })) as { loads: number }
     if (loads === last) return loads
     last = loads
   }
+  throw new Error(`the key ${key} was never cached`)
 }
 
 test('when the holder is killed, another one starts and requests continue', async () => {
@@ -112,10 +113,12 @@ test('when the holder is killed, another one starts and requests continue', asyn
   expect(await two.do('get', { key: 'k' })).toEqual(['after'])
   expect(await one.do('get', { name: 'volatile', key: 'k' })).toEqual(['never on a disk'])
   expect(await two.do('add', { key: 'count' })).toBe(2)
-  const told = async () => JSON.stringify(await two.do('events'))
-  // The watch continues on the new nodes, and reports that it missed events.
-  while (!/missed.*missed.*"count( 2)?"/.test(await told()))
+  const eventsAfterPut = async () => {
     await one.do('putAgain', { key: 'count 2', value: 1 })
+    return JSON.stringify(await two.do('events'))
+  }
+  // The watch continues on the new nodes, and reports that it missed events.
+  await expect.poll(eventsAfterPut).toMatch(/missed.*missed.*"count( 2)?"/)
   const second = holderOf(dir)
   expect(second).not.toBe(first)
   // A graceful shutdown fails no request, although requests are constantly in flight.
@@ -148,13 +151,14 @@ test('a load that outlives the holder does not replace a value that was set in t
 
 /** Retries, because the last threads of a killed process may hold the lock a little longer. */
 async function openWhenFree(dir: string) {
-  for (;;) {
+  for (const end = performance.now() + 30_000; performance.now() < end; ) {
     try {
       return await openCluster({ dir })
     } catch (error) {
       expect(error).toMatchObject({ code: 'data-dir-locked' })
     }
   }
+  throw new Error('the directory stayed locked')
 }
 
 test('the memory of a dead holder is not used when another process has written to the directory since', async () => {
@@ -276,7 +280,8 @@ test('a holder refuses another version while it is in use, and exits for it once
   await members[0]?.do('close')
   const pid = holderOf(dir)
   let state = 'refused'
-  while (state === 'refused') ({ state } = await greet())
+  const end = performance.now() + 30_000
+  while (state === 'refused' && performance.now() < end) ({ state } = await greet())
   expect(state).toBe('closing')
   await until('the holder has ended', () => !isRunning(pid))
 })

@@ -99,18 +99,22 @@ test('after a close, requests on either side fail with a clear error', async () 
 test('attach refuses a handle of another version, a malformed handle, and a handle used in the owning thread', async () => {
   const cluster = await openCluster()
   const handle = cluster.handle()
-  for (const wrong of [
-    { ...handle, version: '0.0.0' },
-    { ...handle, format: 99 },
-    { ...handle, process: process.ppid },
-    { ...handle, thread: 'x' },
-    { kind: 'other' },
-    undefined,
-    'handle',
-  ]) {
-    await expect(Cluster.attach(wrong as ClusterHandle)).rejects.toMatchObject({ code: 'handle-invalid' })
+  // The owning thread refuses every handle with the same code, so only the message shows which check failed.
+  for (const [wrong, reason] of [
+    [{ ...handle, version: '0.0.0' }, 'comes from ringspun 0.0.0'],
+    [{ ...handle, format: 99 }, 'format 99'],
+    [{ ...handle, process: process.ppid }, `comes from process ${process.ppid}`],
+    [{ ...handle, thread: 'x' }, 'is malformed'],
+    [{ kind: 'other' }, 'must be the result of cluster.handle()'],
+    [undefined, 'must be the result of cluster.handle()'],
+    ['handle', 'must be the result of cluster.handle()'],
+    [handle, 'this thread opened the cluster itself'],
+  ] as const) {
+    await expect(Cluster.attach(wrong as ClusterHandle)).rejects.toMatchObject({
+      code: 'handle-invalid',
+      message: expect.stringContaining(reason),
+    })
   }
-  await expect(Cluster.attach(handle)).rejects.toMatchObject({ code: 'handle-invalid' })
   const elsewhere = new CommandWorker({ ...handle, name: 'another' })
   expect(await elsewhere.say('attach')).toEqual({ code: 'closed' })
 })

@@ -51,7 +51,7 @@ test('a node that finds a corrupt SST file while running gets a new store, which
     const node = cluster.status().nodes[0]
     return node?.state === 'up' && node.generation > 1 && node.complete
   })
-  while (!(await cluster.verify()).equal);
+  await expect.poll(() => cluster.verify()).toMatchObject({ equal: true })
   expect(tablesIn(join(dir, 'node-1', 'objects.damaged-1'))).toContain(table)
   expect(said.join('\n')).toContain('the store of node 1 is corrupt and was moved to')
   const found = await cluster.bucket('kept').getMany(keys, { r: 3 })
