@@ -12,16 +12,17 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { oldestTested } from '../../dist/adapters/peer-versions.js'
 import { fetchNode } from './fetch-node.mjs'
+import { pinned } from './versions.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const packed = resolve(process.argv[2])
 const peers = Object.entries(oldestTested)
 const sets = {
   lowest: peers.map(([name, version]) => `${name}@${version}`),
-  newest: peers.map(([name]) => `${name}@*`),
+  newest: peers.map(([name]) => pinned(name)),
 }
 /** Further packages that these libraries or the programs need. */
-const others = ['fastify@5', '@fastify/cookie@11', 'react@19', 'react-dom@19', '@nats-io/transport-node@3']
+const others = ['fastify', '@fastify/cookie', 'react', 'react-dom', '@nats-io/transport-node'].map(pinned)
 const manual = ['adapters', 'jobs', 'jobs-integration']
   .map((page) => readFileSync(join(root, `docs/guides/${page}.md`), 'utf8'))
   .join('\n')

@@ -10,14 +10,15 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { pinned } from './versions.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const packed = resolve(process.argv[2])
 const sets = {
-  'NestJS 11': ['@nestjs/common@11', '@nestjs/core@11', '@nestjs/bullmq@11.0.5', 'bullmq@6.4.0'],
-  'NestJS 12': ['@nestjs/common@12', '@nestjs/core@12', '@nestjs/bullmq@12', 'bullmq@6'],
+  'NestJS 11': ['@nestjs/common@11.2.16', '@nestjs/core@11.2.16', '@nestjs/bullmq@11.0.5', 'bullmq@6.4.0'],
+  'NestJS 12': ['@nestjs/common', '@nestjs/core', '@nestjs/bullmq', 'bullmq'].map(pinned),
 }
-const others = ['reflect-metadata@0.2', 'rxjs@7', '@types/node@20']
+const others = ['reflect-metadata', 'rxjs', '@types/node'].map(pinned)
 const compilerOptions = {
   module: 'nodenext',
   target: 'es2023',

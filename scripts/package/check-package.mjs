@@ -11,18 +11,19 @@
 // `node scripts/package/check-package.mjs 22 24` tries only those major versions.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { fetchNode } from './fetch-node.mjs'
 import { emptyFolder, installing, pack, root, run, say } from './tools.mjs'
+import { nodeVersions } from './versions.mjs'
 
 const { values, positionals } = parseArgs({
   options: { 'thread-tests': { type: 'boolean' } },
   allowPositionals: true,
 })
-const lines = positionals.length > 0 ? positionals : ['20', '22', '24', '26']
+const lines = positionals.length > 0 ? positionals : Object.keys(nodeVersions)
 const peers = Object.keys(JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).peerDependencies)
 const temporary = mkdtempSync(join(tmpdir(), 'ringspun-package-'))
 
@@ -78,9 +79,8 @@ const byGit = existsSync(join(root, '.git')) ? beginInstallByGit() : undefined
 let packed = ''
 const tool = (name) => join(root, 'node_modules', '.bin', name)
 const isPacked = step('npm pack', () => {
-  const { path, filename, size, entryCount } = pack(temporary)
-  packed = path
-  return `${filename}, ${entryCount} files, ${Math.round(size / 1024)} KiB`
+  packed = pack(temporary)
+  return `${Math.round(statSync(packed).size / 1024)} KiB`
 })
 if (isPacked) {
   step('publint', () => void run(tool('publint'), ['run', packed, '--strict']))
@@ -115,7 +115,7 @@ else {
 }
 
 /**
- * Fetches the newest release of a major version of Node.js, and runs the program and the command line with
+ * Fetches the pinned release of a major version of Node.js, and runs the program and the command line with
  * it.
  */
 function tryLine(line, home) {

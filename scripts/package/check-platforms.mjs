@@ -47,7 +47,7 @@ process.once('exit', () => {
 })
 
 const documented = documentedRows()
-const tarball = values.tarball === undefined ? pack(temporary).path : resolve(values.tarball)
+const tarball = values.tarball === undefined ? pack(temporary) : resolve(values.tarball)
 
 /** Returns the outcome and its details. */
 function check(name) {

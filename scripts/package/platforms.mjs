@@ -17,23 +17,23 @@ import {
 import { basename, dirname, join } from 'node:path'
 import { fetchNode } from './fetch-node.mjs'
 import { emptyFolder, installing, run } from './tools.mjs'
+import { pinned } from './versions.mjs'
 
 export const scenarios = 'consumer-scenarios.mjs'
 
-/** Fixed versions, so that a new release of a tool cannot change the result. */
 const packages = {
-  bun: '@oven/bun-linux-x64@1.5.0',
-  deno: '@deno/linux-x64-glibc@2.9.6',
-  pnpm: 'pnpm@10.34.9',
-  yarn: '@yarnpkg/cli-dist@4.18.1',
+  bun: '@oven/bun-linux-x64',
+  deno: '@deno/linux-x64-glibc',
+  pnpm: 'pnpm',
+  yarn: '@yarnpkg/cli-dist',
 }
 
 /** Installs a tool from the npm registry, and returns the path of one of its files. */
 function fetchTool(folder, name, file) {
   const prefix = join(folder, name)
   mkdirSync(prefix, { recursive: true })
-  run('npm', [...installing, '--ignore-scripts', '--prefix', prefix, packages[name]], { cwd: prefix })
-  return join(prefix, 'node_modules', packages[name].replace(/@[\d.]+$/, ''), file)
+  run('npm', [...installing, '--ignore-scripts', '--prefix', prefix, pinned(packages[name])], { cwd: prefix })
+  return join(prefix, 'node_modules', packages[name], file)
 }
 
 function fetchRuntime(folder, name, file) {

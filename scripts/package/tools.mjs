@@ -1,8 +1,8 @@
 // Helpers for the scripts that check the packed package: running programs, packing, and empty projects.
 
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 export const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -22,12 +22,18 @@ export function run(command, args, options = {}) {
   throw new Error(`${command} ${args.join(' ')}: ${reason}\n${done.stdout ?? ''}${done.stderr ?? ''}`)
 }
 
-/** Packs the existing build into `folder`. Returns npm's report, with the `path` of the tarball. */
+/** Packs the existing build into `folder`, and returns the tarball's path. CI packs only once per run. */
 export function pack(folder, checkout = root) {
+  const packed = process.env.RINGSPUN_TARBALL
+  if (packed && checkout === root) {
+    const copy = join(folder, basename(packed))
+    copyFileSync(packed, copy)
+    return copy
+  }
   const [report] = JSON.parse(
     run('npm', ['pack', '--json', '--ignore-scripts', '--pack-destination', folder], { cwd: checkout }),
   )
-  return { ...report, path: join(folder, report.filename) }
+  return join(folder, report.filename)
 }
 
 /** Creates a project that contains only a manifest. */

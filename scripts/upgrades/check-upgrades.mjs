@@ -16,6 +16,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
+import { pinned } from '../package/versions.mjs'
 import {
   buildCommit,
   fakeCores,
@@ -147,7 +148,7 @@ async function check(scenario, commit) {
 }
 
 try {
-  await run('npm', ['install', '--no-audit', '--no-fund', '--prefix', join(home, 'tools'), 'pm2@6'])
+  await run('npm', ['install', '--no-audit', '--no-fund', '--prefix', join(home, 'tools'), pinned('pm2')])
   try {
     for (const scenario of positionals.length > 0 ? positionals : [...all, 'commit']) {
       if (!scenario.startsWith('commit')) await check(scenario)

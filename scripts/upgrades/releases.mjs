@@ -103,8 +103,12 @@ export function oldestCompatibleCommit() {
   return execFileSync('git', search, { cwd: root, encoding: 'utf8' }).trim()
 }
 
-export function buildCommit(commit, folder) {
-  mkdirSync(folder)
+/** Returns the folder of the build. With RINGSPUN_RELEASES_DIR, each commit is built there, and only once. */
+export function buildCommit(commit, ownFolder) {
+  const cache = process.env.RINGSPUN_RELEASES_DIR
+  const folder = cache ? join(cache, commit) : ownFolder
+  if (existsSync(join(folder, 'dist/.sources'))) return folder
+  mkdirSync(folder, { recursive: true })
   const inputs = ['src', 'scripts', 'package.json', 'package-lock.json', 'tsconfig.json']
   const input = execFileSync('git', ['archive', commit, ...inputs], { cwd: root, maxBuffer: 2 ** 28 })
   execFileSync('tar', ['-x'], { cwd: folder, input })

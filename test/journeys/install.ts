@@ -7,29 +7,29 @@ import { chownSync, mkdtempSync, rmSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { emptyFolder, installing, pack, run } from '../../scripts/package/tools.mjs'
+import { pinned } from '../../scripts/package/versions.mjs'
 import { fakeCores, patch } from '../../scripts/upgrades/releases.mjs'
 
-const tools = [
-  'typescript@7',
-  '@types/node@20',
-  'nodemon@3',
-  'jest@30',
-  'jest-environment-jsdom@30',
-  'piscina@5',
-  'next@16',
-  'react@19',
-  'react-dom@19',
-  'express-session@1',
-  '@nats-io/transport-node@3',
-  '@nats-io/jetstream@3',
+const commonTools = [
+  'typescript',
+  '@types/node',
+  'nodemon',
+  'piscina',
+  'express-session',
+  '@nats-io/transport-node',
+  '@nats-io/jetstream',
 ]
+/** Only tools.test.ts needs these, and they take the longest to install. */
+const largeTools = ['jest', 'jest-environment-jsdom', 'next', 'react', 'react-dom']
 
-export default function install({ provide }) {
+export default function install({ provide, vitest }) {
+  const needsLargeTools = vitest.state.getPaths().some((file) => file.endsWith('journeys/tools.test.ts'))
+  const tools = [...commonTools, ...(needsLargeTools ? largeTools : [])].map(pinned)
   const folder = mkdtempSync(join(tmpdir(), 'ringspun-journeys-'))
   // Root takes an ID that no account has, so every file with that owner was written by a journey.
   const id = randomInt(50_000, 60_000)
   const user = process.getuid?.() === 0 ? { uid: id, gid: id } : {}
-  const { path } = pack(folder, process.env.RINGSPUN_BUILD)
+  const path = pack(folder, process.env.RINGSPUN_BUILD)
   const installed = emptyFolder(folder, 'installed')
   if (user.uid)
     for (const each of [folder, installed, join(installed, 'package.json')]) chownSync(each, id, id)

@@ -1,0 +1,41 @@
+// The versions of the packages that the checks install. They are exact, so that a new release of one of them
+// cannot fail CI. Their own dependencies are not pinned.
+
+import { readFileSync } from 'node:fs'
+
+const manifest = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
+
+const versions = {
+  ...manifest.dependencies,
+  ...manifest.devDependencies,
+  '@deno/linux-x64-glibc': '2.9.6',
+  '@fastify/cookie': '11.1.6',
+  '@fastify/session': '11.2.2',
+  '@nestjs/bullmq': '12.0.0',
+  '@nestjs/common': '12.7.0',
+  '@nestjs/core': '12.7.0',
+  '@oven/bun-linux-x64': '1.5.0',
+  '@yarnpkg/cli-dist': '4.18.1',
+  fastify: '5.12.10',
+  jest: '30.5.2',
+  'jest-environment-jsdom': '30.5.2',
+  keyv: '6.2.0',
+  next: '16.5.3',
+  nodemon: '3.1.15',
+  pm2: '6.0.14',
+  pnpm: '10.34.9',
+  react: '19.3.1',
+  'react-dom': '19.3.1',
+  'reflect-metadata': '0.2.2',
+  rxjs: '7.8.2',
+  undici: '8.14.1',
+}
+
+/** The release of each supported major version of Node.js. */
+export const nodeVersions = { 20: '20.20.2', 22: '22.22.3', 24: '24.16.0', 26: '26.10.0' }
+
+/** Returns NAME@VERSION, with the newest version that is tested. */
+export function pinned(name) {
+  if (!Object.hasOwn(versions, name)) throw new Error(`add ${name} to scripts/package/versions.mjs`)
+  return `${name}@${versions[name]}`
+}
