@@ -4,7 +4,12 @@ import { defineConfig } from 'vitest/config'
 
 const named = (kind: string) => `test/**/*.${kind}.test.ts`
 const needsBuild = named('{smoke,system,long}')
-const simulated = ['test/scenarios/**/*.test.ts', 'test/lab/sim/*.slow.test.ts']
+const simulated = [
+  'test/scenarios/**/*.test.ts',
+  'test/lab/sim/*.slow.test.ts',
+  'test/adapters/jobs/concurrency.slow.test.ts',
+  'test/replication/exact/simulated.slow.test.ts',
+]
 const planted = 'test/lab/sim/planted-*.long.test.ts'
 const journeys = 'test/journeys/*.test.ts'
 /** The checks of the manual read the declaration files of the build. */
@@ -13,8 +18,9 @@ const testFiles = readdirSync('test', { recursive: true, encoding: 'utf8' }).map
   (file) => `test/${file.replaceAll('\\', '/')}`,
 )
 const hourMs = 3_600_000
+const isCi = process.env.CI !== undefined
 /** CI retries a test on real threads only after a timeout. test/support/setup.ts adds that condition. */
-const retry = process.env.CI === undefined ? 0 : 2
+const retry = isCi ? 2 : 0
 
 /** Defines a project that builds dist/ if necessary, and lets Node.js load it without any transformation. */
 const fromBuild = (test: object, ...setup: string[]) => ({
@@ -52,7 +58,11 @@ function onRealThreads(name: string, ...more: string[]) {
 export default defineConfig({
   test: {
     pool: 'forks',
-    reporters: ['default', './test/support/retried.ts'],
+    reporters: [
+      'default',
+      './test/support/retried.ts',
+      ...(isCi ? ['./test/support/early-failures.ts'] : []),
+    ],
     setupFiles: ['./test/support/setup.ts'],
     // Tests on real threads spend much of their time waiting, so more files run at once than there are cores.
     maxWorkers: 4,

@@ -12,7 +12,8 @@ const projects = (...names) => names.map((name) => `--project=${name}`)
 // The flag --maxWorkers would not override the value that the projects inherit from the configuration.
 const suites = {
   short: { args: projects('unit', 'smoke*'), env: { VITEST_MAX_WORKERS: '3' } },
-  simulated: { args: projects('simulated', 'planted') },
+  simulated: { args: projects('simulated') },
+  planted: { args: projects('planted') },
   system: { args: projects('system*') },
   // Most long tests keep several threads busy. With more files at once, requests time out on two cores.
   long: { args: projects('long', 'slow'), env: { RINGSPUN_RUNS: '1', VITEST_MAX_WORKERS: '3' } },

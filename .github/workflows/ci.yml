@@ -7,8 +7,6 @@ on:
   push:
     branches: [main]
   pull_request:
-  schedule:
-    - cron: '17 2 * * *'
   workflow_dispatch:
     inputs:
       runner:
@@ -85,7 +83,7 @@ jobs:
   check:
     if: github.event_name != 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ github.event_name == 'schedule' && 300 || 90 }}
+    timeout-minutes: 90
     # The script installs Debian packages as root. Its rounds for power failures and full disks mount images,
     # which needs privileges and the host's loop devices.
     container:
@@ -108,7 +106,7 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
           generate-run-shell: false
-      - run: bash .ci/run ${{ github.event_name == 'schedule' && 'short nightly' || '' }}
+      - run: bash .ci/run
 
   scaling:
     if: github.event_name == 'workflow_dispatch'

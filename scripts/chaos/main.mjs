@@ -4,6 +4,7 @@
 //
 //     --cycles N       the number of repetitions of each round
 //     --short          only a few repetitions, for CI
+//     --except ROUND   leave out this round; may be repeated
 //     --only TEXT      in the round `stages`, only the stages whose name contains TEXT
 //     --seed N         in the rounds `random-corruption` and `several-stores`, the first seed
 //     --store sqlite   use the SQLite store, which needs Node.js 22.13 or later
@@ -15,7 +16,7 @@ import { commonOptions, say } from './tools.mjs'
 
 function wrong() {
   const rule =
-    'npm run chaos -- [ROUND[=N]...] [--cycles N] [--short] [--only TEXT] [--seed N] [--store sqlite] [--threads N]'
+    'npm run chaos -- [ROUND[=N]...] [--cycles N] [--short] [--except ROUND] [--only TEXT] [--seed N] [--store sqlite] [--threads N]'
   say(`usage: ${rule}; rounds: ${Object.keys(rounds).join(', ')}`)
   process.exit(64)
 }
@@ -23,6 +24,7 @@ function given() {
   const options = {
     cycles: { type: 'string' },
     short: { type: 'boolean' },
+    except: { type: 'string', multiple: true, default: [] },
     only: { type: 'string' },
     seed: { type: 'string', default: '1' },
     threads: { type: 'string' },
@@ -39,12 +41,14 @@ if (values.store !== undefined && !['rocksdb', 'sqlite'].includes(values.store))
 if (!/^\d+$/.test(values.seed)) wrong()
 commonOptions.store = values.store ?? 'rocksdb'
 if (values.threads !== undefined) commonOptions.threads = Number(values.threads)
-const wanted = (positionals.length > 0 ? positionals : Object.keys(rounds)).map((text) => {
+if (!values.except.every((name) => name in rounds)) wrong()
+const named = (positionals.length > 0 ? positionals : Object.keys(rounds)).map((text) => {
   const [name, cycles = values.cycles] = text.split('=')
   if (!(name in rounds) || (cycles !== undefined && !(Number(cycles) > 0))) wrong()
   const [round, usual, few] = rounds[name]
   return { name, round, cycles: cycles === undefined ? (values.short ? few : usual) : Number(cycles) }
 })
+const wanted = named.filter(({ name }) => !values.except.includes(name))
 // Each temporary directory adds an 'exit' listener.
 process.setMaxListeners(1_000)
 // Child processes and directories are cleaned up on 'exit', which a signal without a listener would skip.

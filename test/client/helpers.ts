@@ -3,13 +3,14 @@
 
 import { afterAll, expect, onTestFinished } from 'vitest'
 import { Cluster, type ClusterOptions, RingspunError } from '../../dist/index.js'
+import { placement } from '../support/placement.js'
 
 /** Three nodes, few partitions and no disk, so that the cluster starts quickly. */
 export const small: ClusterOptions = { nodes: 3, partitions: 8, memory: 32 * 1024 * 1024, log: () => {} }
 
 /** Opens a cluster that is closed when the test finishes. */
 export async function openSmall(options: ClusterOptions = {}): Promise<Cluster> {
-  const cluster = await Cluster.open({ ...small, ...options })
+  const cluster = await Cluster.open({ ...small, ...placement(), ...options })
   onTestFinished(() => cluster.close())
   return cluster
 }
@@ -19,7 +20,7 @@ export async function openSmall(options: ClusterOptions = {}): Promise<Cluster> 
  * test.
  */
 export async function openShared(options: ClusterOptions = {}): Promise<Cluster> {
-  const cluster = await Cluster.open({ ...small, ...options })
+  const cluster = await Cluster.open({ ...small, ...placement(), ...options })
   afterAll(() => cluster.close())
   return cluster
 }

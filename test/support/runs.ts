@@ -1,6 +1,6 @@
 // Scales how much of a test runs. `npm test` runs a twentieth of the seeds and generated cases, and only some
-// rows of slow tables. `npm run test:all` runs everything, and CI a tenth of the seeds. A smaller share
-// runs the first seeds of a larger one.
+// rows of slow tables. `npm run test:all` runs everything, and most steps of CI a tenth of the seeds. A
+// smaller share runs the first seeds of a larger one.
 
 const shortShare = 0.05
 

@@ -4,6 +4,7 @@ import fc from 'fast-check'
 import { afterAll, beforeEach, expect, inject } from 'vitest'
 import { setCodeFolder } from '../../dist/runtime/threads/code-folder.js'
 import { endFile } from './end-of-file.js'
+import { recordCost } from './file-cost.js'
 import { isTimeout } from './retried.js'
 
 // Property tests draw the same cases in every run, so a commit passes or fails on every machine alike.
@@ -16,6 +17,8 @@ setCodeFolder(inject('codeFolder'))
 
 // This is Node's default. Setting it turns off the warning for clusters with more than three nodes.
 process.env['UV_THREADPOOL_SIZE'] ??= '4'
+
+if (process.env['RINGSPUN_COSTS']) recordCost(process.env['RINGSPUN_COSTS'])
 
 afterAll(endFile)
 

@@ -3,6 +3,7 @@
 
 import { expect, test } from 'vitest'
 import { bullmq } from '../../../dist/adapters/bullmq.js'
+import { freshSeeds } from '../../support/rotation.js'
 import { seeds } from '../../support/runs.js'
 import { simulate } from './simulation.js'
 
@@ -12,7 +13,7 @@ import { simulate } from './simulation.js'
  */
 const pinned = [80, 100, 103, 196, 201, 409]
 
-test.each([...new Set([...seeds(1, 40), ...pinned])])(
+test.each([...new Set([...seeds(1, 40), ...pinned, ...freshSeeds(25)])])(
   'no invariant of the queues is violated with seed %i',
   async (seed) => {
     expect(await simulate(bullmq, seed)).toEqual([])
@@ -20,7 +21,7 @@ test.each([...new Set([...seeds(1, 40), ...pinned])])(
 )
 
 // Seed 15 reuses a custom id, and seed 30 loses the acknowledgement of a flow's commit.
-test.each([...new Set([...seeds(1, 40), 15, 30])])(
+test.each([...new Set([...seeds(1, 40), 15, 30, ...freshSeeds(50).slice(25)])])(
   'the invariants hold if an outage follows each lost acknowledgement, with seed %i',
   async (seed) => {
     expect(await simulate(bullmq, seed, true)).toEqual([])

@@ -5,6 +5,7 @@ import { type Bucket, Cluster, type ClusterOptions, type HomeSettings } from '..
 import { SimulatedHome } from '../../../dist/lab/sim/home/simulated-home.js'
 import { quick, until } from '../../runtime/threads/cluster-helpers.js'
 import { atEndOfFile, folderOfFile } from '../../support/end-of-file.js'
+import { placement } from '../../support/placement.js'
 
 const clock = {
   now: () => performance.now(),
@@ -31,7 +32,13 @@ export async function openHost(
   host: string,
   options: ClusterOptions = {},
 ): Promise<Cluster> {
-  const cluster = await Cluster.open({ ...quick, dir: directory(), home: settingsOf(home, host), ...options })
+  const cluster = await Cluster.open({
+    ...quick,
+    ...placement(),
+    dir: directory(),
+    home: settingsOf(home, host),
+    ...options,
+  })
   atEndOfFile(() => cluster.close())
   return cluster
 }

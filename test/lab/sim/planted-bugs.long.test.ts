@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { afterAll, describe, expect, it } from 'vitest'
+import { inSlice } from '../../support/rotation.js'
 import { runs } from '../../support/runs.js'
 import { bugs } from './planted/bugs.mjs'
 
@@ -48,7 +49,7 @@ const took: number[] = []
 
 // The same seeds give the same result, so a retry would change nothing.
 describe('planted bugs', { retry: 0 }, () => {
-  for (const bug of bugs) {
+  for (const bug of inSlice(bugs)) {
     const { name, breaks } = bug
     it(breaks === undefined ? name : `${breaks}: ${name}`, async () => {
       for (const seeds of searchesFor(bug)) {

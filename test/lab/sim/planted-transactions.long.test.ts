@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { afterAll, expect, it } from 'vitest'
+import { inSlice } from '../../support/rotation.js'
 import { transactionBugs } from './planted/transactions.mjs'
 
 const seeds = 400
@@ -21,7 +22,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-for (const { name, near } of transactionBugs) {
+for (const { name, near } of inSlice(transactionBugs)) {
   it(`detects that ${name}`, { retry: 0 }, async () => {
     hunter.postMessage(name)
     const [{ seed }] = await once(hunter, 'message')

@@ -15,6 +15,7 @@ import { drawHomeFaults, SimulatedHome } from '../../../dist/lab/sim/home/simula
 import type { LocalCopies } from '../../../dist/replication/home.js'
 import { Replicator } from '../../../dist/replication/replicator.js'
 import { valueIn } from '../../../dist/transactions/exact-keys.js'
+import { freshSeeds } from '../../support/rotation.js'
 import { seeds } from '../../support/runs.js'
 import { VirtualTime } from '../virtual-time.js'
 import type { Reply } from './remote-host.js'
@@ -91,7 +92,7 @@ async function startHost(simulated: SimulatedHome, host: string, random: Random)
   }
 }
 
-it.each(seeds(1, 40))(
+it.each([...seeds(1, 40), ...freshSeeds(50)])(
   'keeps registers and counters linearizable on a faulty home, with seed %i',
   async (seed) => {
     const random = seededRandom(seed)

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
 import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
 import { Cluster, type ClusterOptions, RingspunError } from '../../../dist/index.js'
+import { placement } from '../../support/placement.js'
 
 export const quick: ClusterOptions = {
   nodes: 3,
@@ -28,7 +29,7 @@ export function temporary(): string {
  * Opens a cluster that is closed after the test. The result exposes internals such as `machine` and `status`.
  */
 export async function openCluster(options: ClusterOptions = {}): Promise<LocalCluster> {
-  const cluster = (await Cluster.open({ ...quick, ...options })) as LocalCluster
+  const cluster = (await Cluster.open({ ...quick, ...placement(), ...options })) as LocalCluster
   onTestFinished(() => cluster.close())
   return cluster
 }

@@ -1,0 +1,157 @@
+# The steps of CI, and the slices that they belong to. Sourced by .ci/run, which sets $work and $slice.
+# The step `a-b` is the function `step_a_b`. Tests run a tenth of their fixed seeds unless a step says otherwise.
+
+# The commits of 0.3.0 and 0.2.0.
+last_releases=(6a5ee6f3 ef065f4e)
+
+common='workflow short journeys chaos upgrade model system long simulated seeds'
+# test/support/rotation.ts also knows the number of slices.
+slices=(package platforms faults cores)
+# Each of these steps runs a different quarter of its checks in each slice.
+in_every_slice='life-cycle rotating-tests planted all-scenario-seeds'
+declare -A only_in=(
+  [package]='installs more-journeys redis-benchmark'
+  [platforms]='runtimes more-upgrades fuzz'
+  [faults]='more-chaos model-plants'
+  [cores]='linearizable all-unit-seeds eight-cores'
+)
+
+phase_of() {
+  case $1 in
+    workflow | short) echo first ;;
+    # These do not depend on real time, so they run at low priority, whenever the others leave a core idle.
+    simulated | seeds | planted | all-scenario-seeds | fuzz) echo background ;;
+    # Eight nodes need both cores of a small machine.
+    eight-cores) echo alone ;;
+    *) echo real-time ;;
+  esac
+}
+
+# With extra certificates, Node 20 takes twice as long to start. Only downloads need them.
+offline() { (unset NODE_EXTRA_CA_CERTS && "$@"); }
+# Node 24 has SQLite, and optimizes sooner than Node 20, which helps threads that live only briefly.
+on_node_24() { PATH=$work/newer:$PATH "$@"; }
+suite_on_node_24() { NODE_COMPILE_CACHE=$work/compiled offline on_node_24 node scripts/run-tests.mjs "$@"; }
+simulations() { VITEST_MAX_WORKERS=2 suite_on_node_24 "$@"; }
+# The same number as the first of `freshSeeds` in test/support/rotation.ts.
+fresh_seed() { echo $((RINGSPUN_ROTATION * 1000)); }
+chaos() { offline node scripts/chaos/main.mjs --short --seed "$(fresh_seed)" "$@"; }
+upgrades() { on_node_24 node scripts/upgrades/check-upgrades.mjs --timeout 30000 "$@"; }
+model() { offline on_node_24 node scripts/model/main.mjs "$@"; }
+# Prints the lines of its input that are not among its arguments.
+except() { grep -vxFf <(printf '%s\n' "$@"); }
+
+main_journeys=(test/journeys/{tutorial,commands}.test.ts)
+main_rounds=(kill-9 terminate power full-disk several-stores)
+matrix_test=test/life-cycle/matrix.long.test.ts
+linearizable_test=test/replication/exact/linearizable.long.test.ts
+
+## The common steps
+
+# Checks the workflow file with actionlint, from conda-forge unless it is installed.
+step_workflow() {
+  local program
+  program=$(command -v actionlint) || {
+    program=$work/actionlint/bin/actionlint
+    micromamba create -qy -p "$work/actionlint" -c conda-forge actionlint || return
+  }
+  "$program" .github/workflows/ci.yml
+}
+
+# Runs the exact command that the README tells a newcomer to type, with a newcomer's fixed seeds.
+step_short() {
+  local command='npm ci && npm test'
+  grep -qFx "    $command" README.md || {
+    echo "README.md does not say: $command"
+    return 1
+  }
+  env -u RINGSPUN_ROTATION -u RINGSPUN_SLICE_INDEX bash -c "$command"
+}
+
+step_journeys() { npm run test:journeys -- "${main_journeys[@]}"; }
+
+step_chaos() { chaos "${main_rounds[@]}"; }
+
+step_upgrade() { upgrades commit --commit "${last_releases[0]}"; }
+
+step_model() { model --seed "$(fresh_seed)" --seconds 180 "${last_releases[@]/#/--earlier=}"; }
+
+step_system() { offline node scripts/run-tests.mjs system; }
+
+# Runs every long or slow test that no other step has.
+step_long() {
+  local elsewhere=($matrix_test $linearizable_test $(awk '/^[a-z]/ { print $2 }' .ci/rotating-tests))
+  suite_on_node_24 long $(find test -name '*.long.test.ts' -o -name '*.slow.test.ts' | except "${elsewhere[@]}")
+}
+
+# Includes the fresh seeds of the queues and of exact buckets across hosts.
+step_simulated() { simulations simulated; }
+
+# `simulate FIRST COUNT OPTION...`
+simulate() { on_node_24 node dist/cli/main.js sim --seeds "$1..$(($1 + $2 - 1))" --jobs "$(nproc)" "${@:3}"; }
+
+step_seeds() {
+  local first
+  first=$(fresh_seed)
+  check simulate "$first" 100
+  check simulate "$first" 25 --hosts 2
+  check simulate $((first + 25)) 25 --hosts 3
+  check simulate "$first" 50 --damage
+  check simulate "$first" 50 --transactions
+  check simulate "$first" 10 --short-runs
+}
+
+## The steps of every slice
+
+step_life_cycle() { suite_on_node_24 long $matrix_test; }
+
+step_rotating_tests() { suite_on_node_24 long $(sed -n "s/^$slice //p" .ci/rotating-tests); }
+
+step_planted() { simulations planted; }
+
+step_all_scenario_seeds() {
+  RINGSPUN_RUNS=1 simulations simulated --shard=$((RINGSPUN_SLICE_INDEX + 1))/${#slices[@]} \
+    $(grep -rl support/runs.js test/scenarios)
+}
+
+## The steps of one slice
+
+# Lints the tarball, and tries it and the git URL with the adapters, NestJS, and Node 20 to 26.
+step_installs() { node scripts/package/check-package.mjs --thread-tests; }
+
+step_more_journeys() { npm run test:journeys -- $(ls test/journeys/*.test.ts | except "${main_journeys[@]}"); }
+
+step_redis_benchmark() { node scripts/compatibility/check-redis-benchmark.mjs; }
+
+# Runs the package without RocksDB, under Wine, and with pnpm, Yarn, Bun and Deno.
+step_runtimes() { on_node_24 node scripts/package/check-platforms.mjs; }
+
+# Without --commit, the scenario `commit` starts from the oldest compatible one.
+step_more_upgrades() {
+  check upgrades commit --commit "${last_releases[1]}"
+  check upgrades {patch,layout}{,+socket,+kill,+absent} commit
+}
+
+step_fuzz() { on_node_24 node scripts/fuzz/main.mjs --seconds 5 --seed "$RINGSPUN_ROTATION"; }
+
+step_more_chaos() {
+  check chaos "${main_rounds[@]/#/--except=}"
+  echo 'on the SQLite store:'
+  check on_node_24 chaos --store sqlite kill-9=2 terminate=6 power=1 full-disk corrupt \
+    full-btrfs random-corruption several-stores
+  echo 'without worker threads:'
+  check chaos --threads 0 kill-9=2 power=1
+}
+
+step_model_plants() { model --plants; }
+
+step_linearizable() {
+  RINGSPUN_EXACT_CALLS=20000 RINGSPUN_SEED=$RINGSPUN_ROTATION suite_on_node_24 long $linearizable_test
+}
+
+step_all_unit_seeds() { RINGSPUN_RUNS=1 suite_on_node_24 short $(grep -rl support/runs.js test); }
+
+step_eight_cores() {
+  RINGSPUN_CORES=8 check npm run test:journeys
+  check upgrades patch+cores layout+cores
+}
