@@ -20,7 +20,7 @@ phase_of() {
   case $1 in
     workflow | short) echo first ;;
     # These do not depend on real time, so they run at low priority, whenever the others leave a core idle.
-    simulated | seeds | planted | all-scenario-seeds | fuzz) echo background ;;
+    simulated | seeds | planted | all-scenario-seeds) echo background ;;
     # Eight nodes need both cores of a small machine.
     eight-cores) echo alone ;;
     *) echo real-time ;;

@@ -12,7 +12,7 @@ const versions = {
   '@fastify/cookie': '11.1.6',
   '@fastify/session': '11.2.2',
   '@nestjs/bullmq': '12.0.0',
-  '@nestjs/common': '12.7.0',
+  '@nestjs/common': '12.7.2',
   '@nestjs/core': '12.7.0',
   '@oven/bun-linux-x64': '1.5.0',
   '@yarnpkg/cli-dist': '4.18.1',
