@@ -33,7 +33,7 @@ import { memberOf } from '../../dist/client/operator/membership.js'
 import { namesMax } from '../../dist/client/values/pack.js'
 import { monitorPortDefault } from '../../dist/monitor/http-server.js'
 import { lingerMsDefault as linger } from '../../dist/processes/open.js'
-import { provenMs, restartMs, settledMs } from '../../dist/processes/succession.js'
+import { provenMs, settledMs } from '../../dist/processes/succession.js'
 import { catchUpMsMax } from '../../dist/replication/readiness.js'
 import { replyBytesMax } from '../../dist/server/commands/batch.js'
 import { connectionsDefault } from '../../dist/server/redis-server.js'
@@ -116,7 +116,6 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
   'docs/operations/upgrading.md': [
     ['replaced # after the last process', settledMs],
     ['process has run for #', provenMs],
-    ['change the options waits up to #', restartMs],
     ['unused for #', unusedMsMax],
   ],
   'docs/internals/reaping.md': [['# is only flushed', manualBytesMax]],

@@ -6,31 +6,35 @@ import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { checkClusterOptions, publicOptions } from '../../dist/client/arguments/options.js'
 import { markClient, optionsInUse } from '../../dist/processes/client-marks.js'
-import { differences, nextOptions, wouldChangeOptions } from '../../dist/processes/holder-options.js'
+import { differences, optionsAfterExit, optionsAfterStop } from '../../dist/processes/holder-options.js'
 
 const ring = { partitions: 16, hash: 'halfsip' }
 const holderWith = (options) =>
   publicOptions(checkClusterOptions({ ...options, dir: 'data', nodes: 3 }), ring)
-const next = (running, processes, exit) => holderWith(nextOptions(holderWith(running), processes, exit))
+const next = (running, processes, exit) =>
+  holderWith((exit === 'stop' ? optionsAfterStop : optionsAfterExit)(holderWith(running), processes))
 const volatile = { ttl: 60_000, durability: 'memory' }
 
-describe.each(['stop', 'crash', 'handover'])('after a %s', (exit) => {
+describe.each(['stop', 'crash or handover'])('after a %s', (exit) => {
   test.each([
-    ['an option ends with the last process that passed it', volatile, [{}], {}],
     ['a worker without options gets those of the process beside it', volatile, [{}, volatile], volatile],
     ['a value that all processes have changed takes effect', { ttl: 1 }, [{}, { ttl: 2 }], { ttl: 2 }],
     ['a value stays while one process still passes it', { ttl: 1 }, [{ ttl: 2 }, { ttl: 1 }], { ttl: 1 }],
     ['the options stay beside a process that has published none', volatile, [{}, 'unknown'], volatile],
     ['options that exceed the number of nodes are ignored', {}, [{ n: 5 }, {}], {}],
-    ['the first of two contradicting processes wins', { n: 2 }, [{ n: 1 }, { w: 3 }], { n: 1 }],
   ])('%s', (_title, running, processes, expected) => {
     expect(next(running, processes, exit)).toEqual(holderWith(expected))
   })
 })
 
-test('only a stop gives new options to a process that relies on the defaults', () => {
-  for (const exit of ['crash', 'handover']) expect(next({}, [volatile, {}], exit)).toEqual(holderWith({}))
-  expect(next({}, [{}, volatile], 'stop')).toEqual(holderWith(volatile))
+test.each([
+  ['drops an option that no process passes', volatile, [{}], {}],
+  ['applies the first of two contradicting sets', { n: 2 }, [{ n: 1 }, { w: 3 }], { n: 1 }],
+  ['applies a ttl and a lower durability that all processes pass', {}, [volatile, volatile], volatile],
+  ['gives new options to a process that relies on the defaults', {}, [{}, { ...volatile, r: 3 }], { r: 3 }],
+])('only a stop %s', (_title, running, processes, expected) => {
+  expect(next(running, processes, 'stop')).toEqual(holderWith(expected))
+  expect(next(running, processes, 'crash')).toEqual(holderWith(running))
 })
 
 test('a handover keeps the size of the memory and the home, and a stop does not', () => {
@@ -38,12 +42,6 @@ test('a handover keeps the size of the memory and the home, and a stop does not'
   const other = { memory: 2 ** 26 }
   expect(next(running, [other], 'handover')).toEqual(holderWith(running))
   expect(next(running, [other], 'stop')).toEqual(holderWith(other))
-})
-
-test('a handover waits if it adds or removes an option, unless it raises the durability', () => {
-  const waits = (running, passed) => wouldChangeOptions(holderWith(running), [passed])
-  expect([waits({}, volatile), waits({ ttl: 1 }, {})]).toEqual([true, true])
-  expect([waits({}, {}), waits(volatile, volatile), waits(volatile, {})]).toEqual([false, false, false])
 })
 
 test('bucket defaults are reported as different even if the process has not passed them', () => {

@@ -22,7 +22,6 @@ function startHolder() {
     deployment: () => 'own',
     installedAt: '/first',
     hasFiles: () => true,
-    wouldChangeOptions: () => false,
   }
   const succession = new Succession(own, clock)
   succession.start()
@@ -31,7 +30,6 @@ function startHolder() {
   return {
     attach: (name: string, given = {}) =>
       succession.add({ ...usual, ...given }, () => invited.push(name), !('memory' in given)),
-    changeOptions: () => Object.assign(own, { wouldChangeOptions: () => true }),
     deleteFiles: () => Object.assign(own, { hasFiles: () => false }),
     invitedAfter(ms: number) {
       vi.advanceTimersByTime(ms)
@@ -84,19 +82,6 @@ test('processes that do not act are invited one at a time and once each, workers
   attach('command', { deployment: 'command', mayHold: false })
   expect(invitedAfter(11_000)).toEqual(['second'])
   expect(invitedAfter(60_000)).toEqual(['second', 'first', 'worker'])
-})
-
-test('a job with other options takes over only if the application stays away for a minute', () => {
-  const { attach, changeOptions, invitedAfter } = startHolder()
-  changeOptions()
-  attach('job', { deployment: 'job' })
-  attach('stopped')()
-  expect(invitedAfter(59_000)).toEqual([])
-  attach('restarted')()
-  expect(invitedAfter(30_000)).toEqual([])
-  attach('command', { mayHold: false })()
-  expect(invitedAfter(29_999)).toEqual([])
-  expect(invitedAfter(1)).toEqual(['job'])
 })
 
 test.each([
