@@ -56,6 +56,8 @@ export interface GreetingResponse extends PeerInfo {
   /** With 'closing', the holder will soon exit, closing this connection. With 'refused', see `reason`. */
   readonly state: 'open' | 'closing' | 'refused'
   readonly reason?: string
+  /** In response to 'stop', the lines that say which options change and which do not. */
+  readonly report?: readonly string[]
   /**
    * Set with 'open' if the holder accepts operator commands. An older holder omits it, and treats the
    * connection as a request to attach.

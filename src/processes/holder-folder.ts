@@ -2,6 +2,7 @@
 //
 //     socket    the holder's socket; on Windows, a file that contains the name of its pipe
 //     pid       the holder's process ID
+//     options   the options for the next holder (options-record.ts)
 //     begin     locked by the process that is spawning a holder
 //     client-*  the protocol and options of each attached thread (client-marks.ts)
 //     changes-* the changes that a thread without shared memory has missed (storage/change-file.ts)
@@ -47,6 +48,15 @@ export function openHolderFolder(dir: string): string {
   }
   checkOwner(dir)
   return folder
+}
+
+/** Returns 0 if the holder has not written its `pid` file. */
+export function holderPid(folder: string): number {
+  try {
+    return Number(readFileSync(join(folder, 'pid'), 'latin1'))
+  } catch {
+    return 0
+  }
 }
 
 const aloneFolder = 'alone'

@@ -14,22 +14,25 @@ import { version } from '../base/version.js'
 import type { ClusterSettings } from '../client/arguments/options.js'
 import type { Attachment } from '../client/attach/attachment.js'
 import type { ReopenedCache } from '../client/cache/cache.js'
+import { lastOptionsOf } from '../client/cluster/last-options.js'
 import { now, setImmediate, threadClock } from '../runtime/threads/clock.js'
 import { pollUntil } from '../runtime/threads/poll-until.js'
 import { noPortRouter } from '../runtime/threads/port-router.js'
 import { Activity } from '../transactions/activity.js'
 import type { SharedClusterOptions } from './api.js'
 import { type ClientMark, markClient, optionsInUse } from './client-marks.js'
+import { holderPid } from './holder-folder.js'
 import {
   type CommonOptions,
   combineOptions,
   commonOf,
   differences,
-  type HolderExit,
-  nextOptions,
+  optionsAfterExit,
+  optionsAfterStop,
 } from './holder-options.js'
 import { missingMemoryWarning } from './mapped-memories.js'
-import { attachToHolder, type HolderTarget, holderPid, replaceHolder } from './reach-holder.js'
+import { recordedOptions } from './options-record.js'
+import { attachToHolder, type HolderTarget, replaceHolder } from './reach-holder.js'
 import { type HandleOwner, SharedCluster } from './shared-cluster.js'
 import type { HolderOptions } from './spawn-holder.js'
 
@@ -74,8 +77,10 @@ export class HolderLink implements HandleOwner {
   private isClosed = false
   private hasFailedToHold = false
   private mark: ClientMark | undefined
-  /** How the current holder exits, as far as this thread knows. */
-  private exit: HolderExit = 'crash'
+  /** The ID of the last holder process that this thread has seen shut down gracefully. */
+  private closedHolder: number | undefined
+  /** Set once an attempt to reattach has failed. New options may be the cause, so the next one omits them. */
+  private isRetrying = false
 
   /** `onClose` is called when the last handle starts to close. */
   constructor(
@@ -106,7 +111,9 @@ export class HolderLink implements HandleOwner {
   }
 
   addHandle(opening: Opening): SharedCluster {
-    const handle = new SharedCluster(this, this.attachment as Attachment)
+    // The user of a command has not chosen its options.
+    const passed = opening.mayHold ? commonOf(opening.given) : {}
+    const handle = new SharedCluster(this, this.attachment as Attachment, passed)
     this.handles.set(handle, opening)
     this.opening = opening
     this.mark?.publish(this.ownOptions())
@@ -131,10 +138,10 @@ export class HolderLink implements HandleOwner {
 
   optionsForThread(): SharedClusterOptions {
     const { given, lingerMs, memory } = this.opening
-    return { ...this.holderOptions('crash'), dir: given.dir, shared: { lingerMs, memory } }
+    return { ...this.holderOptions(), dir: given.dir, shared: { lingerMs, memory } }
   }
 
-  private target(exit: HolderExit): HolderTarget {
+  private target(): HolderTarget {
     const { given, folder, lingerMs, memory, http } = this.opening
     const mayHold = this.opening.mayHold && !this.hasFailedToHold
     return {
@@ -144,12 +151,12 @@ export class HolderLink implements HandleOwner {
       memory,
       http,
       mayHold,
-      holderOptions: () => ({ ...this.holderOptions(exit), command: this.opening.command }),
+      holderOptions: () => ({ ...this.holderOptions(), command: this.opening.command }),
     }
   }
 
   private async takeOver(inviter: number): Promise<void> {
-    const target = this.target('handover')
+    const target = this.target()
     if (!target.mayHold || this.handles.size === 0) return
     await replaceHolder(target, inviter).catch(({ message }: Error) => {
       this.hasFailedToHold = true
@@ -160,10 +167,7 @@ export class HolderLink implements HandleOwner {
   private async attach(): Promise<Attachment> {
     const { settings, folder } = this.opening
     let holder: number | undefined
-    const target = this.target(this.exit)
-    // If a holder does not start with new options, the next attempt keeps the previous ones where it can.
-    this.exit = 'crash'
-    const attached = await attachToHolder(target, {
+    const attached = await attachToHolder(this.target(), {
       takeOver: () => void this.takeOver(holder ?? holderPid(folder)),
       portRouter: noPortRouter,
       folder,
@@ -173,7 +177,7 @@ export class HolderLink implements HandleOwner {
       timeout: settings.timeout,
       decodedBytesMax: settings.decodedBytesMax,
       closing: (attachment) => {
-        this.exit = 'stop'
+        this.closedHolder = holder
         attachment.hold()
         void attachment.leave()
       },
@@ -190,17 +194,30 @@ export class HolderLink implements HandleOwner {
     return own.length === 0 ? null : combineOptions(passed, undefined)
   }
 
-  private holderOptions(exit: HolderExit): HolderOptions {
+  private commonOptions(): CommonOptions {
     const { given, folder } = this.opening
-    const running = this.attachment?.options
     const own = this.ownOptions()
-    const processes = [...(own === null ? [] : [own]), ...optionsInUse(folder)]
-    // A command passes the application's last options, which matter only if no process has published any.
-    if (!processes.some((passed) => passed !== 'unknown')) processes.push(commonOf(given))
-    const common = running ? nextOptions(running, processes, exit) : combineOptions(processes, given.nodes)
+    const attached = optionsInUse(folder)
+    const remembered = this.attachment?.options
+    if (remembered === undefined && attached.length === 0) return commonOf(given)
+    const processes = own === null ? attached : [own, ...attached]
+    if (remembered !== undefined && this.isRetrying) return optionsAfterExit(remembered, processes)
+    const recorded = recordedOptions(folder)
+    // A holder that leaves no record does not say why it has shut down, so this assumes a stop.
+    if (recorded === undefined && remembered !== undefined && this.closedHolder === holderPid(folder))
+      return commonOf(optionsAfterStop(remembered, processes))
+    return optionsAfterExit(
+      recorded ?? remembered ?? lastOptionsOf(given.dir, undefined).application,
+      processes,
+    )
+  }
+
+  private holderOptions(): HolderOptions {
+    const { given } = this.opening
+    const running = this.attachment?.options
     // These take effect if the directory is new. The number of running nodes may have changed.
     const { nodes, partitions = running?.partitions, hash = running?.hash, store = running?.store } = given
-    return { ...common, nodes, partitions, hash, store } as HolderOptions
+    return { ...this.commonOptions(), nodes, partitions, hash, store } as HolderOptions
   }
 
   /** After a change of holder, the warning is repeated only if the differences have changed since `last`. */
@@ -229,6 +246,7 @@ export class HolderLink implements HandleOwner {
     this.attachment = next
     for (const handle of [...this.handles.keys(), ...this.draining]) handle.use(next)
     this.attaching = undefined
+    this.isRetrying = false
     const { log } = this.opening.settings
     next.client.core.current.events.takeOver(last.client.core.current.events)
     this.openCaches()
@@ -238,6 +256,7 @@ export class HolderLink implements HandleOwner {
       log('warn', `${this.opening.given.dir} now contains a different cluster`)
       last.end()
     }
+    for (const handle of this.handles.keys()) handle.restoreDurability()
     dropMemory(next)
     this.warnOfDifferences(last)
   }
@@ -276,6 +295,7 @@ export class HolderLink implements HandleOwner {
         )
       if (error.message !== lastLogged) settings.log('error', text)
       lastLogged = error.message
+      this.isRetrying = true
       throw error
     }
     const next = await retry(threadClock, reattaching, async () =>

@@ -20,7 +20,7 @@ import {
 import { now } from '../runtime/threads/clock.js'
 import { removeChangeFiles } from '../storage/change-file.js'
 import { isDiskFull } from '../storage/store.js'
-import { protocolsInUse } from './client-marks.js'
+import { optionsInUse, protocolsInUse } from './client-marks.js'
 import {
   compareReleases,
   type Greeting,
@@ -31,8 +31,10 @@ import {
   readLine,
 } from './greeting.js'
 import { newPipe, publishPipe, withSocketPath } from './holder-folder.js'
+import { describeStop, optionsAfterStop } from './holder-options.js'
 import { mappedMemories, type OfferedMemory } from './mapped-memories.js'
 import { Operator } from './operator.js'
+import { recordForSuccessor } from './options-record.js'
 import { SocketPort } from './socket-port.js'
 import type { Succession } from './succession.js'
 
@@ -78,6 +80,8 @@ export class HolderListener {
   /** The latest time until which a process that has left asked the holder to keep running. */
   private lingersUntil: Millis = 0
   private isClosing = false
+  /** True once `ringspun stop` has asked for the shutdown. */
+  private isStopped = false
   /** True if another process waits for this one to release the directory. */
   private isAwaited = false
   /** True once a process other than a command or a backup has attached. */
@@ -138,12 +142,22 @@ export class HolderListener {
   /** Attaches the waiting processes, and all that connect later. */
   open(cluster: HeldCluster, log: (level: LogLevel, text: string) => void): void {
     this.cluster = cluster
+    this.recordOptions()
     this.operator = new Operator(cluster, log)
     for (const socket of this.operators.splice(0)) this.operator.serve(socket)
     if (this.http !== undefined) this.operator.showPage(this.http)
     for (const [port, route] of this.ports) cluster.attachProcess(port, route)
     this.succession?.start()
     this.flushLog()
+  }
+
+  /** Records the options for the next holder, and returns a report on their changes. */
+  private recordOptions(): string[] {
+    if (this.cluster === undefined || this.events === undefined) return []
+    const processes = this.isStopped ? optionsInUse(this.folder) : []
+    const next = optionsAfterStop(this.cluster.options, processes)
+    recordForSuccessor(this.folder, next)
+    return describeStop(this.cluster.options, next, processes)
   }
 
   /** Stops accepting clients. Processes that connect later wait for this one to exit. */
@@ -178,7 +192,8 @@ export class HolderListener {
     else if (greeting.wants === 'operate' && !this.isClosing) this.operate(socket)
     else if (this.events === undefined) refuse(socket, 'it opened the directory for exclusive use')
     else if (greeting.wants === 'stop') {
-      sayClosing(socket)
+      this.isStopped = true
+      sayClosing(socket, this.recordOptions())
       this.events.stop()
     } else if (greeting.wants === 'end' && isCompatible(greeting)) this.yieldTo(socket)
     else if (this.isClosing) this.askToWait(socket)
@@ -273,8 +288,8 @@ function writePid(path: string): void {
 }
 
 /** Reports that this process is shutting down. The connection stays open until it exits. */
-function sayClosing(socket: Socket): void {
-  socket.write(lineOf({ state: 'closing' }))
+function sayClosing(socket: Socket, report?: readonly string[]): void {
+  socket.write(lineOf({ state: 'closing', ...(report && { report }) }))
   // A socket only notices that the other side has closed while it is being read.
   socket.resume()
 }

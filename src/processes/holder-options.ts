@@ -1,12 +1,17 @@
-// Chooses the cluster-wide options of the next holder from those that the attached processes have passed
-// (client-marks.ts), so that it does not matter which of them starts it.
+// Chooses the cluster-wide options of the next holder from the running options and those that the attached
+// processes have passed (client-marks.ts). It has no state.
 //
-// Invariant: a bucket default reaches the next holder only while a living process passes it, or would get the
-// same value on its own.
+// Invariants:
+// 1. A crash or an upgrade drops no option and lowers none, because the process that depends on an option may
+//    merely be restarting.
+// 2. `ringspun stop` applies the passed options, but puts writes at risk only if all processes ask for it.
+// 3. A process that passes a durability gets no weaker one, unless the bucket has its own setting.
 
-import type { Cluster, ClusterOptions } from '../client/api/api.js'
+import type { ClusterOptions } from '../client/api/api.js'
 import { nodesMin } from '../client/arguments/default-sizes.js'
 import { checkClusterOptions, defaultNames } from '../client/arguments/options.js'
+import type { Given } from '../client/catalog/given-properties.js'
+import { strengthOf } from '../client/catalog/leftover-options.js'
 
 /** The options for which the holder's values apply. The rest belong to one process, or to the directory. */
 const commonNames = [
@@ -22,16 +27,19 @@ const commonNames = [
 
 type CommonName = (typeof commonNames)[number]
 export type CommonOptions = Pick<ClusterOptions, CommonName>
-type RunningOptions = Cluster['options']
+/** The effective options of a holder, including the defaults. */
+export type RunningOptions = CommonOptions & Pick<ClusterOptions, 'nodes'>
+
+/** Only a stop changes these. The next holder can adopt the memory only if it has the same size. */
+const fixedNames: readonly CommonName[] = ['n', 'conflicts', 'memory']
+/** A lower value of these can lose acknowledged writes. */
+const protectedNames: readonly CommonName[] = ['durability', 'dw', 'ttl']
 
 /** The options of one process. They are unknown if it runs an earlier release, or if the disk was full. */
 export type PassedOptions = CommonOptions | 'unknown'
 
-/** Why a holder is replaced: an operator stopped it, it died, or it invited another deployment. */
-export type HolderExit = 'stop' | 'crash' | 'handover'
-
 export function commonOf(
-  options: ClusterOptions | RunningOptions,
+  options: ClusterOptions,
   isWanted: (name: CommonName) => boolean = () => true,
 ): CommonOptions {
   const names = commonNames.filter((name) => options[name] !== undefined && isWanted(name))
@@ -60,43 +68,92 @@ export function combineOptions(sets: readonly PassedOptions[], nodes: number | u
   return combined
 }
 
-/**
- * Returns the options of the holder that follows the running one. Only a stop asks for new options. Otherwise
- * a value also stays for a process that has it as a default, so another program cannot change its buckets.
- */
-export function nextOptions(
-  running: RunningOptions,
-  processes: readonly PassedOptions[],
-  exit: HolderExit,
-): CommonOptions {
-  const { nodes } = running
-  const known = processes.filter((passed) => passed !== 'unknown')
-  const wanted = exit === 'stop' ? known : known.map((passed) => resolve(passed, nodes) ?? passed)
-  const hasUnknown = known.length < processes.length
-  const stays = (name: CommonName) => {
-    if (wanted.some((options) => options[name] === running[name])) return true
-    // The next holder can adopt the memory only if it has the same size.
-    if (name === 'memory' && exit === 'handover') return true
-    const isReplaced = known.some((passed) => passed[name] !== undefined)
-    if (exit === 'stop') return hasUnknown && !isReplaced
-    // A directory whose buckets have a home does not open without one.
-    return hasUnknown || (name === 'home' && !isReplaced)
-  }
-  const passed = combineOptions(known, nodes)
-  const next = { ...passed, ...commonOf(running, stays) }
-  return resolve(next, nodes) === undefined ? passed : next
+/** Whether both sets have the option, and `a` has the lower value. A ttl of 0 is the longest. */
+function isLower(name: CommonName, a: CommonOptions, b: CommonOptions): boolean {
+  if (a[name] === undefined || b[name] === undefined) return false
+  if (name === 'durability' || name === 'ttl') return strengthOf(name, a) < strengthOf(name, b)
+  return Number(a[name]) < Number(b[name])
 }
 
-const durabilities: readonly unknown[] = ['memory', 'os', 'disk']
+/** Omits the dw that follows from durability 'memory', so that a higher durability gets its own default. */
+function inherited(running: RunningOptions): CommonOptions {
+  return commonOf(running, (name) => name !== 'dw' || running.dw !== 0 || running.durability !== 'memory')
+}
 
 /**
- * Whether a handover would change the options under an application that may merely be restarting. A change
- * to a higher durability does not count, because writes are at risk until it happens.
+ * Returns the options after a crash, a signal or an upgrade. A passed value replaces the running one only if
+ * it is not lower, and if no attached process would choose the running one.
  */
-export function wouldChangeOptions(running: RunningOptions, processes: readonly PassedOptions[]): boolean {
-  const next = resolve(nextOptions(running, processes, 'handover'), running.nodes) ?? {}
-  if (durabilities.indexOf(next.durability) > durabilities.indexOf(running.durability)) return false
-  return commonNames.some((name) => next[name] !== running[name])
+export function optionsAfterExit(
+  running: RunningOptions,
+  processes: readonly PassedOptions[],
+): CommonOptions {
+  const known = processes.filter((passed) => passed !== 'unknown')
+  const wanted = processes.map((passed) => (passed === 'unknown' ? running : resolve(passed, running.nodes)))
+  let next = inherited(running)
+  for (const name of commonNames) {
+    const isKept = fixedNames.includes(name) || wanted.some((options) => options?.[name] === running[name])
+    if (isKept && running[name] !== undefined) continue
+    const raising = known.find((passed) => passed[name] !== undefined && !isLower(name, passed, running))
+    const raised = raising && { ...next, [name]: raising[name] }
+    if (raised !== undefined && resolve(raised, running.nodes) !== undefined) next = raised
+  }
+  return next
+}
+
+/** Returns the options after `ringspun stop`. If processes disagree, a running value takes precedence. */
+export function optionsAfterStop(
+  running: RunningOptions,
+  processes: readonly PassedOptions[],
+): RunningOptions {
+  if (processes.length === 0) return running
+  const known = processes.filter((passed) => passed !== 'unknown')
+  const hasUnknown = known.length < processes.length
+  const isVetoed = (name: CommonName, passed: CommonOptions) =>
+    protectedNames.includes(name) &&
+    isLower(name, passed, running) &&
+    (hasUnknown || known.some((other) => other[name] !== passed[name]))
+  const confirmed = commonOf(running, (name) => known.some((passed) => passed[name] === running[name]))
+  const accepted = known.map((passed) => commonOf(passed, (name) => !isVetoed(name, passed)))
+  const kept = commonOf(inherited(running), (name) => hasUnknown || known.some((passed) => name in passed))
+  // If a set does not fit as a whole, each of its options still may.
+  const singles = [...accepted, kept].flatMap(Object.entries).map(([name, value]) => ({ [name]: value }))
+  const { nodes } = running
+  const next = resolve(combineOptions([confirmed, ...accepted, ...singles], nodes), nodes)
+  return { ...next, ...(nodes !== undefined && { nodes }) }
+}
+
+/** Returns the lines that `ringspun stop` prints about the options. */
+export function describeStop(
+  running: RunningOptions,
+  next: RunningOptions,
+  processes: readonly PassedOptions[],
+): string[] {
+  const changed = commonNames.filter((name) => next[name] !== running[name])
+  const unmet = new Set(
+    processes.flatMap((passed) => (passed === 'unknown' ? [] : differences(passed, next))),
+  )
+  return [
+    ...changed.map((name) => `changed: ${name} from ${running[name] ?? 'unset'} to ${next[name] ?? 'unset'}`),
+    ...[...unmet].map((difference) => `not applied: ${difference}`),
+    ...(unmet.size > 0
+      ? ['to apply these values, pass the same valid options in every attached process']
+      : []),
+  ]
+}
+
+/**
+ * Returns the properties to add to a bucket's `own`, if it would inherit less durability than a process has
+ * passed. They are stored, so they name 'disk' even for 'os': a later process may pass 'disk'.
+ */
+export function missingDurability(
+  passed: CommonOptions,
+  current: RunningOptions,
+  own: Given,
+): Given | undefined {
+  if (own.durability !== undefined || !isLower('durability', current, passed)) return undefined
+  const needsDw = current.dw === 0 && passed.dw !== 0 && own.dw === undefined && own.exact !== true
+  return { durability: 'disk', ...(needsDw && { dw: 1 }) }
 }
 
 /** Lists the options that a process passed in vain, and the bucket defaults that are not its own. */

@@ -22,9 +22,8 @@ import { clearTimeout, setTimeout, threadClock } from '../runtime/threads/clock.
 import { keepThread, type ReadyThread } from '../runtime/threads/ready-threads.js'
 import { processesDirectory } from '../storage/data-directory.js'
 import type { SharedClusterOptions } from './api.js'
-import { checkClients, optionsInUse } from './client-marks.js'
+import { checkClients } from './client-marks.js'
 import { HolderListener } from './holder-listener.js'
-import { wouldChangeOptions } from './holder-options.js'
 import { openShared } from './open.js'
 import { offerCluster } from './serve-directory.js'
 import type { HolderOptions, StartupReport } from './spawn-holder.js'
@@ -50,12 +49,7 @@ export async function holdDirectory(
   let cluster: LocalCluster
   const shutdown = new Shutdown()
   const succession = new Succession(
-    {
-      deployment: () => deployment ?? deploymentId(),
-      installedAt,
-      hasFiles: areProgramsInstalled,
-      wouldChangeOptions: () => wouldChangeOptions(cluster.options, optionsInUse(processesDirectory(dir))),
-    },
+    { deployment: () => deployment ?? deploymentId(), installedAt, hasFiles: areProgramsInstalled },
     threadClock,
   )
   const listener = new HolderListener(

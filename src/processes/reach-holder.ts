@@ -19,7 +19,14 @@ import { isDataDirectoryFree, processesDirectory } from '../storage/data-directo
 import { lockFile, unlockFile } from '../storage/file-lock.js'
 import { checkClients } from './client-marks.js'
 import { type Greeting, type GreetingResponse, lineOf, readLine, refusedBy } from './greeting.js'
-import { aloneFolderOf, checkOwner, directoryOf, publishedPipe, withSocketPath } from './holder-folder.js'
+import {
+  aloneFolderOf,
+  checkOwner,
+  directoryOf,
+  holderPid,
+  publishedPipe,
+  withSocketPath,
+} from './holder-folder.js'
 import { mappedMemories, obstacleTo } from './mapped-memories.js'
 import { SocketPort } from './socket-port.js'
 import { type HolderOptions, holderFailed, spawnHolder } from './spawn-holder.js'
@@ -242,9 +249,13 @@ export async function connectToOperator(dir: string): Promise<Socket> {
 
 /**
  * Shuts down the holder or server that has the directory open, and resolves to its process ID once it has
- * released the directory. Resolves to undefined if no process has the directory open.
+ * released the directory. Resolves to undefined if no process has the directory open. `onReport` receives
+ * the holder's report on the options of its successor.
  */
-export async function stopHolder(dir: string): Promise<number | undefined> {
+export async function stopHolder(
+  dir: string,
+  onReport?: (lines: readonly string[]) => void,
+): Promise<number | undefined> {
   checkOwner(dir)
   for (const folder of [processesDirectory(dir), aloneFolderOf(dir)]) {
     const socket = await connectToHolder(folder)
@@ -254,6 +265,7 @@ export async function stopHolder(dir: string): Promise<number | undefined> {
       if (response === undefined) continue
       if (response.state !== 'closing') throw refusedBy(dir, response)
       await unlessHolderHangs(folder, closed(socket))
+      onReport?.(response.report ?? [])
       return response.process
     } finally {
       socket.destroy()
@@ -385,15 +397,6 @@ function holderUnresponsive(folder: string): RingspunError {
   const who = holder > 0 ? `process ${holder}` : 'a process'
   const reason = `${who} has ${dir} open, but is unresponsive${causeOf(holder)}`
   return new RingspunError('holder-silent', reason, { dir, holder })
-}
-
-/** Returns 0 if the holder has not written its `pid` file. */
-export function holderPid(folder: string): number {
-  try {
-    return Number(readFileSync(join(folder, 'pid'), 'latin1'))
-  } catch {
-    return 0
-  }
 }
 
 /** Explains why a process is unresponsive, based on its state in Linux's /proc. */

@@ -7,15 +7,20 @@
 
 import type { Millis } from '../base/units.js'
 import type { BucketProperties } from '../client/api/api.js'
+import { checkBucketName, isCacheBucket } from '../client/arguments/keys.js'
+import { checkBucketOptions } from '../client/arguments/options.js'
 import { AttachedCluster } from '../client/attach/attached-cluster.js'
 import type { Attachment } from '../client/attach/attachment.js'
 import type { ReopenedCache } from '../client/cache/cache.js'
 import { CacheCalls } from '../client/cache/calls.js'
+import { definedOf, type Given } from '../client/catalog/given-properties.js'
+import { isManaged } from '../client/catalog/internal-buckets.js'
 import { LeftoverOptions } from '../client/catalog/leftover-options.js'
 import type { CoreParts } from '../client/cluster/core.js'
 import { pollUntil } from '../runtime/threads/poll-until.js'
 import { within } from '../runtime/threads/within.js'
 import type { SharedClusterOptions } from './api.js'
+import { type CommonOptions, missingDurability } from './holder-options.js'
 
 /** How long `close` waits for requests in flight, and for tiers to write what they have buffered. */
 const closeMsMax: Millis = 10_000
@@ -34,12 +39,15 @@ export class SharedCluster extends AttachedCluster {
   /** The subscribers of `core.atClose`. */
   private readonly onClose = new Set<() => void>()
   private readonly cacheCalls = new CacheCalls()
+  /** The buckets of this handle that need the durability that it was opened with. */
+  private readonly durableBuckets = new Set<string>()
   private closing: Promise<void> | undefined
   private isClosed = false
 
   constructor(
     private readonly owner: HandleOwner,
     attachment: Attachment,
+    private readonly passed: CommonOptions,
   ) {
     super(attachment, () => owner.optionsForThread())
     this.leftovers = new LeftoverOptions(() => this.catalog)
@@ -66,7 +74,35 @@ export class SharedCluster extends AttachedCluster {
   }
 
   protected override useBucket(name: string, properties: Partial<BucketProperties>): void {
-    if (!this.isClosed) super.useBucket(name, properties)
+    if (!this.isClosed) super.useBucket(name, this.withDurability(name, properties))
+  }
+
+  protected override async changeBucket(name: string, properties: Given): Promise<BucketProperties> {
+    checkBucketName(name)
+    return super.changeBucket(name, this.withDurability(name, checkBucketOptions(properties)))
+  }
+
+  /** Gives a bucket its own durability if the holder's default is weaker than this handle's. */
+  private withDurability(name: string, properties: Given): Given {
+    if (this.passed.durability === undefined || isCacheBucket(name) || isManaged(name, properties))
+      return properties
+    this.durableBuckets.add(name)
+    const own = { ...this.catalog.givenOf(name), ...definedOf(properties) }
+    return { ...properties, ...missingDurability(this.passed, this.options, own) }
+  }
+
+  /** Call this after a change of holder: a server or an earlier release may have a weaker default. */
+  restoreDurability(): void {
+    for (const name of this.durableBuckets) {
+      try {
+        if (!this.catalog.dropped.has(name)) this.useBucket(name, {})
+      } catch (error) {
+        this.attachment.settings.log(
+          'error',
+          `bucket ${name} is no longer durable: ${(error as Error).message}`,
+        )
+      }
+    }
   }
 
   override close(): Promise<void> {

@@ -1,8 +1,8 @@
 // Decides when a holder passes the nodes to another deployment: a different release, patch or Node.js, or
 // another folder if its own is gone. It does so once the last process of its own deployment has left, and
 // also yields to a newer release that has stayed a while. The holder only invites a process, which then
-// replaces it (reach-holder.ts). A handover that could empty the memory or change the options waits longer,
-// because the remaining process may be a job that runs while the application restarts.
+// replaces it (reach-holder.ts). A handover that could empty the memory waits longer, because the remaining
+// process may be a job that runs while the application restarts.
 //
 // Invariant: each connection is invited at most once, and a process whose holder has failed to start does not
 // volunteer again. A broken release therefore cannot cause an endless series of handovers.
@@ -15,8 +15,6 @@ import { compareReleases, type Greeting, ownRelease } from './greeting.js'
 export const settledMs: Millis = 2_000
 /** How long a newer process waits beside older ones. A script or a release that crashes is gone by then. */
 export const provenMs: Millis = 10_000
-/** How long an application may take to restart before another deployment's options replace its own. */
-export const restartMs: Millis = 60_000
 /** How long an invited process has to act, before the next one is invited. */
 const invitedMs: Millis = 10_000
 /** How often a holder checks its files while only processes from other folders need it. */
@@ -26,8 +24,6 @@ interface OwnInstallation {
   readonly deployment: () => string
   readonly installedAt: string | undefined
   readonly hasFiles: () => boolean
-  /** Whether the attached processes would start the next holder with other options. */
-  readonly wouldChangeOptions: () => boolean
 }
 
 interface Candidate {
@@ -47,8 +43,8 @@ export class Succession {
   private cancel: unknown
   private isStarted = false
   private nextInvitationAt: Millis = 0
-  /** The application process of the holder's own deployment that left last. */
-  private departed: { readonly at: Millis; readonly lingerMs: Millis } | undefined
+  /** The `lingerMs` of the last application process of the holder's own deployment that has left. */
+  private departedLingerMs: Millis | undefined
 
   constructor(
     private readonly own: OwnInstallation,
@@ -74,7 +70,7 @@ export class Succession {
     return () => {
       this.candidates.delete(candidate)
       if (greeting.mayHold && greeting.deployment === this.own.deployment())
-        this.departed = { at: this.clock.now(), lingerMs: greeting.lingerMs ?? 0 }
+        this.departedLingerMs = greeting.lingerMs ?? 0
       this.review()
     }
   }
@@ -99,14 +95,10 @@ export class Succession {
 
   /** Returns until when the holder waits for its own application, instead of yielding to the candidate. */
   private awaitsReturnUntil({ greeting, attachedAt, mapsMemory }: Candidate): Millis {
-    const { own, departed } = this
-    if (departed === undefined || !own.hasFiles()) return 0
-    const provenAt = attachedAt + provenMs
-    if (own.wouldChangeOptions())
-      return compareReleases(greeting, ownRelease) > 0 ? provenAt : departed.at + restartMs
+    if (this.departedLingerMs === undefined || !this.own.hasFiles()) return 0
     // The candidate's holder would exit after the candidate's own `lingerMs`.
-    const keepsMemory = mapsMemory && (greeting.lingerMs ?? 0) >= departed.lingerMs
-    return keepsMemory ? 0 : provenAt
+    const keepsMemory = mapsMemory && (greeting.lingerMs ?? 0) >= this.departedLingerMs
+    return keepsMemory ? 0 : attachedAt + provenMs
   }
 
   private inviteAt(at: Millis, candidate: Candidate): void {

@@ -14,8 +14,9 @@ const options: readonly Option[] = [
 const help = `Usage: ringspun stop --dir DIR
 
 Gracefully shuts down the holder process or the server that has DIR open, and waits until it has released the
-directory. Applications that are still attached start a new holder. An application that opened DIR without
-\`shared\` is not stopped. The command succeeds if nothing is running.
+directory. Applications that are still attached start a new holder with their options, and the command prints
+which options change and which do not. An application that opened DIR without \`shared\` is not stopped. The
+command succeeds if nothing is running.
 
 Options:
 ${optionLines(options)}`
@@ -25,8 +26,9 @@ async function stopProcess(args: readonly string[]): Promise<number> {
   if (typeof dir !== 'string') throw new UsageError('name the data directory, for example: stop --dir ./data')
   if (statSync(dir, { throwIfNoEntry: false })?.isDirectory() !== true)
     throw new UsageError(`${dir} is not a directory`)
-  const stopped = await stopHolder(dir)
-  print([stopped === undefined ? `no process has ${dir} open` : `stopped process ${stopped}`])
+  const report: string[] = []
+  const stopped = await stopHolder(dir, (lines) => report.push(...lines))
+  print([stopped === undefined ? `no process has ${dir} open` : `stopped process ${stopped}`, ...report])
   return 0
 }
 

@@ -54,7 +54,7 @@ export class LeftoverOptions {
   }
 }
 
-function strengthOf(option: Watched, properties: Given): number {
+export function strengthOf(option: Watched, properties: Pick<Given, Watched>): number {
   if (option === 'durability') return ['memory', 'os', 'disk'].indexOf(String(properties.durability))
   return properties[option] || (option === 'ttl' ? Number.POSITIVE_INFINITY : 0)
 }

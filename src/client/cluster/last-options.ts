@@ -2,7 +2,8 @@
 // such as `ringspun import` that opens the directory while the application is down uses the same options.
 //
 // Invariants: a command never changes the application's options, and none is inferred from other files.
-// `Cluster.open` never applies the record, and does not fail if it is missing, corrupt or cannot be written.
+// `Cluster.open` applies the record only to replace the holder of processes that are still attached, and does
+// not fail if it is missing, corrupt or cannot be written.
 
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'

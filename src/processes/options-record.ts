@@ -1,0 +1,28 @@
+// The file DIR/processes/options, in which a holder leaves the options for its successor. The process that
+// spawns the successor may never have been attached, or may have been blocked while the options changed.
+//
+// Invariant: the record counts only if the last holder has written it, because a holder of an earlier release
+// writes none.
+
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { holderPid } from './holder-folder.js'
+import { commonOf, type RunningOptions } from './holder-options.js'
+
+export function recordForSuccessor(folder: string, options: RunningOptions): void {
+  const record = { holder: process.pid, options: { ...commonOf(options), nodes: options.nodes } }
+  try {
+    writeFileSync(join(folder, 'options'), JSON.stringify(record), { mode: 0o600 })
+  } catch {
+    // On a full disk, the attached processes use the options that they remember.
+  }
+}
+
+export function recordedOptions(folder: string): RunningOptions | undefined {
+  try {
+    const { holder, options } = JSON.parse(readFileSync(join(folder, 'options'), 'utf8'))
+    return holder === holderPid(folder) ? (options as RunningOptions) : undefined
+  } catch {
+    return undefined
+  }
+}
