@@ -27,7 +27,7 @@ import {
   root,
   uninstall,
 } from './releases.mjs'
-import { Traffic } from './traffic.mjs'
+import { Traffic, until } from './traffic.mjs'
 
 const options = { commit: { type: 'string', multiple: true }, timeout: { type: 'string' } }
 const { values: given, positionals } = parseArgs({ options, allowPositionals: true })
@@ -44,14 +44,6 @@ const env = {
 }
 const run = (command, args, cwd = home) => promisify(execFile)(command, args, { cwd, env, timeout: 300_000 })
 const pm2 = (...args) => run(join(home, 'tools/node_modules/.bin/pm2'), args)
-
-async function until(isDone) {
-  for (let tries = 0; tries < 240; tries++) {
-    if (await isDone()) return true
-    await sleep(250)
-  }
-  return false
-}
 
 async function startShop(app, modifiers) {
   const settings = {

@@ -22,7 +22,10 @@ const raise = (name, by = 1) => [
   new RegExp(`(\\b${name}(?:\\$\\d+)?(?: =|:) )(\\d+)`, 'g'),
   (_, start, old) => start + (Number(old) + by),
 ]
-const newVersion = [new RegExp(`(?<=['"])${version.replaceAll('.', '\\.')}(?=['"])`, 'g'), nextVersion]
+
+/** The replacement that gives a build another version number. */
+export const renumber = (from, to) => [new RegExp(`(?<=['"])${from.replaceAll('.', '\\.')}(?=['"])`, 'g'), to]
+const newVersion = renumber(version, nextVersion)
 
 /** Each release is a list of replacements in the built files. */
 export const releases = {

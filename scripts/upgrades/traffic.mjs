@@ -23,6 +23,15 @@ const expected = {
   sum: () => 0,
 }
 
+/** Polls for a minute, and returns whether the condition became true. */
+export async function until(isDone) {
+  for (let tries = 0; tries < 240; tries++) {
+    if (await isDone()) return true
+    await sleep(250)
+  }
+  return false
+}
+
 export class Traffic {
   problems = []
   requests = 0

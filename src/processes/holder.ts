@@ -27,6 +27,7 @@ import { HolderListener } from './holder-listener.js'
 import { openShared } from './open.js'
 import { offerCluster } from './serve-directory.js'
 import type { HolderOptions, StartupReport } from './spawn-holder.js'
+import { standBy } from './standby.js'
 import { Succession } from './succession.js'
 
 /** How long a new holder waits for the process that spawned it to connect. */
@@ -41,7 +42,7 @@ const standardOutput = 1
  */
 export async function holdDirectory(
   dir: string,
-  { command, ...options }: HolderOptions,
+  { command, predecessor, ...given }: HolderOptions,
   threads: readonly ReadyThread[],
   deployment: string | undefined,
 ): Promise<void> {
@@ -71,6 +72,7 @@ export async function holdDirectory(
   }
   try {
     checkClients(processesDirectory(dir))
+    const options = predecessor === undefined ? given : await standBy(dir, given, threads, predecessor, log)
     const hooks = {
       locked: (path: string) => offerCluster(path, listener),
       mayRollBack: listener.mayRollBack,

@@ -1,8 +1,8 @@
 // Finds or spawns the holder of a data directory, and attaches to it. Any number of processes and threads may
 // do this concurrently: a file lock lets one of them spawn the holder, while the others wait for its socket.
 //
-// Invariant: a process spawns a holder only if no process has the directory open. It never waits indefinitely
-// for a hung process.
+// Invariant: a process spawns a holder only if no process has the directory open, or as a standby for a
+// holder that has invited it. It never waits indefinitely for a hung process.
 
 import { accessSync, readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
@@ -116,8 +116,8 @@ async function reachHolder(target: HolderTarget): Promise<SocketPort> {
 }
 
 /**
- * Shuts the holder down gracefully, and spawns one of this release. The spawn lock keeps processes of other
- * releases from being faster. It does nothing if `inviter` has been replaced in the meantime.
+ * Spawns a standby of this release, which replaces the holder (standby.ts). The spawn lock keeps processes of
+ * other releases from being faster. It does nothing if `inviter` has been replaced in the meantime.
  */
 export async function replaceHolder(
   { dir, folder, holderOptions }: HolderTarget,
@@ -128,11 +128,15 @@ export async function replaceHolder(
   accessSync(process.execPath)
   await awaitSpawnLock(folder, async () => {
     if (holderPid(folder) !== inviter) return
-    await endHolder(dir, folder)
-    await whenFree(dir, async () => undefined)
-    if (!(await unlessHolderHangs(folder, spawnHolder(folder, dir, holderOptions()))))
-      throw holderFailed(folder)
+    const opening = spawnHolder(folder, dir, { ...holderOptions(), predecessor: inviter })
+    if (!(await unlessHolderHangs(folder, opening, inviter).catch(unlessLocked))) throw holderFailed(folder)
   })
+}
+
+/** Shuts down the holder with this process ID, and waits until the directory is free. */
+export async function endPredecessor(dir: string, folder: string, predecessor: number): Promise<void> {
+  if (holderPid(folder) === predecessor) await endHolder(dir, folder)
+  await whenFree(dir, async () => undefined)
 }
 
 /** Runs the callback while holding the spawn lock, after shutting down any holder. */
@@ -159,11 +163,6 @@ async function awaitSpawnLock<R>(folder: string, run: () => Promise<R>): Promise
 function unlessLocked(error: unknown): true {
   if (error instanceof RingspunError && error.code === 'data-dir-locked') return true
   throw error
-}
-
-/** Waits for `awaited`, but fails if the holder hangs. */
-function unlessHolderHangs<T>(folder: string, awaited: Promise<T>): Promise<T> {
-  return whileResponsive(folder, () => connectToHolder(folder), awaited)
 }
 
 /**
@@ -356,14 +355,10 @@ async function greet(folder: string, socket: Socket, wants: Wants): Promise<Gree
 }
 
 /**
- * Waits for `awaited` while probing the holder, and fails if the holder hangs. `connect` returns undefined if
- * no holder is listening.
+ * Waits for `awaited` while probing the holder, and fails if the holder hangs. A standby counts as hung if
+ * its `predecessor` stays open.
  */
-async function whileResponsive<T>(
-  folder: string,
-  connect: () => Promise<Socket | undefined>,
-  awaited: Promise<T>,
-): Promise<T> {
+async function unlessHolderHangs<T>(folder: string, awaited: Promise<T>, predecessor?: number): Promise<T> {
   let isOver = false
   const end = () => {
     isOver = true
@@ -373,11 +368,11 @@ async function whileResponsive<T>(
     for (let rounds = 0; rounds < startupMsMax / roundMs; rounds++) {
       await new Promise((resolve) => setTimeout(resolve, roundMs).unref())
       if (isOver) return awaited
-      const socket = await connect()
+      const socket = await connectToHolder(folder)
       if (socket === undefined) continue
-      await greet(folder, socket, { wants: 'answer' })
+      const response = await greet(folder, socket, { wants: 'answer' })
       socket.destroy()
-      rounds = 0
+      if (response?.state !== 'open' || response.process !== predecessor) rounds = 0
     }
     throw startupHung(folder)
   }

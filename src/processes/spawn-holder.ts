@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { type ErrorCode, type ErrorDetails, isErrorCode, RingspunError, withRemedy } from '../base/errors.js'
 import { deploymentId, findProgram } from '../base/installation/installation.js'
 import { chosenCacheFolder } from '../base/installation/private-copy.js'
+import { limits } from '../base/limits.js'
 import { renameWithRetry } from '../base/system/rename.js'
 import type { ClusterOptions } from '../client/api/api.js'
 import type { Overrides } from '../client/cluster/last-options.js'
@@ -20,6 +21,8 @@ import { resolverFlags } from '../runtime/threads/thread-flags.js'
 export type HolderOptions = Omit<ClusterOptions, 'dir' | 'log' | 'routing' | 'timeout'> & {
   /** Set if a command starts the holder, with the flags that the directory should remember. */
   readonly command?: Overrides | undefined
+  /** Set for a standby (standby.ts): the process ID of the holder that it replaces. */
+  readonly predecessor?: number
 }
 
 /** The line that the holder writes to its standard output. */
@@ -44,13 +47,17 @@ const crashBytesMax = 4_000
  * cannot. Resolves to false if the holder exits without a report, for example because it was killed.
  */
 export async function spawnHolder(folder: string, dir: string, options: HolderOptions): Promise<boolean> {
-  const output = await start(logOf(folder), [
-    ...resolverFlags(),
-    ...holderArguments(dir, JSON.stringify(options)),
-  ])
+  // After a rollback, the program may belong to version 0.2.0, which does not know this option.
+  const cleanupMs = options.cleanupMs === limits.cleanupMsDefault ? undefined : options.cleanupMs
+  const json = JSON.stringify({ ...options, cleanupMs })
+  const args = holderArguments(dir, json)
+  const output = await start(logOf(folder), [...resolverFlags(), ...args])
   const line = await firstLine(output)
   output.destroy()
   const report = line === '' ? undefined : (JSON.parse(line) as StartupReport)
+  // If the package was replaced during the start, the holder has loaded missing files or another release.
+  if (report?.state !== 'open' && holderArguments(dir, json)[0] !== args[0])
+    return spawnHolder(folder, dir, options)
   if (report?.state !== 'failed') return report !== undefined
   const { code, reason, details, remedy } = report
   if (code === undefined || !isErrorCode(code)) throw holderFailed(folder, reason)

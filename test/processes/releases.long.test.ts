@@ -2,17 +2,26 @@
 // scripts/upgrades/check-upgrades.mjs does the same under load.
 
 import { execFile } from 'node:child_process'
-import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { beforeEach, expect, test, vi } from 'vitest'
 import { version } from '../../dist/base/version.js'
-import { replaceHolder } from '../../dist/processes/reach-holder.js'
+import { replaceHolder, stopHolder } from '../../dist/processes/reach-holder.js'
 import { lockFile, unlockFile } from '../../dist/storage/file-lock.js'
 import { install, nextVersion, releases, uninstall } from '../../scripts/upgrades/releases.mjs'
 import { temporary } from '../runtime/threads/cluster-helpers.js'
-import { holderOf, isRunning, killHolder, Member, openMembers, options, sharedDirectory } from './members.js'
+import {
+  holderOf,
+  isRunning,
+  killHolder,
+  Member,
+  nextHolder,
+  openMembers,
+  options,
+  sharedDirectory,
+} from './members.js'
 
 const patient = { timeout: 60_000 }
 const entryOf = (folder: string) => pathToFileURL(join(folder, 'dist/ringspun.js')).href
@@ -77,11 +86,66 @@ test('a holder refuses the features that it lacks, and survives a newer release 
   await expect.poll(() => logOf(newer), patient).toMatch(/could not take over .*this release is broken/)
   await put(newer, 1)
   await expectValue(old, 1)
+  expect(holderVersions(dir)).toEqual([version])
   for (const order of ['verify', 'clear', 'setBucket'])
     expect(await newer.say(order, { name: 'users', properties: { newOption: 1 } })).toMatchObject({
       code: 'holder-version',
       text: expect.stringContaining('lacks'),
     })
+})
+
+/** Returns a process of the build in `folder`, which the holder is about to invite. */
+async function awaitingHandover(folder: string, given = {}) {
+  const { dir, members } = await openMembers(1, { nodes: 1, ...given })
+  const holder = holderOf(dir)
+  const member = await openFrom(folder, dir, { nodes: 1 })
+  await members[0].do('close')
+  return { dir, holder, member }
+}
+
+function prepend(folder: string, program: string, code: string): void {
+  const path = join(folder, 'dist', program)
+  writeFileSync(path, `${code};\n${readFileSync(path, 'utf8')}`)
+}
+
+test("a holder stays if the standby's node threads cannot load", async () => {
+  const folder = install(temporary())
+  prepend(folder, 'node-rest.cjs', "throw new Error('the nodes are broken')")
+  const { dir, holder, member } = await awaitingHandover(folder)
+  await expect.poll(() => logOf(member), patient).toMatch(/could not take over .*the nodes are broken/)
+  await put(member, 1)
+  expect(holderOf(dir)).toBe(holder)
+})
+
+test('a holder serves requests while the standby loads, and a stop meanwhile changes the options', async () => {
+  const [folder, gate] = [install(temporary()), join(temporary(), 'gate')]
+  const waitAtGate = `{
+    const [fs, gate] = [require('node:fs'), ${JSON.stringify(gate)}]
+    fs.writeFileSync(gate, '')
+    while (fs.existsSync(gate)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)
+  }`
+  prepend(folder, 'node-rest.cjs', waitAtGate)
+  const { dir, holder, member } = await awaitingHandover(folder, { ttl: 600_000 })
+  await expect.poll(() => existsSync(gate), patient).toBe(true)
+  await put(member, 1)
+  // A suspended process cannot lose patience and spawn a second holder.
+  member.child.kill('SIGSTOP')
+  expect(await stopHolder(dir)).toBe(holder)
+  rmSync(gate)
+  await nextHolder(dir, holder)
+  member.child.kill('SIGCONT')
+  await expect.poll(() => member.do('options'), patient).toMatchObject({ ttl: 0 })
+  await expectValue(member, 1)
+})
+
+test('a standby starts again from the private copy if the package is replaced while it loads', async () => {
+  const folder = install(temporary())
+  const rest = JSON.stringify(join(folder, 'dist/holder-rest.cjs'))
+  prepend(folder, 'holder.cjs', `require('node:fs').writeFileSync(${rest}, 'throw new Error()')`)
+  const { dir, member } = await awaitingHandover(folder)
+  await expect.poll(() => holderVersions(dir), patient).toHaveLength(2)
+  await put(member, 1)
+  expect(await logOf(member)).not.toContain('could not take over')
 })
 
 test('another client protocol is refused, also between two holders, but its commands work', async () => {

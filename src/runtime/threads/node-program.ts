@@ -9,3 +9,4 @@ import { codeFolder } from './code-folder.js'
 const program = loadProgram(fileURLToPath(nodeRest()), codeFolder()) as typeof import('./node-thread.js')
 
 export const live: typeof program.live = (task) => program.live(task, saveFirstCodeCache)
+export const preload: typeof program.preload = program.preload

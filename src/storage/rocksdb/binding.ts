@@ -96,6 +96,11 @@ export function rocksDB(): Binding {
   return binding
 }
 
+/** Fills the module cache. The result is not kept, because the thread has no guard for its calls yet. */
+export function preloadRocksDB(): void {
+  loadBinding()
+}
+
 function loadBinding(): Binding {
   if (runtime !== 'node') {
     // On those runtimes, the binding loads, but its first call crashes the process.
