@@ -73,7 +73,18 @@ test("the metrics and the dashboard reflect the server's activity", async () => 
 })
 
 test('the metrics and the dashboard show a running load and its cluster', async () => {
-  const child = spawn(process.execPath, [command, 'load', '--seconds', '60', '--keys', '100', '--http', '0'])
+  const child = spawn(process.execPath, [
+    command,
+    'load',
+    '--seconds',
+    '60',
+    '--warm-up',
+    '1',
+    '--keys',
+    '100',
+    '--http',
+    '0',
+  ])
   onTestFinished(() => {
     child.kill('SIGKILL')
   })

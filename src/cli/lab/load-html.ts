@@ -4,13 +4,20 @@
 
 import { readFileSync } from 'node:fs'
 import { printable } from '../../base/printable.js'
-import { formatArrivals } from '../../lab/load/arrivals.js'
 import type { LoadReport } from '../../lab/load/report.js'
 import { escaped, htmlPage, htmlTable, picture } from '../../monitor/charts/html.js'
 import { UsageError } from '../terminal/arguments.js'
 import { eventsOf, letterOf, plotsOf } from './load-plots.js'
 import { milliseconds, percent, perSecond } from './load-progress.js'
-import { notesOf, operationTable, payloadTable, stepTable, targetLines, verdictLines } from './load-report.js'
+import {
+  notesOf,
+  operationTable,
+  payloadTable,
+  settingLines,
+  stepTable,
+  targetLines,
+  verdictLines,
+} from './load-report.js'
 
 const text = (data: string) => escaped(printable(data))
 
@@ -73,29 +80,12 @@ function summary(reports: readonly LoadReport[]): string {
 }
 
 function details(report: LoadReport): string {
-  const { seconds, threads, inFlight, keys, seed, arrivals, bucket } = report
-  const settings = {
-    seconds: Number(seconds.toFixed(2)),
-    threads,
-    'in flight': inFlight,
-    keys,
-    seed,
-    rate: arrivals === undefined ? 'unlimited (closed loop)' : formatArrivals(arrivals),
-  }
-  const listOf = (title: string, values: object = {}) => {
-    const items = Object.entries(values).map(
-      ([name, value]) => `${name} ${typeof value === 'object' ? JSON.stringify(value) : value}`,
-    )
-    return items.length === 0 ? [] : [`<p class="quiet">${title}: ${text(items.join(' · '))}</p>`]
-  }
   const target = targetLines(report).map(text).join('<br>')
   const examples =
     report.verdict === 'passed' ? [] : [...(report.check?.examples ?? []), ...report.wrongExamples]
   return [
     ...(target === '' ? [] : [`<p class="quiet">${target}</p>`]),
-    ...listOf('Run', settings),
-    ...listOf('Workload', report.parameters),
-    ...listOf('Bucket', bucket),
+    ...settingLines(report).map((line) => `<p class="quiet">${text(line)}</p>`),
     ...[operationTable(report), payloadTable(report), stepTable(report)].flatMap(({ titles, rows }) =>
       rows.length === 0 ? [] : htmlTable(titles, rows),
     ),

@@ -35,7 +35,7 @@ export class LoadProgress {
   }
 
   show(target: number, { second, ms, operations, perSecond: rate, latencies, failed }: Row): void {
-    const before = second > 0 ? this.done.get(target) : undefined
+    const before = second === 0 ? undefined : this.done.get(target)
     const done = { ms: ms + (before?.ms ?? 0), operations: operations + (before?.operations ?? 0) }
     this.done.set(target, done)
     const { hasDuration, durationMs } = this.settings
@@ -45,7 +45,7 @@ export class LoadProgress {
     const { p50, p99, p999 } = latencies
     const shown = [
       ...(this.targets.length === 1 ? [] : [this.targets[target] ?? '']),
-      second < 0 ? 'warm-up' : position,
+      second < 0 ? `warm-up ${Math.round(done.ms / 1000)} s` : position,
       `${perSecond(rate)}/s`,
       `p50 ${milliseconds(p50)}`,
       `p99 ${milliseconds(p99)}`,
@@ -58,6 +58,7 @@ export class LoadProgress {
   /** Shows a phase that has no per-second rows. A workload may write fewer initial keys than `keys`, or 0. */
   showPhase(target: number, phase: Phase): void {
     const { keys, reuse } = this.settings
+    this.done.delete(target)
     if (phase === 'measure') return
     const shown =
       phase === 'write'

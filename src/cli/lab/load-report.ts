@@ -1,6 +1,7 @@
 // Formats the output of `ringspun load`: the progress display, tables and notes, the verdict, and a CSV
 // file with one row per second.
 
+import { formatArrivals } from '../../lab/load/arrivals.js'
 import type { Latencies } from '../../lab/load/measured.js'
 import type { Check, LoadReport, ServerReport, Step, Verdict } from '../../lab/load/report.js'
 import { bytes, table } from '../terminal/table.js'
@@ -8,6 +9,7 @@ import { milliseconds, percent, perSecond } from './load-progress.js'
 
 const targetWidth = 26
 const lineWidth = 100
+const separator = ' · '
 
 interface Table {
   readonly titles: readonly string[]
@@ -30,12 +32,19 @@ export function render(reports: readonly LoadReport[]): string[] {
       '',
       ...(isAlone ? [] : [`on ${report.target}`]),
       ...tables.flatMap((each) => [...table(each.titles, each.rows), '']),
+      ...settingLines(report).flatMap(foldList),
       ...targetLines(report),
       ...notesOf(report),
       ...verdictLines(report).flatMap(foldWarning),
     ]
   })
   return [...table(isAlone ? operationTitles : ['TARGET', ...operationTitles], rows), ...sections]
+}
+
+/** Breaks a long list of settings between two of its items. */
+function foldList(line: string): string[] {
+  const at = line.length <= lineWidth ? -1 : line.lastIndexOf(separator, lineWidth)
+  return at < 0 ? [line] : [line.slice(0, at), ...foldList(`  ${line.slice(at + separator.length)}`)]
 }
 
 /** Moves the remedy of a long warning to its own line. A problem stays on one line, for scripts to find. */
@@ -138,6 +147,33 @@ function serverLines(server: ServerReport): string[] {
   ]
 }
 
+/** Says what was tested, and how. A report that an earlier version saved lacks some of the fields. */
+export function settingLines(report: LoadReport): string[] {
+  const { target, targetDescription = target, workload, seconds, threads, keys, seed, arrivals } = report
+  const run = {
+    workload,
+    seconds: Number(seconds.toFixed(2)),
+    'warm-up': report.warmUpSeconds,
+    threads,
+    'in flight': report.inFlight,
+    keys,
+    seed,
+    rate: arrivals === undefined ? 'unlimited (closed loop)' : formatArrivals(arrivals),
+  }
+  const listOf = (title: string, values: object = {}) => {
+    const items = Object.entries(values)
+      .filter(([, value]) => value !== undefined)
+      .map(([name, value]) => `${name} ${typeof value === 'object' ? JSON.stringify(value) : value}`)
+    return items.length === 0 ? [] : [`${title}: ${items.join(separator)}`]
+  }
+  return [
+    `Target: ${targetDescription}`,
+    ...listOf('Run', run),
+    ...listOf('Workload', report.parameters),
+    ...listOf('Bucket', report.bucket),
+  ]
+}
+
 export function targetLines({ servers = [], connections, pipeline, keysKept, prefix }: LoadReport): string[] {
   const lines = servers.flatMap(serverLines)
   const depth = pipeline === undefined ? '' : `; pipeline depth: ${pipeline}`
@@ -178,7 +214,8 @@ export function notesOf(report: LoadReport): string[] {
     )
   }
   for (const { second, text, ms, error } of events) {
-    lines.push(`at ${second} s: ${text}: ${error ?? outcomeOf(text, ms)}`)
+    const action = text.replace(/^\s*\S+\s+/, '')
+    lines.push(`at ${second} s: ${action}: ${error ?? outcomeOf(text, ms)}`)
   }
   for (const { text, holds, ms } of sla) {
     if (holds) lines.push(`${text} is met: ${milliseconds(ms)} ms`)

@@ -74,7 +74,8 @@ async function measure(
   })
   const threads = division?.clients ?? options.threads ?? 1
   const progress = new LoadProgress([target], client, isQuiet)
-  const warmUpSeconds = Math.max(1, options.warmUpSeconds ?? 1)
+  // The node counters need a sample from the warm-up.
+  const warmUp = client.warmUpMs < 1000 && { warmUpSeconds: 1 }
   try {
     // The node counters are sampled per row, which excludes the preparation and the verification after the
     // run.
@@ -85,7 +86,7 @@ async function measure(
       after = workOf(cluster.status())
       if (row.second < 0) before = after
     }
-    const report = await runLoad({ ...options, warmUpSeconds, target: cluster, threads, onRow })
+    const report = await runLoad({ ...options, ...warmUp, target: cluster, threads, onRow })
     const work = after.map((count, at) => Math.max(0, count - (before[at] ?? 0)))
     const sum = work.reduce((total, each) => total + each, 0)
     const { process: all, clients = Number.NaN } = report.processor
@@ -116,19 +117,20 @@ function render(
   calculated: readonly ({ readonly cores: number } & Prediction)[],
 ): string[] {
   const [{ costs, copies }] = measured as [Measurement]
-  const rows = calculated.map(({ cores, clients, nodes, perSecond: rate, limit }) => {
+  const rows = calculated.map(({ cores, perSecond: rate }) => {
     const own = measured.find((each) => each.cores === cores)
-    const { clients: threads, nodes: count } = own?.division ?? { clients, nodes }
+    const { clients, nodes } = own?.division ?? { clients: '-', nodes: '-' }
     const found = own === undefined ? 'not measured' : perSecond(own.report.perSecond)
-    return [String(cores), String(threads), String(count), found, perSecond(rate), limit]
+    return [String(cores), String(clients), String(nodes), found, perSecond(rate)]
   })
   return [
-    ...table(['CORES', 'CLIENT THREADS', 'NODES', 'MEASURED', 'CALCULATED', 'LIMITED BY'], rows),
+    ...table(['CORES', 'CLIENT THREADS', 'NODES', 'MEASURED', 'UPPER BOUND'], rows),
     '',
     `measured here: each operation takes ${costs.client.toFixed(1)} µs of CPU time in client threads and ` +
       `${costs.nodes.toFixed(1)} µs in nodes,`,
     `and involves ${copies.toFixed(2)} replicas; the busiest node has ${costs.imbalance.toFixed(2)} times the mean load`,
-    'calculated: an upper bound that ignores contention for memory, disk and CPU caches',
+    'the upper bound is calculated, and ignores contention for memory, disk and CPU caches',
+    "to choose a number of nodes, measure on the real machine: --target 'cluster:?nodes=N'",
     ...measured.flatMap(({ report }) => problemLines(report)),
   ]
 }

@@ -7,6 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { version } from '../../base/version.js'
 import type { LoadOptions } from '../../lab/load/options.js'
 import type { LoadReport } from '../../lab/load/report.js'
+import { warmUpSecondsMax } from '../../lab/load/warm-up.js'
 import { type Http, httpOptions, readHttp } from '../serve/http.js'
 import {
   type Arguments,
@@ -55,7 +56,11 @@ const options: readonly Option[] = [
   { name: 'seconds', value: 'S', help: 'how long to measure each target', default: '10' },
   { name: 'requests', value: 'N', help: 'end the run after N operations' },
   { name: 'one-pass', help: 'end the run after one pass through the trace' },
-  { name: 'warm-up', value: 'S', help: 'warm-up time before measuring starts', default: '1' },
+  {
+    name: 'warm-up',
+    value: 'S',
+    help: `seconds before measuring (default: until steady for ringspun, at most ${warmUpSecondsMax}; else 1)`,
+  },
   { name: 'threads', value: 'T', help: 'client threads', default: '1' },
   { name: 'in-flight', value: 'N', help: 'operations in flight per thread', default: '64' },
   { name: 'connections', value: 'N', help: 'connections from each thread to each server', default: '1' },

@@ -34,7 +34,7 @@ import {
   resetMeasured,
 } from './measured.js'
 import type { WakeUps } from './metronome.js'
-import type { Part } from './options.js'
+import { isWarmUp, type Part } from './options.js'
 import { outageSampleMs } from './outages.js'
 import { addPayload } from './payload.js'
 import { type Session, Slot, type SlotOwner } from './perform.js'
@@ -155,7 +155,8 @@ export class ClientLoop implements SlotOwner {
     }, outageSampleMs)
     await new Promise<void>((resolve) => {
       this.onDone = resolve
-      this.armSecond()
+      // Late responses must not carry a part of the warm-up into the measured seconds.
+      if (!isWarmUp(this.settings.part)) this.armSecond()
       this.armEnd()
       this.pump(now())
     })

@@ -17,7 +17,15 @@ import { Ledger } from './ledger/ledger.js'
 import { Marker } from './ledger/marks.js'
 import { WriteSample } from './ledger/write-sample.js'
 import { WakeUps } from './metronome.js'
-import { type ClientSettings, type Part, randomOf, scheduleOf, shareRandomOf } from './options.js'
+import {
+  type ClientSettings,
+  isWarmUp,
+  type Part,
+  randomOf,
+  scheduleOf,
+  shareRandomOf,
+  warmUpScheduleOf,
+} from './options.js'
 import { OutageMeter } from './outages.js'
 import type { Session } from './perform.js'
 import { Steps } from './steps.js'
@@ -156,7 +164,8 @@ export class Client implements ClientControl {
 
   async run(part: Part, reportSecond: ReportSecond): Promise<PartResult> {
     const { inFlight, durationMs, hasDuration, arrivals } = this.parts.settings
-    const { workload, session, quota, recorder, schedule } = this
+    const { workload, session, quota, recorder } = this
+    const schedule = isWarmUp(part) ? warmUpScheduleOf(this.parts.settings, this.parts.client) : this.schedule
     this.loop = new ClientLoop({
       workload,
       session,

@@ -7,13 +7,14 @@ import { blockThread } from '../../base/system/block-thread.js'
 import type { Millis } from '../../base/units.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { Schedule } from './arrivals.js'
-import { type ClientSettings, type Part, scheduleOf } from './options.js'
+import { type ClientSettings, isWarmUp, type Part, scheduleOf, warmUpScheduleOf } from './options.js'
 
 /** The minimum time between wake-ups. Requests that fall due within it share the next wake-up. */
 const pauseMs: Millis = 0.05
 
 let ports: readonly MessagePort[] = []
-let schedules: readonly Schedule[] = []
+let settings: ClientSettings
+let runSchedules: readonly Schedule[] = []
 
 /** The thread's first task, which registers the clients that it will wake. */
 export function connect(task: {
@@ -21,11 +22,16 @@ export function connect(task: {
   readonly ports: readonly MessagePort[]
 }): void {
   ports = task.ports
-  schedules = ports.map((_, client) => scheduleOf(task.settings, client) as Schedule)
+  settings = task.settings
+  runSchedules = ports.map((_, client) => scheduleOf(settings, client) as Schedule)
 }
 
 /** Blocks the thread and sends wake-ups until the last request of the part is due. */
-export function keepTime({ startAt, untilMs }: Part): void {
+export function keepTime(part: Part): void {
+  const { startAt, untilMs } = part
+  const schedules = isWarmUp(part)
+    ? ports.map((_, client) => warmUpScheduleOf(settings, client) as Schedule)
+    : runSchedules
   for (;;) {
     const next = schedules.reduce((least, each) => Math.min(least, each.next), Number.POSITIVE_INFINITY)
     if (next >= untilMs) return

@@ -66,7 +66,8 @@ export interface LoadOptions {
   readonly seconds?: number
   /**
    * How long to run before measuring, in seconds, so that code is compiled and connections are open.
-   * @defaultValue 1, or 0 with `requests` or `onePass`
+   * @defaultValue until the throughput is steady (at most 30) for ringspun, 1 for other targets, and 0 with
+   * `requests` or `onePass`
    */
   readonly warmUpSeconds?: number
   /**
@@ -221,6 +222,8 @@ export interface RunSettings {
   readonly client: ClientSettings
   readonly target: TargetSettings
   readonly workload: string | Workload | WorkloadKind
+  /** Whether the warm-up of a ringspun target is extended until its throughput is steady. */
+  readonly awaitsSteadyRate: boolean
   readonly events: readonly LoadEvent[]
   readonly sla: readonly ServiceLevel[]
   readonly onPhase: (phase: Phase) => void
@@ -331,7 +334,8 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
   }
   const types = templates.length === 0 ? undefined : templates.map(({ name }) => levelTypeOf(name))
   const levels = sla.map((text) => parseServiceLevel(text, types))
-  return { client, target, workload, events, sla: levels, onPhase, onRow, onWarning }
+  const awaitsSteadyRate = !isCounted && options.warmUpSeconds === undefined
+  return { client, target, workload, awaitsSteadyRate, events, sla: levels, onPhase, onRow, onWarning }
 }
 
 // The settings that all clients of a run share, as plain data, and the random streams derived from the seed.
@@ -374,6 +378,13 @@ export interface Part {
   readonly warmUpMs: Millis
 }
 
+/** An extended warm-up repeats this unmeasured part, which is the second before the usual warm-up. */
+export const warmUpPart = { fromMs: -2_000, untilMs: -1_000, warmUpMs: 0 } as const
+
+export function isWarmUp({ untilMs }: Part): boolean {
+  return untilMs < 0
+}
+
 /**
  * Each client derives three random streams from the seed: for its operations, for its arrival times, and for
  * choosing which arrivals are sent.
@@ -391,4 +402,9 @@ export function scheduleOf(settings: ClientSettings, client: number): Schedule |
   if (arrivals === undefined) return undefined
   const random = seededRandom(seed, client * 3 + 1)
   return new Schedule({ arrivals, durationMs, warmUpMs, client, clients, random })
+}
+
+/** Each part of an extended warm-up has its own schedule, so their number does not affect the run's. */
+export function warmUpScheduleOf(settings: ClientSettings, client: number): Schedule | undefined {
+  return scheduleOf({ ...settings, warmUpMs: -warmUpPart.fromMs }, client)
 }

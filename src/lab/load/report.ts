@@ -143,6 +143,9 @@ export interface Outages {
 
 export interface LoadReport {
   readonly target: string
+  /** Says what kind of target the run has tested. */
+  readonly targetDescription: string
+  readonly warmUpSeconds: number
   /** The primaries of a Redis target. Other targets have none. */
   readonly servers: readonly ServerReport[]
   readonly workload: string

@@ -20,7 +20,13 @@ import { combineFindings } from './ledger/check-all.js'
 import { createLedgerMemory, type LedgerMemory } from './ledger/key-table.js'
 import { wallOffset } from './measured.js'
 import { type Metronome, startMetronome } from './metronome.js'
-import { type ClientSettings, checkLoadOptions, type LoadOptions, type RunSettings } from './options.js'
+import {
+  type ClientSettings,
+  checkLoadOptions,
+  type LoadOptions,
+  type RunSettings,
+  warmUpPart,
+} from './options.js'
 import { withOutage } from './outages.js'
 import { refuseUnfitRun, warningsBeforeRun } from './preflight.js'
 import type { Check, EventReport, LoadReport, Outages } from './report.js'
@@ -30,6 +36,7 @@ import type { Observations, Target } from './targets/connection.js'
 import { openTarget } from './targets/open.js'
 import { Totals } from './totals.js'
 import { judgeRun } from './verdict.js'
+import { needsMoreWarmUp, warmUpWarnings } from './warm-up.js'
 import { findWorkload, makeWorkload, workloadNameOf } from './workload-source.js'
 
 /** A part starts after this delay, so that all clients can start at the same moment. */
@@ -43,6 +50,7 @@ export class LoadRun {
   private readonly events: EventTimers
   private prepared: readonly Prepared[] = []
   private offsetBefore = 0
+  private extraWarmUpSeconds = 0
   private isEnded = false
   private isComplete = false
   /** A run that is refused or canceled before it writes must not delete the keys that an earlier run kept. */
@@ -142,7 +150,11 @@ export class LoadRun {
    */
   async measure(fromMs: Millis, untilMs: Millis, warmUpMs: Millis): Promise<void> {
     if (this.isEnded) return
-    if (fromMs === 0) this.settings.onPhase('measure')
+    if (fromMs === 0) {
+      this.settings.onPhase('measure')
+      await this.extendWarmUp()
+      if (this.isEnded) return
+    }
     const startAt = now() + leadMs + warmUpMs - fromMs
     const part = { startAt, fromMs, untilMs, warmUpMs }
     this.totals.begin(part)
@@ -171,6 +183,26 @@ export class LoadRun {
     }
   }
 
+  /** Runs unmeasured seconds until the throughput of a ringspun target is steady. */
+  private async extendWarmUp(): Promise<void> {
+    const { settings, target, totals } = this
+    const isRingspun =
+      target.address?.type === 'redis' ? target.address.isRingspun : target.cluster !== undefined
+    if (!isRingspun || !settings.awaitsSteadyRate) return
+    const startedAt = now()
+    while (!this.isEnded && needsMoreWarmUp(totals.warmUpRates, this.extraWarmUpSeconds)) {
+      const part = { ...warmUpPart, startAt: now() + leadMs - warmUpPart.fromMs }
+      totals.begin(part)
+      this.metronome?.start(part)
+      await allOrStop(
+        this.clients.map((client) => client.run(part, async (...second) => totals.add(...second))),
+        () => this.end(),
+      )
+      totals.closeAll()
+      this.extraWarmUpSeconds = Math.round((now() - startedAt) / 1000)
+    }
+  }
+
   /** Stops the preparation or the run early. The report covers the measurements up to that point. */
   end(): void {
     this.isEnded = true
@@ -193,6 +225,8 @@ export class LoadRun {
     const { seed, clients, inFlight, arrivals, keys } = client
     const report = {
       target: this.target.name,
+      targetDescription: this.target.description,
+      warmUpSeconds: client.warmUpMs / 1000 + this.extraWarmUpSeconds,
       servers: observed.servers ?? [],
       workload: workloadNameOf(workload),
       parameters: client.parameters,
@@ -218,7 +252,12 @@ export class LoadRun {
         ? 'the generator cannot know the correct replies to command templates'
         : 'verification was turned off'
     const { verdict, problems, warnings } = judgeRun(report, prepared.stores ? unchecked : undefined)
-    return { ...report, verdict, problems, warnings: [...warnings, ...this.optionWarnings(prepared, events)] }
+    return {
+      ...report,
+      verdict,
+      problems,
+      warnings: [...warnings, ...warmUpWarnings(report), ...this.optionWarnings(prepared, events)],
+    }
   }
 
   /** Adds the facts that the latencies do not show to the result of a service level. */

@@ -28,6 +28,8 @@ import { busyMax, isLate } from './verdict.js'
 type MeasuredReport = Omit<
   LoadReport,
   | 'target'
+  | 'targetDescription'
+  | 'warmUpSeconds'
   | 'workload'
   | 'parameters'
   | 'note'
@@ -62,6 +64,8 @@ interface OpenSecond {
 
 export class Totals {
   readonly rows: Row[] = []
+  /** The operations per second in each second of the warm-up. */
+  readonly warmUpRates: number[] = []
   readonly sum = newMeasured()
   /**
    * The second at which the current part ends. An operation that completes later started before the end, so
@@ -214,6 +218,7 @@ export class Totals {
     const perSecond = (count * 1000) / ms
     const row: Row = { second, ms, operations: count + failed, failed, perSecond, latencies, versions, busy }
     if (second >= 0) this.rows.push(row)
+    else this.warmUpRates.push(perSecond)
     this.onRow(row, histogram)
   }
 }

@@ -144,7 +144,7 @@ describe('a server on loopback', () => {
     await connection.say('SET', 'load:of:others', 'stays')
     const server = `redis://127.0.0.1:${serving.port}`
     const reports = await runByTurns([
-      { ...short, target: server, events: ['100ms kill node 1'] },
+      { ...short, target: server, events: ['100ms kill node 1', '200ms stall node 2 for 10ms'] },
       { ...short, target: 'empty:' },
       { ...short, target: server, workload: 'cart', inFlight: 4 },
     ])
@@ -152,6 +152,30 @@ describe('a server on loopback', () => {
     expect(reports.map(({ check }) => check?.lost)).toEqual([0, undefined, 0])
     expect(reports[2].check.writes).toBeGreaterThan(0)
     expect(await connection.say('KEYS', '*')).toEqual(['load:of:others'])
+    await serving.end('SIGTERM')
+  })
+
+  test('that does not allow faults refuses an event before the run writes', async () => {
+    const serving = await serve(
+      '--dir',
+      temporary(),
+      '--threads',
+      '0',
+      '--partitions',
+      '16',
+      '--memory',
+      '32',
+    )
+    const phases = []
+    const options = {
+      ...short,
+      target: `redis://127.0.0.1:${serving.port}`,
+      onPhase: (phase) => phases.push(phase),
+    }
+    await expect(runLoad({ ...options, events: ['100ms isolate node 1'] })).rejects.toThrow(
+      /does not allow.*--faults/,
+    )
+    expect(phases).toEqual([])
     await serving.end('SIGTERM')
   })
 
@@ -216,11 +240,14 @@ describe('the command', () => {
       'cluster:?nodes=3',
       '--seconds',
       '0.5',
+      '--warm-up',
+      '1',
       '--keys',
       '1',
       '--workload',
       `${file}:key=ann`,
     )
+    expect(shown.stdout).toMatch(/^Target: a temporary in-memory cluster of 3 nodes.*^Bucket: .*n 3/ms)
     expect(shown.stdout).toMatch(/FAILED: \d+ results were wrong: ann is wrong/)
     expect(shown.status).toBe(1)
     expectRefused(run('--workload', `${file}:ky=ann`), 64, /did you mean key/)
@@ -268,7 +295,7 @@ describe('the command', () => {
     }
     const [status] = await closed
     expect(output).toMatch(/none is missing/)
-    expect(progress).toMatch(/stopping early/)
+    expect(progress).toMatch(/^warm-up \d\d s .*stopping early/ms)
     expect(status).toBe(0)
     const connection = await Connection.open(serving.port)
     expect(await connection.say('DBSIZE')).toBe(0)

@@ -33,6 +33,10 @@ describe('a YCSB file', () => {
     expect(settingsOf({ workload: `${workload}:exponential.frac=0.5,recordcount=8` }).keys).toBe(8)
   })
 
+  it('may name the core workload as go-ycsb does', () => {
+    expect(settingsOf({ workload: fileOf('workload=core\nrecordcount=50') }).keys).toBe(50)
+  })
+
   it('accepts a value that ends in a backslash, and writeallfields as a parameter', () => {
     const workload = `${fileOf('folder=C:\\\\\nrecordcount=7')}:writeallfields=true`
     expect(settingsOf({ workload }).keys).toBe(7)

@@ -169,6 +169,8 @@ export class CounterSum<Node> {
 export interface Target {
   /** The name shown in reports. */
   readonly name: string
+  /** A phrase that says what the target is. */
+  readonly description: string
   /** Undefined if only the calling thread can use the target. */
   readonly address: Address | undefined
   /** The cluster, if it is in this process. */

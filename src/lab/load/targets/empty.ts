@@ -29,6 +29,7 @@ export const emptyTarget: Target = {
   name: 'empty:',
   address: { type: 'empty' },
   cluster: undefined,
+  description: 'no store, which measures the generator alone',
   isTemporary: true,
   prefix: '',
   connect: async () => connectToEmpty(),

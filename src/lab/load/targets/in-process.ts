@@ -166,7 +166,11 @@ export async function openCluster(options: ClusterOptions, name: string, prefix:
   const { Cluster } = await import('../../../processes/open.js')
   const cluster = await Cluster.open(options)
   const isTemporary = options.dir === undefined
-  return { ...targetOfCluster(cluster, name, prefix), isTemporary, close: () => cluster.close() }
+  const nodes = cluster.status().nodes.length
+  const description = isTemporary
+    ? `a temporary in-memory cluster of ${nodes} nodes in this process, not a running server`
+    : `a cluster of ${nodes} nodes in the directory ${options.dir}`
+  return { ...targetOfCluster(cluster, name, prefix), description, isTemporary, close: () => cluster.close() }
 }
 
 export function targetOfCluster(cluster: Cluster | AttachedCluster, name: string, prefix: string): Target {
@@ -174,6 +178,7 @@ export function targetOfCluster(cluster: Cluster | AttachedCluster, name: string
   const observe = observerOf(cluster)
   return {
     name,
+    description: 'a cluster that the program has opened',
     address: own && { type: 'cluster', handle: own.handle(), prefix },
     cluster,
     isTemporary: false,
@@ -182,13 +187,14 @@ export function targetOfCluster(cluster: Cluster | AttachedCluster, name: string
     observe: async () => observe(),
     checkEvents: async (events) => {
       if (events.length === 0) return
-      if (own !== undefined)
-        return checkEvents(
-          events,
-          own.status().nodes.map(({ node }) => node),
-        )
-      const reason = 'events can be used only in the thread that opened the cluster'
-      throw new RingspunError('option-invalid', reason, { option: 'events' })
+      if (own === undefined) {
+        const reason = 'events can be used only in the thread that opened the cluster'
+        throw new RingspunError('option-invalid', reason, { option: 'events' })
+      }
+      const nodes = own.status().nodes.map(({ node }) => node)
+      checkEvents(events, nodes)
+      // A cluster without worker threads refuses even the shortest stall.
+      if (events.some(({ action }) => action.type === 'stall')) await own.faults.stall(nodes[0] as NodeId, 1)
     },
     act: async (action) => {
       // A node that is killed takes its counters with it.

@@ -74,7 +74,8 @@ export function readYcsbFile(path: string, parameters: WorkloadSettings['paramet
   if (workload === undefined && known.length === 0) return undefined
   const refuse = (reason: string) =>
     new RingspunError('option-invalid', `${path}: ${reason}`, { option: 'workload' })
-  if (workload !== undefined && !/(^|\.)CoreWorkload$/.test(workload))
+  // go-ycsb calls it `core`.
+  if (workload !== undefined && !/^core$|(^|\.)CoreWorkload$/.test(workload))
     throw refuse(`only YCSB's CoreWorkload is supported, got ${workload}`)
   const given = Object.entries(parameters)
   const isFixed = ([name]: readonly [string, unknown]) => alwaysTrue.includes(name)

@@ -24,6 +24,7 @@ export async function openRedis(
   const address: RedisTargetAddress = { type: 'redis', server, prefix, isRingspun, canScan }
   return {
     name: nameOf(server),
+    description: `the server at ${nameOf(server)}`,
     address,
     cluster: undefined,
     isTemporary: false,
@@ -57,6 +58,16 @@ async function check(pipe: Pipe, isRingspun: boolean, events: readonly LoadEvent
     events,
     ring.nodes.map(({ node }) => node),
   )
+  for (const { text, action } of events) {
+    // The server checks its permissions first, and then rejects the unknown subcommand without any effect.
+    const [[command]] = commandsOf(action) as [[string]]
+    // Only a real stall shows whether its nodes have threads that can be stalled.
+    const probe = action.type === 'stall' ? ['STALL', String(ring.nodes[0]?.node), '1'] : ['CHECK']
+    const reply = await pipe.send([command, ...probe]).then(String, (error: Error) => error.message)
+    if (action.type === 'stall' ? reply === 'OK' : !/is refused|NOPERM/.test(reply)) continue
+    const reason = `the server does not allow the event ${JSON.stringify(text)}: ${reply}`
+    throw new RingspunError('option-invalid', reason, { option: 'events' })
+  }
 }
 
 function commandsOf(action: Action): string[][] {
