@@ -123,10 +123,11 @@ export class ClusterSource implements MonitorSource {
   }
 
   private notices({ nodes, home }: Reading['status'], { has }: Usage): string[] {
-    const found = nodes.flatMap(({ node, state, complete }) => {
-      const text = stateTexts[state]
+    const found = nodes.flatMap(({ node, state, isolated, complete }) => {
+      const text = stateTexts[state] ?? (isolated ? 'is isolated from the other nodes.' : undefined)
       // A cache entry has no other node.
-      const effect = has.buckets && bypassedStates.includes(state) ? ' Buckets use the other nodes.' : ''
+      const effect =
+        has.buckets && (isolated || bypassedStates.includes(state)) ? ' Buckets use the other nodes.' : ''
       if (text !== undefined) return [`Node ${node} ${text}${effect}`]
       return complete ? [] : [`Node ${node} is catching up on writes that it missed.`]
     })
@@ -145,7 +146,9 @@ export class ClusterSource implements MonitorSource {
 const awayStates: readonly NodeStatus['state'][] = ['down', 'failed', 'starting', 'draining']
 
 function replicaChartOf(ring: Ring, nodes: readonly NodeStatus[], usage: Usage): ReplicaChart {
-  const away = new Set(nodes.filter(({ state }) => awayStates.includes(state)).map(({ node }) => node))
+  const away = new Set(
+    nodes.filter(({ state, isolated }) => isolated || awayStates.includes(state)).map(({ node }) => node),
+  )
   const wanted = usage.has.buckets ? Math.min(...new Set(usage.replicas.values()), ring.nodes.length) : 1
   const fewest = away.size === 0 ? wanted : fewestReplicas(ring, wanted, away)
   const held = nodes.reduce((sum, { partitions }) => sum + partitions, 0)
@@ -255,7 +258,7 @@ function homeTiles({
 }
 
 function nodeTiles({ status: { nodes }, disk }: Reading, usage: Usage, hints: number): Tile[] {
-  const up = nodes.filter(({ state }) => state === 'up').length
+  const up = nodes.filter(({ state, isolated }) => state === 'up' && !isolated).length
   const memory = sum(nodes.map(({ bufferBytes }) => bufferBytes))
   return [
     { label: 'Memory', value: bytes(memory), about: 'used by objects on all nodes' },

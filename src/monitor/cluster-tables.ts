@@ -3,6 +3,7 @@
 
 import { limits } from '../base/limits.js'
 import type { NodeStatus } from '../client/api/reports.js'
+import { shownState } from '../client/operator/shown-state.js'
 import { conflictsOf, getsOf } from './cluster-metrics.js'
 import { bytes, count, duration, percent } from './format-number.js'
 import {
@@ -46,10 +47,10 @@ function nodeTable({ status, counters }: Reading, { has }: Usage, before: Before
     const stored = Math.max(0, node.replications - (last?.replications ?? 0)) / seconds
     return {
       node: node.node,
-      isAlarming: node.state !== 'up',
+      isAlarming: shownState(node) !== 'up',
       cells: [
         `Node ${node.node}`,
-        node.state,
+        shownState(node),
         count(stored),
         count(node.objects),
         bytes(node.bufferBytes),

@@ -106,3 +106,17 @@ test.runIf(hasNats)('a host shows its readiness, its lag and the keys that it ha
     })
   expect(view().notices.join()).toContain('The home is unreachable')
 })
+
+test('the status and the dashboard show an isolated node until it is reconnected', async () => {
+  const { cluster, view } = await monitored({ nodes: 3 })
+  await cluster.bucket('orders').put('first', 1)
+  cluster.faults.isolate(2)
+  expect(cluster.status().nodes.map(({ isolated }) => isolated)).toEqual([false, true, false])
+  expect(view()).toMatchObject({
+    notices: ['Node 2 is isolated from the other nodes. Buckets use the other nodes.'],
+    copies: { wanted: 3, fewest: 2 },
+    tiles: { 'Nodes up': { value: '2 of 3' } },
+  })
+  cluster.faults.heal()
+  expect(view()).toMatchObject({ notices: [], copies: { fewest: 3 } })
+})

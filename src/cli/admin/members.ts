@@ -81,7 +81,8 @@ function render(plan: Plan): string[] {
   return [
     `${moved} partitions change owner, ${replicaMoves} replicas move, about ${bytes(plan.bytes)}`,
     `balance     ${balanceBefore.toFixed(3)} before, ${balanceAfter.toFixed(3)} after`,
-    `violations  ${violations(violationsBefore)} before; ${violations(violationsAfter)} after`,
+    `repeats     ${violations(violationsBefore)} before; ${violations(violationsAfter)} after`,
+    '            (among n adjacent partitions; the replicas of a key are still on different nodes)',
     '',
     ...table(
       ['node', 'owns', 'will own', 'gains', 'loses'],

@@ -1,6 +1,7 @@
 // `ringspun ring` shows which nodes hold which partitions. `ringspun nodes` shows the state of the nodes.
 
 import type { NodeStatus, RingReport } from '../../client/api/reports.js'
+import { shownState } from '../../client/operator/shown-state.js'
 import { sendCommand, serverOf, serverOptions } from '../connect/send-command.js'
 import { type Option, optionLines, readArguments } from '../terminal/arguments.js'
 import { print, printJson } from '../terminal/output.js'
@@ -76,7 +77,7 @@ const titles = [
 function cells(node: NodeStatus): string[] {
   return [
     String(node.node),
-    node.state,
+    shownState(node),
     String(node.generation),
     String(node.partitions),
     node.complete ? 'yes' : 'no',

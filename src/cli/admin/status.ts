@@ -4,6 +4,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { QueuesStatus } from '../../adapters/bullmq-status.js'
 import type { ClusterStatus, HomeStatus } from '../../client/api/reports.js'
+import { shownState } from '../../client/operator/shown-state.js'
 import { describeDecision } from '../../runtime/shared/decisions.js'
 import { sendCommand, serverOf, serverOptions } from '../connect/send-command.js'
 import { type Option, optionLines, readArguments } from '../terminal/arguments.js'
@@ -145,7 +146,7 @@ function render(first: ClusterStatus, second: ClusterStatus): string[] {
       Math.max(0, Math.round((node[name] - before[name]) / seconds)).toLocaleString('en')
     return [
       String(node.node),
-      node.state,
+      shownState(node),
       String(node.generation),
       String(node.partitions),
       node.complete ? 'yes' : 'no',

@@ -15,6 +15,8 @@ export interface NodeStatus {
    * shutting down.
    */
   readonly state: 'starting' | 'up' | 'slow' | 'full' | 'down' | 'failed' | 'draining'
+  /** True while `faults.isolate` cuts the node off from the cluster. Its state stays `'up'`. */
+  readonly isolated: boolean
   /** How many times the node has been started, counting from 1. */
   readonly generation: number
   /** The number of partitions for which the node is a primary, with the cluster's default n. */
@@ -240,9 +242,9 @@ export interface Plan {
   readonly balanceBefore: number
   /** The mean-to-maximum ratio of partitions per unit of weight after the change. 1 is perfectly even. */
   readonly balanceAfter: number
-  /** Partitions with two replicas on the same node, host or zone before the change. */
+  /** Runs of n adjacent partitions that repeat a node, host or zone. Replicas still go to distinct nodes. */
   readonly violationsBefore: Readonly<Record<'nodes' | 'hosts' | 'zones', number>>
-  /** Partitions with two replicas on the same node, host or zone after the change. */
+  /** The same counts as in `violationsBefore`, after the change. */
   readonly violationsAfter: Readonly<Record<'nodes' | 'hosts' | 'zones', number>>
   /** The number of partitions per node, before and after the change. */
   readonly nodes: readonly {

@@ -91,6 +91,7 @@ export class ClientThread {
   readonly transport: Transport
   readonly core: ClusterCore
   readonly status: StatusTable
+  readonly links: Links
   readonly decisions: Decisions
   readonly loop: Loop
   readonly recorder: Recorder
@@ -104,6 +105,7 @@ export class ClientThread {
     const { shared, thread, generation, messageBytesMax, ring, portRouter, relay, settings } = options
     followClock(shared.clock)
     this.status = new StatusTable(shared.status, shared.counters)
+    this.links = new Links(shared.links)
     this.decisions = new Decisions(shared.decisions)
     this.transport =
       relay?.transport(generation, messageBytesMax) ??
@@ -334,10 +336,9 @@ function createParts(
 }
 
 function sharedReads(
-  { dispatcher, status }: ClientThread,
+  { dispatcher, status, links }: ClientThread,
   { shared, thread, storedQuorums }: ClientThreadOptions,
 ): SharedReads {
-  const links = new Links(shared.links)
   return new SharedReads(dispatcher.gateway, {
     serving: new ServingTable(shared.serving, shared.partitions),
     changed: new DeciderTable(shared.deciders).changed,

@@ -77,6 +77,7 @@ function nodeStatuses(client: ClientThread, ring: Ring, n: number, at: Millis): 
     return {
       node,
       state: stateOf(client, node, at),
+      isolated: client.links.isCut(supervisorThread, node),
       generation: status.startCount(node),
       partitions: partitions.get(node) ?? 0,
       complete: status.isComplete(node),

@@ -360,7 +360,13 @@ function stateOf({ isDeleted, bytes, expiresAt }: Version): string {
     : `expired at ${at}, so a get finds nothing`
 }
 
-function lineOf({ from, to, message, sentAt, arrivedAt, answer, ...rest }: Exchange): string[] {
+/** The owning thread takes part in a request only as its client. */
+function roleOf(thread: string): string {
+  return thread === threadName(supervisorThread) ? 'the client' : thread
+}
+
+function lineOf({ message, sentAt, arrivedAt, answer, ...rest }: Exchange): string[] {
+  const [from, to] = [roleOf(rest.from), roleOf(rest.to)]
   const { answeredAt, heardAt, versions = [] } = rest
   const at = sentAt ?? arrivedAt ?? 0
   const asked = `  ${at.toFixed(2).padStart(8)}  ${from} -> ${to}: ${message}`
