@@ -11,6 +11,7 @@ import { type Address, vnodeAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { PageFetched, Scan } from '../../core/protocol/pages.js'
 import { preferenceList } from '../../core/ring/preference.js'
+import { merge } from '../../core/versions/merge.js'
 import { hasDiedOrRestarted, isReadable } from '../active-preference.js'
 import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
 import {
@@ -133,7 +134,12 @@ function acceptPage(
     // The first object is corrupt.
     if (read === undefined) return readAgain(state, request, pending, turn)
     state.pending.delete(request)
-    return respondWithPage(envelope, read, turn)
+    // A bucket that has changed to last-write-wins may still have keys with siblings.
+    const { conflicts } = envelope.message
+    const rows = read.rows.map((row) =>
+      row.object.siblings.length > 1 ? { ...row, object: merge(undefined, row.object, conflicts) } : row,
+    )
+    return respondWithPage(envelope, { ...read, rows }, turn)
   }
   state.pending.delete(request)
   const { keys, count, next } = page
