@@ -7,12 +7,12 @@ import { type Objects, unreadable } from '../actors/storage.js'
 import { Malformed, viewOf } from '../base/bytes.js'
 import { limits } from '../base/limits.js'
 import type { Key, Partition } from '../base/units.js'
-import { isHintKey } from '../core/protocol/hint.js'
+import { bucketOfStored, isHintKey } from '../core/protocol/hint.js'
 import type { Level } from '../core/protocol/write.js'
 import { type Located, latestTimestamp, modeAt, modeOf } from '../core/versions/encoded-object.js'
 import { changesOnlyLock } from '../core/versions/lock-version.js'
 import { latestOf } from '../core/versions/merge.js'
-import { isVolatile } from '../core/versions/mode.js'
+import { asDurable, isVolatile } from '../core/versions/mode.js'
 import type { StoredObject, Timestamp } from '../core/versions/object.js'
 import { decodeObject, encodeObject, hasValidChecksum } from '../core/versions/object-codec.js'
 import { mergedMarginBytes } from '../storage/buffer/layout.js'
@@ -51,6 +51,8 @@ class LastRead implements Located {
 
 export class NodeObjects implements Objects {
   fetched: FetchedRows | undefined
+  /** The buckets that have become durable, and store no more volatile objects (background/promotion.ts). */
+  promoted: ReadonlySet<string> = new Set()
   private readonly lastRead = new LastRead()
   private readonly cleared: ClearedKeys
 
@@ -145,7 +147,16 @@ export class NodeObjects implements Objects {
 
   put(partition: Partition, key: Key, hash: number, object: StoredObject, level: Level): void {
     this.journal.noteStamp(latestOf(object).stamp)
-    this.store(partition, key, hash, encodeObject(object, hash), level, isVolatile(object))
+    const volatile = isVolatile(object)
+    // A volatile sibling in a row would leave the store if a later merge removed the durable ones.
+    this.store(
+      partition,
+      key,
+      hash,
+      encodeObject(volatile ? object : asDurable(object), hash),
+      level,
+      volatile,
+    )
   }
 
   get log(): Objects['log'] {
@@ -182,6 +193,18 @@ export class NodeObjects implements Objects {
     this.store(partition, key, hash, encoded, level, volatile)
   }
 
+  /** Stores an object in memory again, if its bucket is promoted. Watchers see no change. */
+  promote(key: Key, hash: number): void {
+    const object = this.isPromoted(key) ? this.get(key, hash) : undefined
+    if (object === undefined || object === unreadable) return
+    const encoded = encodeObject(asDurable(object), hash)
+    this.store(this.storage.trees.partitionOf(hash), key, hash, encoded, 'memory', false, false)
+  }
+
+  private isPromoted(key: Key): boolean {
+    return this.promoted.size > 0 && this.promoted.has(bucketOfStored(key))
+  }
+
   private store(
     partition: Partition,
     key: Key,
@@ -189,7 +212,10 @@ export class NodeObjects implements Objects {
     encoded: Uint8Array,
     level: Level,
     volatile: boolean,
+    isWatched = this.changes.isWatched,
   ): void {
+    if (volatile && this.isPromoted(key))
+      return this.put(partition, key, hash, asDurable(decodeObject(encoded, hash)), level)
     // This write was issued before the clear. It counts as stored, and no request will read it.
     if (this.isCleared(key)) return
     const { memory } = this.storage
@@ -199,7 +225,7 @@ export class NodeObjects implements Objects {
     const wasInMemory = read?.found === 'in-memory'
     const wasDurable = volatile && read !== undefined && isDurable(read)
     // `before` points into the buffer, which the write may change.
-    const isReported = this.changes.isWatched && !changesOnlyLock(before, encoded)
+    const isReported = isWatched && !changesOnlyLock(before, encoded)
     const stored = isHint
       ? undefined
       : this.derivedData.objectChanged(partition, key, hash, before, encoded, this.clock.now)

@@ -15,6 +15,7 @@ import { DeadObjects } from './background/dead-objects.js'
 import { Drops } from './background/drops.js'
 import { HintPages } from './background/hint-pages.js'
 import { Listings } from './background/listings.js'
+import { Promotion } from './background/promotion.js'
 import { replicaSum, Walks } from './background/walks.js'
 import { Warming } from './background/warming.js'
 import { Backpressure } from './backpressure.js'
@@ -69,10 +70,12 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
   const mayRun = () => warming.isOver && !journal.isEnding
   const drops = new Drops(ports, storage, { ...parts, generations: ports.generations })
   const rowCensus = new RowCensus(ports, { store, derived, admission, hashOf, mayRun })
+  const promotion = new Promotion(storage, objects, journal)
   // The tasks run in this order, and not until the ring is known.
   const tasks: readonly Task[] = [
     warming,
     drops,
+    promotion,
     new Census(ports, keyStats, walks, hashOf, warming),
     rowCensus,
     indexes,
@@ -85,6 +88,7 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
     tasks,
     warming,
     drops,
+    promotion,
     rowCensus,
     indexReader: reader,
     partitions: openPartitions(ports, storage, parts),

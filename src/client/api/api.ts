@@ -93,8 +93,7 @@ export interface BucketProperties {
   readonly dw: number
   /**
    * What a durable write survives. With `'memory'`, nothing is written to disk, and the bucket's data is lost
-   * when the process exits. After a change to `'memory'`, existing values stay on disk until they are
-   * replaced or deleted.
+   * when the process exits. A bucket that becomes durable keeps its values.
    * @defaultValue 'disk' with a data directory, otherwise 'memory'
    */
   readonly durability: Durability
@@ -464,7 +463,8 @@ export interface Cluster extends AsyncDisposable, Messaging, Locking, Transactin
   buckets(): readonly { readonly name: string; readonly properties: BucketProperties }[]
   /**
    * Changes the given properties of a bucket, and returns all of its properties. The change applies
-   * immediately to every `Bucket` object with this name.
+   * immediately to every `Bucket` object with this name. If the bucket becomes durable, the call waits until
+   * its values are on disk.
    */
   setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties>
   /**

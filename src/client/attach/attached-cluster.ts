@@ -9,7 +9,6 @@ import { call, ownThreadId } from '../../runtime/threads/rendezvous.js'
 import type { AnyCluster, BucketProperties, RequestOptions } from '../api/api.js'
 import type { AttachedAdmin } from '../api/operator.js'
 import type { ClusterStatus, Comparison, StatusOptions } from '../api/reports.js'
-import { checkBucketName } from '../arguments/keys.js'
 import { checkBucketOptions, logToStandardError } from '../arguments/options.js'
 import type { Buckets } from '../catalog/buckets.js'
 import type { ClientThread } from '../cluster/client-thread.js'
@@ -68,7 +67,6 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
     name: string,
     properties: Partial<BucketProperties>,
   ): Promise<BucketProperties> {
-    checkBucketName(name)
     this.core.current.requests.check(undefined)
     const checked = checkBucketOptions(properties)
     this.leftovers?.noteOptions(name, checked)

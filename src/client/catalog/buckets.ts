@@ -53,6 +53,7 @@ export interface CatalogOwner extends Pick<GenerationPorts, 'confirm'> {
   /** Called after given properties have been stored. */
   changed(name: string, given: Given): void
   modeChanged(name: string, from: Conflicts, to: Conflicts): void
+  promotedChanged(): void
   dropped(name: string): void
 }
 
@@ -88,6 +89,8 @@ export class Buckets {
   private recorded = new Set<string>()
   /** The buckets that are being converted or dropped, and accept no writes. */
   readonly frozen = new Set<string>()
+  /** The buckets that have become durable since the open (runtime/background/promotion.ts). */
+  readonly promoted = new Set<string>()
   /** The buckets that were dropped, and accept no writes until they are opened again. */
   readonly dropped = new Set<string>()
   /** The dropped names that have only been opened without options since. They can still become exact. */
@@ -231,6 +234,7 @@ export class Buckets {
   forget(name: string): void {
     this.reset(name, undefined)
     this.recorded.delete(name)
+    this.promoted.delete(name)
     this.reopened.delete(name)
     this.dropped.add(name)
   }
@@ -373,12 +377,20 @@ export class Buckets {
     const plan = this.plan(name, asked, isDecided)
     if (plan === undefined) return yield* this.dropped.has(name) ? this.reopen(name) : this.create(name)
     const { wanted, given, effective, startsOver } = plan
-    const { conflicts: mode } = this.find(name) ?? {}
+    // A bucket that only has the defaults may hold volatile objects without being in the catalog.
+    const unknown: Given = effective.exact ? {} : { durability: this.settings.defaults.durability }
+    const { conflicts: mode, durability } = this.find(name) ?? unknown
     if (this.owner && this.has(name) && !startsOver)
       yield* this.owner.prepare(name, this.get(name), effective)
     if (this.isListed(name, this.given.get(name)) || this.isListed(name, given))
       yield* this.savePlan(name, plan)
     this.apply(name, given)
+    // A cache is never promoted, because the invalidations of its volatile entries are not on disk.
+    if (!isCacheBucket(name) && (durability === 'memory') !== (effective.durability === 'memory')) {
+      if (durability === 'memory') this.promoted.add(name)
+      else this.promoted.delete(name)
+      this.owner?.promotedChanged()
+    }
     if (!startsOver && mode !== undefined && mode !== effective.conflicts)
       this.owner?.modeChanged(name, mode, effective.conflicts)
     this.reopened.delete(name)
@@ -387,9 +399,15 @@ export class Buckets {
   }
 
   private *savePlan(name: string, { wanted, given, effective }: PropertyPlan): DiskSteps {
-    const generations = effective.durability === 'memory' ? undefined : this.generations.whenDurable(name)
+    const isInMemory = effective.durability === 'memory'
+    // A cache that leaves the disk is cleared, because later invalidations would miss its stored entries.
+    const isCleared = isInMemory && isCacheBucket(name) && this.inspect(name).durability !== 'memory'
+    const next = isCleared ? this.generations.following(name) : undefined
+    const generations = isInMemory ? new Map(next ? [[name, next]] : []) : this.generations.whenDurable(name)
     const save = this.saveOrRestore(
-      { type: 'properties', isExact: effective.exact === true, hasNewIndexes: 'indexes' in wanted },
+      next
+        ? { type: 'clear', isRoutine: false }
+        : { type: 'properties', isExact: effective.exact === true, hasNewIndexes: 'indexes' in wanted },
       { bucket: [name, given], generations },
     )
     // A new bucket has no keys to upload, and this host has skipped none of its entries in the home.
@@ -398,6 +416,7 @@ export class Buckets {
     this.storingReplicas = effective.n
     try {
       yield* joinsHome && this.owner ? this.owner.joinHome(name, save) : save
+      if (next) this.generations.publish(name, next)
     } finally {
       this.storingReplicas = 0
     }

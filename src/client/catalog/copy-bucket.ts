@@ -27,17 +27,14 @@ interface CopyOptions {
   readonly timing?: Timing
 }
 
-/**
- * Returns the number of keys that are kept only in memory, and therefore reached no disk. A copy that took
- * longer than `travelMs` could bring back a value whose tombstone has been purged.
- */
+/** A copy that took longer than `travelMs` could bring back a value whose tombstone has been purged. */
 export async function copyBucket(
   core: ClusterCore,
   name: string,
   properties: BucketProperties,
   travelMs: Millis,
   { copied = () => true, timing = threadTiming }: CopyOptions = {},
-): Promise<number> {
+): Promise<void> {
   const { n, conflicts } = properties
   const prefix = bucketPrefix(name, core.current.generations.of(name))
   const listing = { form: 'keys', prefix, conflicts, n, r: n, since: 1 } as const
@@ -46,10 +43,7 @@ export async function copyBucket(
   const probe = { ...listing, type: 'scan', after: '', limit: 1, begunAt: timing.now() } as const
   await forPartitions(core, (partition) => readPageWithRetries(core, timing, { ...probe, partition }))
   const begunAt = timing.now()
-  let volatile = 0
-  const copy = async (key: Key) => {
-    if (!(await copyKey(core, key, properties, travelMs, timing))) volatile++
-  }
+  const copy = (key: Key) => copyKey(core, key, properties, travelMs, timing)
   await forPartitions(core, async (partition) => {
     for await (const page of pagesWithRetries(core, timing, { ...listing, partition, begunAt })) {
       const keys = Array.from(keysIn(page.keys), (key) => (prefix + key.toString('latin1')) as Key)
@@ -57,7 +51,6 @@ export async function copyBucket(
     }
     return copied()
   })
-  return volatile
 }
 
 async function forPartitions(
@@ -69,14 +62,14 @@ async function forPartitions(
     if ((await Promise.all(left.splice(0, partitionsAtOnce).map(visit))).includes(false)) return
 }
 
-/** Merges the key's version into all replicas, as anti-entropy would. Returns false if it is volatile. */
+/** Merges the key's version into all replicas, as anti-entropy would. */
 function copyKey(
   core: ClusterCore,
   key: Key,
   { n, exact, durability, clockEntries }: BucketProperties,
   travelMs: Millis,
   timing: Timing,
-): Promise<boolean> {
+): Promise<void> {
   // The bucket may have switched to siblings during the copy, and last-write-wins would discard them.
   const { conflicts } = exact
     ? ({ conflicts: 'last-write-wins' } as const)
@@ -90,12 +83,11 @@ function copyKey(
     core.current.requests.check(undefined)
     const deadline = timing.now() + travelMs
     const { object } = (await core.current.requests.sendRaw(get, deadline)) as GetResponse
-    if (object === undefined) return true
+    if (object === undefined) return
     const needs = isVolatile(object) ? ({ ...all, dw: 0, level: 'memory' } as const) : all
     await core.current.requests.sendRaw(
       mergingPut(get, encodeObject(withReplicas(object, n), hash), needs),
       deadline,
     )
-    return !isVolatile(object)
   })
 }

@@ -22,6 +22,7 @@ export class NodeSettings {
     this.sendReplicaCounts(nodes)
     this.sendMemoryLimits(nodes)
     this.sendIndexes(nodes)
+    this.sendPromoted(nodes)
   }
 
   sendChange(name: string, { n, indexes, memory }: Given): void {
@@ -38,26 +39,45 @@ export class NodeSettings {
       return n === defaultN || name.startsWith(cacheBucketPrefix) ? [] : [[name, n] as const]
     })
     const wanted = { type: 'copies-changed', defaultN, nByBucket } as const
-    this.callNodes(nodes, (control) => control.setReplicaCounts(wanted))
+    void this.callNodes(nodes, (control) => control.setReplicaCounts(wanted))
   }
 
   private sendIndexes(nodes: readonly NodeId[] = this.nodes()): void {
     const declared = declaredIndexes(this.buckets.allGiven())
-    this.callNodes(nodes, (control) => control.declareIndexes(declared, wall()))
+    void this.callNodes(nodes, (control) => control.declareIndexes(declared, wall()))
+  }
+
+  sendPromoted(nodes: readonly NodeId[] = this.nodes()): void {
+    void this.callNodes(nodes, (control) => control.promote([...this.buckets.promoted]))
+  }
+
+  /**
+   * Promotes the durable buckets that have volatile objects in a previous holder's memory. That holder had
+   * another default durability, or exited during a promotion.
+   */
+  async promoteInherited(): Promise<void> {
+    const { buckets } = this
+    const names = new Set<string>()
+    await this.callNodes(this.nodes(), async (control) => {
+      for (const name of await control.inheritedBuckets()) names.add(name)
+    })
+    for (const name of names) {
+      if (name.startsWith(cacheBucketPrefix) || buckets.inspect(name).durability === 'memory') continue
+      if (!buckets.dropped.has(name)) buckets.promoted.add(name)
+      // The cluster must open on a full disk too. The bucket's next write then records it.
+      await buckets.queue.run(buckets.record(name)).catch(() => {})
+    }
+    this.sendPromoted()
   }
 
   /** Tells the nodes how much of their memory each bucket may use. */
   sendMemoryLimits(nodes: readonly NodeId[] = this.nodes()): void {
     const wanted = this.buckets.memoryLimits(this.nodes().length)
-    this.callNodes(nodes, (control) => control.limitMemory(wanted))
+    void this.callNodes(nodes, (control) => control.limitMemory(wanted))
   }
 
   /** Makes a control call to each node. Failures are ignored: a node that is down is updated on restart. */
-  private callNodes(nodes: readonly NodeId[], call: Parameters<RemoteControl['call']>[0]): void {
-    for (const node of nodes)
-      this.machine
-        .control(node)
-        ?.call(call, controlMsMax)
-        .catch(() => {})
+  private callNodes(nodes: readonly NodeId[], call: Parameters<RemoteControl['call']>[0]): Promise<unknown> {
+    return Promise.allSettled(nodes.map((node) => this.machine.control(node)?.call(call, controlMsMax)))
   }
 }

@@ -5,6 +5,7 @@ import type { Ring } from '../../core/ring/ring.js'
 import type { Counters } from '../../runtime/shared/counters.js'
 import type { AttachedCluster, Bucket, BucketOptions, BucketProperties, RequestOptions } from '../api/api.js'
 import type { ChannelMessage, PublishOptions } from '../api/events.js'
+import type { Admin } from '../api/operator.js'
 import type { ClusterStatus, Comparison, StatusOptions } from '../api/reports.js'
 import { checkBucketName } from '../arguments/keys.js'
 import { checkBucketOptions } from '../arguments/options.js'
@@ -13,6 +14,7 @@ import { printed } from '../bucket/results.js'
 import { noteBucketScope } from '../bus/host-scope.js'
 import type { CacheOptions } from '../cache/api.js'
 import { type OpenedCache, openCache } from '../cache/open-cache.js'
+import { awaitPromotion } from '../catalog/await-promotion.js'
 import type { Buckets } from '../catalog/buckets.js'
 import { locksBucket } from '../catalog/internal-buckets.js'
 import type { LeftoverOptions } from '../catalog/leftover-options.js'
@@ -29,6 +31,7 @@ import type { ClusterCore } from './core.js'
 
 export abstract class ClusterBase implements AttachedCluster, WithCounters {
   abstract readonly options: AttachedCluster['options']
+  abstract readonly admin: Pick<Admin, 'flush'>
   abstract readonly core: ClusterCore
   abstract readonly ring: Ring
   protected abstract readonly catalog: Buckets
@@ -108,7 +111,12 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
   }
 
   setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties> {
-    return pace.follow(this.changeBucket(name, properties))
+    const change = async () => {
+      checkBucketName(name)
+      const before = this.inspectBucket(name)
+      return awaitPromotion(this.admin, name, before, await this.changeBucket(name, properties))
+    }
+    return pace.follow(change())
   }
 
   protected abstract changeBucket(

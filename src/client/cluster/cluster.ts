@@ -19,7 +19,6 @@ import type { DiskSteps } from '../../storage/disk-steps.js'
 import type { BucketProperties, Cluster as ClusterApi, ClusterHandle, RequestOptions } from '../api/api.js'
 import type { Faults } from '../api/operator.js'
 import type { ClusterStatus, Comparison, StatusOptions } from '../api/reports.js'
-import { checkBucketName } from '../arguments/keys.js'
 import { type ClusterSettings, checkBucketOptions, publicOptions } from '../arguments/options.js'
 import { AttachedThreads } from '../attach/attached-threads.js'
 import type { AttachPort, Route } from '../attach/handle.js'
@@ -156,6 +155,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
         const text = `bucket ${name} changes conflicts from '${from}' to '${to}'; existing values are kept`
         settings.log('warn', text)
       },
+      promotedChanged: () => this.nodes.nodeSettings.sendPromoted(),
       dropped: (name) => {
         this.attached.broadcastDrop(name)
         this.managed.forget(name)
@@ -200,6 +200,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       core: this.core,
       buckets: this.catalog,
       untilSettled: () => this.untilSettled(),
+      flush: () => this.admin.flush(),
       announce: (name, drains) => this.attached.announceBucket(name, drains),
     })
     return new LocalAdmin(machine, this, membership, this.catalog, changes, () => this.dispatcher.transfers)
@@ -289,6 +290,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       this.quorums.load()
       await this.nodes.start(isNewRing, acceptsLoss)
       for (const repair of this.directory?.repair() ?? []) this.settings.log('warn', repair)
+      if (this.hooks.isHolder) await this.nodes.nodeSettings.promoteInherited()
       await this.quorums.start()
       await this.managed.start()
       this.housekeeping.startSweeping()
@@ -325,7 +327,6 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     name: string,
     properties: Partial<BucketProperties>,
   ): Promise<BucketProperties> {
-    checkBucketName(name)
     const checked = checkBucketOptions(properties)
     this.leftovers?.noteOptions(name, checked)
     return this.local.set(name, checked)

@@ -130,7 +130,10 @@ export class LocalAdmin implements Admin {
 
   async flush(): Promise<void> {
     const until = now() + flushMsMax
-    const all = Promise.all(this.nodes.map((node) => this.flushNode(node, until)))
+    // A queued change may make a bucket durable.
+    const all = this.catalog.queue
+      .drained()
+      .then(() => Promise.all(this.nodes.map((node) => this.flushNode(node, until))))
     this.flushing = Promise.allSettled([this.flushing, all]).then(() => {})
     const flushed = await all
     if (!flushed.includes(true))
@@ -154,7 +157,8 @@ export class LocalAdmin implements Admin {
         throw new RingspunError('closed', 'the cluster is closing, which flushes all nodes too')
       const left = timeLeft(threadClock, until)
       try {
-        if (await machine.control(node)?.call((remote) => remote.flush(), left)) return true
+        if (await machine.control(node)?.call((remote) => remote.flush([...this.catalog.promoted]), left))
+          return true
       } catch (error) {
         if ((error as RingspunError).code !== 'node-failed') throw error
       }

@@ -26,6 +26,7 @@ interface ChangePorts {
   readonly core: ClusterCore
   readonly buckets: Buckets
   readonly untilSettled: () => Promise<boolean>
+  readonly flush: () => Promise<void>
   /** See `announceBucket` in attach/attached-threads.ts. */
   readonly announce: (name: string, drains: boolean) => Promise<boolean>
 }
@@ -52,8 +53,8 @@ export class BucketChanges {
         // Exact reads ignore hints, so a hinted write would be missing at first, and appear later.
         if (!(await this.ports.untilSettled()))
           throw unchanged(name, 'a node is down, is out of space, or has writes to deliver')
-        const volatile = await copyBucket(core, name, exact, transitMsOf(buckets.settings.reapAfterMs))
-        if (volatile > 0 && core.current.diskless === undefined) throw stillInMemory(name, volatile)
+        if (buckets.promoted.has(name)) await this.ports.flush()
+        await copyBucket(core, name, exact, transitMsOf(buckets.settings.reapAfterMs))
         await buckets.change(name, commit())
       })
     })
@@ -62,10 +63,12 @@ export class BucketChanges {
   drop(name: string): Promise<boolean> {
     const { core, buckets } = this.ports
     return this.exclusively(name, async () => {
-      if (name === 'default' || name === locksBucket)
-        throw new RingspunError('option-invalid', `bucket ${name} cannot be dropped: use clear()`, {
+      if (name === 'default' || name === locksBucket) {
+        const error = new RingspunError('option-invalid', `bucket ${name} cannot be dropped`, {
           bucket: name,
         })
+        throw withRemedy(error, 'use clear() to remove its keys')
+      }
       if (!buckets.has(name)) return false
       await this.whileFrozen(name, false, () => buckets.change(name, buckets.drop(name)))
       core.current.events.bucketCleared()
@@ -125,10 +128,4 @@ export function writesEnded({ current: { requests } }: ClusterCore, name: string
 
 function unchanged(bucket: string, why: string): RingspunError {
   return new RingspunError('unavailable', `bucket ${bucket} was not changed, because ${why}`, { bucket })
-}
-
-function stillInMemory(bucket: string, keys: number): RingspunError {
-  const reason = `bucket ${bucket} cannot become exact, because ${keys} of its keys were written with durability 'memory'`
-  const error = new RingspunError('option-invalid', reason, { option: 'exact', bucket })
-  return withRemedy(error, 'write those keys again, or restart the cluster, which removes them')
 }

@@ -11,6 +11,7 @@
 //                                           <--hint-fetched | fetch-failed--
 //     A listing or a range:         gateway --fetch-hint-page | fetch-hint-entries--> dispatcher
 
+import { bucketOf } from '../../base/internal-key.js'
 import type { Key, NodeId } from '../../base/units.js'
 import type { Scan } from './pages.js'
 import type { EntriesQuery } from './range.js'
@@ -109,4 +110,9 @@ export function ownerOfHint(hint: Key): NodeId {
 /** Returns the key of the write that the hint holds. */
 export function keyOfHint(hint: Key): Key {
   return hint.slice(2) as Key
+}
+
+/** Returns the bucket of an object or a hint. */
+export function bucketOfStored(key: Key): string {
+  return bucketOf(isHintKey(key) ? keyOfHint(key) : key)
 }

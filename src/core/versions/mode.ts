@@ -86,6 +86,13 @@ export function withPlace({ clock, siblings }: StoredObject, volatile: boolean, 
   }
 }
 
+/** Returns the same versions, marked for the store, or `object` itself if nothing changes. */
+export function asDurable(object: StoredObject): StoredObject {
+  const { clock, siblings } = object
+  if (!siblings.some(({ encoding }) => isVolatileEncoding(encoding))) return object
+  return { clock, siblings: siblings.map((each) => ({ ...each, encoding: each.encoding & ~volatileBit })) }
+}
+
 export function isVolatileEncoding(encoding: number): boolean {
   return (encoding & volatileBit) !== 0
 }

@@ -7,7 +7,7 @@
 
 import { HashList, unique } from '../../base/hash-list.js'
 import type { Key, NodeId, Partition } from '../../base/units.js'
-import { hintByte, isHintKey, ownerOfHint } from '../../core/protocol/hint.js'
+import { bucketOfStored, hintByte, isHintKey, ownerOfHint } from '../../core/protocol/hint.js'
 import { modeAt } from '../../core/versions/encoded-object.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 
@@ -23,6 +23,8 @@ export class VolatileKeys {
   /** The hashes of objects, by partition. */
   private readonly partitions = new Map<Partition, List>()
   private readonly hints = new List()
+  /** The buckets in which an earlier incarnation left volatile objects. */
+  readonly inherited = new Set<string>()
 
   constructor(private readonly memory: Pick<ObjectBuffer, 'eachEntry' | 'eachWithHash' | 'keysWithHashes'>) {}
 
@@ -30,6 +32,7 @@ export class VolatileKeys {
   restore(partitionOf: (hash: number) => Partition): void {
     this.memory.eachEntry(({ bytes, hash, keyAt, valueAt, end }) => {
       if (!modeAt(bytes, valueAt, end).volatile) return
+      this.inherited.add(bucketOfStored(bytes.toString('latin1', keyAt, valueAt) as Key))
       this.addTo(bytes[keyAt] === hintByte ? this.hints : this.listOf(partitionOf(hash)), hash)
     })
   }

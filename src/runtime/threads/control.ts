@@ -87,9 +87,13 @@ export interface NodeControl {
   connect(wire: Wire): Promise<void>
   /**
    * Resolves once everything received so far is flushed to its row and fsynced. Returns false if the node has
-   * not started serving yet.
+   * not started serving yet. It passes `promoted` to `promote`, which a restarted node may not have had yet.
    */
-  flush(): Promise<boolean>
+  flush(promoted?: readonly string[]): Promise<boolean>
+  /** Announces the buckets that have become durable. The node writes their volatile objects to its store. */
+  promote(buckets: readonly string[]): Promise<void>
+  /** Returns the buckets that had volatile objects in the memory that this incarnation adopted. */
+  inheritedBuckets(): Promise<readonly string[]>
   /** Returns a summary of the hints that the node stores for other nodes. */
   hints(): Promise<readonly KeptHints[]>
   /** Pauses or resumes the delivery of hints to `owner`, or drops them. */

@@ -4,6 +4,7 @@
 
 import type { BucketProperties, WriteResult } from '../../client/api/api.js'
 import { isDatabaseBucket } from '../../client/arguments/keys.js'
+import { awaitPromotion } from '../../client/catalog/await-promotion.js'
 import { propertiesOf, setDatabase } from '../../client/catalog/databases.js'
 import { map, ok, type Reply } from '../resp/reply.js'
 import { integer, namedOptions, readOptions, word, writeOptions } from './arguments.js'
@@ -99,7 +100,9 @@ async function setProperties({ server }: Session, args: Arguments): Promise<Buck
     if (wanted.conflicts === 'siblings') {
       throw new CommandError('ERR a database always uses last-write-wins: use a named bucket for siblings')
     }
-    return setDatabase(server.cluster, Number(name.slice(1)), wanted)
+    const before = propertiesOf(server.cluster, name)
+    const after = setDatabase(server.cluster, Number(name.slice(1)), wanted)
+    return awaitPromotion(server.cluster.admin, name, before, after)
   }
   return server.cluster.setBucket(name, wanted)
 }

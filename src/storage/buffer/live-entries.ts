@@ -69,6 +69,8 @@ export class LiveEntries {
   now: Millis = 0
   objects = 0
   unflushedObjects = 0
+  /** Set while volatile objects are being promoted. Even nearly full segments are then compacted. */
+  avoidsEviction = false
   /** The number of objects dropped to make room, including volatile ones. */
   drops = 0
   /** The number of dropped objects that have a row, excluding buckets with a limit. */

@@ -12,8 +12,8 @@
 // Pool 0 gives up the space that other pools need, because each of them (pools.ts) is entitled to space up to
 // its limit.
 //
-// Invariants: unflushed entries always survive. Each emptied segment yields at least an eighth of its size,
-// so the work per put is bounded.
+// Invariants: unflushed entries always survive. Each emptied segment yields at least an eighth of its size
+// (1/32 with `avoidsEviction`), so the work per put is bounded.
 
 import { assert } from '../../base/assert.js'
 import { isSmall, mainOf, poolOf, type Queue } from './arena.js'
@@ -158,7 +158,7 @@ export function regainFreeSegment(entries: LiveEntries): void {
 
 function reclaimSegment(entries: LiveEntries, tries: number): boolean {
   const { arena } = entries
-  const unitsMax = (arena.segmentUnits * 3) >>> 2
+  const unitsMax = entries.avoidsEviction ? (arena.segmentUnits * 31) >>> 5 : (arena.segmentUnits * 3) >>> 2
   let victim = tries < losslessTriesMax ? leastLive(arena, unitsMax) : -1
   if (victim < 0 && dropExpired(entries, (segment) => arena.liveIn(segment) <= unitsMax)) {
     if (arena.freeSegments > 1) return true
