@@ -108,13 +108,11 @@ it('a converted bucket keeps its values, expiries, deletions, data types and ind
   expect((await again.get('visits', patient)).value).toBe(6)
 })
 
-it('a conversion refuses values that would not survive a restart, unless there is no directory', async () => {
+it('a conversion keeps values that were written to memory', async () => {
   const [durable, diskless] = [await openSmall({ dir: temporary() }), await openSmall()]
   for (const each of [durable, diskless])
     await each.bucket('users', { ...latest, durability: 'memory' }).put('ann', 1, patient)
-  const users = durable.bucket('users', { durability: 'disk' })
-  await expect(durable.admin.makeExact('users')).rejects.toThrow('1 of its keys')
-  await users.put('ann', 1, patient)
+  durable.bucket('users', { durability: 'disk' })
   for (const each of [durable, diskless]) {
     await each.admin.makeExact('users')
     expect((await each.bucket('users').update('ann', (value) => value + 1, patient)).value).toBe(2)

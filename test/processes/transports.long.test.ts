@@ -175,11 +175,9 @@ describe.each([undefined, 'socket'] as const)('a shared cluster (memory: %s)', (
   )
 
   it('keeps the remedy of a call that the holder refuses', async () => {
-    await cluster.bucket('volatile', { ...latest, durability: 'memory' }).put('k', 1)
-    await cluster.setBucket('volatile', { durability: 'disk' })
-    await expect(cluster.admin.makeExact('volatile')).rejects.toMatchObject({
+    await expect(cluster.admin.dropBucket('default')).rejects.toMatchObject({
       code: 'option-invalid',
-      remedy: expect.stringContaining('write those keys again'),
+      remedy: expect.stringContaining('use clear()'),
     })
   })
 

@@ -18,6 +18,7 @@ test('only caches with properties that must outlive the process are listed in th
   cluster.cache('no-longer-kept', { keep: 'restart' })
   expect(listed()).toEqual(['*', '@cache:kept', '@cache:limited', '@cache:no-longer-kept'])
   cluster.cache('no-longer-kept', { keep: 'process' })
-  expect(listed()).toEqual(['*', '@cache:kept', '@cache:limited'])
+  // The change has cleared the cache, whose generation must outlive the process.
+  expect(listed()).toEqual(['*', '@cache:kept', '@cache:limited', '@cache:no-longer-kept'])
   expect(await cluster.cache('c3999').getOrSet('k', () => 1)).toBe(1)
 })
