@@ -125,8 +125,8 @@ export class Membership {
    * settled its call.
    */
   private waiting: (() => boolean)[] = []
-  /** The timers of nodes that have left, but have not been stopped yet. */
-  private readonly leaving = new Set<NodeJS.Timeout>()
+  /** The nodes that have left, each with the timer that starts its removal. */
+  private readonly leaving = new Map<NodeId, NodeJS.Timeout>()
 
   constructor(
     kept: RingState,
@@ -247,19 +247,19 @@ export class Membership {
     this.waiting = this.waiting.filter((isDone) => !isDone())
   }
 
+  /** A new node must not get such a node's number, or it would be stopped and its data deleted. */
+  private isBeingRemoved(node: NodeId): boolean {
+    return this.leaving.has(node) && this.ports.machine.status.state(node) !== 'none'
+  }
+
   private removeLater(node: NodeId): void {
-    const timer = setTimeout(() => {
-      this.leaving.delete(timer)
-      this.ports.remove(node)
-    }, leaveMs)
-    timer.unref()
-    this.leaving.add(timer)
+    this.leaving.set(node, setTimeout(() => this.ports.remove(node), leaveMs).unref())
   }
 
   close(): void {
     this.closed = true
     clearTimeout(this.retry)
-    for (const timer of this.leaving) clearTimeout(timer)
+    for (const timer of this.leaving.values()) clearTimeout(timer)
   }
 
   plan(options: PlanOptions): Plan {
@@ -307,7 +307,7 @@ export class Membership {
     const taken = new Set(this.ring.nodes)
     const fresh = (): NodeId => {
       let node = 1
-      while (taken.has(node)) node++
+      while (taken.has(node) || this.isBeingRemoved(node)) node++
       if (node > limits.nodesMax) {
         throw new RingspunError('membership-invalid', `a cluster must have at most ${limits.nodesMax} nodes`)
       }
