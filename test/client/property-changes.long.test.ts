@@ -1,11 +1,13 @@
 // What a change of each bucket or cache property does to existing data (docs/guides/buckets.md). The model
 // test (scripts/model/) combines such changes with crashes and other releases.
 
+import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
+import { promisify } from 'node:util'
 import { describe, expect, it } from 'vitest'
 import { Connection, serve } from '../cli/helpers.js'
-import { killHolder, sharedDirectory } from '../processes/members.js'
+import { holderOf, killHolder, nextHolder, openMembers, sharedDirectory } from '../processes/members.js'
 import { temporary } from '../runtime/threads/cluster-helpers.js'
 import { expectRefused, openSmall } from './helpers.js'
 
@@ -103,6 +105,19 @@ describe('a bucket that becomes durable', () => {
     await cluster.setBucket('users', onDisk)
     await killHolder(dir)
     expect(await cluster.bucket('users').count()).toBe(300)
+  })
+
+  it('keeps its values when a new holder has a durable default', async () => {
+    const { dir, members } = await openMembers(1, { ...inMemory, threads: 1, partitions: 8 })
+    const cluster = await open({ dir, threads: 1, shared: { lingerMs: 0 } })
+    await cluster.bucket('users').putMany(rows(300))
+    expect(cluster.bucket('users').properties).toMatchObject(inMemory)
+    await members[0].do('close')
+    const previous = holderOf(dir)
+    await promisify(execFile)(process.execPath, ['dist/cli/main.cjs', 'stop', '--dir', dir])
+    await nextHolder(dir, previous)
+    await expect.poll(() => cluster.options.durability).toBe('disk')
+    expect(await (await reopen(cluster)).bucket('users').count()).toBe(300)
   })
 
   it('survives kill -9 once RS.BUCKET has replied', async () => {
