@@ -1,0 +1,105 @@
+// The events of the model test: changes of properties, an operator's calls, and failures of nodes.
+
+import { hour, MiB } from './choices.mjs'
+import { checkCount, cleared, flushed, promoted } from './model.mjs'
+
+/** Changes properties through `setBucket` or `bucket`. The cluster's defaults change between runs. */
+async function change(run, model, properties) {
+  const route = run.choose.oneOf('setBucket', 'bucket')
+  run.note(`${route} ${JSON.stringify(properties)}`)
+  const before = run.propertiesOf(model)
+  await run.cluster[route](model.name, properties)
+  model.options = { ...model.options, ...properties }
+  const after = run.propertiesOf(model)
+  if (before.durability !== 'memory' || after.durability === 'memory') return
+  promoted(model)
+  if (route === 'setBucket') flushed(model, after)
+}
+
+export const changes = {
+  async changeQuorums(run, model) {
+    if (!model.options.exact) await change(run, model, run.choose.quorums())
+  },
+
+  async changeDurability(run, model, { properties }) {
+    if (model.options.exact) return
+    const toMemory = run.state.fitsInMemory && properties.durability !== 'memory'
+    await change(run, model, { durability: toMemory ? 'memory' : run.choose.oneOf('os', 'disk') })
+  },
+
+  async changeDw(run, model) {
+    if (!model.options.exact) await change(run, model, { dw: run.choose.oneOf(0, 1) })
+  },
+
+  async changeConflicts(run, model) {
+    if (model.options.exact) return
+    if (model.options.conflicts === 'siblings') return change(run, model, { conflicts: 'last-write-wins' })
+    await run.repair()
+    await change(run, model, { conflicts: 'siblings', indexes: {} })
+  },
+
+  async changeIndexes(run, model) {
+    if (model.options.conflicts !== 'siblings') await change(run, model, { indexes: run.choose.indexes() })
+  },
+
+  changeTtl: (run, model) => change(run, model, { ttl: run.choose.oneOf(0, hour) }),
+  changeMemory: (run, model) => change(run, model, { memory: run.choose.oneOf(0, 2 * MiB) }),
+
+  /** A clock that is pruned can show a replaced value again, so both limits are generous. */
+  changeClockEntries: (run, model) => change(run, model, { clockEntries: run.choose.oneOf(30, 40) }),
+
+  async changeCache(run) {
+    const { choose, cluster, state } = run
+    const keep = choose.oneOf('process', 'restart')
+    state.cache.options = { keep, ttl: choose.oneOf(hour, 2 * hour), values: choose.oneOf('own', 'shared') }
+    run.note(JSON.stringify(state.cache.options))
+    run.cache = cluster.cache(state.cache.name, state.cache.options)
+  },
+
+  async makeExact(run, model, { properties }) {
+    if (properties.conflicts === 'siblings' || properties.durability === 'memory') return
+    await run.settle()
+    await run.cluster.admin.makeExact(model.name)
+    model.options = { ...model.options, exact: true, dw: properties.w }
+  },
+}
+
+export const operations = {
+  async clear(_run, model, bucket) {
+    checkCount(model, await bucket.clear())
+    cleared(model)
+  },
+
+  async drop({ cluster, choose }, model) {
+    await cluster.admin.dropBucket(model.name)
+    cleared(model)
+    model.options = choose.bucketOptions()
+    await cluster.setBucket(model.name, model.options)
+  },
+
+  async flush(run) {
+    await run.cluster.admin.flush()
+    run.noteFlush()
+  },
+}
+
+/** These events need the owning thread, so a shared cluster has none of them. */
+export const nodeEvents = {
+  async killNode(run) {
+    await run.restartNode((node) => run.cluster.faults.kill(node))
+  },
+
+  async wipeNode(run) {
+    if (!run.isReplicated) return
+    await run.repair()
+    await run.restartNode((node) => run.cluster.faults.wipe(node))
+  },
+
+  /** The following steps run while the partitions move. */
+  async resize(run) {
+    await run.settle()
+    const { admin } = run.cluster
+    admin.plan(run.members.length > 3 ? { leave: [run.choose.oneOf(...run.members)] } : { join: 1 })
+    await admin.commit()
+  },
+}

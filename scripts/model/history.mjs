@@ -1,0 +1,157 @@
+// One seed of the model test: a directory goes through several runs, each with another release and other
+// options. A run ends with a graceful shutdown, kill -9, a restore from a backup or the loss of a store.
+
+import { execFileSync, fork } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { Choices, hour, MiB } from './choices.mjs'
+import { newBucket, restarted } from './model.mjs'
+
+const runsPerSeed = 5
+const runMsMax = 180_000
+const hasSqlite = Number.parseInt(process.versions.node, 10) >= 24
+
+/** The steps in which a release is known to give wrong answers, with the version that fixed them. */
+const fixedIn = {
+  // Invalidated cache entries returned after the loss of a store.
+  wipeNode: '0.3.0',
+  // Reads missed values until they were copied.
+  changeQuorums: '0.4.0',
+  // The values of a bucket that became durable stayed in memory.
+  changeDurability: '0.4.0',
+  // Invalidated entries returned after a change of `keep`.
+  changeCache: '0.4.0',
+  // A node that joined right after another had left was removed in its place.
+  resize: '0.4.0',
+}
+
+/** Describes the build in a folder. */
+export function releaseIn(folder, entry = 'ringspun.js') {
+  const { version } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
+  const faults = Object.keys(fixedIn).filter(
+    (step) => version.localeCompare(fixedIn[step], 'en', { numeric: true }) < 0,
+  )
+  return { folder, version, faults, entry: pathToFileURL(join(folder, 'dist', entry)).href }
+}
+
+function firstState(seed, choose) {
+  // The model does not predict evictions, so only histories with small values have buckets in memory.
+  const fitsInMemory = choose.oneOf(true, false)
+  return {
+    seed,
+    fitsInMemory,
+    sizes: fitsInMemory ? [10, 300] : choose.oneOf([10, 300, 3_000], [10, 3_000, 9_000, 40_000]),
+    buckets: ['x', 'y', 'z'].map((name) => newBucket(name, choose.bucketOptions())),
+    counters: newBucket('counters', { durability: 'disk', dw: 1 }),
+    cache: newBucket('pages', { keep: 'restart', ttl: hour }),
+    versions: 0,
+    steps: 0,
+    tolerated: 0,
+  }
+}
+
+function planRuns({ fitsInMemory }, choose, current, earlier) {
+  const releases = Array.from({ length: runsPerSeed }, () =>
+    choose.oneOf(current, current, choose.oneOf(...earlier) ?? current),
+  )
+  const store = choose.below(3) === 0 && hasSqlite ? 'sqlite' : 'rocksdb'
+  const modes = [
+    { routing: 'server' },
+    { shared: { lingerMs: 0 } },
+    { shared: { lingerMs: 0, memory: 'socket' } },
+  ]
+  let quorums = { n: 3, r: 2, w: 2 }
+  return releases.map((release, at) => {
+    if (choose.below(3) === 0 && !release.faults.includes('changeQuorums')) quorums = choose.quorums()
+    const options = {
+      ...(at === 0 && { nodes: 3, partitions: choose.oneOf(8, 16), store }),
+      ...quorums,
+      durability: choose.oneOf('disk', 'disk', 'os', fitsInMemory ? 'memory' : 'disk'),
+      dw: choose.oneOf(1, 1, 1, 0),
+      ttl: choose.oneOf(0, 0, hour),
+      conflicts: choose.oneOf('siblings', 'last-write-wins'),
+      clockEntries: choose.oneOf(30, 40),
+      threads: choose.oneOf(0, 0, 0, 0, 0, 1, 1, 3),
+      memory: (fitsInMemory ? 32 : choose.oneOf(4, 4, 32)) * MiB,
+      ...choose.oneOf({}, {}, choose.oneOf(...modes)),
+    }
+    const next = releases[at + 1]
+    const ends = ['close', 'close', 'restore', ...(options.shared ? [] : ['kill', 'kill', 'kill'])]
+    if (!next?.faults.includes('wipeNode')) ends.push('loseStore')
+    return {
+      ...release,
+      number: at + 1,
+      options,
+      steps: next ? choose.oneOf(3, 60, 60) : 0,
+      end: next ? choose.oneOf(...ends) : 'close',
+      // A change of n must be complete before a rollback.
+      mustRepair: next?.faults.includes('changeQuorums') && !release.faults.includes('changeQuorums'),
+    }
+  })
+}
+
+function command({ folder }, ...args) {
+  execFileSync(process.execPath, [join(folder, 'dist/cli/main.cjs'), ...args], {
+    stdio: 'pipe',
+    timeout: runMsMax,
+  })
+}
+
+async function runInChild(state, plan, trace) {
+  const child = fork(new URL('run.mjs', import.meta.url), {
+    serialization: 'advanced',
+    silent: true,
+    timeout: runMsMax,
+    killSignal: 'SIGKILL',
+  })
+  for (const output of [child.stdout, child.stderr]) output.on('data', (text) => trace.push(text))
+  let result
+  child.once('message', (message) => {
+    result = message
+    child.kill('SIGKILL')
+  })
+  child.send({ state, plan })
+  const [code, signal] = await once(child, 'close')
+  try {
+    // An open waits for a holder that is exiting, but the files must not be removed under it.
+    if (plan.options.shared && (result?.end !== 'close' || plan.steps === 0))
+      command(plan, 'stop', '--dir', plan.options.dir)
+  } catch {
+    // The holder has already exited by itself. Otherwise, the next run fails to open the directory.
+  }
+  return result ?? { failure: `the run hung or crashed (${signal ?? code})` }
+}
+
+/** Returns a `summary`, or a `failure` with the `steps` that led to it. */
+export async function checkSeed(seed, { scratch, current, earlier = [] }) {
+  const choose = new Choices(seed, 0)
+  const top = mkdtempSync(join(scratch, 'seed-'))
+  const [trace, ends] = [[], []]
+  let state = firstState(seed, choose)
+  let dir = join(top, '0')
+  try {
+    for (const plan of planRuns(state, choose, current, earlier)) {
+      trace.push(`  run ${plan.number} of version ${plan.version} with ${JSON.stringify(plan.options)}\n`)
+      const result = await runInChild(state, { ...plan, options: { ...plan.options, dir } }, trace)
+      if (result.failure !== undefined) throw new Error(result.failure)
+      state = result.state
+      for (const model of state.buckets) restarted(model)
+      ends.push(`${plan.version} ${result.end}`)
+      if (result.end === 'restore') {
+        const backup = `${dir}.rsb`
+        dir = join(top, String(plan.number))
+        command(current, 'restore', backup, '--dir', dir, '--nodes', '3', '--partitions', '8')
+      } else if (result.end === 'loseStore') {
+        const stores = readdirSync(dir).filter((name) => /^node-\d+$/.test(name))
+        rmSync(join(dir, choose.oneOf(...stores)), { recursive: true })
+      }
+    }
+    return { summary: `${state.steps} steps, ${state.tolerated} transient errors (${ends.join(', ')})` }
+  } catch (error) {
+    return { failure: error.message, steps: trace.join('') }
+  } finally {
+    rmSync(top, { recursive: true, force: true, maxRetries: 9 })
+  }
+}
