@@ -4,7 +4,7 @@ import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
 import { keyOfArguments } from '../../../dist/client/cache/argument-key.js'
 
-const keyOf = (...args: unknown[]) => keyOfArguments(args, 'users', 'find')
+const keyOf = (...args: unknown[]) => keyOfArguments(args)
 
 class Secret {
   readonly kind = 'user'
@@ -47,12 +47,12 @@ test.each(
     'hidden state in the result of toJSON': { toJSON: () => new Secret() },
     'a cycle': circular,
   }),
-)('an argument with %s is refused', (_name, where) => {
-  expect(() => keyOf(1, { where })).toThrow('of find in the cache users: arguments[1].where')
+)('an argument with %s has no key', (_name, where) => {
+  expect(() => keyOf(1, { where })).toThrow('arguments[1].where')
 })
 
-test('instances have other keys than plain data and than instances of other classes', () => {
-  const urls = ['a:1', new URL('a:1'), new URL('a:2')]
+test('instances with methods have other keys than plain data and than instances of other classes', () => {
+  const urls = [new URL('a:1'), new URL('a:2')]
   const all = [
     { id: 1 },
     new UserId(),

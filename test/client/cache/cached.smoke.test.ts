@@ -15,7 +15,7 @@ test('equal arguments share one entry, regardless of property order', async () =
   expect(await find({ b: [{ d: day, c: 3 }], a: 1 })).toBe(2)
   const cyclic: { self?: object } = {}
   cyclic.self = cyclic
-  await expectRefused(() => find(cyclic), 'value-invalid')
+  expect([await find(cyclic), await find(cyclic)]).toEqual([3, 4])
 })
 
 test('a cached function accepts a key function, a ttl and tags', async () => {
