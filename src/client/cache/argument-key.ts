@@ -1,10 +1,10 @@
 // Derives the cache key of a memoized call (cached-function.ts) from its arguments.
 //
-// Invariant: an argument is refused if it shows any sign of state that the key would leave out. A `toJSON`
+// Invariant: an argument has no key if it shows any sign of state that the key would leave out. A `toJSON`
 // method is trusted to return all the state of its object.
 
 import { createHash } from 'node:crypto'
-import { RingspunError, withRemedy } from '../../base/errors.js'
+import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { describe } from '../arguments/keys.js'
 import { hasOwnEncoding, pack, pathText } from '../values/pack.js'
@@ -13,20 +13,13 @@ import { hasOwnEncoding, pack, pathText } from '../values/pack.js'
 const packedBytesMax = 256
 const argumentsBytesMax = 16 * 1024 * 1024
 
-/** Returns distinct keys for distinct arguments, including undefined and null. */
-export function keyOfArguments(args: readonly unknown[], cache: string, functionName: string): string {
-  let packed: Buffer
-  try {
-    packed = pack(args.map(normalFormOf), argumentsBytesMax)
-  } catch (error) {
-    const known = error instanceof RingspunError ? error : undefined
-    const reason = `cannot derive a key from the arguments of ${functionName} in the cache ${cache}: ${error instanceof Error ? error.message : describe(error)}`
-    const details = { ...known?.details, cache }
-    throw withRemedy(
-      new RingspunError(known?.code ?? 'value-invalid', reason, details, known ? known.cause : error),
-      'pass plain data, give the class a toJSON method, or give `cached` an option such as `key: (user) => user.id`',
-    )
-  }
+/**
+ * Returns distinct keys for distinct arguments, including undefined and null, and throws if there is no such
+ * key. With `namesAllClasses`, it returns the key that version 0.3.0 uses.
+ */
+export function keyOfArguments(args: readonly unknown[], namesAllClasses = false): string {
+  const forms = args.map((argument, position) => normalFormOf(argument, position, namesAllClasses))
+  const packed = pack(forms, argumentsBytesMax)
   if (packed.length > packedBytesMax) return createHash('sha256').update(packed).digest('hex')
   return packed.toString('base64url')
 }
@@ -35,15 +28,16 @@ export function keyOfArguments(args: readonly unknown[], cache: string, function
 interface Walk {
   readonly path: (string | number)[]
   /**
-   * The state that plain data does not have, with its path: the class of each instance, which distinguishes a
-   * `UserId` from an `OrderId` with equal fields, and the properties that the codec would drop.
+   * The state that plain data does not have, with its path: the class of each instance with methods, which
+   * distinguishes a `Circle` from a `Square` with equal fields, and the properties that the codec would drop.
    */
   readonly extras: unknown[]
+  readonly namesAllClasses: boolean
 }
 
-function normalFormOf(argument: unknown, position: number): readonly unknown[] {
+function normalFormOf(argument: unknown, position: number, namesAllClasses: boolean): readonly unknown[] {
   if (argument === undefined) return []
-  const walk: Walk = { path: ['arguments'], extras: [] }
+  const walk: Walk = { path: ['arguments'], extras: [], namesAllClasses }
   return [partOf(argument, position, walk), ...walk.extras]
 }
 
@@ -68,10 +62,13 @@ function dataOf(value: unknown, walk: Walk): unknown {
   }
   const fields = value as Readonly<Record<string, unknown>>
   const prototypes = prototypesOf(value)
-  if (prototypes.length > 0) walk.extras.push([String(value.constructor?.name), ...walk.path])
-  if (typeof fields['toJSON'] === 'function') return partOf(fields['toJSON'](), 'toJSON', walk)
+  const { toJSON } = fields
+  const hasBehavior = typeof toJSON !== 'function' && prototypes.some(hasMethods)
+  if (hasBehavior || (walk.namesAllClasses && prototypes.length > 0))
+    walk.extras.push([String(value.constructor?.name), ...walk.path])
+  if (typeof toJSON === 'function') return partOf(toJSON.call(value), 'toJSON', walk)
   const names = Object.keys(value).sort()
-  const isOpaque = names.length === 0 && prototypes.some(hasMethods)
+  const isOpaque = names.length === 0 && hasBehavior
   if (isOpaque || prototypes.some(mayHideState))
     refuse(walk, `is ${describe(value)}, which may have private state`)
   const keys = Reflect.ownKeys(value)
@@ -129,23 +126,22 @@ function mayHideState(prototype: object): boolean {
     Reflect.ownKeys(prototype).some((name) => {
       const member = codeOf(prototype, name)
       if (member === undefined) return false
-      return hiddenState.test(Function.prototype.toString.call(member).replace(harmlessCalls, ''))
+      const source = Function.prototype.toString.call(member).replace(commentLines, '')
+      return signsOfHiddenState.some((sign) => sign.test(source))
     })
   verdicts.set(prototype, verdict)
   return verdict
 }
 
-/**
- * A private field, native code, or `this` as an argument, which is how compilers keep fields in a WeakMap.
- */
-const hiddenState = /\.#|\[native code\]|[(,]\s*_?this\d*\s*[,)]/
-/**
- * Common calls that take `this` and hide nothing, including the helpers that compilers use for public fields.
- */
-const harmlessCalls =
-  /(Object\.\w+|JSON\.stringify|\.bind|\.call|\.apply|__publicField|_define_?[pP]roperty)\(\s*this/g
+const commentLines = /^[ \t]*(\/\/.*|\/\*[\s\S]*?\*\/)/gm
+const signsOfHiddenState = [
+  /\.#[\p{ID_Start}_$\\]|\[native code\]/u,
+  // A WeakMap, used directly or as in `internal(this).id = id`.
+  /(?<!Reflect)\.[gs]et\(\s*_?this\d*\s*[,)]|\(this\)\.[\w$]+\s*=[^=]/,
+  // The helpers into which compilers turn private fields, with their own names or minified.
+  /_private(Get|Add)|private_?field|(?<![\w$.])[\w$]{1,2}\(this,[\w$]{1,3}[,)]/i,
+]
 
 function refuse({ path }: Walk, problem: string): never {
-  const property = pathText(path)
-  throw new RingspunError('value-invalid', `${property} ${problem}`, { property })
+  throw new RingspunError('value-invalid', `${pathText(path)} ${problem}`)
 }

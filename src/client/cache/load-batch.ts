@@ -178,7 +178,7 @@ export class LoadBatch<T> {
   private snapshotOf(value: unknown): EncodedValue | undefined {
     if (isPrimitive(value)) return undefined
     try {
-      return encodeValue(value, this.context.settings.codec, this.context.valueBytesMax)
+      return encodeValue(value, this.context.settings.loaderCodec, this.context.valueBytesMax)
     } catch {
       // The key's load encodes the value again, and handles the error.
       return undefined

@@ -80,7 +80,7 @@ function encode<T>(
   const bytesMax = context.valueBytesMax - headBytes(tags)
   if (snapshot !== undefined && snapshot.bytes.length <= bytesMax) return snapshot
   try {
-    return encodeTransient(value, context.settings.codec, bytesMax)
+    return encodeTransient(value, context.settings.loaderCodec, bytesMax)
   } catch (error) {
     if (tolerates(context, error)) return undefined
     throw withCacheRemedy(withCacheKey(error, context.name, key))

@@ -143,7 +143,7 @@ function sharedValue<T>(context: LoadContext<T>, key: string, value: T, header: 
   const { settings, valueBytesMax } = context
   const times = { createdAt: cacheWall(), loadMs: 0, ttl: outcomeMs, stale: 0, grace: 0 }
   try {
-    const encoded = encodeValue(value, settings.codec, valueBytesMax - headBytes(0))
+    const encoded = encodeValue(value, settings.loaderCodec, valueBytesMax - headBytes(0))
     return CacheEntry.of({ kind: kinds.value, ...times, number, slots: [] }, encoded)
   } catch (error) {
     return failureOf(context, withCacheRemedy(withCacheKey(error, context.name, key)), header)

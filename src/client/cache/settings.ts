@@ -5,6 +5,7 @@ import { inspect } from 'node:util'
 import type { Millis } from '../../base/units.js'
 import type { CacheField, CacheOptionsTable } from '../../runtime/shared/cache-options.js'
 import { setImmediate } from '../../runtime/threads/clock.js'
+import type { Codec } from '../values/codec.js'
 import type { CacheOptions } from './api.js'
 import type { CacheTables } from './tables.js'
 
@@ -25,13 +26,15 @@ const reportedFields = [...timeFields, 'home'] as const
 export class CacheSettings {
   readonly codec: 'auto' | 'bytes'
   readonly uncacheable: 'throw' | 'return'
+  /** The codec for the results of loaders. */
+  readonly loaderCodec: Codec
   private readonly table: CacheOptionsTable
   private readonly row: number
   /** The `home` that this object was given, because a holder of an earlier release does not store it. */
   private ownHome: CacheOptions<never>['home']
 
   constructor(
-    private readonly tables: Pick<CacheTables, 'options' | 'warn' | 'warnedCaches'>,
+    private readonly tables: Pick<CacheTables, 'options' | 'warn' | 'warned'>,
     private readonly name: string,
     { codec = 'auto', uncacheable = 'throw' }: Pick<CacheOptions<never>, 'codec' | 'uncacheable'>,
   ) {
@@ -39,6 +42,7 @@ export class CacheSettings {
     this.row = this.table.entryOf(name)
     this.codec = codec
     this.uncacheable = uncacheable
+    this.loaderCodec = codec === 'auto' && uncacheable === 'return' ? 'strict' : codec
   }
 
   /** Applies the given options for all threads. They must already have been validated. */
@@ -61,12 +65,12 @@ export class CacheSettings {
   /** Warns once if options are in effect that no running thread has passed. */
   warnOfLeftovers(): void {
     const { table, tables, row, name } = this
-    if (!table.hasLeftovers(row) || tables.warnedCaches.has(name)) return
+    if (!table.hasLeftovers(row) || tables.warned.has(name)) return
     const left = reportedFields.filter(
       (field) => table.isLeftOver(row, field) && this[field] !== reportedDefaults[field],
     )
     if (left.length === 0) return
-    tables.warnedCaches.add(name)
+    tables.warned.add(name)
     const list = (values: Record<keyof typeof reportedDefaults, unknown>) =>
       left.map((field) => `${field}: ${inspect(values[field])}`).join(', ')
     tables.warn(

@@ -14,6 +14,9 @@ import { unpack } from './unpack.js'
 /** The stored IDs of the encodings. Never reuse one. */
 export const encodings = { bytes: 0, text: 1, messagePack: 2 } as const
 
+/** `'strict'` is like `'auto'`, but refuses a tagged object, such as a URL, even if it has a `toJSON`. */
+export type Codec = 'auto' | 'bytes' | 'strict'
+
 export interface EncodedValue {
   readonly encoding: number
   readonly bytes: Uint8Array
@@ -23,7 +26,7 @@ export interface EncodedValue {
 const smallBytesMax = 512
 
 /** Encodes a value. It always returns a copy, because the caller may change the value before it is sent. */
-export function encodeValue(value: unknown, codec: 'auto' | 'bytes', bytesMax: number): EncodedValue {
+export function encodeValue(value: unknown, codec: Codec, bytesMax: number): EncodedValue {
   const encoded = encodeTransient(value, codec, bytesMax)
   const { encoding, bytes } = encoded
   if (encoding === encodings.text) return encoded
@@ -31,7 +34,7 @@ export function encodeValue(value: unknown, codec: 'auto' | 'bytes', bytesMax: n
 }
 
 /** Like `encodeValue`, for a caller that copies the bytes immediately. */
-export function encodeTransient(value: unknown, codec: 'auto' | 'bytes', bytesMax: number): EncodedValue {
+export function encodeTransient(value: unknown, codec: Codec, bytesMax: number): EncodedValue {
   if (isBytes(value)) {
     checkLength(value.length, bytesMax)
     checkNotTransferred(value)
@@ -50,7 +53,7 @@ export function encodeTransient(value: unknown, codec: 'auto' | 'bytes', bytesMa
       'the value contains a lone surrogate and cannot be encoded as UTF-8',
     )
   }
-  const bytes = isText ? Buffer.from(value, 'utf8') : packTransient(value, bytesMax)
+  const bytes = isText ? Buffer.from(value, 'utf8') : packTransient(value, bytesMax, codec === 'strict')
   checkLength(bytes.length, bytesMax)
   return { encoding: isText ? encodings.text : encodings.messagePack, bytes }
 }

@@ -38,14 +38,16 @@ class Packer {
   private view: DataView = new DataView(this.bytes.buffer)
   private at = 0
   private bytesMax = 0
+  private isStrict = false
   /** The keys that lead to the part that failed. They are collected while the stack unwinds. */
   private readonly path: (string | number)[] = []
   /** The error with which the current value was refused. Any other error comes from the caller's code. */
   private refusal: RingspunError | undefined
 
-  pack(value: unknown, bytesMax: number): Buffer {
+  pack(value: unknown, bytesMax: number, isStrict: boolean): Buffer {
     this.at = 0
     this.bytesMax = bytesMax
+    this.isStrict = isStrict
     this.refusal = undefined
     try {
       if (value === undefined) this.refuse('the value must not be undefined')
@@ -258,7 +260,8 @@ class Packer {
       if (typeof given !== 'object' || given === null || Array.isArray(given) || hasOwnEncoding(given))
         return given
       const { toJSON } = given as { readonly toJSON?: unknown }
-      if (typeof toJSON !== 'function') return given
+      if (typeof toJSON !== 'function' || (this.isStrict && tagOf.call(given) !== '[object Object]'))
+        return given
       const next: unknown = toJSON.call(given)
       if (next === given) return given
       given = next
@@ -377,12 +380,12 @@ export function pack(value: unknown, bytesMax: number): Buffer {
 }
 
 /** Like `pack`, but returns a view that is valid only until this thread encodes or decodes another value. */
-export function packTransient(value: unknown, bytesMax: number): Buffer {
+export function packTransient(value: unknown, bytesMax: number, isStrict = false): Buffer {
   // A getter of the value may call `put`, which then needs a second packer.
   const packer = idle ?? new Packer()
   idle = undefined
   try {
-    return packer.pack(value, bytesMax)
+    return packer.pack(value, bytesMax, isStrict)
   } finally {
     idle = packer
   }

@@ -98,3 +98,33 @@ test('plain data from any realm has the key that earlier releases give it', () =
   for (const each of [data, Object.assign(Object.create(null), data), runInNewContext('({ b: [2], a: 1 })')])
     expect(keyOf(each, undefined)).toBe(key)
 })
+
+const instanceOf = (members: string): unknown => runInNewContext(`new (class { id = 1\n${members} })`)
+
+test('an instance with toJSON, or without methods, has the key of its data', () => {
+  expect(keyOf({ at: new URL('a:1') })).toBe(keyOf({ at: 'a:1' }))
+  const query = Object.assign(Object.create(Object.create(null)), { id: 1 })
+  for (const each of [query, instanceOf(''), instanceOf('#id = 1; toJSON() { return { id: this.#id } }')])
+    expect(keyOf(each)).toBe(keyOf({ id: 1 }))
+})
+
+test.each([
+  'save(options) { return repository.save(this, options) }',
+  'with(changes) { return Object.assign({}, this, changes) }',
+  'load() { return __awaiter(this, void 0, void 0, function* () {}) }',
+  'format() { return "#,##0.##" }',
+  '// See User.#validate.\n',
+])('a class with the member %j has a key', (member) => {
+  expect(keyOf(instanceOf(member))).toBe(keyOf(instanceOf(member)))
+})
+
+test.each([
+  '__classPrivateFieldGet(this, _id, "f")',
+  '_classPrivateFieldGet(_id, this)',
+  '_class_private_field_get(this, _id)',
+  '__privateGet(this, _id)',
+  'r(this,t)',
+  'internal(this).id = 1',
+])('a class that reaches its private state with %s has no key', (code) => {
+  expect(() => keyOf(instanceOf(`run() { ${code} }`))).toThrow('may have private state')
+})

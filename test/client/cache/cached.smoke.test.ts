@@ -1,6 +1,7 @@
 // Tests `cache.cached`, which memoizes a function, and the messages with which it refuses invalid arguments.
 
 import { expect, test } from 'vitest'
+import { openCluster } from '../../runtime/threads/cluster-helpers.js'
 import { errorOf, expectRefused, openShared } from '../helpers.js'
 
 const cluster = await openShared()
@@ -63,4 +64,23 @@ test('invalid options and tags are refused with a reason', async () => {
   })
   const { remedy } = await expectRefused(() => cluster.cache('x'.repeat(49)), 'bucket-invalid')
   expect(remedy).toContain('48 for a cache')
+})
+
+test('concurrent calls without a key get their own results, and log one warning', async () => {
+  const logged: string[] = []
+  const cache = (await openCluster({ threads: 0, log: (_level, text) => logged.push(text) })).cache('users')
+  const find = cache.cached((query: URLSearchParams) => query.get('id'), { name: 'find' })
+  expect(await Promise.all(['a', 'b'].map((id) => find(new URLSearchParams({ id }))))).toEqual(['a', 'b'])
+  expect(await find.delete(new URLSearchParams())).toBe(false)
+  expect(logged.filter((text) => text.includes('runs uncached'))).toEqual([
+    expect.stringMatching(/find of the cache users.*arguments\[0\].*toJSON/),
+  ])
+})
+
+test('delete also removes the entry that version 0.3.0 has stored for an instance', async () => {
+  const cache = cluster.cache('upgrade')
+  const key = 'find(kZKjYToxk6NVUkypYXJndW1lbnRzAA)'
+  await cache.set(key, 'old')
+  expect(await cache.cached((url: URL) => url.href, { name: 'find' }).delete(new URL('a:1'))).toBe(true)
+  expect(await cache.get(key)).toBeUndefined()
 })

@@ -47,3 +47,16 @@ test('callers that waited for the lease of an uncacheable result load it concurr
   for (const finish of finishers) finish()
   expect(await Promise.all(calls)).toEqual([value, value, value])
 })
+
+test("with 'return', every caller gets a row with a tagged object unchanged", async () => {
+  const cluster = await openCluster({ threads: 0 })
+  const open = () => cluster.cache('rows', { uncacheable: 'return' })
+  const image = new URL('a:1')
+  for (const row of [{ image }, { toJSON: () => image }]) {
+    const calls = [open(), open()].map((cache) => cache.getOrSet('k', () => row))
+    for (const result of await Promise.all(calls)) expect(result).toBe(row)
+    expect((await open().getOrSetMany(['k'], () => [row]))[0]).toBe(row)
+  }
+  await open().set('k', { image })
+  expect(await open().get('k')).toEqual({ image: 'a:1' })
+})
