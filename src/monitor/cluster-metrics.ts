@@ -190,6 +190,17 @@ const caches: readonly Metric[] = [
         value: cacheField(group, 'loadMs') / 1000,
       })),
   },
+  {
+    type: 'counter',
+    name: 'ringspun_cache_skipped_requests_total',
+    help: 'Cache reads and writes that were skipped because their node was not responding.',
+    labels: ['cache'],
+    read: ({ caches }) =>
+      caches.map((group) => ({
+        labels: { cache: group.name || otherBuckets },
+        value: cacheField(group, 'skippedRequests'),
+      })),
+  },
 ]
 
 const nodes: readonly Metric[] = [

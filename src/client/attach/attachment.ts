@@ -246,6 +246,7 @@ export class Attachment {
   /** Tells the owning thread that this one is reacting to its shutdown, and will detach by itself. */
   acknowledgeClosing(): void {
     this.published?.stayBusy(now() + closeMsMax)
+    this.client.core.current.caches.breaker.expect('handover')
   }
 
   private catchUp(): boolean {
@@ -391,6 +392,7 @@ export class Attachment {
     this.isHeld = true
     requests.hold()
     caches.stopStoring()
+    caches.breaker.expect('failover')
   }
 
   /**

@@ -79,6 +79,8 @@ export function locate(
   internalKeys.prepare(key)
   if (shared === undefined) return undefined
   const { n, r, w } = properties
+  internalKeys.words.isMemoryOnly = properties.durability === 'memory'
+  internalKeys.words.acceptsSlowNode = true
   const found = shared.readValue(internalKeys.words, n, r, w)
   if (found === undefined) return undefined
   if (found === absent) return false

@@ -95,7 +95,7 @@ export class InvalidatingCopies extends ClusterCopies {
     // On disk, the entry may be missing only because of a removal that a crash would undo.
     if (settings.keep === 'restart' || this.evenIfClosing(() => entries.find(key)) !== missingEntry)
       await entries.remove(key)
-    if ((await entries.readOutcome(text)) !== undefined) await entries.removeOutcome(text)
+    await entries.removeOutcome(text)
   }
 
   /** A closing cluster refuses new calls, but the replicator runs until it has uploaded its backlog. */

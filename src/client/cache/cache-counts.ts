@@ -45,16 +45,7 @@ export class CacheCounts {
   /** The totals of all threads. */
   get stats(): Pick<CacheStats, Field> {
     const group = this.counters.groups('cache').find(({ name }) => name === this.name)
-    const of = (field: Field) => group?.values[places[field]] ?? 0
-    return {
-      hits: of('hits'),
-      staleHits: of('staleHits'),
-      misses: of('misses'),
-      joined: of('joined'),
-      loads: of('loads'),
-      loadFailures: of('loadFailures'),
-      loadMs: of('loadMs'),
-      loadTimeouts: of('loadTimeouts'),
-    }
+    const totals = fieldsOf.cache.map((field, place) => [field, group?.values[place] ?? 0])
+    return Object.fromEntries(totals)
   }
 }

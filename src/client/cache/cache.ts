@@ -320,13 +320,14 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
 
   /** Called when another host has changed a value, or the tier has lost it. `text` is the stored key. */
   async keyChanged(text: string, isMissing: boolean): Promise<void> {
-    const { invalidations, leases } = this.core.current.caches
+    const { invalidations, leases, breaker } = this.core.current.caches
     try {
       const { key, leaseKey } = this.context.keys.identify(Buffer.from(text, 'latin1'))
       await leases.forbidStoring(leaseKey)
       const { entries } = this.context
-      if (!isMissing || stateOf(this.context, await entries.read(key), cacheWall()) === 'fresh')
-        await entries.remove(key)
+      const isOutdated = !isMissing || stateOf(this.context, await entries.read(key), cacheWall()) === 'fresh'
+      // A read that was skipped may have missed a fresh entry.
+      if (isOutdated || breaker.isOpen(entries.nodeOf(key))) await entries.remove(key)
     } catch {
       // The old value may still be readable, so invalidate the whole cache.
       invalidations.raise(this.context.scopeSlots, 'stale', cacheWall())

@@ -19,6 +19,7 @@ import { loadEnded } from '../cluster/diagnostics.js'
 import type { CacheGetOptions, Load, Loader, Tagged } from './api.js'
 import { storeWaitMsMax } from './batch-stores.js'
 import type { LoadInFlight } from './calls.js'
+import { holder } from './circuit-breaker.js'
 import { type CacheEntry, isInFuture } from './entry.js'
 import { type StoredKey, tagNames } from './key-space.js'
 import { backgroundStallMs, foregroundStallMs, outwaitLease, startHeartbeat } from './lease-heartbeat.js'
@@ -56,6 +57,8 @@ interface Claim {
   readonly heartbeat?: NodeJS.Timeout | undefined
   /** The last lease of another load for which this one has waited. */
   readonly awaited?: Lease | undefined
+  /** The outage of the holder process that has left the load without a lease. */
+  readonly outage?: number | undefined
 }
 
 /** The state of the key before the loader ran. */
@@ -140,7 +143,9 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
   get isCurrent(): boolean {
     const { phase } = this
     if (this.cancellation !== undefined || ('dueAt' in phase && now() > phase.dueAt + overdueMs)) return false
-    const { awaited, lease = awaited } = this.claim
+    const { awaited, lease = awaited, outage } = this.claim
+    // Once the holder responds again, the key can be deleted without this load's knowledge.
+    if (outage !== undefined) return outage === this.context.tables.breaker.outageOf(holder)
     return lease === undefined || this.context.tables.leases.isValid(lease)
   }
 
@@ -215,7 +220,7 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
       // The result of the other load will be newer than this. Anything older may predate a `delete`.
       const since = cacheWall()
       const leaseMs = settings.timeout + overdueMs + this.allowanceMs
-      const taken = tables.leases.take(request.leaseKey, leaseMs, this.stallMs())
+      const taken = tables.takeLease(request.leaseKey, leaseMs, this.stallMs())
       const lease = taken instanceof Promise ? await taken : taken
       if (lease === undefined || lease.isOwn) return this.lead(lease)
       if (!(await this.waitFor(lease))) return this.lead(undefined)
@@ -227,10 +232,13 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
     }
   }
 
-  /** Waits for the lease of another load. Resolves to false if that load is stuck. */
+  /** Waits for the lease of another load. Resolves to false if that load is stuck or cannot be stored. */
   private async waitFor(lease: Lease): Promise<boolean> {
     const { waiters } = this
     this.phase = { name: 'waiting', lease }
+    const { tables, entries } = this.context
+    const node = entries.nodeOf(this.request.key)
+    if (tables.breaker.isOpen(node)) return false
     this.classify('joined')
     // Watching a lease takes timers and signals, so a batch does it for one window at a time.
     const awaited = this.batch && waiters.untilFirstWait()
@@ -242,7 +250,7 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
     this.throwIfCancelled()
     const watch = new AbortController()
     this.phase = { name: 'waiting', lease, watch }
-    return outwaitLease(this.context.tables.leases, lease, watch.signal, () => waiters.count > 0)
+    return outwaitLease(tables, lease, node, watch.signal, () => waiters.count > 0)
   }
 
   /** Returns another load's outcome, or undefined if this thread must load an uncacheable value itself. */
@@ -251,13 +259,11 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
     return outcome.type === 'failed' && tolerates(this.context, outcome.error) ? undefined : outcome
   }
 
-  /**
-   * Loads the key. `lease` is undefined if the lease table is full or the lease is stuck in another thread.
-   */
+  /** Loads the key. `lease` is undefined if none is available, or if it is stuck in another thread. */
   private async lead(lease: Lease | undefined): Promise<LoadOutcome<T> | undefined> {
     const { awaited } = this.claim
     const heartbeat = lease && startHeartbeat(this.context.tables.leases, lease, this, this.allowanceMs)
-    const claim = { lease, heartbeat, awaited }
+    const claim = { lease, heartbeat, awaited, outage: this.context.tables.breaker.outageOf(holder) }
     this.phase = { name: 'checking', claim }
     const known = await this.findKnown()
     this.classify('type' in known && known.type !== 'failed' ? 'hits' : 'misses')

@@ -5,9 +5,9 @@
 // block their threads therefore cannot take a lease from each other forever.
 
 import { onAbort } from '../../base/abort.js'
-import type { Millis } from '../../base/units.js'
+import type { Millis, NodeId } from '../../base/units.js'
 import { clearInterval, setInterval } from '../../runtime/threads/clock.js'
-import type { Lease } from '../../runtime/threads/leases.js'
+import { type Lease, Leases } from '../../runtime/threads/leases.js'
 import type { CacheTables } from './tables.js'
 
 const heartbeatMs: Millis = 250
@@ -33,24 +33,29 @@ export function startHeartbeat(
 
 /**
  * Waits for the lease of another thread, and revokes it if it stalls while `isNeeded` is true. Resolves to
- * false if it has stalled but cannot be revoked.
+ * false if it has stalled but cannot be revoked, or if its result is stuck on the way to `node`.
  */
 export async function outwaitLease(
-  leases: AnyLeases,
+  { leases, breaker }: CacheTables,
   lease: Lease,
+  node: NodeId,
   signal: AbortSignal,
   isNeeded: () => boolean,
 ): Promise<boolean> {
   signal.throwIfAborted()
   const wait = new AbortController()
   const check = async () => {
-    if (isNeeded() && (await leases.revokeIfStalled(lease))) wait.abort()
+    // A running loader may outlast the outage. A socket client cannot tell whether it is still running.
+    const isStuck = breaker.isOpen(node) && (!(leases instanceof Leases) || leases.isStoring(lease))
+    if (isStuck || (isNeeded() && (await leases.revokeIfStalled(lease)))) wait.abort()
   }
   const unsubscribe = onAbort(signal, () => wait.abort())
   const timer = setInterval(check, heartbeatMs)
   // The call that has started the load has not joined it yet.
   void Promise.resolve().then(check)
+  const unwatch = breaker.watch(node)
   await leases.wait(lease, wait.signal)
+  unwatch()
   clearInterval(timer)
   unsubscribe()
   signal.throwIfAborted()

@@ -59,7 +59,7 @@ export class Misses<T> {
     const { mode = 'normal', signal } = call.options
     if (signal?.aborted) throw abortedCall(signal)
     settings.warnOfLeftovers()
-    if (caches.areCopies && mode === 'load') await untilAborted(caches.sync() as Promise<void>, signal)
+    if (caches.areCopies && mode === 'load') await untilAborted(caches.catchUp(), signal)
     let startNumber = caches.invalidations.last
     const entry = mode === 'normal' ? await untilAborted(entries.read(call.stored), signal) : undefined
     // With copied tables, this thread only learns of earlier invalidations when the read's response arrives.

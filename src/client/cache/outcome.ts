@@ -102,14 +102,17 @@ export async function storeOutcome<T>(
   }
   // After a `delete`, other threads must not mistake this for the outcome of a later load.
   if (outcome.type === 'entry' || !leases.isValid(lease)) return
-  const isAwaited = await leases.isAwaited(lease)
-  if (outcome.type === 'value') {
-    if (isAwaited) await entries.writeOutcome(text, sharedValue(context, text, outcome.value, outcome.entry))
-    return
-  }
-  const isAbandoned = outcome.error instanceof RingspunError && outcome.error.code === 'aborted'
-  if (isAbandoned || outcome.entry === undefined || !(isAwaited || settings.retryAfter > 0)) return
-  await entries.writeOutcome(text, failureOf(context, outcome.error, outcome.entry))
+  const isAbandoned =
+    outcome.type === 'failed' && outcome.error instanceof RingspunError && outcome.error.code === 'aborted'
+  if (isAbandoned || outcome.entry === undefined) return
+  const isNeeded = (outcome.type === 'failed' && settings.retryAfter > 0) || (await leases.isAwaited(lease))
+  // A `delete` waits for this write, and then finds the outcome and removes it.
+  if (!isNeeded || !(await tables.beginStoring(lease, 2 * writeMsMax))) return
+  const entry =
+    outcome.type === 'value'
+      ? sharedValue(context, text, outcome.value, outcome.entry)
+      : failureOf(context, outcome.error, outcome.entry)
+  await entries.writeOutcome(text, entry)
 }
 
 /** A repair may clear the stored invalidations during a load, so a removed entry is not stored. */

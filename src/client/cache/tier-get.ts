@@ -35,7 +35,7 @@ export async function getFromTier<T>(
     if ((await readTier(context, tier, key.text, undefined)) === undefined) return undefined
     contestedMisses.delete(key.text)
   }
-  const lease = await tables.leases.take(key.leaseKey, foregroundStallMs)
+  const lease = await tables.takeLease(key.leaseKey, foregroundStallMs)
   const release = () => {
     if (!lease?.isOwn) return
     tier.endRead(key.text, lease)

@@ -37,8 +37,11 @@ import { Recorder } from '../../runtime/threads/recorder.js'
 import { keepOnThread, type SharedState } from '../../runtime/threads/shared-state.js'
 import { Transport } from '../../runtime/threads/transport.js'
 import { Activity } from '../../transactions/activity.js'
+import { isCacheBucket } from '../arguments/keys.js'
 import type { ClusterSettings } from '../arguments/options.js'
+import { CircuitBreaker } from '../cache/circuit-breaker.js'
 import { DecodedMemory } from '../cache/decoded-values.js'
+import { probesOf } from '../cache/probes.js'
 import { CacheTables } from '../cache/tables.js'
 import { memoryUse } from '../catalog/bucket-memory.js'
 import { type StoredQuorums, withStoredQuorums } from '../catalog/stored-quorums.js'
@@ -114,6 +117,10 @@ export class ClientThread {
     this.recorder = new Recorder(this.transport, thread)
     this.relayedReads = relay?.openReads({
       wOf: (key) => options.catalog.propertiesOf(bucketOf(key)).w,
+      isMemoryCache: (key) => {
+        const bucket = bucketOf(key)
+        return isCacheBucket(bucket) && options.catalog.propertiesOf(bucket).durability === 'memory'
+      },
       messageOf: (request) => requests.messageOf(request),
       respond: (response) => requests.receive(response),
       sendToGateway: (request) => this.dispatch(request),
@@ -296,6 +303,7 @@ function createParts(
     thread,
     generation,
     (text) => settings.log('warn', text),
+    new CircuitBreaker(() => probesOf(client.core.current), settings.log),
     relay,
   )
   const hot = new HotValues(settings.decodedBytesMax)

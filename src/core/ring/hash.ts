@@ -32,6 +32,10 @@ export class KeyWords {
   length = 0
   /** The hash of the most recently packed key. The function that hashes the key sets it. */
   hash = 0
+  /** True for a cache that writes no rows. A key that is not in memory then counts as absent. */
+  isMemoryOnly = false
+  /** True for a cache, which has no other replica to read while its node is slow or suspected. */
+  acceptsSlowNode = false
   /**
    * The same keys without the bucket's generation in the head, which is the form that is hashed. Undefined if
    * the head has no generation.

@@ -2,7 +2,7 @@
 // batches, and the thread that reads the socket answers them without waking a node. A get that the holder
 // declines continues to a node's gateway.
 //
-//     get:     u32 hash, u8 n, u8 r, u8 w, u8 has siblings, varint length, key
+//     get:     u32 hash, u8 n, u8 r, u8 w, u8 has siblings, u8 is memory only, varint length, key
 //     result:  u8 node that served it or 0 if declined, varint length, object
 //
 // Invariants: the requests for one key leave in call order, so a write cannot overtake a get. Only one batch
@@ -37,6 +37,7 @@ export function answerReads(shared: SharedReads | undefined, gets: Uint8Array): 
     const hash = reader.u32()
     const [n, r, w] = [reader.u8(), reader.u8(), reader.u8()]
     const conflicts = reader.u8() === 1 ? 'siblings' : 'last-write-wins'
+    sought.isMemoryOnly = reader.u8() === 1
     sought.prefix = reader.latin1(reader.varint())
     sought.pack(sought.prefix)
     sought.hash = hash
@@ -67,6 +68,8 @@ function writeResult(node: NodeId, object?: Uint8Array): void {
 export interface ReadPorts {
   /** Returns the w of the key's bucket. */
   readonly wOf: (key: Key) => number
+  /** Whether the key belongs to a cache that writes no rows. */
+  readonly isMemoryCache: (key: Key) => boolean
   /** Returns undefined if the request has ended. */
   readonly messageOf: (request: RequestId) => Message | undefined
   readonly respond: (response: Envelope) => void
@@ -122,6 +125,7 @@ export class RelayedReads {
       batch.u8(r)
       batch.u8(w)
       batch.u8(conflicts === 'siblings' ? 1 : 0)
+      batch.u8(n === 1 && this.ports.isMemoryCache(key) ? 1 : 0)
       batch.varint(key.length)
       batch.latin1(key)
     }

@@ -131,8 +131,18 @@ export type LatencyKind = (typeof latencyKinds)[number]
 export const fieldsOf = {
   /** Gets by the number of values that they returned, and successful writes. */
   bucket: ['missing', 'one', 'two', 'three', 'more', 'writes'],
-  /** Cache calls by outcome, then the number of loads, failed loads, total load time, and load timeouts. */
-  cache: ['hits', 'staleHits', 'misses', 'joined', 'loads', 'loadFailures', 'loadMs', 'loadTimeouts'],
+  /** Cache calls by outcome, then the statistics of loads, and the requests that were not sent. */
+  cache: [
+    'hits',
+    'staleHits',
+    'misses',
+    'joined',
+    'loads',
+    'loadFailures',
+    'loadMs',
+    'loadTimeouts',
+    'skippedRequests',
+  ],
   /**
    * Transactions by outcome, their total time, the attempts that met a conflict, and the transactions of
    * other clients that were aborted. The only group has the empty name.
@@ -160,7 +170,7 @@ export interface Group {
   readonly values: readonly number[]
 }
 
-const fieldsMax = 8
+const fieldsMax = 9
 const groupNameBytesMax = 64
 /** The most groups per thread. Further names of a kind share the group with the empty name. */
 const groupsMax = 64

@@ -259,6 +259,10 @@ export class Leases {
     return word >>> 2 === turn && (word & phaseMask) !== free && (word & phaseMask) !== isVoid
   }
 
+  isStoring({ at, turn }: Lease): boolean {
+    return Atomics.load(this.words, at) === ((turn << 2) | storing)
+  }
+
   /** True if another thread is waiting for this lease. */
   isAwaited({ at, turn }: Lease): boolean {
     return Atomics.load(this.words, at) >>> 2 === turn && this.words[at + awaitedWord] === 1

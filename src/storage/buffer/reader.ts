@@ -310,6 +310,7 @@ export class ObjectReader {
     if ((moves & 1) !== 0 || this.find(sought) !== -1) return again
     this.fence()
     if (Atomics.load(words, headerWord.moveCount) !== moves) return again
+    if (sought.isMemoryOnly) return absent
     // The writer changes these flags before the first object leaves memory. It clears `hasAllRows` before it
     // removes a limit.
     if (Atomics.load(words, headerWord.lacksLimited) === 1) {

@@ -10,7 +10,7 @@ import { Cluster } from '../../../dist/ringspun.js'
 
 const { handle, memory, cache: cacheName } = workerData
 const words = new Int32Array(memory)
-const cluster = await Cluster.attach(handle)
+const cluster = await (workerData.shared ? Cluster.open(workerData.shared) : Cluster.attach(handle))
 const caches = new Map()
 
 function cacheOf({ name = cacheName, options = {} }) {

@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import { onTestFinished } from 'vitest'
-import type { CacheGetOptions, CacheOptions, Cluster } from '../../../dist/index.js'
+import type { CacheGetOptions, CacheOptions, Cluster, SharedClusterOptions } from '../../../dist/index.js'
 
 export interface Plan {
   readonly ms?: number
@@ -33,13 +33,20 @@ export interface Answers {
   readonly count: number
 }
 
+/** A cluster of this process, or the options with which a thread opens a shared one. */
+export type Target = Cluster | SharedClusterOptions
+
+export function accessTo(target: Target): object {
+  return 'handle' in target ? { handle: target.handle() } : { shared: target }
+}
+
 export class Caller {
   readonly worker: Worker
   private last = 0
   private readonly waiting = new Map<number, (answer: { result?: unknown; error?: unknown }) => void>()
 
-  constructor(cluster: Cluster, memory: SharedArrayBuffer, cache: string) {
-    const workerData = { handle: cluster.handle(), memory, cache }
+  constructor(cluster: Target, memory: SharedArrayBuffer, cache: string) {
+    const workerData = { ...accessTo(cluster), memory, cache }
     this.worker = new Worker(new URL('./caller.mjs', import.meta.url), { workerData })
     this.worker.on('message', (answer) => {
       this.waiting.get(answer.id)?.(answer)
@@ -86,7 +93,7 @@ let opened = 0
  * by default.
  */
 export async function openCallers(
-  cluster: Cluster,
+  cluster: Target,
   count: number,
   cache = `of-callers-${++opened}`,
 ): Promise<{ callers: Caller[]; origin: Origin }> {

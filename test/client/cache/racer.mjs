@@ -10,7 +10,9 @@ import { Cluster } from '../../../dist/ringspun.js'
 const { handle, versions, floors, seed, keys, steps, refreshes } = workerData
 const origin = new Int32Array(versions)
 const floor = new Int32Array(floors)
-const cluster = await Cluster.attach(handle)
+const cluster = await (workerData.shared
+  ? Cluster.open({ ...workerData.shared, log: () => {} })
+  : Cluster.attach(handle))
 /** With `refreshes`, values become stale at once, so every call triggers a background reload. */
 const lifetime = refreshes ? { ttl: 1, stale: 600_000 } : { ttl: 600_000 }
 const cache = cluster.cache('races', { jitter: 0, ...lifetime })

@@ -272,7 +272,7 @@ async function huntInThreads(random) {
   return { looks, hits, faults: [...faults, ...cutOff.map((key) => `key ${key}: cut off`)] }
 }
 
-/** Runs the reader in another process, while the holder process is killed repeatedly. */
+/** Runs the reader in another process, while the holder process is suspended once and killed repeatedly. */
 async function huntInProcesses(random) {
   const cluster = await Cluster.open({
     dir,
@@ -291,7 +291,12 @@ async function huntInProcesses(random) {
   await writer.setAll()
   const send = (signal) => () =>
     process.kill(Number(readFileSync(join(dir, 'processes', 'pid'), 'latin1')), signal)
-  await change(writer, (memory ? ['SIGINT', 'SIGKILL'] : ['SIGKILL', 'SIGKILL', 'SIGKILL']).map(send))
+  const suspend = () => {
+    send('SIGSTOP')()
+    return Promise.all([writer.forget(0), pause(3_000).then(send('SIGCONT'))])
+  }
+  const exits = memory ? ['SIGINT', 'SIGKILL'] : ['SIGKILL', 'SIGKILL', 'SIGKILL']
+  await change(writer, [suspend, ...exits.map(send)])
   looker.send([stopAt, 1])
   const [found] = await once(looker, 'message')
   await cluster.close()

@@ -26,6 +26,7 @@ function connect(shared: object | undefined, w = 2) {
   const batches: Buffer[] = []
   const ports = {
     wOf: () => w,
+    isMemoryCache: () => false,
     messageOf: (request) => open.get(request),
     respond: ({ request }) => events.push(`answered ${request}`),
     sendToGateway: ({ request }) => events.push(`sent ${request}`),

@@ -1,0 +1,64 @@
+// Tests when the circuit breaker of caches opens and closes. The tests run its timer's callback themselves.
+
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { CircuitBreaker } from '../../../dist/client/cache/circuit-breaker.js'
+
+/** Returns a breaker that is waiting for node 1, which hangs. Node 2 responds. */
+function waitingBreaker() {
+  let resume = () => {}
+  const resumed = new Promise<string>((resolve) => {
+    resume = () => resolve('response')
+  })
+  onTestFinished(resume)
+  const log = vi.fn()
+  const probes = new Map([
+    [1, () => resumed],
+    [2, async () => 'response'],
+  ])
+  const breaker = new CircuitBreaker(() => probes, log)
+  const pass = async (ms: number) => {
+    for (let time = 0; time < ms; time += 100) await breaker['tick']()
+  }
+  return { breaker, log, pass, resume, read: breaker.guard(1, () => resumed) }
+}
+
+test('the breaker opens only for the silent node, and closes when that node responds', async () => {
+  const { breaker, log, pass, resume, read } = waitingBreaker()
+  await pass(1_800)
+  expect(breaker.isOpen(1)).toBe(false)
+  await pass(200)
+  expect([await read, breaker.isOpen(1), breaker.isOpen(2)]).toEqual([undefined, true, false])
+  expect(await breaker.guard(1, () => expect.unreachable())).toBeUndefined()
+  await pass(5_000)
+  resume()
+  await pass(100)
+  expect(await breaker.guard(1, async () => 'value')).toBe('value')
+  expect(log.mock.calls.map(([level]) => level)).toEqual(['warn', 'info'])
+})
+
+test('the breaker stays closed for a busy node that answers other requests', async () => {
+  const { breaker, log, pass } = waitingBreaker()
+  for (let second = 0; second < 10; second++) {
+    await pass(1_000)
+    await breaker.guard(1, async () => 'value')
+  }
+  expect(log).not.toHaveBeenCalled()
+})
+
+test('the breaker stays closed during a handover, unless no holder takes over for a minute', async () => {
+  const { breaker, pass } = waitingBreaker()
+  breaker.expect('handover')
+  breaker.expect('failover')
+  await pass(60_000)
+  expect(breaker.isOpen(1)).toBe(false)
+  await pass(1_000)
+  expect(breaker.isOpen(1)).toBe(true)
+})
+
+test("a pause of the breaker's own thread does not count as the node's silence", async () => {
+  const { breaker, pass } = waitingBreaker()
+  await pass(500)
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_500)
+  await pass(100)
+  expect(breaker.isOpen(1)).toBe(false)
+})
