@@ -136,3 +136,4 @@ export type {
   Revision,
 } from './replication/home.js'
 export type { HomeSettings } from './replication/replicator.js'
+export type { HomePause } from './replication/session-observer.js'

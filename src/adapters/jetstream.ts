@@ -80,6 +80,7 @@ const shape: Shape<JetstreamOptions> = {
   replicas: integer(1, 5),
   maxBytes: integer(1, Number.MAX_SAFE_INTEGER),
   join: onUse,
+  create: onUse,
   forgetAfterMs: onUse,
   hostAwayMs: onUse,
   closeTimeoutMs: onUse,
@@ -114,7 +115,7 @@ class JetstreamHome implements Home {
   private readonly stream: string
   /** The common prefix of all subjects. */
   private readonly prefix: string
-  /** The descriptor that `join` last returned. */
+  /** The descriptor of the home that this host belongs to. */
   private text: string | undefined
   /** The headers for puts. Undefined until a message has been read, which `join` usually does. */
   private headers: Headers | undefined
@@ -153,8 +154,10 @@ class JetstreamHome implements Home {
     for (let tries = 0; tries < joinTriesMax; tries++) {
       const found = await this.lastWithin(tries === 0 ? patienceMs : 0, subject)
       if (found !== undefined) {
-        this.text = Buffer.from(found.bytes).toString()
-        return this.text
+        const text = Buffer.from(found.bytes).toString()
+        // Only a new host waits. Any other host refuses a different home, and must never restore that one.
+        if (patienceMs > 0 || text === proposed) this.text = text
+        return text
       }
       if ((await this.publish(subject, Buffer.from(proposed), 0)) === 'changed') continue
       this.text = proposed

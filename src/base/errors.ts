@@ -151,7 +151,7 @@ export const errorTable = {
     'await cluster.ready() before accepting traffic, or use a longer timeout; status().home shows the progress',
   ),
   'home-mismatch': refused(
-    "connect to the home that this directory belongs to, and give each host a unique name; to merge this directory's data into a different home, set `join: true` in the home's settings",
+    "connect to the home that this directory belongs to, and give each host a unique name; if a new host has taken over an emptied home, stop that host and empty the home again; to merge this directory's data into a different home, set `join: true` in the home's settings",
   ),
   'home-invalid': refused(
     'fix the problem described in the message: a home must retain everything that is written to it',

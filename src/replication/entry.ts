@@ -52,6 +52,17 @@ export function readEntry(bytes: Uint8Array): KeyedObject | undefined {
   }
 }
 
+/** Returns the key of an entry, without decoding or verifying its object. */
+export function keyOfEntry(bytes: Uint8Array): HomedKey | undefined {
+  try {
+    const reader = new Reader(bytes)
+    return reader.u8() === format ? reader.raw(reader.varint()).toString('latin1') : undefined
+  } catch (error) {
+    onlyMalformed(error)
+    return undefined
+  }
+}
+
 function decodeEntry(bytes: Uint8Array): KeyedObject {
   const reader = new Reader(bytes)
   if (reader.u8() !== format) throw new Malformed('unknown entry format')

@@ -13,6 +13,7 @@ import { parseHeartbeat } from './hosts.js'
 import type { ReplicatorParts } from './parts.js'
 import type { Progress } from './progress.js'
 import { homeText, type Identity, newIdentity, parseHomeText } from './record.js'
+import type { HandshakeResult } from './session-observer.js'
 import { type ReplicatorClock, withTimeout } from './timing.js'
 import { openWatch, readUntil, silentMsMax } from './watches.js'
 
@@ -20,18 +21,6 @@ type HeartbeatNews = Extract<HomeNews, { type: 'beat' }>
 type HandshakeParts = ReplicatorParts & { readonly progress: Readonly<Progress> }
 
 const triesMax = 5
-
-export interface HandshakeResult {
-  readonly revision: Revision
-  /** The time of the heartbeat on the home's clock. */
-  readonly at: Millis
-  readonly isRolledBack: boolean
-  /**
-   * True if this host once reported a later position to the home than its checkpoint now has, which means
-   * that the data directory was restored from a backup.
-   */
-  readonly isOldDirectory: boolean
-}
 
 /** Performs the handshake. `text` builds the content of each heartbeat. */
 export async function handshake(
@@ -46,6 +35,7 @@ export async function handshake(
   let isOldDirectory = false
   let isAfterLoss = false
   let isRenamed = false
+  let hasPredecessor = false
   for (let tries = 0; tries < triesMax; tries++) {
     const isLost = isAfterLoss || (expected < beat && !isRenamed)
     const response = await withTimeout(clock, 'a heartbeat', () => home.beat(text(isLost), expected, host))
@@ -53,13 +43,14 @@ export async function handshake(
       const delivered = await nextHeartbeat(parts, response - 1)
       if (delivered === undefined) throw new Error('the watch on the home has stopped delivering changes')
       const { revision, at } = delivered
-      return { revision, at, isRolledBack: isLost || response <= latest, isOldDirectory }
+      return { revision, at, isRolledBack: isLost || response <= latest, isOldDirectory, hasPredecessor }
     }
     // Either the response to a later heartbeat was lost, or the home has an earlier heartbeat.
     const last = (await nextHeartbeat(parts, Math.max(0, expected - 1))) ?? (await nextHeartbeat(parts, 0))
     expected = last?.revision ?? 0
     const delivered = last && parseHeartbeat(last.text)
     if (last === undefined || delivered?.directory !== directory) {
+      hasPredecessor = last !== undefined
       isRenamed = await hasSignOff(parts)
       continue
     }
@@ -120,12 +111,14 @@ const joinMsMax: Millis = 10_000
 const joinWaitMs: Millis = 3_000
 
 async function identityOf(
-  { home, clock }: ReplicatorParts,
+  { home, clock, create }: ReplicatorParts,
   proposed: Identity,
   ms: Millis,
   waitMs: Millis = 0,
 ): Promise<Identity> {
-  const join = () => home.join(homeText(proposed), waitMs).catch(refusedByHome)
+  // Only a new descriptor is proposed with a wait. A host may always restore the descriptor that it knows.
+  const patienceMs = waitMs > 0 && create === false ? Number.POSITIVE_INFINITY : waitMs
+  const join = () => home.join(homeText(proposed), patienceMs).catch(refusedByHome)
   return parseHomeText(await withTimeout(clock, 'a join', join, ms + waitMs))
 }
 
@@ -184,11 +177,19 @@ async function joinFirstTime(parts: ReplicatorParts): Promise<Joined> {
       if (error instanceof RingspunError) throw error
       await pauses.for(backOff(failures, 50, 1_000, random))
       if (clock.now() + tryMsMin < until) continue
+      if (parts.create === false) throw notCreated(error)
       const reason = `the home must be reachable on the first start of a host, but it did not respond: ${String(error)}`
       const remedy = "check the home's address, and that its server is running; nats-server needs --jetstream"
       throw withRemedy(new RingspunError('unavailable', reason, {}, error), remedy)
     }
   }
+}
+
+function notCreated(cause: unknown): RingspunError {
+  const reason = `the home is empty or unreachable, and \`create: false\` forbids creating it: ${String(cause)}`
+  const remedy =
+    "check the home's server, and start a host that has the data; only for a new home, start one host with `create: true`"
+  return withRemedy(new RingspunError('unavailable', reason, {}, cause), remedy)
 }
 
 function mismatch(reason: string): RingspunError {

@@ -78,8 +78,8 @@ export interface Home {
 
   /**
    * Connects, and returns the home's descriptor. If the home has none, and gets none within
-   * `patienceMs` (default 0), `proposed` is stored as the descriptor. Throws `home-invalid` if the store
-   * could discard entries on its own.
+   * `patienceMs` (default 0), `proposed` is stored as the descriptor. With `create: false`, the wait is
+   * `Infinity`, and `close` ends it. Throws `home-invalid` if the store could discard entries on its own.
    */
   join(proposed: string, patienceMs?: Millis): Promise<string>
 

@@ -47,6 +47,8 @@ export class KeySync {
   /** Set while this host is resynchronizing after a long absence (resynchronization.ts). */
   renewSince: Timestamp | undefined
   readonly ownPuts: OwnPuts
+  /** Decides whether an exact key's copy may replace the entry with this revision. */
+  mayReplace: ((key: HomedKey, copy: StoredObject, revision: Revision) => Promise<boolean>) | undefined
 
   constructor(private readonly parts: SyncParts) {
     this.ownPuts = new OwnPuts(parts.home, parts.clock)
@@ -65,6 +67,8 @@ export class KeySync {
     if (before === undefined && this.mayBePurged(key, object)) return mustFetch ? 'uploaded' : 'fetch'
     // An exact key is always merged with its entry first, so that an upload never takes a decision back.
     if (!mustFetch && before !== undefined && (isExactName(key) || !hasSeen(object, before))) return 'fetch'
+    if (before && isExactName(key) && (await this.mayReplace?.(key, object, before.revision)) === false)
+      return 'fetch'
     const bytes = encodeEntry(key, object)
     if (bytes.length > home.entryBytesMax) return 'too-large'
     if (this.ownPuts.bytesInFlight >= sentBytesMax) return 'full'

@@ -43,6 +43,7 @@ export interface ReplicatorOptions {
   readonly forgetAfterMs: Millis
   readonly hostAwayMs: Millis
   readonly join: boolean
+  readonly create?: boolean
   /** Whether every host must receive the key's entries, even after they have expired. */
   readonly isRetained?: (key: HomedKey) => boolean
 }

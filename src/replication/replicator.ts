@@ -22,6 +22,7 @@ import { Reconciliation } from './reconciliation.js'
 import { type HostRecord, type Identity, randomName } from './record.js'
 import { dotsOf } from './resynchronization.js'
 import { heartbeatEveryMs, Session, type SessionParts } from './session.js'
+import type { HomePause } from './session-observer.js'
 import { Throttle } from './throttle.js'
 import { Pauses, withTimeout } from './timing.js'
 import { UnsentKeys } from './unsent-keys.js'
@@ -30,6 +31,11 @@ import { Uploader } from './uploader.js'
 import { WatchPosition } from './watch-position.js'
 
 export interface ReplicatorStatus {
+  readonly host: string
+  readonly pauses: readonly HomePause[]
+  readonly storedBytes: number | undefined
+  readonly storedEntries: number | undefined
+  readonly purgeHeldBackBy: string | undefined
   readonly connected: boolean
   readonly ready: boolean
   readonly pendingEntries: number
@@ -42,6 +48,7 @@ export interface ReplicatorStatus {
 
 /** How long an error stays visible in the status. */
 const errorMs: Millis = 60_000
+const fullHome: HomePause = { reason: 'full', message: 'the home has no room for further writes' }
 
 export type AllParts = SessionParts & { readonly wallWindow: WallWindow; readonly session: Session }
 
@@ -217,13 +224,18 @@ export class Replicator {
 
   status(): ReplicatorStatus {
     const { lastError } = this
-    const { unsent, session, uploader, receiver, clock } = this.parts
-    const { isReady, hasCaughtUp } = this.readiness
+    const { unsent, session, uploader, receiver, purger, clock } = this.parts
+    const { isReady, hasCaughtUp, pauses } = this.readiness
     const now = clock.now()
     const behindMs = now - session.receivedUntil
     const isRecent = lastError !== undefined && (!session.isOpen || now - lastError.at < errorMs)
     const [large] = uploader.tooLarge
     return {
+      host: this.parts.host,
+      pauses: purger.usage?.isFull ? [fullHome, ...pauses] : pauses,
+      storedBytes: purger.usage?.bytes,
+      storedEntries: purger.usage?.entries,
+      purgeHeldBackBy: purger.heldBackBy,
       connected: session.phase !== 'closed',
       ready: isReady,
       pendingEntries: session.pendingEntries + receiver.merging,
@@ -329,10 +341,18 @@ export interface HomeSettings {
   readonly name?: string | undefined
   /**
    * Allows a data directory that belongs to a different home to join this one, which merges the buckets of
-   * both. Otherwise, opening such a directory fails with `home-mismatch`.
+   * both. In exact buckets, the home's values win. Otherwise, opening such a directory fails with
+   * `home-mismatch`.
    * @defaultValue false
    */
   readonly join?: boolean | undefined
+  /**
+   * Whether a new data directory may create the home if that is empty. Use `false` in production, so that a
+   * new host cannot take over a home that has lost its data. `Cluster.open` then waits for another host to
+   * restore the home, and otherwise fails with `unavailable`.
+   * @defaultValue true
+   */
+  readonly create?: boolean | undefined
   /**
    * How long deleted and expired keys of replicated buckets leave a tombstone, in milliseconds. It must
    * exceed the age of any backup of the home that you might restore.

@@ -14,7 +14,7 @@ import { RingspunError } from '../base/errors.js'
 import { backOff } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
 import { homeKeyOf } from './entry.js'
-import { type HandshakeResult, handshake, joinAgain } from './handshake.js'
+import { handshake, joinAgain } from './handshake.js'
 import type { HomeNews, Revision } from './home.js'
 import { type Heartbeat, parseHeartbeat } from './hosts.js'
 import type { KeySync } from './key-sync.js'
@@ -23,6 +23,7 @@ import type { Progress } from './progress.js'
 import type { Purger } from './purger.js'
 import type { Receiver } from './receiver.js'
 import { Reconciliation } from './reconciliation.js'
+import type { HandshakeResult } from './session-observer.js'
 import { responseMsMax, withTimeout } from './timing.js'
 import type { UnsentScans } from './unsent-scans.js'
 import type { Uploader } from './uploader.js'
@@ -83,6 +84,8 @@ export class Session {
   private caughtUpAt: Revision = 0
   /** If set, the reason why this host must not accept anything from the home. */
   private refusal: Error | undefined = notJoined
+  /** When the last session was lost or the first attempt failed, until a session opens. */
+  private lostAt: Millis | undefined
   private startedAt: Millis = 0
   private deliveredAt: Millis = 0
   /** When the watch last delivered an entry. */
@@ -119,6 +122,11 @@ export class Session {
     return reconciliation === undefined || (reconciliation.stage === 'scanning' && !reconciliation.isOutdated)
   }
 
+  /** How long the home has been unreachable, or 0. */
+  get outageMs(): Millis {
+    return this.lostAt === undefined ? 0 : this.parts.clock.now() - this.lostAt
+  }
+
   /** The current time on the home's clock. Undefined unless this host has caught up. */
   get homeTime(): Millis | undefined {
     const { clock, progress } = this.parts
@@ -139,6 +147,7 @@ export class Session {
         if (!pauses.isOver) failed(error)
         if (clock.now() - startedAt > steadyMs) failures = 0
       }
+      if (this.phase === 'closed') this.lostAt ??= clock.now()
       await this.pause(backOff(failures, pauseMsMin, pauseMsMax, random))
     }
   }
@@ -174,6 +183,13 @@ export class Session {
     this.wake()
   }
 
+  /** Makes the host count as caught up only once it has received everything that the home has now. */
+  catchUpAgain(): void {
+    if (this.phase === 'caught-up') this.phase = 'open'
+    this.returnedBeats = 0
+    this.wake()
+  }
+
   private async runOnce(): Promise<void> {
     const { home, clock, pauses, progress, receiver, known, uploader, sync, purger } = this.parts
     await this.join()
@@ -203,6 +219,8 @@ export class Session {
       },
     )
     this.phase = 'open'
+    if (this.lostAt !== undefined) this.parts.log('info', `reconnected after ${Math.round(this.outageMs)} ms`)
+    this.lostAt = undefined
     if (sync.renewSince === undefined) uploader.open()
     try {
       while (this.ending === undefined && !pauses.isOver) {
@@ -219,11 +237,12 @@ export class Session {
   }
 
   /** Decides from the handshake's result whether this host must reconcile or resynchronize. */
-  private applyHandshake({ revision, at, isRolledBack, isOldDirectory }: HandshakeResult): void {
+  private applyHandshake(result: HandshakeResult): void {
+    const { revision, at, isRolledBack, isOldDirectory } = result
     const { hostAwayMs, log, progress, receiver, sync, known } = this.parts
     const awayMs = progress.beatAt === 0 ? 0 : at - progress.beatAt
     const awayMsMax = (progress.awayMs ?? hostAwayMs) * awayShare
-    progress.observer?.handshaken(revision, at, isRolledBack || this.isRolledBack)
+    progress.observer?.handshaken({ ...result, isRolledBack: isRolledBack || this.isRolledBack })
     if (isRolledBack || this.isRolledBack) {
       this.isRolledBack = false
       log(

@@ -5,9 +5,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { jetstreamManager } from '@nats-io/jetstream'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { jetstream } from '../../dist/adapters/jetstream.js'
+import { type JetstreamOptions, jetstream } from '../../dist/adapters/jetstream.js'
 import type { Bucket, Cluster } from '../../dist/index.js'
+import { metricsOf } from '../../dist/monitor/monitor.js'
 import { errorOf, openSmall } from '../client/helpers.js'
+import { directory } from '../client/home/hosts.js'
 import { hasNats, oldNats, startNats, type TestNats } from './nats-servers.js'
 
 const soon = { timeout: 40_000, interval: 50 }
@@ -72,6 +74,48 @@ test.skipIf(!hasNats)(
     await connection.close()
     const three = (await openHost(nats, 'web-3')).bucket<string>('carts', properties)
     await expectEqual([one, two, three], { ann: 'milk', cem: 'figs' })
+  },
+  120_000,
+)
+
+test.skipIf(!hasNats)(
+  '`create: false` prevents the takeover of an emptied home, and emptying it again undoes a takeover',
+  async () => {
+    const nats = await startNats()
+    const { streams } = await jetstreamManager(await nats.connect())
+    const open = (settings: Partial<JetstreamOptions>, dir = directory()) =>
+      openSmall({
+        dir,
+        threads: 0,
+        home: jetstream({ name: 'shop', connect: () => nats.connect(), ...settings }),
+      })
+    const invoice = (cluster: Cluster) =>
+      cluster
+        .bucket('numbers', { exact: true, home: 'all' })
+        .counter('invoice')
+        .add(1, { timeout: soon.timeout })
+    const dir = directory()
+    const first = await open({}, dir)
+    expect([await invoice(first), await invoice(first)]).toEqual([1, 2])
+    await first.close()
+    await streams.delete('shop-0')
+    await expect(open({ create: false })).rejects.toMatchObject({
+      code: 'unavailable',
+      message: expect.stringContaining('create: false'),
+    })
+
+    const intruder = await open({})
+    expect(await invoice(intruder)).toBe(1)
+    await intruder.close()
+    const connect = vi.fn<JetstreamOptions['connect']>().mockRejectedValue(new Error('no route'))
+    const old = await open({ create: false, connect }, dir)
+    connect.mockImplementation(() => nats.connect())
+    await expect.poll(() => old.status().home?.lastError, soon).toContain('another home')
+    await streams.delete('shop-0')
+    expect(await invoice(old)).toBe(3)
+    expect(await invoice(await open({ create: false }))).toBe(4)
+    await expect.poll(() => metricsOf(old), soon).toMatch(/^ringspun_home_stored_bytes [1-9]/m)
+    expect(metricsOf(old)).toContain('ringspun_home_info{home="shop"')
   },
   120_000,
 )

@@ -86,6 +86,11 @@ function queueLines({ queues = [], queuesIncomplete }: Queues): string[] {
 
 /** Describes replication between hosts: the keys not yet uploaded, and how far this host is behind. */
 function homeLines({
+  name,
+  host,
+  pauses = [],
+  storedBytes,
+  purgeHeldBackBy,
   connected,
   ready,
   pendingEntries,
@@ -98,9 +103,20 @@ function homeLines({
   const since = owedKeys === 0 ? '' : ` (oldest ${duration(oldestOwedMs)})`
   const behind = `this host is ${behindMs} ms behind, its clock is ${Math.abs(clockSkewMs)} ms ${clockSkewMs < 0 ? 'behind' : 'ahead'}`
   const line = `home ${connected ? 'connected' : 'unreachable'}  ${owedKeys.toLocaleString('en')} keys to upload${since}  ${behind}`
-  // A server of an earlier release does not report readiness.
+  // A server of an earlier release does not report readiness, names or pauses.
   const waiting = ready === false ? [`home: not ready, ${pendingEntries} entries to download`] : []
-  return [line, ...waiting, ...(lastError === undefined ? [] : [`home: the last error was: ${lastError}`])]
+  const size = storedBytes === undefined ? '' : ` (${storedBytes.toLocaleString('en')} bytes)`
+  const purge = purgeHeldBackBy === undefined ? [] : [`home: host ${purgeHeldBackBy} holds back a purge`]
+  const names = name ? [`home: ${name}${size}, in which this host is ${host}`] : []
+  const paused = pauses.map(({ reason, message }) => `home: paused (${reason}): ${message}`)
+  return [
+    line,
+    ...names,
+    ...waiting,
+    ...paused,
+    ...purge,
+    ...(lastError === undefined ? [] : [`home: the last error was: ${lastError}`]),
+  ]
 }
 
 function decisionLines({ decisions }: ClusterStatus): string[] {

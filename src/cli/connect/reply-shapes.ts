@@ -64,7 +64,13 @@ const shapes: Readonly<Record<string, Check>> = {
     version: string,
     durability: string,
     nodes: list(node),
-    home: optional(record('owedKeys oldestOwedMs behindMs clockSkewMs', { lastError: optional(string) })),
+    home: optional(
+      record('owedKeys oldestOwedMs behindMs clockSkewMs', {
+        lastError: optional(string),
+        storedBytes: optional(number),
+        pauses: optional(list(record('', { reason: string, message: string }))),
+      }),
+    ),
     decisions: optional(list(record('times', { at: timestamp, by: string, text: string }))),
   }),
   'RS.QUEUES': record('', {

@@ -470,7 +470,7 @@ export interface Cluster extends AsyncDisposable, Messaging, Locking, Transactin
   /**
    * Resolves when this host serves its replicated buckets, or at once if the cluster has no home. A new host
    * must first download the home's data. The call has no default timeout. With one, it may fail with
-   * `home-not-ready`.
+   * `home-not-ready`. It fails with `option-invalid` if a bucket's `exact` option disagrees with the home.
    */
   ready(options?: RequestOptions): Promise<void>
   /** Returns the state and counters of all nodes from shared memory, so a blocked node cannot delay it. */

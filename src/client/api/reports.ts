@@ -4,6 +4,7 @@
 import type { Millis, NodeId } from '../../base/units.js'
 import type { Version } from '../../core/protocol/explain.js'
 import type { Level } from '../../core/protocol/write.js'
+import type { HomePause } from '../../replication/session-observer.js'
 
 /** The state and counters of one node. Counters reset when the node restarts. */
 export interface NodeStatus {
@@ -78,6 +79,18 @@ export interface NodeStatus {
 
 /** The state of replication between this host and its home. */
 export interface HomeStatus {
+  /** The name of the home. */
+  readonly name: string
+  /** The name by which the other hosts know this host. */
+  readonly host: string
+  /** The reasons why calls are waiting or failing. The list is normally empty. */
+  readonly pauses: readonly HomePause[]
+  /** The size of the home's stream in bytes, once the home has reported it. */
+  readonly storedBytes?: number | undefined
+  /** The number of messages in that stream. */
+  readonly storedEntries?: number | undefined
+  /** A host that has yet to receive a deletion that is due to be purged. */
+  readonly purgeHeldBackBy?: string | undefined
   /** Whether the home is responding. */
   readonly connected: boolean
   /**

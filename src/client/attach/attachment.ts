@@ -286,6 +286,8 @@ export class Attachment {
   private homeOf({ home }: Welcome, { activity, log }: AttachmentOptions): HomeLink | undefined {
     if (home === undefined) return undefined
     const news = () => this.homeState ?? home
+    // A holder of an earlier release does not report these fields.
+    const statusDefaults = { name: '', host: '', pauses: [], ready: true, pendingEntries: 0 }
     return {
       secret: home.secret,
       bus: attachedBus(() => news().bus, this.port, activity && log),
@@ -296,8 +298,7 @@ export class Attachment {
       refresh: (key) => this.askOwningThread({ type: 'refresh', key }, {}, 'closed'),
       decide: (request, deadline) => this.askOwningThread({ type: 'decide', request, deadline }),
       serves: (bucket) => news().served?.includes(bucket) ?? true,
-      status: () =>
-        this.finalStatus ?? { ...(!home.served && { ready: true, pendingEntries: 0 }), ...news().status },
+      status: () => ({ ...statusDefaults, ...(this.finalStatus ?? news().status) }),
     }
   }
 

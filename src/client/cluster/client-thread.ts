@@ -45,7 +45,7 @@ import { probesOf } from '../cache/probes.js'
 import { CacheTables } from '../cache/tables.js'
 import { memoryUse } from '../catalog/bucket-memory.js'
 import { type StoredQuorums, withStoredQuorums } from '../catalog/stored-quorums.js'
-import { bucketOfRequest, isCatchingUp, progressOf } from '../home/catching-up.js'
+import { bucketOfRequest, isCatchingUp, mismatchOf, progressOf } from '../home/catching-up.js'
 import { routeToHome } from '../home/exact/route.js'
 import type { HomeLink } from '../home/home-link.js'
 import { logDecisions } from '../operator/logged-events.js'
@@ -164,6 +164,7 @@ export class ClientThread {
         unstored,
         bucketOf: bucketOfRequest,
         isCatchingUp: (bucket) => isCatchingUp(this.core.current, bucket),
+        refusalOf: (bucket) => mismatchOf(home, bucket),
         progress: () => progressOf(home),
       },
     }

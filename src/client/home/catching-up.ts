@@ -30,10 +30,20 @@ export function bucketOfRequest(message: Message): string | undefined {
 
 /** Describes the progress of the catch-up, for the error of a call that has run out of time. */
 export function progressOf(home: HomeLink): string {
-  const { connected, pendingEntries, lastError } = home.status()
+  const { connected, pendingEntries, lastError, pauses } = home.status()
+  const awaited = pauses.find(({ reason }) => ['lost-entries', 'refill', 'seeding'].includes(reason))
+  if (connected && awaited !== undefined) return `this host is not ready, because ${awaited.message}`
   const left = pendingEntries > 0 ? `${pendingEntries} entries remain` : 'it is waiting for a response'
   const state = connected ? left : `the home is unreachable${lastError ? `: ${lastError}` : ''}`
   return `this host has not caught up with its home, and ${state}`
+}
+
+/** Returns the error for a bucket whose kind differs from the home's. Without a name, any bucket counts. */
+export function mismatchOf(home: HomeLink, name?: string): RingspunError | undefined {
+  for (const { reason, bucket = '', message } of home.status().pauses)
+    if (reason === 'bucket-mismatch' && bucket === (name ?? bucket))
+      return new RingspunError('option-invalid', message, { bucket, option: 'exact' })
+  return undefined
 }
 
 /**
@@ -51,6 +61,8 @@ export async function untilReady(
     requests.check(signal)
     if (home === undefined) return
     if (home.status().ready && !buckets().some((name) => isCatchingUp(core.current, name))) return
+    const mismatch = mismatchOf(home)
+    if (mismatch !== undefined) throw mismatch
     if (now() >= until) throw new RingspunError('home-not-ready', progressOf(home))
   }
 }

@@ -13,12 +13,16 @@ import type { ClusterCopies } from './local-copies.js'
 export function createReplicator(
   options: ReplicatorOptions,
   copies: ClusterCopies,
+  mismatched: () => void,
 ): { replicator: Replicator; decider: HomeDecider } {
-  const local = new ExactCopies(withoutDataTypes(options.local, options.log), copies, options)
+  const isMismatched = (bucket: string): boolean => decider.kinds.mismatchOf(bucket) !== undefined
+  const local = new ExactCopies(withoutDataTypes(options.local, options.log), copies, isMismatched)
   // An offline host must still learn of an invalidation whose segment has expired.
   const isRetained = (key: string) => key.startsWith(`${invalidationsBucket}\0`)
   const replicator = new Replicator({ ...options, local, isRetained })
-  return { replicator, decider: new HomeDecider(replicator.parts, local) }
+  const buckets = { names: () => copies.homedBuckets(), isExact: (name: string) => copies.isExact(name) }
+  const decider = new HomeDecider(replicator.parts, { ...buckets, mismatched }, (key) => local.readCopy(key))
+  return { replicator, decider }
 }
 
 /**

@@ -173,6 +173,7 @@ export class HostHome implements HomeLink {
         requestTimeoutMs: cluster.core.current.timeoutMs,
       },
       copies,
+      () => this.publishState(),
     )
     this.decider = decider
     this.replicator = replicator
@@ -183,23 +184,28 @@ export class HostHome implements HomeLink {
 
   /** Tells all threads the status and the ready buckets, now and whenever the host becomes ready. */
   private publishState(): void {
-    const { cluster, publish } = this.served as Served
+    const { publish } = this.served as Served
     const { readiness } = this.replicator as Replicator
     clearInterval(this.statusTimer)
     if (this.isClosed) return
     readiness.update()
-    const { isReady } = readiness
     const dueAt = now() + publishEveryMs
-    // An invalidation does not depend on earlier data, so the writes of a cache need not wait for the home.
-    const isServed = (name: string) =>
-      !this.unwatched.has(name) && (name === invalidationsBucket || readiness.serves(name))
-    this.readyBuckets = new Set(cluster.core.current.homes.names().filter(isServed))
+    const served = this.servedBuckets()
+    this.readyBuckets = served
     publish(this.state)
     const review = () => {
       readiness.update()
-      if (readiness.isReady || now() >= dueAt) this.publishState()
+      if (!readiness.isWaiting || now() >= dueAt || this.servedBuckets().size !== served.size)
+        this.publishState()
     }
-    this.statusTimer = setInterval(review, isReady ? publishEveryMs : readyPollMs).unref()
+    this.statusTimer = setInterval(review, readiness.isWaiting ? readyPollMs : publishEveryMs).unref()
+  }
+
+  private servedBuckets(): Set<string> {
+    const watched = (this.served as Served).copies.homedBuckets().filter((name) => !this.unwatched.has(name))
+    const served = new Set((this.replicator as Replicator).readiness.served(watched))
+    // An invalidation does not depend on earlier data, so the writes of a cache need not wait for the home.
+    return watched.includes(invalidationsBucket) ? served.add(invalidationsBucket) : served
   }
 
   serves(bucket: string): boolean {
@@ -292,10 +298,11 @@ export class HostHome implements HomeLink {
 
   status(): HomeStatus {
     const status = this.finalStatus ?? this.replicator?.status()
-    if (status === undefined) return notStarted
+    const { name } = this.settings
+    if (status === undefined) return { ...notStarted, name }
     const { oldestOwedMs, behindMs, clockSkewMs } = status
     const [owed = 0, behind = 0, skew = 0] = [oldestOwedMs, behindMs, clockSkewMs].map(Math.round)
-    return { ...status, oldestOwedMs: owed, behindMs: behind, clockSkewMs: skew }
+    return { name, ...status, oldestOwedMs: owed, behindMs: behind, clockSkewMs: skew }
   }
 
   /**
@@ -348,6 +355,9 @@ export class HostHome implements HomeLink {
 }
 
 const notStarted: HomeStatus = {
+  name: '',
+  host: '',
+  pauses: [],
   connected: false,
   ready: false,
   pendingEntries: 0,

@@ -130,16 +130,12 @@ export class ClusterCopies implements LocalCopies {
     return (await readObject(this.cluster.core.current, properties, words.hash, internal, noOptions)).object
   }
 
-  isUnknown(bucket: string): boolean {
-    return !this.cluster.hasBucket(bucket) && this.cluster.core.current.creationOf(bucket) !== undefined
-  }
-
   isExact(bucket: string): boolean {
     return this.cluster.hasBucket(bucket) && this.storedProperties(bucket).exact === true
   }
 
-  exactBuckets(): string[] {
-    return this.cluster.core.current.homes.names().filter((bucket) => this.isExact(bucket))
+  homedBuckets(): string[] {
+    return this.cluster.core.current.homes.names()
   }
 
   merge(key: HomedKey, object: StoredObject): Promise<StoredObject> {

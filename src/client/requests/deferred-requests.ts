@@ -2,7 +2,7 @@
 //
 // Invariant: the requests of a bucket are sent in the order of their calls, and none after its deadline.
 
-import type { ErrorCode } from '../../base/errors.js'
+import type { ErrorCode, RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import type { Message } from '../../core/protocol/envelope.js'
 import { now, setTimeout } from '../../runtime/threads/clock.js'
@@ -27,6 +27,8 @@ export interface ReadinessGate {
   readonly unstored?: UnstoredProperties | undefined
   readonly bucketOf: (message: Message) => string | undefined
   readonly isCatchingUp: (bucket: string) => boolean
+  /** Returns the reason why the bucket will never catch up, if there is one. */
+  readonly refusalOf: (bucket: string) => RingspunError | undefined
   /** Describes the progress, for an error message. */
   readonly progress: () => string
 }
@@ -73,12 +75,17 @@ export class DeferredRequests {
     setTimeout(() => this.review(bucket), pollMs)
   }
 
+  private failureOf(bucket: string): StoreFailure | undefined {
+    const refusal = this.gate.refusalOf(bucket)
+    return refusal ? { code: refusal.code, reason: refusal.message } : this.gate.unstored?.failureOf(bucket)
+  }
+
   private review(bucket: string): void {
     const { isOpen, send, refuse, expire } = this.ports
     const at = now()
     const remaining: OpenRequest[] = []
     const mustWait = this.gate.isCatchingUp(bucket)
-    const failure = mustWait ? this.gate.unstored?.failureOf(bucket) : undefined
+    const failure = mustWait ? this.failureOf(bucket) : undefined
     // A request that ends lets the next write of its key start, which joins the list during this loop.
     for (const open of this.byBucket.get(bucket) ?? []) {
       if (!open.isDeferred || !isOpen(open)) continue

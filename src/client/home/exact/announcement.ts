@@ -7,12 +7,16 @@ import type { Heartbeat } from '../../../replication/hosts.js'
 export interface Announcement {
   /** The home has lost entries, and this host is uploading its copy or waiting for other hosts. */
   readonly isRestoring?: true
+  /** The home has lost entries, and this host has yet to upload some keys, of any kind of bucket. */
+  readonly isRefilling?: true
   /** The home has lost entries so recently that an owner may still rely on a lost lease. */
   readonly areLocksPaused?: true
   /** This host has just joined a home that shows no history, so it cannot vouch for that home. */
   readonly isNew?: true
   /** The buckets that had data on this host before they had a home, and are still being uploaded. */
   readonly seeding?: readonly string[]
+  /** The buckets that this host brings data to, and that other hosts may be serving already (seeding.ts). */
+  readonly joining?: readonly string[]
   /** The contended keys that this host is waiting for, with the revision at which it started to wait. */
   readonly waiting?: Readonly<Record<HomeKey, Revision>>
   /** How long this host may need to use its turn. */
@@ -22,11 +26,22 @@ export interface Announcement {
 /** Extracts the announcement from a heartbeat. It is empty for a host of an earlier release. */
 export function announcementIn(heartbeat: string): Announcement {
   try {
-    const { exact, isAfterLoss, awayMs } = JSON.parse(heartbeat) as Heartbeat & { exact?: Announcement }
+    const { exact, isAfterLoss, awayMs, through } = JSON.parse(heartbeat) as Heartbeat & {
+      exact?: Announcement
+    }
     // The handshake that finds a loss sends its heartbeat before the decider knows of it.
     const loss: Announcement = isAfterLoss === true ? { isRestoring: true, areLocksPaused: true } : {}
+    // An earlier release announces no refill, but vouches for none of its versions during one.
+    const refill: Announcement = exact?.areLocksPaused && through === 0 ? { isRefilling: true } : {}
     // A host signs off only after it has uploaded everything.
-    return { ...exact, ...loss, seeding: awayMs === undefined ? namesIn(exact?.seeding) : [] }
+    const uploads = awayMs === undefined ? exact : undefined
+    return {
+      ...exact,
+      ...loss,
+      ...refill,
+      seeding: namesIn(uploads?.seeding),
+      joining: namesIn(uploads?.joining),
+    }
   } catch {
     return {}
   }

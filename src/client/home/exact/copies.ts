@@ -9,9 +9,7 @@ import { latestOf, merge } from '../../../core/versions/merge.js'
 import type { StoredObject, Timestamp } from '../../../core/versions/object.js'
 import { exactName, isExactName, plainName } from '../../../replication/exact-names.js'
 import type { HomedKey, LocalCopies } from '../../../replication/home.js'
-import type { ReplicatorOptions } from '../../../replication/parts.js'
 import { type ClusterCopies, partsOf } from '../local-copies.js'
-import { isRecordedAsExact } from './bucket-record.js'
 import { objectOf } from './entries.js'
 
 /** The latest version of a key that this host has not stored yet. `done` is undefined after a failure. */
@@ -22,18 +20,12 @@ interface Merging {
 
 export class ExactCopies implements LocalCopies {
   private readonly merging = new Map<HomedKey, Merging>()
-  /** The lookups in flight for buckets that this host does not have yet. */
-  private readonly lookups = new Map<string, Promise<boolean>>()
 
   constructor(
     private readonly ordinary: LocalCopies,
     private readonly copies: ClusterCopies,
-    private readonly options: Pick<ReplicatorOptions, 'home' | 'clock'>,
+    private readonly isMismatched: (bucket: string) => boolean,
   ) {}
-
-  buckets(): string[] {
-    return this.copies.exactBuckets()
-  }
 
   private nameOf(key: HomedKey): HomedKey {
     return this.copies.isExact(partsOf(key).bucket) ? exactName(key) : key
@@ -43,7 +35,8 @@ export class ExactCopies implements LocalCopies {
     this.ordinary.follow((key, stamp) => wrote(this.nameOf(key), stamp), missed)
 
   async *walk(since: Timestamp): AsyncGenerator<HomedKey> {
-    for await (const key of this.ordinary.walk(since)) yield this.nameOf(key)
+    for await (const key of this.ordinary.walk(since))
+      if (!this.isMismatched(partsOf(key).bucket)) yield this.nameOf(key)
   }
 
   keepFrom(stamp: Timestamp): void {
@@ -84,17 +77,7 @@ export class ExactCopies implements LocalCopies {
 
   merge(key: HomedKey, object: StoredObject): Promise<StoredObject> {
     if (isExactName(key)) return this.mergeExact(key, objectOf(latestOf(object)))
-    const { bucket } = partsOf(key)
-    if (!this.copies.isUnknown(bucket)) return this.ordinary.merge(key, object)
-    return this.adoptIfExact(bucket).then(() => this.ordinary.merge(key, object))
-  }
-
-  private async adoptIfExact(bucket: string): Promise<void> {
-    const lookup =
-      this.lookups.get(bucket) ??
-      isRecordedAsExact(this.options, bucket).finally(() => this.lookups.delete(bucket))
-    this.lookups.set(bucket, lookup)
-    if (await lookup) this.copies.accept(bucket, { exact: true })
+    return this.ordinary.merge(key, object)
   }
 
   /** A host's own write arrives twice, as the response to its put and on the watch, and is stored once. */

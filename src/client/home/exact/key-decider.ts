@@ -30,7 +30,9 @@ import {
   withoutPlaceholder,
   withWriters,
 } from './entries.js'
+import { homeFailed, Obstacle } from './obstacle.js'
 import { outcomeOf } from './outcome.js'
+import { mustOverrule, overrule } from './overrule.js'
 import type { Recovery } from './recovery.js'
 import type { ExactRequest, ExactResponse } from './route.js'
 import type { Turns } from './turns.js'
@@ -43,6 +45,7 @@ export interface KeyParts extends AllParts {
   readCopy(key: HomedKey): Promise<StoredObject | undefined>
   /** Throws the reason why the bucket's calls cannot be decided now, if there is one. */
   checkGuards(bucket: string, grantsLock: boolean): void
+  untilReconnected(): Promise<void>
 }
 
 /** The state of the key on which a round builds. */
@@ -101,19 +104,26 @@ export class KeyDecider {
 
   /** Runs rounds until no call is left, and then calls `done`. Never rejects. */
   async run(done: () => void): Promise<void> {
-    const { pauses, random } = this.parts
+    const { pauses, random, session, untilReconnected } = this.parts
     for (let failures = 0; this.calls.length > 0; this.calls = this.calls.filter((call) => !call.isOver)) {
       try {
         await this.round()
         failures = 0
       } catch (error) {
         this.obstacle = error instanceof Error ? error.message : String(error)
-        if (!isTemporary(error) && error instanceof RingspunError)
-          for (const call of this.calls) call.fail(error.code, error.message)
+        if (!(error instanceof Obstacle || isTemporary(error))) this.failAll(error)
+        else if (!session.isOpen) await untilReconnected()
         else await pauses.for(backOff(failures++, pauseMsMin, pauseMsMax, random))
       }
     }
     done()
+  }
+
+  private failAll(error: unknown): void {
+    const isExpected = error instanceof RingspunError
+    const reason = isExpected ? error.message : `unexpected ${String(error)}`
+    if (!isExpected) this.parts.failed(new Error((error as Error).stack ?? reason))
+    for (const call of this.calls) call.fail(isExpected ? error.code : 'node-failed', reason)
   }
 
   private async round(): Promise<void> {
@@ -142,7 +152,7 @@ export class KeyDecider {
       const reason = 'the home has lost entries'
       this.losses = recovery.losses
       for (const plan of this.open.splice(0)) abandon(plan, reason)
-      throw new Error(reason)
+      throw new Obstacle(reason)
     }
     this.parts.checkGuards(this.bucket, grantsLock)
   }
@@ -153,7 +163,7 @@ export class KeyDecider {
     const object = await this.parts.readCopy(this.key)
     const entry = known.get(this.key)
     // A bucket that is seeding may have left its home for a while, and missed entries.
-    if ((entry?.revision ?? 0) <= this.doubted || recovery.seeding.has(this.bucket)) return undefined
+    if ((entry?.revision ?? 0) <= this.doubted || recovery.seeding.buckets.has(this.bucket)) return undefined
     if (object === undefined) return entry === undefined ? absent : undefined
     if (entry?.versions !== versionsOf(object)) return undefined
     const { revision, clock: writers, lastExpiry } = entry
@@ -162,9 +172,9 @@ export class KeyDecider {
 
   private async fetch(): Promise<Base> {
     const { key, name } = this
-    const { home, clock, confirmations, sync } = this.parts
+    const { home, clock, confirmations, sync, recovery } = this.parts
     const { revision: confirmed } = confirmations
-    const entry = await withTimeout(clock, 'a get', () => home.get(name))
+    const entry = await withTimeout(clock, 'a get', () => home.get(name)).catch(homeFailed)
     const { revision = 0, lastExpiry } = entry ?? {}
     // An old or missing entry may be all that is left after a rollback.
     const confirmation = revision > confirmed && confirmations.isRecent ? undefined : await this.confirm()
@@ -175,6 +185,10 @@ export class KeyDecider {
     if (remote !== undefined)
       await sync.receive(name, revision, { ...remote, lastExpiry }, true).catch(this.parts.failed)
     const copy = await this.parts.readCopy(key)
+    if (remote && copy && recovery.doesHomeWin(this.bucket) && mustOverrule(copy, remote)) {
+      await overrule(this.parts, copy, remote, revision)
+      throw new Obstacle("this host is replacing its version of the key with the home's")
+    }
     const object = withoutPlaceholder(
       remote ? merge(copy, objectOf(latestOf(remote.object)), 'last-write-wins') : copy,
     )
@@ -183,7 +197,7 @@ export class KeyDecider {
 
   private async confirm(): Promise<Confirmation> {
     const confirmation = await this.parts.confirmations.confirm()
-    if (confirmation === 'failed') throw new Error('the home does not accept the heartbeats of this host')
+    if (confirmation === 'failed') throw new Obstacle('the home does not accept the heartbeats of this host')
     return confirmation
   }
 
@@ -279,13 +293,13 @@ export class KeyDecider {
       const response = await withTimeout(clock, 'a put', () =>
         home.put(this.name, bytes, expected, lastExpiry),
       )
-      if (this.losses !== recovery.losses) throw new Error('the home has lost entries')
+      if (this.losses !== recovery.losses) throw new Obstacle('the home has lost entries')
       if (response === 'changed' || response > latest) return response
       session.isRolledBack = true
-      throw new Error('the home was rolled back')
+      throw new Obstacle('the home was rolled back')
     } catch (error) {
       confirmations.doubt()
-      throw error
+      return homeFailed(error)
     }
   }
 

@@ -1,6 +1,6 @@
-// Pauses decisions while the home may be missing acknowledged writes: after it has lost entries, and while a
-// host uploads a bucket that had data before it had a home (seeding). Each host announces its own part in its
-// heartbeats, and honors the announcements of the others. All times are on the home's clock.
+// Pauses decisions and starting hosts while the home may be missing acknowledged writes: after it has lost
+// entries, and while a host uploads a bucket that had data before it had a home (seeding.ts). Each host
+// announces its own part in its heartbeats, and honors those of the others. Times are on the home's clock.
 //
 // Invariant: this host's part is in its checkpoint before it matters, so a restart does not end a pause.
 
@@ -9,18 +9,21 @@ import type { Millis } from '../../../base/units.js'
 import { isExactName } from '../../../replication/exact-names.js'
 import type { HomedKey, Revision } from '../../../replication/home.js'
 import type { AllParts } from '../../../replication/replicator.js'
+import type { HandshakeResult, HomePause } from '../../../replication/session-observer.js'
 import { type Announcement, namesIn } from './announcement.js'
+import type { BucketKinds } from './bucket-kinds.js'
+import { Seeding } from './seeding.js'
 
 /** The shortest pause after a loss. It lets hosts report back that had joined too recently to be known. */
 export const pauseMsMin: Millis = 5_000
 /** How long to wait for a host that sends no heartbeats. By then, its leases have ended. */
 export const silentMsMax: Millis = limits.homeLeaseMsMax
-/** A seeding host has the only copy of its data, so the others wait longer for it. */
+/** A seeding host has the only copy of its data, so the others wait longer, unless they came first. */
 export const seedingSilentMsMax: Millis = 600_000
 /** A host that had been silent for this long before a loss has no write that this host did not receive. */
 const activeMs: Millis = 10_000
 /** The time in which the hosts that have recreated a deleted home announce the loss. */
-const newHostMs: Millis = 3_000
+const newHostMs: Millis = 10_000
 
 interface Loss {
   /** The time and revision of this host's first heartbeat after the loss. */
@@ -33,25 +36,33 @@ interface Loss {
 
 interface Checkpoint {
   readonly loss?: Loss | undefined
-  readonly seeding?: readonly string[]
+  readonly isRefilling?: boolean
+  readonly newUntil?: Millis
 }
 
 export class Recovery {
   /** The number of losses that this run has seen. Revisions mean nothing across a loss. */
   losses = 0
-  readonly seeding: Set<string>
+  readonly seeding: Seeding
   private loss: Loss | undefined
   /** The other hosts whose last heartbeat asks for a pause. */
   private readonly others = new Map<string, Announcement & { readonly at: Millis }>()
   /** False until the watch has delivered the other hosts' announcements. */
   private isInformed = false
-  private newUntil: Millis = 0
-  /** The keys that were still unsent when the reconciliation ended. */
-  private uploading: Set<HomedKey> | undefined
+  /** The end of a new host's wait for the heartbeat of a host that knows the home's history. */
+  private newUntil: Millis
+  private isRefilling: boolean
+  /** When the search for unsent keys ended, on the local clock. */
+  private listedAt: Millis | undefined
 
-  constructor(private readonly parts: AllParts) {
-    const { loss, seeding } = (parts.record?.exact ?? {}) as Checkpoint
-    this.seeding = new Set(namesIn(seeding))
+  constructor(
+    private readonly parts: AllParts,
+    private readonly kinds: BucketKinds,
+  ) {
+    const { loss, isRefilling = false, newUntil = 0 } = (parts.record?.exact ?? {}) as Checkpoint
+    this.seeding = new Seeding(kinds, parts.record?.exact)
+    this.isRefilling = isRefilling
+    this.newUntil = newUntil
     if (loss && Number.isFinite(loss.at)) this.loss = { ...loss, missing: namesIn(loss.missing) }
   }
 
@@ -59,17 +70,18 @@ export class Recovery {
     return this.parts.progress.beatAt
   }
 
-  get checkpoint(): Checkpoint | undefined {
-    const { loss, seeding } = this
-    return loss === undefined && seeding.size === 0 ? undefined : { loss, seeding: [...seeding] }
+  get checkpoint(): Checkpoint {
+    const { loss, isRefilling, newUntil } = this
+    return { loss, isRefilling, newUntil, ...this.seeding.checkpoint }
   }
 
   get announcement(): Announcement {
     return {
+      ...(this.isRefilling && { isRefilling: true }),
       ...(this.isRestoring && { isRestoring: true }),
       ...(this.loss !== undefined && { areLocksPaused: true }),
       ...((this.now === 0 || this.now < this.newUntil) && { isNew: true }),
-      ...(this.seeding.size > 0 && { seeding: [...this.seeding] }),
+      ...this.seeding.announcement,
     }
   }
 
@@ -80,9 +92,9 @@ export class Recovery {
     )
   }
 
-  handshaken(revision: Revision, at: Millis, isRolledBack: boolean): void {
+  handshaken({ revision, at, isRolledBack, hasPredecessor }: HandshakeResult): void {
     const { hosts, host: own, progress } = this.parts
-    if (this.now === 0 && !progress.isFounder) this.newUntil = at + newHostMs
+    if (this.now === 0 && !progress.isFounder && !hasPredecessor) this.newUntil = at + newHostMs
     if (isRolledBack || at - this.now > activeMs) this.isInformed = false
     if (!isRolledBack) return
     const active = hosts
@@ -91,19 +103,21 @@ export class Recovery {
     const missing = [...new Set([...active, ...(this.loss?.missing ?? [])])].filter((host) => host !== own)
     this.loss = { at, revision, missing, isUploaded: false }
     this.losses++
-    this.uploading = undefined
-  }
-
-  /** Called for an entry. If the home had lost entries, the heartbeat of its writer would say so. */
-  receivedEntry(): void {
-    this.newUntil = 0
+    this.isRefilling = true
+    this.listedAt = undefined
   }
 
   received(host: string, announcement: Announcement, revision: Revision, at: Millis): void {
-    const { isNew, areLocksPaused, seeding = [] } = announcement
+    const { isNew, areLocksPaused, isRefilling, joining = [] } = announcement
     const { loss } = this
+    const { progress, session } = this.parts
     if (!isNew) this.newUntil = 0
-    if (areLocksPaused || seeding.length > 0) this.others.set(host, { ...announcement, at })
+    if (progress.isIncomplete && isRecovering(this.others.get(host)) && !isRecovering(announcement))
+      session.catchUpAgain()
+    const unused = joining.filter((bucket) => this.kinds.of(bucket) !== 'exact')
+    const seeding = [...new Set([...(announcement.seeding ?? []), ...unused])]
+    if (areLocksPaused || isRefilling || seeding.length > 0)
+      this.others.set(host, { ...announcement, seeding, at })
     else this.others.delete(host)
     // An earlier heartbeat may come from the backup that the home was restored from.
     if (loss !== undefined && revision > loss.revision)
@@ -112,24 +126,36 @@ export class Recovery {
 
   /** Call this together with the start of the reconciliation that uploads the bucket. */
   seed(bucket: string): void {
-    this.seeding.add(bucket)
-    this.uploading = undefined
+    this.seeding.buckets.set(bucket, 'unknown')
+    this.listedAt = undefined
   }
 
-  /** Returns the reason why the bucket's requests must wait, if there is one. */
-  obstacle(bucket: string): string | undefined {
+  /** After a loss, a later version in this host's copy may be a decision that the home no longer has. */
+  doesHomeWin(bucket: string): boolean {
+    return this.seeding.doesHomeWin(bucket) && this.loss?.isUploaded !== false
+  }
+
+  pauses(): HomePause[] {
     const { session, sync } = this.parts
+    const pauses: HomePause[] = []
+    const lost = (reason: HomePause['reason'], state: string) =>
+      pauses.push({ reason, message: `the home has lost entries, and ${state}` })
     this.isInformed ||= session.phase === 'caught-up'
-    if (this.isRestoring) return 'the home has lost entries, and the hosts are uploading their copies'
+    if (this.isRestoring) lost('lost-entries', 'the hosts are uploading their copies')
+    for (const host of this.loss?.missing ?? []) lost('lost-entries', `host ${host} has not reconnected`)
     if (!this.isInformed || sync.renewSince !== undefined || this.now < this.newUntil)
-      return 'this host is catching up with the home'
-    for (const [host, { isRestoring, seeding, at }] of this.others) {
-      if (isRestoring && this.now - at < silentMsMax)
-        return `the home has lost entries, and host ${host} has not finished restoring them`
-      if (seeding?.includes(bucket) && this.now - at < seedingSilentMsMax)
-        return `host ${host} has not finished uploading the data that the bucket had there`
+      pauses.push({ reason: 'catching-up', message: 'this host is catching up with the home' })
+    for (const [host, other] of this.others) {
+      const silentMs = this.now - other.at
+      if (isRecovering(other) && silentMs < silentMsMax)
+        lost(other.isRestoring ? 'lost-entries' : 'refill', `host ${host} has not finished restoring them`)
+      for (const bucket of other.seeding ?? []) {
+        if (silentMs >= (other.joining?.includes(bucket) ? activeMs : seedingSilentMsMax)) continue
+        const message = `host ${host} has not finished uploading the data that bucket ${bucket} had there`
+        pauses.push({ reason: 'seeding', bucket, message })
+      }
     }
-    return undefined
+    return pauses
   }
 
   /** Whether an owner may still rely on a lease that the home has lost. */
@@ -143,14 +169,19 @@ export class Recovery {
 
   /** Ends the pauses that are over. Returns the hosts that it has just stopped waiting for. */
   advance(): readonly string[] {
-    const { session, progress } = this.parts
+    const { session, progress, unsent } = this.parts
     const { loss, seeding } = this
     if (session.phase !== 'caught-up') return []
     this.isInformed = true
-    if (loss === undefined && seeding.size === 0) return []
+    if (loss === undefined && seeding.buckets.size === 0 && !this.isRefilling) return []
     progress.markDirty()
-    if (!this.isUploaded()) return []
-    seeding.clear()
+    const backlog = this.backlog()
+    if (backlog === undefined) return []
+    if (backlog.length === 0) this.isRefilling = false
+    const exactKeys = backlog.filter(isExactName)
+    for (const key of exactKeys) unsent.expedite(key, 0)
+    if (exactKeys.length > 0) return []
+    seeding.buckets.clear()
     if (loss === undefined) return []
     loss.isUploaded = true
     if (this.now - loss.at < silentMsMax) return []
@@ -158,20 +189,19 @@ export class Recovery {
     return loss.missing
   }
 
-  /** Traffic may keep the backlog from ever being empty, so this follows the keys of one moment. */
-  private isUploaded(): boolean {
-    const { session, receiver, scans, unsent, uploader, clock } = this.parts
-    if (this.uploading === undefined) {
-      if (receiver.reconciliation !== undefined || Number.isFinite(scans.since) || !session.hasMergedAll)
-        return false
-      const keys = new Set([...unsent.olderThan(clock.now())].filter(isExactName))
-      this.uploading = keys
-      for (const key of keys) {
-        const waiter = { resolve: () => keys.delete(key), reject: () => {} }
-        unsent.markUnsent(key, clock.now(), { stamp: Number.POSITIVE_INFINITY, due: 0, waiter })
-      }
-    }
-    for (const key of this.uploading) if (!uploader.tooLarge.has(key)) return false
-    return true
+  /**
+   * Returns the keys that remain to be uploaded, or undefined during the search for them. Traffic may keep
+   * the backlog from ever being empty, so this follows the keys of one moment.
+   */
+  private backlog(): HomedKey[] | undefined {
+    const { session, receiver, progress, unsent, uploader, clock } = this.parts
+    if (receiver.reconciliation === undefined && !progress.isSearching && session.hasMergedAll)
+      this.listedAt ??= clock.now()
+    if (this.listedAt === undefined) return undefined
+    return [...unsent.olderThan(this.listedAt)].filter((key) => !uploader.tooLarge.has(key))
   }
+}
+
+function isRecovering(announcement: Announcement | undefined): boolean {
+  return announcement?.isRestoring === true || announcement?.isRefilling === true
 }

@@ -1,0 +1,136 @@
+// Tests in virtual time that a joining host neither serves incomplete data, nor undoes or stops the others,
+// and how calls fail during an outage.
+
+import { expect, it, vi } from 'vitest'
+import { seededRandom } from '../../../dist/base/random.js'
+import { drawHomeFaults } from '../../../dist/lab/sim/home/simulated-home.js'
+import type { LocalCopies } from '../../../dist/replication/home.js'
+import { seeds } from '../../support/runs.js'
+import { copiesAfter, startHome, startHost } from './simulated-host.js'
+
+function scenario(seed = 1) {
+  const random = seededRandom(seed)
+  const { time, home } = startHome(random)
+  const until = async (isDone: () => boolean) => {
+    for (let ms = 0; ms < 120_000 && !isDone(); ms += 10) await time.pass(10)
+    expect(isDone()).toBe(true)
+  }
+  const wait = async <R>(work: Promise<R>) => {
+    const settled = vi.fn()
+    work.then(settled, settled)
+    await until(() => settled.mock.calls.length > 0)
+    return work
+  }
+  const start = (name: string, local?: LocalCopies) => wait(startHost(home, name, random, local))
+  const untilReady = ({ replicator: { readiness } }: Awaited<ReturnType<typeof start>>) =>
+    until(() => {
+      readiness.update()
+      return readiness.isReady
+    })
+  return { random, time, home, until, wait, start, untilReady }
+}
+
+const puts = (count: number) =>
+  Array.from({ length: count }, (_, at): [string, ...unknown[]] => ['put', at, 1, {}])
+
+it.each(seeds(1, 40))(
+  'a new host is ready only when an emptied home is full again, with seed %i',
+  async (seed) => {
+    const { random, time, home, until, start, untilReady } = scenario(seed)
+    const old = await start('old', copiesAfter(puts(100), home.clock.wall(), 'ordinary-'))
+    await time.pass(5_000)
+    const put = old.home.put
+    const uploadsAt = time.now + 50_000 * random()
+    old.home.put = (...given) => (time.now < uploadsAt ? Promise.reject(new Error('busy')) : put(...given))
+    // Only the descriptor remains.
+    home.rollBack(1, 0)
+    await time.pass(8_000 * random())
+    const added = await start('new')
+    await untilReady(added)
+    const found = await Promise.all(
+      puts(100).map(([, key]) => added.local.read(`ordinary-registers\0${key}`)),
+    )
+    expect(found.filter(Boolean)).toHaveLength(100)
+    await until(() => added.replicator.status().pauses.length === 0)
+  },
+)
+
+it.each(seeds(1, 40))(
+  'a host with later writes of its own moves no counter backwards, with seed %i',
+  async (seed) => {
+    const { random, time, home, wait, start } = scenario(seed)
+    const old = await start('old')
+    for (let count = 0; count < 5; count++)
+      for (const key of ['busy', 'idle']) await wait(old.call('add', key))
+    const own = copiesAfter(
+      [
+        ['add', 'busy'],
+        ['add', 'idle'],
+        ['add', 'new'],
+      ],
+      home.clock.wall() + 20_000,
+    )
+    const returning = await start('returning', own)
+    const drawn = drawHomeFaults(random)
+    home.faults = { ...drawn, twice: 0, lost: drawn.lost / 10, deadWatch: drawn.deadWatch / 10 }
+    let [least, most] = [5, 5]
+    for (let count = 0; count < 20; count++) {
+      const { result } = await wait((random() < 0.5 ? old : returning).call<number>('add', 'busy'))
+      most++
+      if (result === undefined) continue
+      expect(result).toBeGreaterThan(least)
+      expect(result).toBeLessThanOrEqual(most)
+      least = result
+    }
+    home.heal()
+    await time.pass(30_000)
+    expect(await wait(returning.call('add', 'idle'))).toEqual({ result: 6 })
+    expect(await wait(old.call('add', 'new'))).toEqual({ result: 2 })
+    expect(returning.replicator.status().pauses).toEqual([])
+  },
+)
+
+it.each([
+  ['never pauses a bucket that has keys', 'add', 500],
+  ['pauses an empty bucket only briefly', 'get', 13_000],
+])('a host that dies while it joins %s', async (_title, method, timeout) => {
+  for (const livesMs of [0, 10, 20, 50, 200, 1_500]) {
+    const { time, home, wait, start, untilReady } = scenario()
+    const old = await start('old')
+    await time.pass(3_000)
+    await wait(old.call(method, 'k'))
+    await start('restored', copiesAfter(puts(50), home.clock.wall()))
+    await time.pass(livesMs)
+    home.cutOff('restored')
+    expect(await wait(old.callWithin(timeout, 'add', 'k'))).toHaveProperty('result')
+    await untilReady(await start('new'))
+  }
+})
+
+it('refuses a call at once if the outage has outlasted its timeout, and lets a patient call wait', async () => {
+  const { time, home, wait, start } = scenario()
+  const host = await start('a')
+  await wait(host.call('add', 'k'))
+  home.cutOff('a')
+  await time.pass(15_000)
+  const patient = host.callWithin(60_000, 'add', 'k')
+  expect(await host.callWithin(5_000, 'add', 'k')).toEqual({
+    error: { code: 'unavailable', outcome: 'refused' },
+  })
+  expect(host.replicator.status().pauses).toMatchObject([{ reason: 'unreachable' }])
+  await time.pass(20_000)
+  home.reconnect('a')
+  expect(await wait(patient)).toEqual({ result: 2 })
+  expect(await wait(host.callWithin(500, 'add', 'k'))).toEqual({ result: 3 })
+  expect(host.logs.join()).toContain('reconnected after')
+})
+
+it('reports a TypeError without a retry, unless it wraps a network failure', async () => {
+  const { wait, start } = scenario()
+  const host = await start('a')
+  const get = vi.spyOn(host.home, 'get').mockRejectedValueOnce(new TypeError('x is not a function'))
+  expect(await wait(host.call('get', 'k'))).toMatchObject({ error: { code: 'node-failed' } })
+  expect(host.logs.join()).toContain('x is not a function')
+  get.mockRejectedValueOnce(new TypeError('fetch failed', { cause: new Error('no connection') }))
+  expect(await wait(host.call('get', 'k'))).toHaveProperty('result')
+})
