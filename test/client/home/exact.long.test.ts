@@ -5,9 +5,11 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { seededRandom } from '../../../dist/base/random.js'
 import { Cluster, type Home } from '../../../dist/index.js'
 import { noHomeFaults, SimulatedHome } from '../../../dist/lab/sim/home/simulated-home.js'
+import { metricsOf } from '../../../dist/monitor/monitor.js'
 import { directory, startHome } from './hosts.js'
 
 const exact = { exact: true, home: 'all' } as const
+const ordinary = { conflicts: 'last-write-wins', home: 'all' } as const
 const patience = { timeout: 60_000, interval: 20 }
 const briefly = { timeout: 300 }
 const increment = (count = 0) => count + 1
@@ -39,8 +41,8 @@ function refusal(code: string, text: string) {
   return { code, outcome: 'refused', message: expect.stringContaining(text) }
 }
 
-function untilRefused(call: () => Promise<unknown>, text: string) {
-  return vi.waitFor(() => expect(call()).rejects.toMatchObject(refusal('unavailable', text)), patience)
+function untilRefused(call: () => Promise<unknown>, text: string, code = 'unavailable') {
+  return vi.waitFor(() => expect(call()).rejects.toMatchObject(refusal(code, text)), patience)
 }
 
 it('decides conditions, contexts, expiry and counters across hosts', async () => {
@@ -165,8 +167,11 @@ it('waits after a loss for the host that has the last write, even across a resta
   await a.cluster.close()
   time.aheadMs += 6_000
   const [restarted, added] = [await open(home, 'a', a.dir), await open(home, 'c')]
-  for (const { stock } of [restarted, added])
-    await untilRefused(() => stock().put('k', 0, briefly), 'lost entries')
+  for (const { cluster, stock } of [restarted, added]) {
+    await untilRefused(() => stock().put('k', 0, briefly), 'lost entries', 'home-not-ready')
+    expect(cluster.status().home?.ready).toBe(false)
+    expect(metricsOf(cluster)).toMatch(/^ringspun_home_paused\{reason="lost-entries".* 1$/m)
+  }
   home.reconnect('b')
   expect(await added.stock().counter('k').add(1)).toBe(3)
 })
@@ -237,6 +242,7 @@ it('uploads the existing data of a bucket before another host may use it, even a
     ],
     () => [10, 20],
   )
+  await b.cluster.ready()
   a.link.put = () => Promise.reject(new Error('no connection'))
   await a.cluster.setBucket('stock', { home: 'all' })
   await untilRefused(() => b.stock().get('visits', briefly), 'host a has not finished uploading')
@@ -249,21 +255,60 @@ it('uploads the existing data of a bucket before another host may use it, even a
   await expect.poll(() => b.stock().count(), patience).toBe(302)
 })
 
-it('ignores a host on which the bucket is not exact, and creates it as exact on a new host', async () => {
+it.each([
+  ['exact', exact, ordinary],
+  ['ordinary', ordinary, exact],
+])(
+  'keeps a bucket %s, and fails a host that disagrees, even after its restart',
+  async (_kind, first, second) => {
+    const home = startHome()
+    const a = await open(home, 'a')
+    await a.cluster.bucket('stock', first).put('k', 1, { home: true })
+    const dir = directory()
+    const mismatch = refusal('option-invalid', 'bucket stock is exact')
+    for (let run = 0; run < 2; run++) {
+      const { cluster } = await open(home, 'b', dir)
+      const stock = cluster.bucket('stock', second)
+      for (const call of [
+        () => stock.put('k', 2),
+        () => stock.get('k'),
+        () => stock.count(),
+        () => cluster.ready(),
+      ])
+        await expect(call()).rejects.toMatchObject(mismatch)
+      await cluster.bucket('carts', ordinary).put('k', 3, { home: true })
+      expect(cluster.status().home).toMatchObject({
+        ready: false,
+        pauses: [{ reason: 'bucket-mismatch', bucket: 'stock' }],
+      })
+      await cluster.setBucket('stock', { home: run === 0 ? 'all' : 'none' })
+      expect(cluster.status().home?.ready).toBe(run === 1)
+      await cluster.close()
+    }
+    expect(a.cluster.status().home).toMatchObject({ ready: true, pauses: [] })
+    const { cluster } = await open(home, 'c')
+    await cluster.ready()
+    expect(cluster.bucket('stock').properties).toMatchObject(first)
+    expect((await cluster.bucket('stock', { ...first, durability: 'os' }).get('k')).value).toBe(1)
+    expect((await cluster.bucket('carts').get('k')).value).toBe(3)
+  },
+)
+
+it("keeps the home's counter when a host returns with a later write of its own, even across a restart", async () => {
   const { home, a, b } = await pair()
-  a.stock()
-  const ordinary = b.cluster.bucket('stock', { home: 'all', conflicts: 'last-write-wins' })
-  await ordinary.put('early', 0, { home: true })
-  await a.stock().put('k', 1)
-  await ordinary.put('k', 2, { home: true })
-  await b.cluster.bucket('carts', { home: 'all' }).put('k', 3, { home: true })
-  expect((await a.stock().get('k')).value).toBe(1)
-  await expect.poll(() => b.cluster.status().home?.lastError, patience).toContain('exact')
-  const { cluster } = await open(home, 'c')
-  await cluster.ready()
-  expect(cluster.bucket('stock').properties).toMatchObject(exact)
-  expect((await cluster.bucket('stock', { ...exact, durability: 'os' }).get('k')).value).toBe(1)
-  expect((await cluster.bucket('carts').get('k')).value).toBe(3)
+  await b.stock().counter('visits').add(5)
+  await b.cluster.setBucket('stock', { home: 'none' })
+  await a.stock().counter('visits').add(100)
+  await b.cluster.bucket('stock').counter('visits').add(1)
+  home.cutOff('b')
+  await b.cluster.setBucket('stock', { home: 'all' })
+  await b.cluster.close()
+  home.reconnect('b')
+  const { cluster, stock } = await open(home, 'b', b.dir)
+  await expect.poll(() => cluster.status().home?.owedKeys, patience).toBe(0)
+  expect([await a.stock().counter('visits').add(1), await stock().counter('visits').add(1)]).toEqual([
+    106, 107,
+  ])
 })
 
 it('refuses the calls that cannot work across hosts, and a home without atomic puts', async () => {
