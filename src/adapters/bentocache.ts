@@ -1,7 +1,7 @@
 // The `ringspun/bentocache` entry point, which makes a bucket the second layer of a BentoCache store.
 
 import type { Millis } from '../base/units.js'
-import type { AdapterBucket } from './awaited-bucket.js'
+import type { AdapterBucket } from './adapter-bucket.js'
 import { type BucketSource, checkedBucket, lifetime } from './checked-bucket.js'
 import { checkPeerVersion } from './peer-versions.js'
 
@@ -38,18 +38,22 @@ function driverOf(bucket: AdapterBucket<string>, prefix: string): BentocacheDriv
     type: 'l2',
     namespace: (name) => driverOf(bucket, `${prefix}${name}:`),
     get: async (key) => (await bucket.get(prefix + key)).value,
-    pull: async (key) => (await bucket.delete(prefix + key, { returnPrevious: true })).previous[0],
+    pull: (key) =>
+      bucket.write(
+        [prefix + key],
+        async (opened) => (await opened.delete(prefix + key, { returnPrevious: true })).previous[0],
+      ),
     set: async (key, value, ttl) => {
-      await bucket.put(prefix + key, value, lifetime(ttl))
+      await bucket.replace([prefix + key], (opened) => opened.put(prefix + key, value, lifetime(ttl)))
       return true
     },
-    delete: async (key) => (await bucket.delete(prefix + key)).existed,
+    delete: (key) => bucket.delete(prefix + key),
     deleteMany: async (keys) => {
       await bucket.deleteMany(keys.map((key) => prefix + key))
       return true
     },
     clear: async () => {
-      await bucket.clear(prefix === '' ? {} : { prefix })
+      await bucket.clear(prefix)
     },
     disconnect: async () => {},
   }

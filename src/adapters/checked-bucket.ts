@@ -3,11 +3,11 @@
 import { createHash } from 'node:crypto'
 import { RingspunError, withRemedy } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
-import type { Bucket } from '../client/api/api.js'
+import type { Bucket, PutOptions } from '../client/api/api.js'
 import type { ClusterBucket } from '../client/bucket/bucket.js'
 import { expiresMax } from '../client/bucket/change.js'
 import { threadWall } from '../runtime/threads/clock.js'
-import { type AdapterBucket, awaitedBucket } from './awaited-bucket.js'
+import { AdapterBucket } from './adapter-bucket.js'
 
 /** A bucket, or a promise of one. Calls wait until the promise is settled. */
 export type BucketSource = Bucket<unknown> | PromiseLike<Bucket<unknown>>
@@ -20,7 +20,8 @@ export function checkedBucket<T>(
 ): AdapterBucket<T> {
   const check = (bucket: Bucket<unknown>) => checkBucket<T>(bucket, adapter, needsCounters)
   const isPromise = typeof (source as Partial<PromiseLike<unknown>> | undefined)?.then === 'function'
-  return awaitedBucket(isPromise ? Promise.resolve(source).then(check) : check(source as Bucket<unknown>))
+  const checked = isPromise ? Promise.resolve(source).then(check) : check(source as Bucket<unknown>)
+  return new AdapterBucket(checked, adapter)
 }
 
 function checkBucket<T>(bucket: Bucket<unknown>, adapter: string, needsCounters: boolean): Bucket<T> {
@@ -64,28 +65,15 @@ const endless: Millis = 1_000 * 366 * 86_400_000
 
 /**
  * Converts a library's TTL into put options. Libraries express "no expiry" as a missing or infinite TTL, and
- * the bucket's own `ttl` then applies.
+ * the bucket's own `ttl` then applies. A TTL from the environment is a string, and a negative one has passed.
  */
-export function lifetime(ttl: Millis | null | undefined): { readonly ttl?: Millis } {
+export function lifetime(given: Millis | string | null | undefined): Pick<PutOptions, 'ttl' | 'expiresAt'> {
+  const ttl = Number(given)
+  if (ttl < 0) return { expiresAt: expiryAfter(-1_000) }
   return !ttl || ttl >= endless ? {} : { ttl }
 }
 
 /** Returns the expiry time `ms` from now, on the cluster's clock. */
 export function expiryAfter(ms: Millis): Millis {
   return Math.min(threadWall() + ms, expiresMax)
-}
-
-const warned = new Set<string>()
-
-/**
- * Warns that a cache is continuing without its bucket, which is safe because its values can be recomputed.
- * Each error code is reported once per adapter.
- */
-export function warnOnce(adapter: string, error: unknown): undefined {
-  const { message, remedy, code = '' } = error as Partial<RingspunError>
-  if (warned.has(adapter + code)) return undefined
-  warned.add(adapter + code)
-  const text = `${adapter} continues without its bucket: ${message}${remedy ? `: ${remedy}` : ''}`
-  process.emitWarning(text, { type: 'RingspunWarning', code })
-  return undefined
 }

@@ -43,23 +43,25 @@ export function keyvStore(of: BucketSource): KeyvStore {
     getMany: async (keys) => (await bucket.getMany(keys.map(full))).map(({ value }) => value),
     has: (key) => bucket.has(full(key)),
     set: async (key, value, ttl) => {
-      await bucket.put(full(key), value, lifetime(ttl))
+      const stored = full(key)
+      await bucket.replace([stored], (opened) => opened.put(stored, value, lifetime(ttl)))
       return true
     },
     setMany: async (entries) => {
-      await bucket.putMany(entries.map(({ key, value, ttl }) => [full(key), value, lifetime(ttl)]))
+      const puts = entries.map(({ key, value, ttl }) => [full(key), value, lifetime(ttl)] as const)
+      const keys = puts.map(([key]) => key)
+      await bucket.replace(keys, (opened) => opened.putMany(puts))
       return entries.map(() => true)
     },
-    delete: async (key) => (await bucket.delete(full(key))).existed,
-    deleteMany: async (keys) => (await bucket.deleteMany(keys.map(full))).some(({ existed }) => existed),
+    delete: (key) => bucket.delete(full(key)),
+    deleteMany: async (keys) => bucket.deleteMany(keys.map(full)),
     clear: async () => {
-      await bucket.clear(prefix() === '' ? {} : { prefix: prefix() })
+      await bucket.clear(prefix())
     },
     async *iterator() {
-      const start = prefix()
-      const options = start === '' ? {} : { prefix: start }
-      for await (const { key, values } of bucket.entries({ ...options, keyType: 'text' }))
-        yield [key.slice(start.length), values.at(-1)]
+      const scope = { prefix: prefix() }
+      const entries = await bucket.read(scope, (opened) => opened.entries({ ...scope, keyType: 'text' }))
+      for await (const { key, values } of entries) yield [key.slice(scope.prefix.length), values.at(-1)]
     },
   }
   return store

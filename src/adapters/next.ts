@@ -2,8 +2,9 @@
 // cache', and `cacheHandler` for rendered routes and fetched data.
 
 import type { Millis } from '../base/units.js'
-import type { AdapterBucket } from './awaited-bucket.js'
-import { type BucketSource, boundedKey, checkedBucket, lifetime, warnOnce } from './checked-bucket.js'
+import type { Bucket } from '../client/api/api.js'
+import { warnOnce } from './adapter-bucket.js'
+import { type BucketSource, boundedKey, checkedBucket, lifetime } from './checked-bucket.js'
 import { checkPeerVersion } from './peer-versions.js'
 import { nextTime, RevalidatedTags } from './revalidated-tags.js'
 
@@ -43,19 +44,18 @@ export function nextCacheHandler(of: BucketSource): NextCacheHandler {
   checkPeerVersion('next')
   const bucket = checkedBucket<StoredEntry>(of, 'nextCacheHandler')
   const tags = new RevalidatedTags(checkedBucket(of, 'nextCacheHandler'))
-  /** The entries that Next.js is still generating. A get waits for them. */
-  const pendingSets = new Map<string, Promise<void>>()
 
-  const store = async (key: string, pending: Promise<NextCacheEntry>) => {
-    const { value, ...entry } = await pending
-    const body = new Uint8Array(await new Response(value).arrayBuffer())
-    // Next.js regenerates an entry that expires immediately on every request, so it is not stored.
-    if (entry.expire > 0) await replace(bucket, key, { ...entry, value: body }, entry.expire)
-    else await bucket.delete(key)
-  }
+  // A get waits for this write, even while Next.js is still generating the entry.
+  const store = (key: string, pending: Promise<NextCacheEntry>) =>
+    bucket.write([key], async (opened) => {
+      const { value, ...entry } = await pending
+      const body = new Uint8Array(await new Response(value).arrayBuffer())
+      // Next.js regenerates an entry that expires immediately on every request, so it is not stored.
+      if (entry.expire > 0) await replace(opened, key, { ...entry, value: body }, entry.expire)
+      else await opened.delete(key)
+    })
 
   const read = async (key: string, softTags: string[]) => {
-    await pendingSets.get(key)
     const { value: entry } = await bucket.get(key)
     if (entry === undefined) return undefined
     const state = await tags.stateOf([...entry.tags, ...softTags], entry.timestamp)
@@ -68,12 +68,10 @@ export function nextCacheHandler(of: BucketSource): NextCacheHandler {
   return {
     get: (name, softTags) =>
       read(entryKey(name), softTags).catch((error) => warnOnce('nextCacheHandler', error)),
-    async set(name, pending) {
-      const key = entryKey(name)
-      const done = store(key, pending).catch((error) => warnOnce('nextCacheHandler', error))
-      pendingSets.set(key, done)
-      await done
-      if (pendingSets.get(key) === done) pendingSets.delete(key)
+    set(name, pending) {
+      // The entry may fail before the bucket is open.
+      Promise.resolve(pending).catch(() => {})
+      return store(entryKey(name), pending).catch((error) => warnOnce('nextCacheHandler', error))
     },
     refreshTags: async () => {},
     // Infinity makes Next.js pass these tags to `get` instead.
@@ -151,9 +149,9 @@ export function nextIncrementalCacheHandler(
         // A bucket cannot store a Map.
         value: data?.segmentData ? { ...data, segmentData: [...data.segmentData] } : data,
       }
-      await replace(bucket, storedKey, entry, cacheControl?.expire).catch((error) =>
-        warnOnce('nextIncrementalCacheHandler', error),
-      )
+      await bucket
+        .write([storedKey], (opened) => replace(opened, storedKey, entry, cacheControl?.expire))
+        .catch((error) => warnOnce('nextIncrementalCacheHandler', error))
     }
 
     async revalidateTag(tags: string | string[], durations?: Durations) {
@@ -174,7 +172,7 @@ function entryKey(key: string): string {
 }
 
 /** Stores an entry. On failure, deletes the old one, which Next.js would otherwise serve until it expires. */
-async function replace<T>(bucket: AdapterBucket<T>, key: string, entry: T, expire = 0): Promise<void> {
+async function replace<T>(bucket: Bucket<T>, key: string, entry: T, expire = 0): Promise<void> {
   try {
     await bucket.put(key, entry, lifetime(expire * 1000))
   } catch (error) {

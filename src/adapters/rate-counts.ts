@@ -5,8 +5,9 @@
 
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
+import type { Bucket, GetResult } from '../client/api/api.js'
 import { threadWall } from '../runtime/threads/clock.js'
-import type { AdapterBucket } from './awaited-bucket.js'
+import type { AdapterBucket } from './adapter-bucket.js'
 import {
   type BucketSource,
   boundedKey,
@@ -40,38 +41,35 @@ export class RateCounts {
 
   /** Undefined while the bucket is opening. */
   get bucketName(): string | undefined {
-    return this.bucket.name
+    return this.bucket.opened?.name
   }
 
-  /** Calls `write` with the expiry for a window. Only a bucket with a `ttl` accepts an infinite one. */
-  private until<R>(
-    endsAt: Millis,
-    write: (expiry: { ttl?: Millis; expiresAt?: Millis }) => Promise<R>,
-  ): Promise<R> {
-    if (endsAt !== 0) return write({ expiresAt: endsAt })
-    return this.bucket.withTtl((ttl) => write(ttl === 0 ? {} : { ttl: Number.POSITIVE_INFINITY }))
+  private write<R>(key: string, write: (bucket: Bucket<number>, stored: string) => Promise<R>): Promise<R> {
+    const stored = this.keyOf(key)
+    return this.bucket.write([stored], (bucket) => write(bucket, stored))
   }
 
   async get(key: string): Promise<Count | undefined> {
-    const { value, expiresAt } = await this.bucket.get(this.keyOf(key))
-    return value === undefined ? undefined : { hits: value, endsAt: expiresAt }
+    return countOf(await this.bucket.get(this.keyOf(key)))
   }
 
   async remove(key: string): Promise<boolean> {
-    return (await this.bucket.delete(this.keyOf(key))).existed
+    return this.bucket.delete(this.keyOf(key))
   }
 
   async clear(): Promise<void> {
-    await this.bucket.clear(this.prefix === '' ? {} : { prefix: this.prefix })
+    await this.bucket.clear(this.prefix)
   }
 
   /** Adds hits. The first hit starts a window of `windowMs`, where 0 means a window that never ends. */
   async add(key: string, hits: number, windowMs: Millis): Promise<Count> {
     const endsAt = endOf(windowMs)
-    const sum = await this.until(endsAt, (expiry) => this.bucket.counter(this.keyOf(key)).add(hits, expiry))
+    const sum = await this.write(key, (bucket, stored) =>
+      bucket.counter(stored).add(hits, until(bucket, endsAt)),
+    )
     // The window may have started earlier, with hits that were later taken back. The new hits count even if
-    // its end cannot be read.
-    const known = await this.get(key).catch(() => undefined)
+    // its end cannot be read. This read does not wait for the hits of later requests.
+    const known = await this.bucket.opened?.get(this.keyOf(key)).then(countOf, () => undefined)
     if (known === undefined) return { hits: sum, endsAt }
     return known.endsAt === 0 && endsAt !== 0
       ? this.extend(key, sum, windowMs)
@@ -81,7 +79,7 @@ export class RateCounts {
   /** Moves the end of the window to `windowMs` from now. */
   async extend(key: string, hits: number, windowMs: Millis): Promise<Count> {
     const endsAt = endOf(windowMs)
-    await this.bucket.expire(this.keyOf(key), endsAt).catch(unlessRefused)
+    await this.write(key, (bucket, stored) => bucket.expire(stored, endsAt).catch(unlessRefused))
     return { hits, endsAt }
   }
 
@@ -92,16 +90,26 @@ export class RateCounts {
 
   /** Takes one hit back, if there is one. */
   async takeBack(key: string): Promise<Count | undefined> {
-    await this.bucket.counter(this.keyOf(key)).add(-1, { min: 0 }).catch(unlessRefused)
+    await this.write(key, (bucket, stored) => bucket.counter(stored).add(-1, { min: 0 }).catch(unlessRefused))
     return this.get(key)
   }
 
   /** Starts a new window with this count. */
   async set(key: string, hits: number, windowMs: Millis): Promise<Count> {
     const endsAt = endOf(windowMs)
-    await this.until(endsAt, (expiry) => this.bucket.put(this.keyOf(key), hits, expiry))
+    await this.write(key, (bucket, stored) => bucket.put(stored, hits, until(bucket, endsAt)))
     return { hits, endsAt }
   }
+}
+
+function countOf({ value, expiresAt }: GetResult<number>): Count | undefined {
+  return value === undefined ? undefined : { hits: value, endsAt: expiresAt }
+}
+
+/** Returns the expiry for a window. Only a bucket with a `ttl` accepts an infinite one. */
+function until({ properties }: Bucket<number>, endsAt: Millis): { ttl?: Millis; expiresAt?: Millis } {
+  if (endsAt !== 0) return { expiresAt: endsAt }
+  return properties.ttl === 0 ? {} : { ttl: Number.POSITIVE_INFINITY }
 }
 
 function endOf(windowMs: Millis): Millis {

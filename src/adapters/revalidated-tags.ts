@@ -5,7 +5,7 @@
 // of them, all entries older than that mark count as expired.
 
 import type { Millis } from '../base/units.js'
-import type { AdapterBucket } from './awaited-bucket.js'
+import type { AdapterBucket } from './adapter-bucket.js'
 
 /**
  * One revalidation. Entries created before `before` are stale, and are served while being regenerated. From
@@ -57,9 +57,12 @@ export class RevalidatedTags {
     const expireMs = durations === undefined ? 0 : (durations.expire ?? Number.POSITIVE_INFINITY) * 1000
     const mark = { before, expiresAt: before + expireMs }
     for (const tag of tags) this.remember(tag, withMark(this.own.get(tag) ?? [], mark))
-    const write = (tag: string) =>
-      this.bucket.update(keyOf(tag), (stored) => withMark(marksOf(stored), mark), { ttl: keptMs })
-    await Promise.all(tags.map(write))
+    const keys = tags.map(keyOf)
+    await this.bucket.write(keys, (bucket) =>
+      Promise.all(
+        keys.map((key) => bucket.update(key, (old) => withMark(marksOf(old), mark), { ttl: keptMs })),
+      ),
+    )
   }
 
   async stateOf(tags: readonly string[], createdAt: Millis): Promise<'fresh' | 'stale' | 'expired'> {

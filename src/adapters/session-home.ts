@@ -7,9 +7,9 @@
 import type { Millis } from '../base/units.js'
 import { keyText } from '../client/arguments/keys.js'
 import type { ClusterBucket } from '../client/bucket/bucket.js'
-import { resumeCall } from '../client/home/await-home.js'
 import { within } from '../runtime/threads/within.js'
-import type { AdapterBucket } from './awaited-bucket.js'
+import type { AdapterBucket } from './adapter-bucket.js'
+import { continueAfter } from './pending-writes.js'
 
 export const responseMsMax: Millis = 1_000
 
@@ -21,16 +21,20 @@ export class SessionHome {
   /** The methods may be called only once the bucket is open. */
   constructor(private readonly bucket: AdapterBucket<string>) {}
 
+  private get opened(): ClusterBucket<string> {
+    return this.bucket.opened as ClusterBucket<string>
+  }
+
   /** An exact bucket consults the home by itself, and an application's wrapper gives no access to it. */
   private get usesHome(): boolean {
-    const { properties, types } = this.bucket.opened as Partial<ClusterBucket<string>>
+    const { properties, types } = this.opened as Partial<ClusterBucket<string>>
     if (types === undefined || properties?.home !== 'all' || properties.exact === true) return false
     // After `close`, calls go directly to the bucket, which refuses them.
     return !types.core.current.requests.refuses(undefined)
   }
 
   read<R>(id: string, read: () => Promise<R>): Promise<R> {
-    return this.usesHome ? this.continueAfter(this.ask('refresh', id), read) : read()
+    return this.usesHome ? continueAfter(this.opened, this.ask('refresh', id), read) : read()
   }
 
   /**
@@ -52,19 +56,12 @@ export class SessionHome {
     write: (isCurrent: boolean) => Promise<R>,
   ): Promise<R> {
     const due = Promise.all([refreshed, this.turns.get(id)]).then(([isCurrent]) => isCurrent)
-    const written = this.continueAfter(due, write)
+    const written = continueAfter(this.opened, due, write)
     const forget = () => this.turns.get(id) === turn && this.turns.delete(id)
     // A change of a stale copy may read before it writes, so the next write waits for its end.
     const turn: Promise<unknown> = due.then<unknown>((isCurrent) => isCurrent || written).then(forget, forget)
     this.turns.set(id, turn)
     return this.untilUploaded(id, written)
-  }
-
-  /** Runs a later step of a call, which a graceful shutdown waits for and does not refuse. */
-  private continueAfter<V, R>(due: Promise<V>, step: (value: V) => Promise<R>): Promise<R> {
-    const { core } = (this.bucket.opened as ClusterBucket<string>).types
-    const allowClose = core.current.requests.delayClose()
-    return due.then((value) => resumeCall(core, () => step(value))).finally(allowClose)
   }
 
   private untilUploaded<R>(id: string, written: Promise<R>): Promise<R> {
@@ -73,7 +70,7 @@ export class SessionHome {
 
   /** Resolves to whether the home has responded. */
   private async ask(what: 'refresh' | 'whenUploaded', id: string): Promise<boolean> {
-    const { name, types } = this.bucket.opened as ClusterBucket<string>
+    const { name, types } = this.opened
     const { home, requests } = types.core.current
     const key = `${name}\0${keyText(id)}`
     if (!home?.status().connected || this.state === 'probing' || requests.refuses(undefined)) return false

@@ -3,9 +3,9 @@
 
 import { EventEmitter } from 'node:events'
 import type { Millis } from '../base/units.js'
+import type { Bucket } from '../client/api/api.js'
 import { expiresMax } from '../client/bucket/change.js'
 import { threadWall } from '../runtime/threads/clock.js'
-import type { AdapterBucket } from './awaited-bucket.js'
 import { type BucketSource, checkedBucket } from './checked-bucket.js'
 import { checkPeerVersion } from './peer-versions.js'
 import { SessionHome } from './session-home.js'
@@ -151,6 +151,10 @@ export interface SessionStore extends EventEmitter {
 /** The idle timeout of a session whose cookie has no expiry date, if the bucket has no `ttl`. */
 const browserSessionMs: Millis = 86_400_000
 
+function idleMsOf({ properties }: Bucket<string>): Millis {
+  return properties.ttl || browserSessionMs
+}
+
 /**
  * Returns the session's expiry on the bucket's clock. The cookie uses `Date`, and the two differ when a test
  * moves one of them.
@@ -160,7 +164,8 @@ function expiryOf({ cookie }: Any, idleMs: Millis): Millis {
   return Math.min(threadWall() + (Number.isNaN(ttl) ? idleMs : ttl), expiresMax)
 }
 
-async function readSession(bucket: AdapterBucket<string>, id: string, idleMs: Millis): Promise<Any> {
+async function readSession(bucket: Bucket<string>, id: string): Promise<Any> {
+  const idleMs = idleMsOf(bucket)
   const { value, expiresAt } = await bucket.get(id)
   if (value === undefined) return null
   const session = JSON.parse(value)
@@ -171,7 +176,7 @@ async function readSession(bucket: AdapterBucket<string>, id: string, idleMs: Mi
   return session
 }
 
-async function readAll(bucket: AdapterBucket<string>): Promise<Record<string, Any>> {
+async function readAll(bucket: Bucket<string>): Promise<Record<string, Any>> {
   const all: [string, Any][] = []
   for await (const { key, values } of bucket.entries({ keyType: 'text' }))
     all.push([key, JSON.parse(values.at(-1) as string)])
@@ -180,19 +185,21 @@ async function readAll(bucket: AdapterBucket<string>): Promise<Record<string, An
 
 /** Implements `compareAndSet`. If a session has no generation in its metadata, its id serves as one. */
 async function replaceSession(
-  bucket: AdapterBucket<string>,
+  bucket: Bucket<string>,
   id: string,
   generation: string,
   session: Any,
-  idleMs: Millis,
-): Promise<void> {
+): Promise<boolean> {
   const text = JSON.stringify(session)
   const generationOf = (stored: string) => JSON.parse(stored).__fastifySessionMetadata?.generation ?? id
   const replace = (stored?: string) =>
     stored !== undefined && generationOf(stored) === generation ? text : undefined
   // A session whose cookie has expired is stored as expired, because a delete would skip the comparison.
-  const expiresAt = Math.max(expiryOf(session, idleMs), threadWall() - 1)
-  const { written } = await bucket.update(id, replace, { expiresAt })
+  const expiresAt = Math.max(expiryOf(session, idleMsOf(bucket)), threadWall() - 1)
+  return (await bucket.update(id, replace, { expiresAt })).written
+}
+
+function checkReplaced(written: boolean): void {
   if (!written) throw Object.assign(new Error('the session was destroyed or regenerated'), { code: 'ENOENT' })
 }
 
@@ -200,7 +207,7 @@ async function replaceSession(
  * Implements `touch`. It also stores the cookie, which holds the expiry, and which the request may change.
  */
 async function renewSession(
-  bucket: AdapterBucket<string>,
+  bucket: Bucket<string>,
   id: string,
   { cookie }: Any,
   expiresAt: Millis,
@@ -223,25 +230,24 @@ async function renewSession(
 export function sessionStore(of: BucketSource): SessionStore {
   checkPeerVersion('express-session')
   checkPeerVersion('@fastify/session')
-  const bucket = checkedBucket<string>(of, 'sessionStore')
-  const withIdleMs = <R>(use: (idleMs: Millis) => Promise<R>) =>
-    bucket.withTtl((ttl) => use(ttl || browserSessionMs))
-  const home = new SessionHome(bucket)
-  const destroy = (id: string) => home.change(id, () => bucket.delete(id))
-  const write = (id: string, session: Any, put: (expiresAt: Millis) => Promise<unknown>) =>
-    withIdleMs((idleMs) => {
-      const expiresAt = expiryOf(session, idleMs)
-      return expiresAt > threadWall() ? put(expiresAt) : destroy(id)
+  const sessions = checkedBucket<string>(of, 'sessionStore')
+  const home = new SessionHome(sessions)
+  const destroy = (bucket: Bucket<string>, id: string) => home.change(id, () => bucket.delete(id))
+  const write = (id: string, session: Any, put: (bucket: Bucket<string>, at: Millis) => Promise<unknown>) =>
+    sessions.write([id], (bucket) => {
+      const expiresAt = expiryOf(session, idleMsOf(bucket))
+      return expiresAt > threadWall() ? put(bucket, expiresAt) : destroy(bucket, id)
     })
+  const count = () => sessions.read({}, (bucket) => bucket.count())
   const methods: Omit<SessionStore, keyof EventEmitter> & ThisType<SessionStore> = {
     get: (id, callback) =>
       callBack(
-        withIdleMs((idleMs) => home.read(id, () => readSession(bucket, id, idleMs))),
+        sessions.read([id], (bucket) => home.read(id, () => readSession(bucket, id))),
         callback,
       ),
     set: (id, session, callback) =>
       callBack(
-        write(id, session, (expiresAt) => {
+        write(id, session, (bucket, expiresAt) => {
           const text = JSON.stringify(session)
           return home.write(id, () => bucket.put(id, text, { expiresAt }))
         }),
@@ -249,26 +255,26 @@ export function sessionStore(of: BucketSource): SessionStore {
       ),
     compareAndSet: (id, generation, session, callback) =>
       callBack(
-        withIdleMs((idleMs) =>
-          home.change(id, () => replaceSession(bucket, id, generation, session, idleMs)),
-        ),
+        sessions
+          .write([id], (bucket) => home.change(id, () => replaceSession(bucket, id, generation, session)))
+          .then(checkReplaced),
         callback,
       ),
     touch: (id, session, callback) =>
       callBack(
-        write(id, session, (expiresAt) =>
+        write(id, session, (bucket, expiresAt) =>
           home.change(id, (isCurrent) => renewSession(bucket, id, session, expiresAt, isCurrent)),
         ),
         callback,
       ),
     destroy: (id, callback) =>
       callBack(
-        withIdleMs(() => destroy(id)),
+        sessions.write([id], (bucket) => destroy(bucket, id)),
         callback,
       ),
-    all: (callback) => callBack(readAll(bucket), callback),
-    length: (callback) => callBack(bucket.count(), callback),
-    clear: (callback) => callBack(bucket.clear(), callback),
+    all: (callback) => callBack(sessions.read({}, readAll), callback),
+    length: (callback) => callBack(count(), callback),
+    clear: (callback) => callBack(sessions.clear(), callback),
     createSession(request, session) {
       request.session = new StoredSession(request, session)
       return request.session

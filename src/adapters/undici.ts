@@ -12,8 +12,9 @@ import { Writable } from 'node:stream'
 import type { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
-import type { AdapterBucket } from './awaited-bucket.js'
-import { type BucketSource, boundedKey, checkedBucket, expiryAfter, warnOnce } from './checked-bucket.js'
+import type { Bucket } from '../client/api/api.js'
+import { warnOnce } from './adapter-bucket.js'
+import { type BucketSource, boundedKey, checkedBucket, expiryAfter } from './checked-bucket.js'
 import { checkPeerVersion } from './peer-versions.js'
 
 export type { BucketSource }
@@ -66,15 +67,11 @@ interface Address {
   readonly expiresAt: Millis
 }
 
+/** The array is the format of an earlier version, which kept all variants of a URL in one value. */
+type StoredAddress = Address | readonly Variant[] | undefined
+
 /** The maximum number of header combinations per URL. Most URLs have one. */
 const variesMax = 16
-
-/** This thread's changes to a URL that the nodes have not yet acknowledged. */
-interface Unacknowledged {
-  readonly written: Set<Variant>
-  /** A deletion in flight. While it is set, everything in the bucket for this URL is outdated. */
-  removal: Promise<void> | undefined
-}
 
 /** Options for `undiciStore`. */
 export interface UndiciStoreOptions {
@@ -92,10 +89,22 @@ export interface UndiciStoreOptions {
  */
 export function undiciStore(of: BucketSource, options: UndiciStoreOptions = {}): UndiciStore {
   checkPeerVersion('undici')
-  const responses = new Responses(of)
+  const responses = checkedBucket(of, 'undiciStore')
   const bodyBytesMax = options?.bodyBytesMax ?? limits.httpBodyBytesMaxDefault
+  const write = (key: string, change: (bucket: Bucket<unknown>, key: string) => Promise<unknown>) =>
+    responses
+      .write([key], (bucket) => change(bucket, key).catch(unlessClosed))
+      .then(() => {}, warnAndContinue)
   return {
-    get: (request) => responses.find(request),
+    get(request) {
+      const key = keyOf(request)
+      try {
+        const found = responses.read([key], (bucket) => find(bucket, key, request))
+        return found instanceof Promise ? found.catch(warnAndContinue) : found
+      } catch (error) {
+        return warnAndContinue(error)
+      }
+    },
     createWriteStream(request, value) {
       const chunks: Buffer[] = []
       let bytes = 0
@@ -107,121 +116,83 @@ export function undiciStore(of: BucketSource, options: UndiciStoreOptions = {}):
           done()
         },
         final(done) {
-          void responses.write(request, { ...value, method: request.method, body: Buffer.concat(chunks) })
+          const variant = { ...value, method: request.method, body: Buffer.concat(chunks) }
+          void write(keyOf(request), (bucket, key) => store(bucket, key, variant))
           done()
         },
       })
     },
-    delete: (request) => responses.remove(request),
+    delete: (request) => write(keyOf(request), (bucket, key) => bucket.delete(key)),
   }
 }
 
-class Responses {
-  /** The array is the format of an earlier version, which kept all variants of a URL in one value. */
-  private readonly addresses: AdapterBucket<Address | readonly Variant[]>
-  private readonly variants: AdapterBucket<Variant>
-  private readonly unacknowledged = new Map<string, Unacknowledged>()
+/** Looks up a response, synchronously if it is in memory. */
+function find(
+  bucket: Bucket<unknown>,
+  key: string,
+  request: UndiciCacheKey,
+): CachedResponse | Promise<CachedResponse> {
+  return whenKnown(bucket.getSync(key) ?? bucket.get(key), ({ value }) =>
+    whenKnown(variantsOf(bucket as Bucket<Variant>, value as StoredAddress, request), newest),
+  )
+}
 
-  constructor(bucket: BucketSource) {
-    this.addresses = checkedBucket(bucket, 'undiciStore')
-    this.variants = checkedBucket(bucket, 'undiciStore')
-  }
+function variantsOf(
+  bucket: Bucket<Variant>,
+  address: StoredAddress,
+  request: UndiciCacheKey,
+): Found | Promise<Found> {
+  if (address === undefined) return []
+  if (!('id' in address)) return address.filter((variant) => isFor(variant, request))
+  const reads = address.varies.map((varies) => {
+    const key = variantKey(address, request.method, varies, request.headers)
+    return whenKnown(bucket.getSync(key) ?? bucket.get(key), ({ value }) => value)
+  })
+  const isKnown = (read: Found[0] | Promise<Found[0]>): read is Found[0] => !(read instanceof Promise)
+  return reads.every(isKnown) ? reads : Promise.all(reads)
+}
 
-  /** Looks up a response, synchronously if it is in memory. */
-  find(request: UndiciCacheKey): CachedResponse | Promise<CachedResponse> {
-    const key = keyOf(request)
-    const own = this.unacknowledged.get(key)
-    const written = own && [...own.written].reverse().filter((variant) => isFor(variant, request))
-    if (own?.removal !== undefined || written?.some(isUnexpired)) return newest(written ?? [])
-    try {
-      const address = this.addresses.getSync(key) ?? this.addresses.get(key)
-      const found = whenKnown(address, ({ value }) => whenKnown(this.variantsOf(value, request), newest))
-      return found instanceof Promise ? found.catch(warnAndContinue) : found
-    } catch (error) {
-      return warnAndContinue(error)
+async function store(bucket: Bucket<unknown>, key: string, variant: Variant): Promise<void> {
+  const { method, vary = {} } = variant
+  const varies = Object.keys(vary).sort().join()
+  const address = await addressFor(bucket as Bucket<StoredAddress>, key, varies, variant)
+  if (address === undefined) return
+  const expiresAt = expiryAfter(timeLeft(variant))
+  await bucket.put(variantKey(address, method, varies, vary), variant, { expiresAt })
+}
+
+/**
+ * Returns the URL's record, updated so that it lists these header names and outlives the variant. Returns
+ * undefined if the variant has already expired.
+ */
+async function addressFor(
+  bucket: Bucket<StoredAddress>,
+  key: string,
+  varies: string,
+  variant: Variant,
+): Promise<Address | undefined> {
+  const lifetimeMs = timeLeft(variant)
+  if (lifetimeMs <= 0) return undefined
+  const until = expiryAfter(lifetimeMs)
+  // Expire later than necessary, so that few responses have to update the record.
+  const expiresAt = expiryAfter(2 * lifetimeMs)
+  const change = (stored: StoredAddress) => {
+    const known = stored !== undefined && 'id' in stored ? stored : undefined
+    const others = known?.varies ?? []
+    if (known !== undefined && others.includes(varies) && known.expiresAt >= until) return undefined
+    return {
+      id: known?.id ?? randomUUID(),
+      varies: [varies, ...others.filter((other) => other !== varies)].slice(0, variesMax),
+      expiresAt: Math.max(expiresAt, known?.expiresAt ?? 0),
     }
   }
+  const { value } = await bucket.update(key, change, { expiresAt })
+  return value as Address
+}
 
-  private variantsOf(
-    address: Address | readonly Variant[] | undefined,
-    request: UndiciCacheKey,
-  ): Found | Promise<Found> {
-    if (address === undefined) return []
-    if (!('id' in address)) return address.filter((variant) => isFor(variant, request))
-    const reads = address.varies.map((varies) => {
-      const key = variantKey(address, request.method, varies, request.headers)
-      return whenKnown(this.variants.getSync(key) ?? this.variants.get(key), ({ value }) => value)
-    })
-    const isKnown = (read: Found[0] | Promise<Found[0]>): read is Found[0] => !(read instanceof Promise)
-    return reads.every(isKnown) ? reads : Promise.all(reads)
-  }
-
-  async write(request: UndiciCacheKey, variant: Variant): Promise<void> {
-    const key = keyOf(request)
-    const own = this.ownOf(key)
-    own.written.add(variant)
-    try {
-      await own.removal
-      const { method, vary = {} } = variant
-      const varies = Object.keys(vary).sort().join()
-      const address = await this.addressFor(key, varies, variant)
-      // The variant may have been removed or have expired in the meantime.
-      if (address === undefined || !own.written.has(variant)) return
-      const expiresAt = expiryAfter(timeLeft(variant))
-      await this.variants.put(variantKey(address, method, varies, vary), variant, { expiresAt })
-    } catch (error) {
-      // It is normal for the cluster to close right after the last responses, so that needs no warning.
-      if ((error as Partial<RingspunError>).code !== 'closed') warnAndContinue(error)
-    } finally {
-      own.written.delete(variant)
-      this.forget(key, own)
-    }
-  }
-
-  /**
-   * Returns the URL's record, updated so that it lists these header names and outlives the variant. Returns
-   * undefined if the variant has already expired.
-   */
-  private async addressFor(key: string, varies: string, variant: Variant): Promise<Address | undefined> {
-    const lifetimeMs = timeLeft(variant)
-    if (lifetimeMs <= 0) return undefined
-    const until = expiryAfter(lifetimeMs)
-    // Expire later than necessary, so that few responses have to update the record.
-    const expiresAt = expiryAfter(2 * lifetimeMs)
-    const change = (stored: Address | readonly Variant[] | undefined) => {
-      const known = stored !== undefined && 'id' in stored ? stored : undefined
-      const others = known?.varies ?? []
-      if (known !== undefined && others.includes(varies) && known.expiresAt >= until) return undefined
-      return {
-        id: known?.id ?? randomUUID(),
-        varies: [varies, ...others.filter((other) => other !== varies)].slice(0, variesMax),
-        expiresAt: Math.max(expiresAt, known?.expiresAt ?? 0),
-      }
-    }
-    const { value } = await this.addresses.update(key, change, { expiresAt })
-    return value as Address
-  }
-
-  async remove(request: UndiciCacheKey): Promise<void> {
-    const key = keyOf(request)
-    const own = this.ownOf(key)
-    own.written.clear()
-    const removal = this.addresses.delete(key).then(() => {}, warnAndContinue)
-    own.removal = removal
-    await removal
-    if (own.removal === removal) own.removal = undefined
-    this.forget(key, own)
-  }
-
-  private ownOf(key: string): Unacknowledged {
-    const own = this.unacknowledged.get(key) ?? { written: new Set(), removal: undefined }
-    this.unacknowledged.set(key, own)
-    return own
-  }
-
-  private forget(key: string, { written, removal }: Unacknowledged): void {
-    if (written.size === 0 && removal === undefined) this.unacknowledged.delete(key)
-  }
+/** It is normal for the cluster to close right after the last responses, so that needs no warning. */
+function unlessClosed(error: Partial<RingspunError>): void {
+  if (error.code !== 'closed') throw error
 }
 
 function warnAndContinue(error: unknown): undefined {

@@ -40,7 +40,7 @@ export function unstorageDriver(of: BucketSource): UnstorageDriver {
   const bucket = checkedBucket<string | object>(of, 'unstorageDriver')
   const get = async (key: string) => (await bucket.get(key)).value ?? null
   const set = async (key: string, value: string | object, options?: SetOptions) => {
-    await bucket.put(key, value, expiryOf(options))
+    await bucket.write([key], (opened) => opened.put(key, value, expiryOf(options)))
   }
   return {
     name: 'ringspun',
@@ -58,20 +58,18 @@ export function unstorageDriver(of: BucketSource): UnstorageDriver {
     },
     getKeys: async (base) => {
       const keys: string[] = []
-      for await (const key of bucket.keys({ ...under(base), keyType: 'text' })) keys.push(key)
+      // unstorage ends a base with a colon, and passes none to mean all keys.
+      const prefix = base ?? ''
+      const listed = await bucket.read({ prefix }, (opened) => opened.keys({ prefix, keyType: 'text' }))
+      for await (const key of listed) keys.push(key)
       return keys
     },
     clear: async (base) => {
-      await bucket.clear(under(base))
+      await bucket.clear(base ?? '')
     },
   }
 }
 
 function expiryOf(options: SetOptions | undefined): PutOptions {
   return options?.ttl ? { ttl: options.ttl * 1000 } : {}
-}
-
-/** Converts a base to a key prefix. unstorage ends a base with a colon, and passes none to mean all keys. */
-function under(base: string | undefined): { readonly prefix?: string } {
-  return base ? { prefix: base } : {}
 }

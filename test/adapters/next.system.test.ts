@@ -1,6 +1,7 @@
 // Tests the contract of the Next.js cache handlers. scripts/package/check-next.mjs runs a real application.
 
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest'
+import { checkedBucket } from '../../dist/adapters/checked-bucket.js'
 import { nextCacheHandler, nextIncrementalCacheHandler } from '../../dist/adapters/next.js'
 import { nextTime, RevalidatedTags } from '../../dist/adapters/revalidated-tags.js'
 import { Cluster } from '../../dist/index.js'
@@ -78,7 +79,7 @@ test('an expired entry stays expired, whichever thread revalidates its tag after
 })
 
 test("an entry expires at its tag's deadline, but an entry created later does not", async () => {
-  const tags = new RevalidatedTags(newBucket() as never)
+  const tags = new RevalidatedTags(checkedBucket(newBucket(), 'test'))
   const old = nextTime()
   await tags.revalidate(['tag'], { expire: 600 })
   const later = nextTime()
@@ -97,7 +98,7 @@ test('tag timestamps that an earlier version stored still apply', async () => {
   const old = nextTime()
   await bucket.put('tag:gone', { expired: nextTime(), stale: 0 })
   await bucket.put('tag:old', { expired: nextTime() + 60_000, stale: nextTime() })
-  const tags = new RevalidatedTags(bucket as never)
+  const tags = new RevalidatedTags(checkedBucket(bucket, 'test'))
   expect(await tags.stateOf(['gone'], old)).toBe('expired')
   expect(await tags.stateOf(['old'], old)).toBe('stale')
   expect(await tags.stateOf(['gone', 'old'], nextTime())).toBe('fresh')
@@ -196,7 +197,7 @@ test('routes and fetched data round-trip until a tag is revalidated', async () =
 
 test('when too many tags are revalidated, old entries count as expired', async () => {
   const bucket = newBucket()
-  const tags = new RevalidatedTags(bucket as never, 2)
+  const tags = new RevalidatedTags(checkedBucket(bucket, 'test'), 2)
   const old = nextTime()
   for (const tag of ['a', 'b']) await tags.revalidate([tag])
   expect(await tags.stateOf(['other'], old)).toBe('fresh')

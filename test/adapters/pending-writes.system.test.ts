@@ -1,0 +1,147 @@
+// An adapter's read sees the thread's earlier writes, awaited or not, and a refused write is never silent.
+
+import { promisify } from 'node:util'
+import Keyv from 'keyv'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { bentocacheDriver } from '../../dist/adapters/bentocache.js'
+import { keyvStore } from '../../dist/adapters/keyv.js'
+import { nextIncrementalCacheHandler } from '../../dist/adapters/next.js'
+import { PendingWrites } from '../../dist/adapters/pending-writes.js'
+import { expressRateLimitStore } from '../../dist/adapters/rate-limit.js'
+import { sessionStore } from '../../dist/adapters/session.js'
+import { undiciStore } from '../../dist/adapters/undici.js'
+import { unstorageDriver } from '../../dist/adapters/unstorage.js'
+import { openShared, openSmall } from '../client/helpers.js'
+import { all } from '../runtime/threads/cluster-helpers.js'
+import { seededRandom, randomBelow } from '../../dist/base/random.js'
+import { folderOfFile } from '../support/end-of-file.js'
+import { seeds } from '../support/runs.js'
+
+const options = { conflicts: 'last-write-wins', threads: 1 } as const
+const cluster = await openShared(options)
+const tooLarge = 'x'.repeat(1_100_000)
+
+test.each(seeds(1, 20))('unawaited writes and clears match a sequential model: seed %i', async (seed) => {
+  const random = seededRandom(seed)
+  const pick = <T>(choices: readonly T[]) => choices[randomBelow(random, choices.length)] as T
+  const name = `model-${seed}`
+  const keyv = keyvStore(cluster.bucket(name))
+  const storage = unstorageDriver(cluster.bucket(name, { codec: 'auto' }))
+  const keys = ['a:1', 'a:2', 'b:1', 'b:2']
+  const model = new Map<string, string>()
+  const writes = [
+    (key: string, value: string) => model.set(key, value) && storage.setItem(key, value),
+    (key: string, value: string) => {
+      const entries = [key, pick(keys)].map((each) => ({ key: each, value }))
+      for (const entry of entries) model.set(entry.key, value)
+      return keyv.setMany(entries)
+    },
+    (key: string) => {
+      model.delete(key)
+      return pick([true, false]) ? keyv.delete(key) : keyv.deleteMany([key])
+    },
+    () => {
+      const prefix = pick(['', 'a:', 'b:'])
+      for (const key of keys) if (key.startsWith(prefix)) model.delete(key)
+      return storage.clear(prefix)
+    },
+  ]
+  for (let round = 0; round < 10; round++) {
+    const written = Array.from({ length: 6 }, (_, at) => pick(writes)(pick(keys), `${round}.${at}`))
+    const [each, many, listed, entries] = await Promise.all([
+      Promise.all(keys.map(keyv.get)),
+      keyv.getMany(keys),
+      storage.getKeys('a:'),
+      all(keyv.iterator()),
+      ...written,
+    ])
+    expect(each).toEqual(keys.map((key) => model.get(key)))
+    expect(many).toEqual(each)
+    expect(listed.sort()).toEqual(keys.filter((key) => key.startsWith('a:') && model.has(key)))
+    expect(new Map(entries)).toEqual(model)
+  }
+})
+
+test('sessions, rate limits and the caches see unawaited writes, even while the bucket opens', async () => {
+  const opening = (name: string) => Promise.resolve(cluster.bucket(name))
+  const sessions = sessionStore(opening('sessions'))
+  sessions.set('id', { cookie: {}, user: 'ann' })
+  expect(await promisify(sessions.get)('id')).toMatchObject({ user: 'ann' })
+  sessions.destroy('id')
+  expect(await promisify(sessions.length)()).toBe(0)
+
+  const limits = expressRateLimitStore(opening('limits'))
+  void limits.increment('k')
+  expect(await limits.get('k')).toMatchObject({ totalHits: 1 })
+  void limits.resetAll()
+  expect(await limits.increment('k')).toMatchObject({ totalHits: 1 })
+
+  const bento = bentocacheDriver(opening('bento')).factory({})
+  void bento.set('k', 'v')
+  expect(await bento.get('k')).toBe('v')
+
+  const Handler = nextIncrementalCacheHandler(opening('next'))
+  void new Handler().set('/', { html: 'page' }, {})
+  expect(await new Handler().get('/', {})).toMatchObject({ value: { html: 'page' } })
+
+  const http = undiciStore(opening('http'))
+  const request = { origin: 'http://shop.test', method: 'GET', path: '/' }
+  const times = { cachedAt: Date.now(), staleAt: Date.now(), deleteAt: Date.now() + 600_000 }
+  const response = { statusCode: 200, statusMessage: 'OK', headers: {}, ...times }
+  const store = () => new Promise<void>((done) => http.createWriteStream(request, response)?.end('body', done))
+  void http.delete(request)
+  await store()
+  expect(await http.get(request)).toMatchObject({ statusCode: 200 })
+  await store()
+  void http.delete(request)
+  expect(await http.get(request)).toBeUndefined()
+})
+
+test('a read waits for no other key or prefix, but for a write that precedes a failed one', async () => {
+  const pending = PendingWrites.of({ name: 'bucket' })
+  const hung = () => new Promise(() => {})
+  void pending.write(['a:1'], hung)
+  void pending.clear('b:', hung)
+  await expect(pending.write(['a:1'], () => Promise.reject(new Error('refused')))).rejects.toThrow('refused')
+  await new Promise(setImmediate)
+  const scopes = [['a:2'], { prefix: 'c:' }, ['a:1'], ['b:1'], {}]
+  expect(scopes.filter((scope) => pending.read(scope, () => true) === true)).toEqual(scopes.slice(0, 2))
+})
+
+test('a graceful shutdown completes a read that waits for a write', async () => {
+  const own = await openSmall(options)
+  const store = keyvStore(own.bucket('closing'))
+  const [, value] = await Promise.all([store.set('k', 'v'), store.get('k'), own.close()])
+  expect(value).toBe('v')
+})
+
+test('a refused write warns once, and removes the old value only from a memory-only bucket', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  const onDisk = await openSmall({ ...options, dir: folderOfFile('ringspun-adapters-') })
+  for (const durability of ['memory', 'os'] as const) {
+    const bucket = onDisk.bucket(durability, { durability })
+    const left = durability === 'memory' ? undefined : 'old'
+    const keyv = new Keyv({ store: keyvStore(bucket) })
+    const bento = bentocacheDriver(bucket).factory({})
+    await Promise.all([keyv.set('one', 'old'), keyv.set('many', 'old'), bento.set('k', 'old')])
+    expect(await keyv.set('one', tooLarge)).toBe(false)
+    expect(await keyv.setMany([{ key: 'many', value: tooLarge }])).toEqual([false])
+    await expect(bento.set('k', tooLarge)).rejects.toMatchObject({ code: 'value-too-large' })
+    expect([...(await keyv.getMany(['one', 'many'])), await bento.get('k')]).toEqual([left, left, left])
+    await Promise.all([keyv.set('one', tooLarge), keyv.set('one', 'later')])
+    expect(await keyv.get('one')).toBe('later')
+    await new Promise((done) => sessionStore(bucket).set('id', { tooLarge }, done))
+  }
+  const adapters = warn.mock.calls.map(([text]) => /^(\w+) could not write.*valueBytesMax/.exec(`${text}`)?.[1])
+  expect(adapters).toEqual(['keyvStore', 'bentocacheDriver', 'sessionStore'])
+})
+
+test('Keyv accepts a ttl that is a string, and a negative ttl expires the key', async () => {
+  const bucket = cluster.bucket('ttl')
+  const keyv = new Keyv({ store: keyvStore(bucket) })
+  await keyv.set('k', 'v', '600000' as never)
+  expect((await bucket.get('keyv::keyv:k')).expiresAt).toBeCloseTo(Date.now() + 600_000, -6)
+  expect(await keyv.set('k', 'v', -1)).toBe(true)
+  expect(await bucket.has('keyv::keyv:k')).toBe(false)
+})
