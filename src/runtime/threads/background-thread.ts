@@ -9,6 +9,7 @@ import { createRequire } from 'node:module'
 import { MessageChannel } from 'node:worker_threads'
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
 import { findProgram } from '../../base/installation/installation.js'
+import { destroyPool } from './destroy-pool.js'
 import type { MessagePort } from './rendezvous.js'
 import { threadFlags } from './thread-flags.js'
 
@@ -70,8 +71,8 @@ export async function* receiveChunks<R>(
   } finally {
     port.close()
     running.then(
-      () => pool.destroy(),
-      () => pool.destroy(),
+      () => destroyPool(pool),
+      () => destroyPool(pool),
     )
   }
 }

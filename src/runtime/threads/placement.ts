@@ -9,6 +9,7 @@ import type { MessagePort } from 'node:worker_threads'
 import type { Millis, NodeId } from '../../base/units.js'
 import { clearTimeout, setTimeout } from './clock.js'
 import type { ErrorWire } from './control.js'
+import { destroyPool } from './destroy-pool.js'
 import { createNativeGate, NativeGate } from './native-gate.js'
 import type { NodeTask } from './node-task.js'
 import { live } from './node-thread.js'
@@ -62,7 +63,7 @@ class GatedThread {
 
   private async terminate(): Promise<void> {
     await Promise.race([this.gate.shut(), this.exited])
-    await this.thread.pool.destroy()
+    await destroyPool(this.thread.pool)
     await this.exited
   }
 }
