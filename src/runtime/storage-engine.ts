@@ -4,6 +4,7 @@
 
 import { lostCopy } from '../actors/actor.js'
 import type { Partitions } from '../actors/storage.js'
+import { latin1Slice } from '../base/bytes.js'
 import type { Key, Millis, NodeId, Partition } from '../base/units.js'
 import { singleAddress, supervisorThread } from '../core/protocol/address.js'
 import type { Envelope } from '../core/protocol/envelope.js'
@@ -37,6 +38,7 @@ import type { NodeStorage, StoragePorts } from './ports.js'
 import { TurnPrefetch } from './prefetch.js'
 import type { Router } from './router.js'
 import { ChangeLog } from './watch/change-log.js'
+import { StoredExpiries } from './watch/stored-expiries.js'
 
 /** A node's background task, which does a little work after each turn. */
 export interface Task {
@@ -80,6 +82,7 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
     rowCensus,
     indexes,
     parts.indexBuilder,
+    parts.expiries,
     new IndexMemory(ports, storage, { indexes, journal, reader }),
     new BufferCompaction(storage.memory),
   ]
@@ -131,10 +134,13 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
   const saved = storage.keyStats ?? storage.rowStats
   const keyStats: KeyStats = new KeyStats(memory, trees.partitions, ports.wall(), saved, {
     vanished: (entry) => indexes.evicted(entry),
-    expired: (entry) => {
-      if (changes.isWatched) changes.expired(entry)
+    leftInStore: (partition, ends) => expiries.note(partition, ends),
+    expired: ({ bytes, hash, keyAt, valueAt, end }) => {
+      if (changes.hasEvents)
+        expiries.expired(latin1Slice(bytes, keyAt, valueAt) as Key, hash, bytes.subarray(valueAt, end))
     },
   })
+  const expiries = new StoredExpiries(ports, storage, { ...node, changes, keyStats, journal, hashOf })
   const walks = new Walks(ports, storage, journal, hashOf, deliver, admission, keyStats)
   const indexes = new Indexes(ports, storage, journal, keyStats)
   const storedKeys = new StoredKeys(ports, storage, journal, hashOf)
@@ -160,6 +166,7 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
     journal,
     admission,
     changes,
+    expiries,
     keyStats,
     walks,
     indexes,

@@ -11,9 +11,9 @@ import { expressRateLimitStore } from '../../dist/adapters/rate-limit.js'
 import { sessionStore } from '../../dist/adapters/session.js'
 import { undiciStore } from '../../dist/adapters/undici.js'
 import { unstorageDriver } from '../../dist/adapters/unstorage.js'
+import { randomBelow, seededRandom } from '../../dist/base/random.js'
 import { openShared, openSmall } from '../client/helpers.js'
 import { all } from '../runtime/threads/cluster-helpers.js'
-import { seededRandom, randomBelow } from '../../dist/base/random.js'
 import { folderOfFile } from '../support/end-of-file.js'
 import { seeds } from '../support/runs.js'
 
@@ -88,7 +88,8 @@ test('sessions, rate limits and the caches see unawaited writes, even while the 
   const request = { origin: 'http://shop.test', method: 'GET', path: '/' }
   const times = { cachedAt: Date.now(), staleAt: Date.now(), deleteAt: Date.now() + 600_000 }
   const response = { statusCode: 200, statusMessage: 'OK', headers: {}, ...times }
-  const store = () => new Promise<void>((done) => http.createWriteStream(request, response)?.end('body', done))
+  const store = () =>
+    new Promise<void>((done) => http.createWriteStream(request, response)?.end('body', done))
   void http.delete(request)
   await store()
   expect(await http.get(request)).toMatchObject({ statusCode: 200 })
@@ -133,7 +134,9 @@ test('a refused write warns once, and removes the old value only from a memory-o
     expect(await keyv.get('one')).toBe('later')
     await new Promise((done) => sessionStore(bucket).set('id', { tooLarge }, done))
   }
-  const adapters = warn.mock.calls.map(([text]) => /^(\w+) could not write.*valueBytesMax/.exec(`${text}`)?.[1])
+  const adapters = warn.mock.calls.map(
+    ([text]) => /^(\w+) could not write.*valueBytesMax/.exec(`${text}`)?.[1],
+  )
   expect(adapters).toEqual(['keyvStore', 'bentocacheDriver', 'sessionStore'])
 })
 

@@ -102,7 +102,11 @@ export class DeadObjects {
 }
 
 /** The keys of one page, and the entry after which the next page starts, if there is one. */
-function dueKeys({ diedBy, known }: DeadRowsRequest, entries: readonly Row[]) {
+export function dueKeys(
+  { diedBy, known }: Pick<DeadRowsRequest, 'diedBy' | 'known'>,
+  entries: readonly Row[],
+  pageRows: number = limits.walkRowsMax,
+): { keys: Key[]; next: string | undefined } {
   const keys: Key[] = []
   let bytes = 0
   for (const { row, value } of entries) {
@@ -113,5 +117,5 @@ function dueKeys({ diedBy, known }: DeadRowsRequest, entries: readonly Row[]) {
     bytes += decodeSize(value)
     if (bytes >= limits.walkBytesMax) return { keys, next: row }
   }
-  return { keys, next: entries.length < limits.walkRowsMax ? undefined : entries.at(-1)?.row }
+  return { keys, next: entries.length < pageRows ? undefined : entries.at(-1)?.row }
 }

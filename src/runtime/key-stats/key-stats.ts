@@ -51,6 +51,8 @@ export interface RemovalListener {
   expired(entry: EntryPlace): void
   /** Called for each object that has left memory and is not in the store. */
   vanished(entry: EntryPlace): void
+  /** Called for each object that has left memory, and will expire in the store at `ends`. */
+  leftInStore(partition: Partition, ends: Millis): void
 }
 
 export class KeyStats {
@@ -183,6 +185,8 @@ export class KeyStats {
     }
     const bucket = startsWith(key, last.prefix) ? last : this.bucketOf(key.slice(0, key.indexOf('\0') + 1))
     const stats = bucket.at(partition)
+    // The wheel may be missing the earlier expiry of an object that came from the store.
+    if (ends !== never && was > asOf && was < ends && was >= stats.knownUntil) this.noteExpiry(hash, ends)
     if (before !== undefined) {
       stats.change(-1, was, asOf, old)
       bucket.objects--
@@ -209,8 +213,9 @@ export class KeyStats {
     if (bytes[keyAt] === hintByte) return
     const ends = endOf(bytes, valueAt, end, gone)
     if (hasRow) {
-      if (ends !== never && ends > this.asOf) this.statsOf(entry).limit(ends)
-      return
+      if (ends === never || ends <= this.asOf) return
+      this.statsOf(entry).limit(ends)
+      return this.listener.leftInStore(this.partitionOf(hash), ends)
     }
     this.listener.vanished(entry)
     const partition = this.partitionOf(hash)

@@ -5,7 +5,7 @@
 // Invariant: a client either receives every change in the order of this node's writes, or is notified that
 // some were lost.
 
-import { latin1Slice, Writer } from '../../base/bytes.js'
+import { Writer } from '../../base/bytes.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Key, Millis, NodeId } from '../../base/units.js'
 import { type Signature, signAt } from '../../core/merkle/signature.js'
@@ -15,7 +15,6 @@ import type { Changes, Follow } from '../../core/protocol/watch.js'
 import { latestTimestamp, modeOf } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { timestampMillis } from '../../core/versions/timestamp.js'
-import type { EntryPlace } from '../../storage/buffer/live-entries.js'
 
 /** The expiry time of an object without a value. Passing it to `endOf` makes tombstones count as expired. */
 const gone: Millis = Number.NEGATIVE_INFINITY
@@ -50,6 +49,8 @@ interface Matches {
 const noMatches: Matches = { events: [], copies: [] }
 
 export class ChangeLog {
+  /** True if a client watches any bucket for events, and not just for `copies`. */
+  hasEvents = false
   private readonly watchers = new Map<NodeId, Watcher>()
   /** The internal prefix of the last key, and the clients that watch its bucket. */
   private lastPrefix = '\0'
@@ -77,6 +78,11 @@ export class ChangeLog {
       this.watchers.set(client, { client, watched, onlyCopies, dueAt: 0, writer, areSomeLost: false })
     }
     this.lastPrefix = '\0'
+    this.hasEvents = [...this.watchers.values()].some((watcher) => !watcher.onlyCopies)
+  }
+
+  hasEventsFor(key: Key): boolean {
+    return this.matchesOf(key).events.some((match) => this.isWanted(match, key))
   }
 
   forget(client: NodeId): void {
@@ -108,12 +114,10 @@ export class ChangeLog {
     })
   }
 
-  /** Records that the last value of an object in memory has expired. */
-  expired({ bytes, hash, keyAt, valueAt, end }: EntryPlace): void {
-    const key = latin1Slice(bytes, keyAt, valueAt) as Key
+  /** Records that the last value of an object has expired. */
+  expired(key: Key, hash: number, object: Uint8Array): void {
     const { events } = this.matchesOf(key)
     if (events.length === 0) return
-    const object = bytes.subarray(valueAt, end)
     signAt(object, 0, object.length, hash, this.signature)
     this.note(events, {
       kind: 'expire',

@@ -23,7 +23,7 @@ interface PutOptions {
   readonly volatile?: boolean
 }
 
-const ignored = { expired() {}, vanished() {} }
+const ignored = { expired() {}, vanished() {}, leftInStore() {} }
 
 function bench(memoryBytes?: number) {
   const driven = handDriven({ memoryBytes, lifetimes: { wall: () => driven.clock.wall, endOf } })
