@@ -2,6 +2,7 @@
 // directory, adds the files from docs/guides/adapters.md verbatim along with a few routes, builds the
 // application, and drives its server on loopback. This takes a few minutes, mostly to install and build.
 // `node scripts/package/check-next.mjs 15` uses the newest release of that major version.
+// With `--compare`, the site of next-site.mjs also runs on the built-in cache, whose failures do not count.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -10,9 +11,10 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { driveSite, siteFiles } from './next-site.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const [line = '16'] = process.argv.slice(2)
+const [line = '16'] = process.argv.slice(2).filter((argument) => argument !== '--compare')
 const home = mkdtempSync(join(tmpdir(), 'ringspun-next-'))
 const say = (text) => process.stdout.write(`${text}\n`)
 let origin
@@ -68,14 +70,14 @@ const files = {
 
 const manual = readFileSync(join(root, 'docs/guides/adapters.md'), 'utf8')
 
-function writeFiles() {
+function writeFiles(application) {
   const shown = [...manual.matchAll(/^```mjs\n\/\/ (\S+)\n([\s\S]+?)^```$/gm)].map(([, name, text]) => [
     name,
     text,
   ])
   if (shown.length !== 4)
     throw new Error(`docs/guides/adapters.md shows ${shown.length} files for Next.js, not 4`)
-  for (const [name, text] of [...Object.entries(files), ...shown]) {
+  for (const [name, text] of [...Object.entries(application), ...shown]) {
     mkdirSync(dirname(join(home, name)), { recursive: true })
     writeFileSync(join(home, name), isNewest ? text : olderConfiguration(text))
   }
@@ -97,7 +99,7 @@ async function answer(request, response) {
     answers.asked()
     await answers.held
   }
-  response.end(request.url === '/long' && answers.isLong ? `${time} ${'long '.repeat(300_000)}` : time)
+  response.end(request.url === '/long' && answers.isLong ? `${time} ${'long '.repeat(1_800_000)}` : time)
 }
 
 /** Runs a command without blocking, because pages fetch from this process's origin while they are built. */
@@ -237,11 +239,29 @@ async function rebuild(urls, { get }) {
   await once(server, 'close')
 }
 
+/** Replaces the application with the ordinary site. `configure` edits the guide's next.config.mjs. */
+async function checkSite(title, configure, report) {
+  say(`  ${title}:`)
+  rmSync(join(home, 'app'), { recursive: true })
+  writeFiles(siteFiles)
+  const config = join(home, 'next.config.mjs')
+  writeFileSync(config, configure(readFileSync(config, 'utf8')))
+  await run(process.execPath, [next, 'build'])
+  let running
+  const stop = () => running?.server.kill() && once(running.server, 'close')
+  const restart = async () => {
+    await stop()
+    running = await start()
+    return running.url
+  }
+  await driveSite(restart, report).finally(stop)
+}
+
 try {
   origin = createServer(answer)
   await once(origin.listen(0, '127.0.0.1'), 'listening')
   await run('npm', ['pack', '--ignore-scripts', '--pack-destination', home], root)
-  writeFiles()
+  writeFiles(files)
   const packed = readdirSync(home).find((name) => name.endsWith('.tgz'))
   const packages = [`next@${line}`, 'react@19', 'react-dom@19', join(home, packed)]
   await run('npm', ['install', '--no-audit', '--no-fund', ...packages])
@@ -259,6 +279,12 @@ try {
       for (const { server } of running) server.kill()
       await Promise.all(running.map(({ server }) => once(server, 'close')))
     }
+  }
+  // Cache Components allow neither `dynamicParams` nor edge routes.
+  await checkSite('an ordinary site', (text) => text.replace('  cacheComponents: true,\n', ''), check)
+  if (process.argv.includes('--compare')) {
+    const report = (name, isTrue) => say(`  ${isTrue ? 'yes  ' : 'no   '} ${name}`)
+    await checkSite('the same site with the built-in cache', () => 'export default {}', report)
   }
 } finally {
   origin?.close()

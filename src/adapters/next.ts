@@ -3,8 +3,9 @@
 
 import type { Millis } from '../base/units.js'
 import type { Bucket } from '../client/api/api.js'
-import { warnOnce } from './adapter-bucket.js'
+import { type AdapterBucket, warnOnce } from './adapter-bucket.js'
 import { type BucketSource, boundedKey, checkedBucket, lifetime } from './checked-bucket.js'
+import { NextBuild } from './next-build.js'
 import { checkPeerVersion } from './peer-versions.js'
 import { nextTime, RevalidatedTags } from './revalidated-tags.js'
 
@@ -84,6 +85,9 @@ export function nextCacheHandler(of: BucketSource): NextCacheHandler {
 // biome-ignore lint/suspicious/noExplicitAny: Next.js does not export the types of these values.
 type Any = any
 
+/** How long the bucket keeps a built route, so that the routes of earlier builds do not accumulate. */
+const builtMs: Millis = 86_400_000
+
 /** The handler that Next.js instantiates for each request. */
 export interface NextIncrementalCacheHandler {
   get(key: string, context: Any): Promise<Any>
@@ -104,57 +108,55 @@ export function nextIncrementalCacheHandler(
   checkPeerVersion('next')
   const bucket = checkedBucket<Any>(of, 'nextIncrementalCacheHandler')
   const revalidated = new RevalidatedTags(checkedBucket(of, 'nextIncrementalCacheHandler'))
-  const read = async (storedKey: string, key: string, context: Any) => {
-    const { value: entry } = await bucket.get(storedKey)
-    if (entry === undefined) return null
-    const { tags = [], softTags = [] } = context
-    const all = [...tags, ...softTags, ...entry.tags]
-    const state = await revalidated.stateOf(all, entry.begunAt ?? entry.lastModified)
-    if (state === 'expired') return null
-    const { segmentData } = entry.value ?? {}
-    const found = segmentData
-      ? { ...entry, value: { ...entry.value, segmentData: new Map(segmentData) } }
-      : entry
-    return state === 'stale' ? asStale(found, key, context) : found
-  }
+  const builds = new Map<string | undefined, NextBuild>()
   return class {
-    private readonly build: string
+    private readonly build: NextBuild
     private readonly createdAt = nextTime()
     /** When this request first asked for each entry. Entries it generates reflect no later revalidation. */
     private readonly requestedAt = new Map<string, Millis>()
 
-    constructor({ fs, serverDistDir }: Any = {}) {
-      this.build = serverDistDir === undefined ? '' : buildOf(fs, serverDistDir)
+    constructor({ fs, serverDistDir, flushToDisk }: Any = {}) {
+      this.build = builds.get(serverDistDir) ?? new NextBuild({ fs, serverDistDir, flushToDisk })
+      builds.set(serverDistDir, this.build)
     }
 
     async get(key: string, context: Any) {
       const storedKey = this.keyOf(key, context.kind === 'FETCH')
       if (!this.requestedAt.has(storedKey)) this.requestedAt.set(storedKey, nextTime())
-      try {
-        return await read(storedKey, key, context)
-      } catch (error) {
-        warnOnce('nextIncrementalCacheHandler', error)
-        return null
-      }
+      return (await this.read(storedKey, key, context).catch(warnAndMiss)) ?? null
     }
 
-    async set(key: string, data: Any, { tags = [], cacheControl, fetchCache }: Any) {
+    private async read(storedKey: string, key: string, context: Any) {
+      const { build } = this
+      const stored = await bucket.get(storedKey).catch(warnAndMiss)
+      // If the bucket has failed, the files alone serve a prerendered route.
+      const entry = stored?.value ?? (await readPrerendered(build, key, context, stored && bucket))
+      if (entry === undefined) return null
+      const tags = [...(context.tags ?? []), ...(context.softTags ?? []), ...entry.tags]
+      const begunAt = entry.begunAt ?? entry.lastModified
+      const state = stored === undefined ? 'fresh' : await revalidated.stateOf(tags, begunAt)
+      const found = { ...entry, value: withSegments(entry.value, (segments) => new Map(segments)) }
+      if (state === 'stale') return asStale(found, key, context)
+      const isExpired =
+        state === 'expired' ||
+        (entry !== stored?.value && tags.some((tag) => build.isRevalidated(tag, begunAt)))
+      if (!isExpired) return found
+      // Next.js 15 responds to a miss of such a route with 404, and never regenerates it.
+      return build.hasFixedParams(key) ? { ...found, lastModified: -1 } : null
+    }
+
+    async set(key: string, value: Any, { tags, cacheControl, fetchCache }: Any) {
       const storedKey = this.keyOf(key, fetchCache === true)
-      const header = data?.headers?.['x-next-cache-tags']
-      const entry = {
-        lastModified: nextTime(),
-        begunAt: this.requestedAt.get(storedKey) ?? this.createdAt,
-        cacheControl,
-        tags: [...tags, ...(data?.tags ?? []), ...(typeof header === 'string' ? header.split(',') : [])],
-        // A bucket cannot store a Map.
-        value: data?.segmentData ? { ...data, segmentData: [...data.segmentData] } : data,
-      }
+      const begunAt = this.requestedAt.get(storedKey) ?? this.createdAt
+      const entry = storable({ lastModified: nextTime(), begunAt, cacheControl, value }, tags)
+      if (this.build.hasRoute(key)) this.build.saveRegenerated(key, entry)
       await bucket
         .write([storedKey], (opened) => replace(opened, storedKey, entry, cacheControl?.expire))
-        .catch((error) => warnOnce('nextIncrementalCacheHandler', error))
+        .catch(warnAndMiss)
     }
 
     async revalidateTag(tags: string | string[], durations?: Durations) {
+      for (const tag of [tags].flat()) this.build.saveRevalidated(tag)
       await revalidated.revalidate([tags].flat(), durations)
     }
 
@@ -162,9 +164,46 @@ export function nextIncrementalCacheHandler(
 
     /** Routes are keyed by build, as they refer to that build's scripts. Fetched data outlives builds. */
     private keyOf(key: string, isFetched: boolean): string {
-      return entryKey(isFetched || this.build === '' ? key : `${this.build}:${key}`)
+      return entryKey(isFetched || this.build.id === '' ? key : `${this.build.id}:${key}`)
     }
   }
+}
+
+function warnAndMiss(error: unknown): undefined {
+  return warnOnce('nextIncrementalCacheHandler', error)
+}
+
+/** Collects an entry's tags, and converts its segments, because a bucket cannot store a Map. */
+function storable({ value, ...entry }: Any, tags: readonly string[] = []): object {
+  const header = value?.headers?.['x-next-cache-tags']
+  return {
+    ...entry,
+    tags: [...tags, ...(value?.tags ?? []), ...(typeof header === 'string' ? header.split(',') : [])],
+    value: withSegments(value, (segments) => [...segments]),
+  }
+}
+
+function withSegments(value: Any, convert: (segments: Iterable<[string, Uint8Array]>) => unknown): Any {
+  return value?.segmentData ? { ...value, segmentData: convert(value.segmentData) } : value
+}
+
+/** The bucket caches a built version under a key of its own, so that it never overwrites a newer version. */
+async function readPrerendered(
+  build: NextBuild,
+  key: string,
+  context: Any,
+  bucket: AdapterBucket<Any> | undefined,
+): Promise<Any> {
+  if (!build.hasRoute(key) || !build.isCurrent) return undefined
+  if (build.isRegenerated(key)) return build.readRegenerated(key)
+  const builtKey = boundedKey(`built:${build.id}:${key}`)
+  const cached = await bucket?.get(builtKey).catch(warnAndMiss)
+  if (cached?.value !== undefined) return cached.value
+  const built = await build.readBuilt(key, context)
+  if (built === undefined) return undefined
+  const entry = storable(built)
+  void bucket?.write([builtKey], (opened) => opened.put(builtKey, entry, { ttl: builtMs })).catch(warnAndMiss)
+  return entry
 }
 
 function entryKey(key: string): string {
@@ -192,21 +231,4 @@ function asStale(entry: Any, key: string, { kind, revalidate }: Any): Any {
   if (kind === 'FETCH') return { ...entry, lastModified: agedBy(revalidate || entry.value.revalidate || 0) }
   if (!key.startsWith('/route-cache/')) return { ...entry, lastModified: -1 }
   return { ...entry, lastModified: agedBy(1), cacheControl: { ...entry.cacheControl, revalidate: 1 } }
-}
-
-const builds = new Map<string, string>()
-
-/**
- * Returns the ID of the build that this server runs, or '' in `next dev`. The first ID is cached, because the
- * next build may be created while the server runs.
- */
-function buildOf(fs: Any, serverDistDir: string): string {
-  const known = builds.get(serverDistDir)
-  if (known !== undefined) return known
-  let build = ''
-  try {
-    build = fs.readFileSync(`${serverDistDir}/../BUILD_ID`, 'utf8').trim()
-  } catch {}
-  builds.set(serverDistDir, build)
-  return build
 }

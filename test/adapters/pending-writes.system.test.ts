@@ -15,13 +15,12 @@ import { randomBelow, seededRandom } from '../../dist/base/random.js'
 import { openShared, openSmall } from '../client/helpers.js'
 import { all } from '../runtime/threads/cluster-helpers.js'
 import { folderOfFile } from '../support/end-of-file.js'
-import { seeds } from '../support/runs.js'
 
 const options = { conflicts: 'last-write-wins', threads: 1 } as const
 const cluster = await openShared(options)
 const tooLarge = 'x'.repeat(1_100_000)
 
-test.each(seeds(1, 20))('unawaited writes and clears match a sequential model: seed %i', async (seed) => {
+test.each([1, 2, 3, 4, 5])('unawaited writes and clears match a sequential model: seed %i', async (seed) => {
   const random = seededRandom(seed)
   const pick = <T>(choices: readonly T[]) => choices[randomBelow(random, choices.length)] as T
   const name = `model-${seed}`

@@ -48,6 +48,7 @@ export const layers = [
   'src/cli',
   'src/index.ts',
   'src/entry.ts',
+  'src/edge.ts',
 ] as const
 
 export type Layer = (typeof layers)[number]
@@ -181,7 +182,12 @@ export const guardedModules: Readonly<Record<string, readonly Layer[]>> = {
 }
 
 /** The entry points `ringspun` and `ringspun/load`, which may re-export from other files. */
-export const publicFaces: readonly string[] = ['src/index.ts', 'src/entry.ts', 'src/lab/load/index.ts']
+export const publicFaces: readonly string[] = [
+  'src/index.ts',
+  'src/entry.ts',
+  'src/edge.ts',
+  'src/lab/load/index.ts',
+]
 
 /** A hard limit. A file should be split along its concepts long before it gets this long. */
 export const fileLinesMax = 500

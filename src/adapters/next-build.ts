@@ -1,0 +1,123 @@
+// The routes that `next build` has prerendered. A server may be unable to render them, so they are read from
+// the build's files whenever the bucket does not have them.
+//
+// Invariant: a route that was regenerated or revalidated never reverts to its built version. A bucket can
+// lose any entry, so both events are also recorded in files, which the next build deletes.
+
+import { createHash } from 'node:crypto'
+import { createRequire } from 'node:module'
+import { resolve } from 'node:path'
+import { deserialize, serialize } from 'node:v8'
+import { replaceFile } from '../base/system/replace-file.js'
+import type { Millis } from '../base/units.js'
+import { expiresMax } from '../client/bucket/change.js'
+import { warnOnce } from './adapter-bucket.js'
+import { nextTime } from './revalidated-tags.js'
+
+// biome-ignore lint/suspicious/noExplicitAny: Next.js does not export the types of these values.
+type Any = any
+
+export class NextBuild {
+  /** The ID of the build that this server runs, or '' in `next dev`. */
+  readonly id: string
+  private readonly manifest: Any
+  /** The routes whose latest version this thread could not save. */
+  private readonly unsaved = new Set<string>()
+
+  /** `server` holds the options that Next.js passes to a cache handler. */
+  constructor(private readonly server: Any) {
+    this.id = this.readId()
+    this.manifest = this.parse('prerender-manifest.json', JSON.parse)
+  }
+
+  private parse<R>(name: string, parse: (text: string) => R): R | undefined {
+    try {
+      return parse(this.server.fs.readFileSync(`${this.server.serverDistDir}/../${name}`, 'utf8'))
+    } catch {
+      return undefined
+    }
+  }
+
+  private readId(): string {
+    return this.parse('BUILD_ID', (text) => text.trim()) ?? ''
+  }
+
+  /** False once the next build has replaced the files, which may happen while the server runs. */
+  get isCurrent(): boolean {
+    return this.manifest !== undefined && this.id !== '' && this.readId() === this.id
+  }
+
+  hasRoute(key: string): boolean {
+    const path = pathOf(key)
+    return (this.manifest?.routes[path] ?? this.manifest?.dynamicRoutes[path]) !== undefined
+  }
+
+  /** Whether the route was prerendered with `dynamicParams = false`. */
+  hasFixedParams(key: string): boolean {
+    return this.manifest?.dynamicRoutes[this.manifest.routes[pathOf(key)]?.srcRoute]?.fallback === false
+  }
+
+  /** Uses the reader of Next.js, because the layout of the files differs between its versions. */
+  async readBuilt(key: string, context: Any): Promise<Any> {
+    const load = createRequire(resolve(this.server.serverDistDir))
+    const { default: Reader } = load('next/dist/server/lib/incremental-cache/file-system-cache.js')
+    // The reader hides a route that is older than a revalidation of its tags, but the handler decides that.
+    let lastModified = 0
+    const stat = async (file: string) => {
+      lastModified = (await this.server.fs.stat(file)).mtime.getTime()
+      return { mtime: new Date(expiresMax) }
+    }
+    const reader = new Reader({ ...this.server, fs: { ...this.server.fs, stat }, flushToDisk: false })
+    const built = await reader.get(key, context)
+    return built && this.isCurrent
+      ? { ...built, lastModified: lastModified || built.lastModified }
+      : undefined
+  }
+
+  isRegenerated(key: string): boolean {
+    return this.unsaved.has(key) || this.server.fs.existsSync(this.fileOf('route', key))
+  }
+
+  async readRegenerated(key: string): Promise<Any> {
+    if (this.unsaved.has(key)) return undefined
+    return deserialize(await this.server.fs.readFile(this.fileOf('route', key)))
+  }
+
+  saveRegenerated(key: string, entry: object): void {
+    if (this.save('route', key, () => serialize(entry))) this.unsaved.delete(key)
+    else this.unsaved.add(key)
+  }
+
+  saveRevalidated(tag: string): void {
+    this.save('tag', tag, () => String(nextTime()))
+  }
+
+  isRevalidated(tag: string, since: Millis): boolean {
+    const file = this.fileOf('tag', tag)
+    const { fs } = this.server
+    // A power failure can leave the file empty.
+    return fs.existsSync(file) && (Number(fs.readFileSync(file, 'utf8')) || nextTime()) > since
+  }
+
+  private fileOf(kind: string, name: string): string {
+    const hash = createHash('sha256').update(`${this.id}:${name}`).digest('hex')
+    return `${this.server.serverDistDir}/ringspun/${kind}-${hash}`
+  }
+
+  /** Returns false if the file was not written. */
+  private save(kind: string, name: string, encode: () => Uint8Array | string): boolean {
+    if (this.server.flushToDisk === false || !this.isCurrent) return false
+    try {
+      replaceFile(this.fileOf(kind, name), encode())
+      return true
+    } catch (error) {
+      warnOnce('nextIncrementalCacheHandler', error, 'could not record that a prerendered route is outdated')
+      return false
+    }
+  }
+}
+
+/** Converts a cache key, such as `/index` or `/route-cache/APP_PAGE/hash/$/about`, to the route's path. */
+function pathOf(key: string): string {
+  return key.replace(/^\/route-cache\/.*?\/\$(?=\/)/, '').replace(/^\/index(\/|$)/, '/')
+}

@@ -1,0 +1,18 @@
+// Replaces a cache file that several processes read and write. Readers see it whole, but it is not fsynced.
+
+import { randomUUID } from 'node:crypto'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { renameWithRetry } from './rename.js'
+
+export function replaceFile(path: string, content: Uint8Array | string): void {
+  const temporary = `${path}.${randomUUID()}`
+  mkdirSync(dirname(path), { recursive: true })
+  try {
+    writeFileSync(temporary, content)
+    renameWithRetry(temporary, path)
+  } catch (error) {
+    rmSync(temporary, { force: true })
+    throw error
+  }
+}
