@@ -64,6 +64,20 @@ export function currentPut(
   return withMessage(envelope, { ...message, n, r, w, dw: Math.min(w, widen(message.dw)), pw })
 }
 
+/**
+ * Returns the replica count that a stored object should have. It falls below `stored` only once a transition
+ * has ended, and has thus brought every version to the remaining replicas.
+ */
+export function currentReplicaCount(
+  key: Key,
+  stored: number,
+  bucketN: number,
+  { deciders }: Pick<GatewayTurn, 'deciders'>,
+): number {
+  const changed = deciders.changed.of(key)
+  return changed?.isJoint === false ? changed.n : Math.max(stored, bucketN)
+}
+
 function withMessage<M extends Message>({ to, from, request, deadline }: Envelope, message: M): Envelope<M> {
   return new PlainEnvelope(to, from, request, deadline, message) as Envelope<M>
 }

@@ -9,7 +9,13 @@ import { limits } from '../base/limits.js'
 import type { Key, Partition } from '../base/units.js'
 import { bucketOfStored, isHintKey } from '../core/protocol/hint.js'
 import type { Level } from '../core/protocol/write.js'
-import { type Located, latestTimestamp, modeAt, modeOf } from '../core/versions/encoded-object.js'
+import {
+  changesOnlyReplicaCount,
+  type Located,
+  latestTimestamp,
+  modeAt,
+  modeOf,
+} from '../core/versions/encoded-object.js'
 import { changesOnlyLock } from '../core/versions/lock-version.js'
 import { latestOf } from '../core/versions/merge.js'
 import { asDurable, isVolatile } from '../core/versions/mode.js'
@@ -225,7 +231,8 @@ export class NodeObjects implements Objects {
     const wasInMemory = read?.found === 'in-memory'
     const wasDurable = volatile && read !== undefined && isDurable(read)
     // `before` points into the buffer, which the write may change.
-    const isReported = isWatched && !changesOnlyLock(before, encoded)
+    const isReported =
+      isWatched && !changesOnlyLock(before, encoded) && !changesOnlyReplicaCount(before, encoded, hash)
     const stored = isHint
       ? undefined
       : this.derivedData.objectChanged(partition, key, hash, before, encoded, this.clock.now)

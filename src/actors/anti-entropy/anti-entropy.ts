@@ -205,7 +205,7 @@ function returnLeftovers(state: AntiEntropyState, turn: AntiEntropyTurn): void {
   for (let partition = 0; partition < ring.partitions; partition++) {
     const place = preferenceList(ring, partition).indexOf(self.node)
     const replicasMax = place < 0 ? limits.replicasMax : place
-    if (place >= 0 && place < ring.copies) continue
+    if (place >= 0 && place < (turn.deciders.changed.isEmpty ? ring.copies : 1)) continue
     if (turn.partitions.holds(partition, 1, replicasMax))
       turn.send(vnodeAddress(self.node, partition), { type: 'return-leftovers' })
   }

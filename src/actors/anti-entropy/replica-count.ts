@@ -1,6 +1,7 @@
-// Raises the replica count of stored objects after a bucket's `n` has been increased. Each object carries the
-// n that it was written with. Every node scans its objects page by page at background priority, and asks the
-// vnodes to write the new n. The replicas then differ, so anti-entropy copies the objects to their new nodes.
+// Brings the replica count of stored objects in line with their bucket's `n`. Every node scans its objects
+// page by page at background priority, and asks the vnodes to write the new count. A lower count turns the
+// surplus copies into leftovers (vnode/handoff/leftovers.ts). A higher one makes anti-entropy copy an object
+// that no transition has covered, for example because an earlier release raised n.
 //
 // Progress is not persisted. The hash trees show which replica counts occur in a partition, so a new
 // incarnation scans only the partitions that still have objects to update.
@@ -16,6 +17,7 @@ import { hashOf, type Ring } from '../../core/ring/ring.js'
 import { modeOf } from '../../core/versions/encoded-object.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import { type AntiEntropyTurn, nextRequest } from '../actor.js'
+import { currentReplicaCount } from '../current-quorums.js'
 import { awaitsPage, isWalkDone, newWalk, requestPage, takePage } from '../page-walk.js'
 import type { AntiEntropyState, RaiseScan } from './state.js'
 
@@ -86,13 +88,18 @@ export function raiseReplicaCountDue(state: AntiEntropyState, turn: AntiEntropyT
   requestPage(raising.walk, state.self, nextRequest(state), turn, limits.repairRowsMax)
 }
 
-/** Starts a round. Returns false if no partition can hold an object whose n is too small. */
+/** Starts a round. Returns false if no partition can hold an object with the wrong n. */
 function startRound(raising: RaiseScan, ring: Ring, turn: AntiEntropyTurn): boolean {
   raising.hasFound = false
   let nMax = raising.defaultN ?? 1
-  for (const n of raising.nByBucket.values()) nMax = Math.max(nMax, n)
+  let nMin = nMax
+  for (const n of raising.nByBucket.values()) [nMin, nMax] = [Math.min(nMin, n), Math.max(nMax, n)]
+  const { partitions, deciders } = turn
   for (let partition = 0; partition < ring.partitions; partition++) {
-    if (nMax > 1 && turn.partitions.holds(partition, 1, nMax - 1)) raising.walk.parts.push(partition)
+    const mayHaveSurplus =
+      !deciders.changed.isEmpty && partitions.holds(partition, nMin + 1, limits.replicasMax)
+    if (mayHaveSurplus || (nMax > 1 && partitions.holds(partition, 1, nMax - 1)))
+      raising.walk.parts.push(partition)
   }
   return !isWalkDone(raising.walk)
 }
@@ -117,12 +124,15 @@ export function rowsRead(
   raising.timerAt = undefined
   if (message.failed) raising.repeatUntil = turn.now + oldPutMsMax
   for (const { key, object } of message.rows) {
-    const replicaCount = replicaCountOf(raising, key)
-    if (modeOf(object).replicaCount >= replicaCount || turn.objects.isCleared(key)) continue
+    const stored = modeOf(object).replicaCount
+    const replicaCount = currentReplicaCount(key, stored, replicaCountOf(raising, key), turn)
+    if (stored === replicaCount || turn.objects.isCleared(key)) continue
     const hash = hashOf(ring, key)
     // Anti-entropy replaces a corrupt copy with a good one, whose n is then raised if necessary.
     if (!hasValidChecksum(object, hash)) continue
     raising.hasFound = true
+    // Reads that started with the old n still need the surplus copies.
+    if (replicaCount < stored) state.leftoversDue = turn.now + oldPutMsMax
     turn.send(vnodeAddress(self.node, partition), { type: 'raise-copies', key, hash, copies: replicaCount })
   }
   // The replicas are about to differ, so reset the anti-entropy backoff.

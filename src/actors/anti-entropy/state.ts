@@ -47,7 +47,7 @@ export interface AntiEntropyState {
   readonly raising: RaiseScan
 }
 
-/** The state of the scan for objects whose n is smaller than their bucket's n (replica-count.ts). */
+/** The state of the scan for objects whose n differs from their bucket's n (replica-count.ts). */
 export interface RaiseScan {
   /** The n of every bucket that is not in `nByBucket`. Undefined until the first `copies-changed` arrives. */
   defaultN: number | undefined

@@ -1,10 +1,10 @@
-// Raising the replica count. After a bucket's `n` has been increased, its stored objects get the new count,
-// and anti-entropy then finds that the new replicas are missing them. The versions do not change, and merging
-// keeps the greater count (versions/merge).
+// Gives a stored object the replica count of its bucket (anti-entropy/replica-count.ts). The versions do not
+// change, and merging keeps the greater count (versions/merge).
 
 import type { RaiseReplicaCount } from '../../core/protocol/replica-count.js'
-import { withReplicas } from '../../core/versions/mode.js'
+import { isVolatile, replicaCountOf, withPlace, withReplicas } from '../../core/versions/mode.js'
 import type { VnodeTurn } from '../actor.js'
+import { currentReplicaCount } from '../current-quorums.js'
 import { unreadable } from '../storage.js'
 import type { VnodeState } from './state.js'
 
@@ -21,6 +21,9 @@ export function raiseReplicaCount(
   if (turn.objects.overloaded || state.transfers.length > 0) return
   const found = turn.objects.get(key, hash)
   if (found === undefined || found === unreadable) return
-  const raised = withReplicas(found, copies)
-  if (raised !== found) turn.objects.put(state.self.partition, key, hash, raised, 'memory')
+  const stored = replicaCountOf(found)
+  // Another transition may have started since the scan.
+  const n = currentReplicaCount(key, stored, copies, turn)
+  const updated = n < stored ? withPlace(found, isVolatile(found), n) : withReplicas(found, n)
+  if (updated !== found) turn.objects.put(state.self.partition, key, hash, updated, 'memory')
 }

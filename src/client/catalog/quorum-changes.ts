@@ -35,6 +35,7 @@ export interface QuorumPorts {
 export class QuorumChanges {
   /** Every change creates a new value, which voids a copy that is in progress. */
   private readonly joint = new Map<string, ReadQuorum>()
+  private lowered = new Set<string>()
   private pass: Promise<void> | undefined
   private isRunning = false
   private isWorking = false
@@ -50,7 +51,7 @@ export class QuorumChanges {
   load(): boolean {
     const { buckets, store } = this.ports
     const { defaults, nodes } = buckets.settings
-    const record = store?.load() ?? { defaults: [], joint: [] }
+    const record = store?.load() ?? { defaults: [], joint: [], lowered: [] }
     const earlier = record.defaults.filter(({ n, r }) => n !== defaults.n || r !== defaults.r)
     const stored = new Map(record.joint)
     for (const [name, given] of buckets.allGiven()) {
@@ -63,6 +64,8 @@ export class QuorumChanges {
       this.joint.set(name, { n, r: Math.max(...[to, ...froms].map((each) => each.r + n - each.n)) })
       this.publish(name)
     }
+    this.lowered = new Set(record.lowered)
+    for (const name of this.lowered) this.publish(name)
     return earlier.length > 0
   }
 
@@ -93,9 +96,9 @@ export class QuorumChanges {
     const { buckets, table, partitions } = this.ports
     const own = buckets.find(name)
     const isTunable = own !== undefined && hasTunableQuorums(name, own)
-    if (!isTunable) this.joint.delete(name)
+    if (!isTunable) for (const names of [this.joint, this.lowered]) names.delete(name)
     const joint = this.joint.get(name)
-    if (joint === undefined && table.of(bucketPrefix(name)) === undefined) return
+    if (joint === undefined && !this.lowered.has(name) && table.of(bucketPrefix(name)) === undefined) return
     // The entry outlasts the transition, because a slow client may still send requests with the old n.
     table.set(name, isTunable ? { ...(joint ?? own), isJoint: joint !== undefined } : undefined)
     if (!table.fits(name) || this.joint.size === 0) {
@@ -156,10 +159,11 @@ export class QuorumChanges {
   private *end(name: string, isCurrent: () => boolean): DiskSteps {
     const { buckets, ended } = this.ports
     if (!isCurrent()) return
+    const { n, r } = buckets.get(name)
+    if (n !== this.joint.get(name)?.n) this.lowered.add(name)
     yield* this.save([...this.joint].filter(([other]) => other !== name))
     this.joint.delete(name)
     this.publish(name)
-    const { n, r } = buckets.get(name)
     buckets.settings.log('info', `bucket ${name} has been copied, and now uses n = ${n} and r = ${r}`)
     ended()
   }
@@ -167,6 +171,7 @@ export class QuorumChanges {
   private *save(joint: Iterable<[string, ReadQuorum]>): DiskSteps {
     const { store, buckets } = this.ports
     const { n, r } = buckets.settings.defaults
-    if (store !== undefined) yield* store.save({ defaults: [{ n, r }], joint: [...joint] })
+    if (store !== undefined)
+      yield* store.save({ defaults: [{ n, r }], joint: [...joint], lowered: [...this.lowered] })
   }
 }

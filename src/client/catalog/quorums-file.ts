@@ -15,6 +15,8 @@ export interface QuorumRecord {
   readonly defaults: readonly ReadQuorum[]
   /** The reads that find every write of each bucket that is in a transition. */
   readonly joint: readonly (readonly [bucket: string, quorum: ReadQuorum])[]
+  /** The buckets that have had more replicas, of which nodes may still hold surplus copies. */
+  readonly lowered: readonly string[]
 }
 
 export interface QuorumStore {
@@ -28,17 +30,21 @@ export function quorumsFile(directory: DataDirectory, ringCopies: number | undef
     load() {
       const stored = directory.readJson(file) as QuorumRecord | undefined
       if (stored !== undefined && !isRecord(stored)) throw corruptFile(directory.path, file, '')
-      const { defaults = [], joint = [] } = stored ?? {}
+      const { defaults = [], joint = [], lowered = [] } = stored ?? {}
       // The file exists only after a change, and an earlier release may have used other defaults since.
       const { n, r } = lastOptionsOf(directory.path, stored ? undefined : ringCopies).application
-      return { joint, defaults: n === undefined ? defaults : [...defaults, { n, r: r ?? Math.min(2, n) }] }
+      return {
+        joint,
+        lowered,
+        defaults: n === undefined ? defaults : [...defaults, { n, r: r ?? Math.min(2, n) }],
+      }
     },
     save: (record) => directory.steps.writeJson(file, record),
   }
 }
 
 function isRecord(record: QuorumRecord): boolean {
-  if (!Array.isArray(record?.defaults) || !Array.isArray(record.joint)) return false
+  if (![record?.defaults, record?.joint, record?.lowered].every(Array.isArray)) return false
   const isCount = (value: number) => Number.isInteger(value) && value >= 1 && value <= limits.replicasMax
   const quorums = [...record.defaults, ...record.joint.map((entry) => entry?.[1])]
   return quorums.every((each) => isCount(each?.n) && isCount(each.r) && each.r <= each.n)

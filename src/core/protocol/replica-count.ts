@@ -1,5 +1,5 @@
-// The messages that follow an increase of a bucket's `n`. Each object carries its own replica count
-// (versions/mode), which anti-entropy and handoff rely on, so objects stored with a smaller count must be
+// The messages that follow a change of a bucket's `n`. Each object carries its own replica count
+// (versions/mode), which anti-entropy and handoff rely on, so objects stored with another count must be
 // updated.
 //
 //     client --copies-changed--> anti-entropy of each node     when a node starts, or a bucket's n changes
@@ -16,7 +16,7 @@ export interface ReplicaCountsChanged {
   readonly nByBucket: readonly (readonly [string, number])[]
 }
 
-/** Anti-entropy to a local vnode, with no response: raise this key's replica count to at least `copies`. */
+/** Anti-entropy to a local vnode, with no response: update this key's replica count to `copies`. */
 export interface RaiseReplicaCount {
   readonly type: 'raise-copies'
   readonly key: Key
@@ -24,7 +24,7 @@ export interface RaiseReplicaCount {
   readonly copies: number
 }
 
-/** Anti-entropy's timer for scanning for objects whose replica count is too small. */
+/** Anti-entropy's timer for scanning for objects whose replica count is outdated. */
 export interface RaiseReplicaCountDue {
   readonly type: 'raise-copies-due'
 }

@@ -1,6 +1,6 @@
-// Hands back leftovers: objects of a partition that this node used to replicate, and still holds because it
-// was down when `drop-partition` was sent. A leftover may be the only copy of an acknowledged write, so each
-// one is sent to a replica and is deleted only after that replica has stored it.
+// Hands back leftovers: objects that this node used to replicate, and still holds because their bucket's n
+// was lowered or because it was down when `drop-partition` was sent. A leftover may be the only copy of an
+// acknowledged write, so each one is sent to a replica and is deleted only after that replica has stored it.
 
 import { limits } from '../../../base/limits.js'
 import type { Key, Millis, NodeId } from '../../../base/units.js'
@@ -15,7 +15,7 @@ import { isHealthy } from '../../active-preference.js'
 import type { VnodeTurn } from '../../actor.js'
 import { isWalkDone, newWalk, requestPage, takePage } from '../../page-walk.js'
 import { addPending, type PendingLeftover } from '../pending.js'
-import { isAmong, type VnodeState } from '../state.js'
+import { isAmong, newActor, type VnodeState } from '../state.js'
 import { releaseWord } from '../term.js'
 import type { Handback } from './state.js'
 
@@ -49,17 +49,23 @@ export function returnPage(state: VnodeState, handback: Handback, message: RowsR
   const place = preference.indexOf(self.node)
   const isStale = ring === undefined || ring.epoch !== handback.epoch || message.failed
   const target = isStale ? undefined : preference.slice(0, ring.copies).find((node) => isHealthy(state, node))
-  if (target === undefined || target === self.node) {
+  if (ring === undefined || target === undefined || target === self.node) {
     state.leftovers = undefined
     return
   }
   for (const { key, object } of message.rows) {
-    // This node is still a replica of objects with this replica count.
-    if (place >= 0 && place < modeOf(object).replicaCount) continue
-    const hash = hashOf(ring as NonNullable<typeof ring>, key)
+    const { replicaCount, volatile } = modeOf(object)
+    const changed = turn.deciders.changed.of(key)
+    // This node is still a replica of the object, or of its bucket.
+    if (place >= 0 && place < Math.max(replicaCount, changed?.n ?? ring.copies)) continue
+    const hash = hashOf(ring, key)
     const signature: Signature = { high: 0, low: 0 }
     sign(object, hash, signature)
-    sendLeftover(state, handback, target, { key, hash, object, ...signature }, turn)
+    // This vnode may coordinate the key again, and an actor may count on only while it holds all its events.
+    if (changed !== undefined) state.actor = newActor(state)
+    // The replicas have had this version, and may have evicted the tombstone that replaced it.
+    if (volatile && changed?.isJoint === false) turn.send(self, { type: 'reap', key, hash, ...signature })
+    else sendLeftover(state, handback, target, { key, hash, object, ...signature }, turn)
   }
   continueHandback(state, handback, turn)
 }
