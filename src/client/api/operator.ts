@@ -94,7 +94,7 @@ export interface Admin {
   transfers(): ChangeReport
   /**
    * Compares all replicas now, and repairs those that differ. By default, it compares hash trees; `deep:
-   * true` reads and checks every object.
+   * true` reads and checks every object. If all nodes are up, it first completes any change of `n` or `r`.
    */
   repair(options?: {
     readonly timeout?: Millis | undefined

@@ -57,7 +57,10 @@ export class QuorumChanges {
     for (const [name, given] of buckets.allGiven()) {
       const to = buckets.get(name)
       const befores = earlier.map((each) => ({ ...fitDefaults({ ...defaults, ...each }, given), ...given }))
-      const froms = [stored.get(name) ?? [], befores.filter((from) => needsTransition(from, to))].flat()
+      const froms = [
+        stored.get(name) ?? stored.get(otherBuckets) ?? [],
+        befores.filter((from) => needsTransition(from, to)),
+      ].flat()
       if (froms.length === 0 || !hasTunableQuorums(name, to)) continue
       // An earlier release may have written with the new quorums, and the reads must find those writes too.
       const n = Math.min(nodes, Math.max(to.n, ...froms.map((from) => from.n)))

@@ -4,7 +4,8 @@
 
 import { limits } from '../../base/limits.js'
 import type { ReadQuorum } from '../../core/quorum/transition.js'
-import { corruptFile, type DataDirectory } from '../../storage/data-directory.js'
+import { otherBuckets } from '../../runtime/shared/quorum-table.js'
+import type { DataDirectory } from '../../storage/data-directory.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
 import { lastOptionsOf } from '../cluster/last-options.js'
 
@@ -28,8 +29,7 @@ export interface QuorumStore {
 export function quorumsFile(directory: DataDirectory, ringCopies: number | undefined): QuorumStore {
   return {
     load() {
-      const stored = directory.readJson(file) as QuorumRecord | undefined
-      if (stored !== undefined && !isRecord(stored)) throw corruptFile(directory.path, file, '')
+      const stored = readRecord(directory)
       const { defaults = [], joint = [], lowered = [] } = stored ?? {}
       // The file exists only after a change, and an earlier release may have used other defaults since.
       const { n, r } = lastOptionsOf(directory.path, stored ? undefined : ringCopies).application
@@ -41,6 +41,17 @@ export function quorumsFile(directory: DataDirectory, ringCopies: number | undef
     },
     save: (record) => directory.steps.writeJson(file, record),
   }
+}
+
+function readRecord(directory: DataDirectory): QuorumRecord | undefined {
+  try {
+    const stored = directory.readJson(file) as QuorumRecord | undefined
+    if (stored === undefined || isRecord(stored)) return stored
+  } catch {
+    // The file is corrupt, so any bucket may be in any transition.
+  }
+  const n = limits.replicasMax
+  return { defaults: [], joint: [[otherBuckets, { n, r: n }]], lowered: [] }
 }
 
 function isRecord(record: QuorumRecord): boolean {

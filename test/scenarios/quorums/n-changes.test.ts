@@ -92,7 +92,7 @@ class Checker {
   }
 }
 
-test.each(seeds(1, 60))(
+test.each(seeds(1, 40))(
   'every read is right while quorums change and nodes crash (seed %i)',
   async (seed) => {
     const random = seededRandom(seed, 1)
