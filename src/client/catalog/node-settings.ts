@@ -62,7 +62,10 @@ export class NodeSettings {
       for (const name of await control.inheritedBuckets()) names.add(name)
     })
     for (const name of names) {
-      if (name.startsWith(cacheBucketPrefix) || buckets.inspect(name).durability === 'memory') continue
+      if (name.startsWith(cacheBucketPrefix)) continue
+      // The directory may not list a memory-only bucket, but a new default n must reach it too.
+      if (!buckets.dropped.has(name)) await buckets.queue.run(buckets.create(name)).catch(() => {})
+      if (buckets.inspect(name).durability === 'memory') continue
       if (!buckets.dropped.has(name)) buckets.promoted.add(name)
       // The cluster must open on a full disk too. The bucket's next write then records it.
       await buckets.queue.run(buckets.record(name)).catch(() => {})
