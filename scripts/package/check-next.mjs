@@ -122,6 +122,7 @@ async function endHolder() {
   if (!existsSync(file)) return
   process.kill(Number(readFileSync(file, 'utf8')), 'SIGTERM')
   await sleep(3_000)
+  rmSync(file, { force: true })
 }
 
 /** Starts the server and returns its address as soon as it says that it is ready. */
@@ -280,6 +281,7 @@ try {
       await Promise.all(running.map(({ server }) => once(server, 'close')))
     }
   }
+  await endHolder()
   // Cache Components allow neither `dynamicParams` nor edge routes.
   await checkSite('an ordinary site', (text) => text.replace('  cacheComponents: true,\n', ''), check)
   if (process.argv.includes('--compare')) {
