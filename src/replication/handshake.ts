@@ -75,7 +75,9 @@ async function hasSignOff(parts: HandshakeParts): Promise<boolean> {
     const found = parseHeartbeat(text)
     return found?.directory === directory && found.awayMs !== undefined && at >= beatAt
   }
-  return awayMs !== undefined && (await nextHeartbeat(parts, beat - 1, isSignOff)) !== undefined
+  // A new directory has `awayMs` too, but no earlier heartbeat.
+  if (awayMs === undefined || beat === 0) return false
+  return (await nextHeartbeat(parts, beat - 1, isSignOff)) !== undefined
 }
 
 /**
