@@ -1,0 +1,87 @@
+// Tests the JetStream home against the limits of a NATS account, a stream and a slow host.
+
+import { jetstreamManager } from '@nats-io/jetstream'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { jetstream } from '../../dist/adapters/jetstream.js'
+import { Cluster } from '../../dist/index.js'
+import { expectRefused } from '../client/helpers.js'
+import { temporary } from '../runtime/threads/cluster-helpers.js'
+import { hasNats, startNats, type TestNats } from './nats-servers.js'
+
+const soon = { timeout: 60_000, interval: 100 }
+const small = { nodes: 1, threads: 0, partitions: 4, reapAfterMs: 2_000, log: () => {} }
+
+const withLimits = (limits: string) =>
+  startNats(1, [
+    'no_auth_user: all',
+    `accounts { free { jetstream: enabled, users [{ user: all, password: x }] }, shop { jetstream { ${limits} }, users [{ user: shop, password: x }] } }`,
+  ])
+
+const asShop = (nats: TestNats) => () => nats.connect({ user: 'shop', pass: 'x' })
+
+async function open(nats: TestNats, maxBytes?: number): Promise<Cluster> {
+  const home = jetstream({ name: 'shop', connect: asShop(nats), maxBytes, closeTimeoutMs: 0 })
+  const cluster = await Cluster.open({ ...small, dir: temporary(), home })
+  onTestFinished(() => cluster.close())
+  return cluster
+}
+
+describe.skipIf(!hasNats)('the JetStream home', () => {
+  test('asks for maxBytes if the account requires a size or allows a smaller one', async () => {
+    const nats = await withLimits('max_bytes_required: true, max_file: 1MB')
+    for (const maxBytes of [undefined, 2 ** 30])
+      expect((await expectRefused(() => open(nats, maxBytes), 'home-invalid')).remedy).toContain('maxBytes')
+  })
+
+  test.each([
+    ['account', 'max_file: 50000', undefined],
+    ['stream', 'max_bytes_required: true', 50_000],
+  ])('is purged by a new host after its %s has filled up', async (_what, limits, maxBytes) => {
+    const nats = await withLimits(limits)
+    const options = { conflicts: 'last-write-wins', home: 'all' } as const
+    const first = await open(nats, maxBytes)
+    const visits = first.bucket('visits', options)
+    await first.ready()
+    await visits.put('kept', 1, { home: true })
+    await visits.putMany(
+      Array.from({ length: 400 }, (_, at) => [`key-${at}`, 1] as const),
+      { ttl: 3_000 },
+    )
+    await expect.poll(() => first.status().home?.lastError, soon).toContain('the stream shop-0 is full')
+    await first.close()
+    const second = await open(nats, maxBytes)
+    await second.ready()
+    expect((await second.bucket('visits', options).get('kept')).value).toBe(1)
+    const connection = await asShop(nats)()
+    onTestFinished(() => connection.close())
+    const { streams } = await jetstreamManager(connection)
+    await expect.poll(async () => (await streams.info('shop-0')).state.messages, soon).toBeLessThan(10)
+  })
+
+  test('delivers each entry once to a host that stalls after the window has grown', async () => {
+    const nats = await startNats()
+    const { home } = jetstream({ name: 'shop', connect: () => nats.connect() })
+    onTestFinished(() => home.close())
+    for (const _ of ['create', 'read']) await home.join('text')
+    const expiries = Array.from({ length: 600 }, (_, at) => (at % 2 === 0 ? at : undefined))
+    for (const [at, expiry] of expiries.entries()) await home.put(`${at}`, new Uint8Array(100_000), 0, expiry)
+    const delivered: unknown[] = []
+    let resume = () => {}
+    const stall = new Promise<void>((resolve) => {
+      resume = resolve
+    })
+    await home.watch(0, (news) => {
+      delivered.push(news.type === 'entry' && news.entry.lastExpiry)
+      return delivered.length < 300 ? undefined : stall
+    })
+    const connection = await nats.connect()
+    onTestFinished(() => connection.close())
+    const { consumers } = await jetstreamManager(connection)
+    await vi.waitFor(async () => {
+      expect(await consumers.list('shop-0').next()).toEqual([])
+      expect(delivered).toHaveLength(300)
+    }, soon)
+    resume()
+    await expect.poll(() => delivered, soon).toEqual(expiries)
+  })
+})
