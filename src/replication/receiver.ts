@@ -18,6 +18,8 @@ import { WatchPosition } from './watch-position.js'
 
 const mergingMax = 256
 const mergingBytesMax = 4_194_304
+/** An empty host caches only this many of the entries that it downloads: the most recently written ones. */
+const cachedMax = 8_192
 const pauseMsMin = 50
 const pauseMsMax = 5_000
 
@@ -52,10 +54,10 @@ export class Receiver {
   }
 
   /** Handles an entry from the watch. Returns a promise if the watch should wait before the next entry. */
-  receive(name: HomeKey, entry: HomeEntry): Promise<void> | undefined {
+  receive(name: HomeKey, entry: HomeEntry, pending: number): Promise<void> | undefined {
     const merged = this.position.begin(entry.revision)
     const own = this.parts.sync.ownPuts.match(name, entry)
-    if (own === undefined || this.reconciliation?.mergesAll) void this.merge(name, entry, merged)
+    if (own === undefined || this.reconciliation?.mergesAll) void this.merge(name, entry, pending, merged)
     else {
       this.note(name, entry, own.key, own.diesAt, own.isDeleted)
       merged()
@@ -72,17 +74,17 @@ export class Receiver {
     this.parts.purger.track(name, revision, diesAt, isDeleted ? undefined : lastExpiry)
   }
 
-  /**
-   * Whether an empty host can skip a dead entry. It has no older version, and needs the entry only to correct
-   * a home that is restored from a backup with a live one.
-   */
-  private isNeedless({ revision, lastExpiry }: HomeEntry, diesAt: Millis): boolean {
+  /** Whether this host started empty after the entry was stored, and so has no older version of its key. */
+  private isFirstVersion({ revision }: HomeEntry): boolean {
     const { reconciliation } = this
+    return reconciliation?.needsScan === false && revision < (reconciliation.start?.revision ?? 0)
+  }
+
+  /** Whether the entry is dead, and not even a backup of the home can have a live version that it hides. */
+  private hidesNothing({ lastExpiry = Number.POSITIVE_INFINITY }: HomeEntry, diesAt: Millis): boolean {
     const { forgetAfterMs, clock } = this.parts
-    if (reconciliation?.start === undefined || reconciliation.needsScan) return false
-    const { start } = reconciliation
-    const neededUntil = Math.min(lastExpiry ?? Number.POSITIVE_INFINITY, diesAt + forgetAfterMs)
-    return revision < start.revision && Math.max(diesAt, neededUntil) <= Math.min(start.at, clock.wall())
+    const neededUntil = Math.max(diesAt, Math.min(lastExpiry, diesAt + forgetAfterMs))
+    return neededUntil <= Math.min(this.reconciliation?.start?.at ?? 0, clock.wall())
   }
 
   /** Returns a promise that resolves when there is room for the next entry, or undefined if it fits now. */
@@ -93,8 +95,8 @@ export class Receiver {
   }
 
   /** Merges an entry, retrying after transient errors. Never rejects. */
-  private async merge(name: HomeKey, entry: HomeEntry, merged: () => void): Promise<void> {
-    const { sync, pauses, random, failed } = this.parts
+  private async merge(name: HomeKey, entry: HomeEntry, pending: number, merged: () => void): Promise<void> {
+    const { sync, local, pauses, random, failed } = this.parts
     const remote = readEntry(entry.bytes)
     if (remote === undefined) {
       failed(new Error(`the home has a corrupt entry, with revision ${entry.revision}`))
@@ -103,13 +105,15 @@ export class Receiver {
     const { key, object } = remote
     const diesAt = deathOf(object)
     this.note(name, entry, key, diesAt, hasTombstone(object))
-    if (this.isNeedless(entry, diesAt)) return merged()
+    const isFirst = this.isFirstVersion(entry)
+    if (isFirst && this.hidesNothing(entry, diesAt)) return merged()
     const isForced = this.reconciliation?.mergesAll === true
     this.merging++
     this.mergingBytes += entry.bytes.length
     for (let failures = 0; !pauses.isOver; failures++) {
       try {
-        await sync.receive(name, entry.revision, { key, object, lastExpiry: entry.lastExpiry }, isForced)
+        if (isFirst && pending > cachedMax) await local.merge(key, object)
+        else await sync.receive(name, entry.revision, { key, object, lastExpiry: entry.lastExpiry }, isForced)
         merged()
         break
       } catch (error) {

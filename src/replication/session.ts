@@ -362,7 +362,7 @@ export class Session {
       known.latest = Math.max(known.latest, entry.revision)
       progress.markDirty()
       this.entryAt = this.deliveredAt
-      const room = receiver.receive(key, entry)
+      const room = receiver.receive(key, entry, news.pending)
       this.checkCaughtUp(entry.revision)
       return room
     }

@@ -75,6 +75,14 @@ export class ChangeCoalescer {
     if (version.replicas.includes(replica)) return
     version.replicas.push(replica)
     if (version.replicas.length === version.needed) this.emitOnce(record, version)
+    // No further report follows an old version that all replicas have, as in a download from the home.
+    if (
+      report.isOld &&
+      kind !== 'expire' &&
+      version.replicas.length === copies &&
+      record.versions.length === 1
+    )
+      this.records.delete(key)
   }
 
   private recordOf(key: Key, now: Millis): KeyRecord {
