@@ -15,7 +15,7 @@ import { backOff } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
 import { homeKeyOf } from './entry.js'
 import { handshake, joinAgain } from './handshake.js'
-import type { HomeNews, Revision } from './home.js'
+import type { HomedKey, HomeNews, Revision } from './home.js'
 import { type Heartbeat, parseHeartbeat } from './hosts.js'
 import type { KeySync } from './key-sync.js'
 import type { ReplicatorParts } from './parts.js'
@@ -449,16 +449,16 @@ export class Session {
     reconciliation.stage = 'scanning'
     const { renewSince } = sync
     const { beat } = progress
-    if (reconciliation.needsScan)
-      await scans.visit(0, async (key) => {
-        if (receiver.reconciliation !== reconciliation || reconciliation.named.has(homeKeyOf(key)))
-          return undefined
-        if (renewSince !== undefined) return sync.drop(key, renewSince)
-        // The home had this key before the heartbeat, and has lost it.
-        if ((known.get(key)?.revision ?? 0) < beat) known.delete(key)
-        if (reconciliation.since > 0 && sync.mayBePurged(key, await local.read(key))) return undefined
-        return unsent.markUnsent(key, clock.now(), { stamp: 0, due: clock.now() })
-      })
+    const visit = async (key: HomedKey) => {
+      if (receiver.reconciliation !== reconciliation || reconciliation.named.has(homeKeyOf(key)))
+        return undefined
+      if (renewSince !== undefined) return sync.drop(key, renewSince)
+      // The home had this key before the heartbeat, and has lost it.
+      if ((known.get(key)?.revision ?? 0) < beat) known.delete(key)
+      if (reconciliation.since > 0 && sync.mayBePurged(key, await local.read(key))) return undefined
+      return unsent.markUnsent(key, clock.now(), { stamp: 0, due: clock.now() })
+    }
+    if (reconciliation.needsScan) await scans.visit(0, visit, renewSince === undefined)
     if (receiver.reconciliation !== reconciliation || pauses.isOver) return
     receiver.reconciliation = reconciliation.isOutdated ? new Reconciliation(0, true) : undefined
     if (reconciliation.isOutdated) this.restart()

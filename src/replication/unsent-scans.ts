@@ -66,14 +66,19 @@ export class UnsentScans {
 
   /**
    * Visits every key with a timestamp of `since` or later, pausing while too many keys are unsent. Starts
-   * over after an error.
+   * over after an error. `waitsForRoom` must be false if the uploads are waiting for this scan.
    */
-  async visit(since: Timestamp, each: (key: HomedKey) => void | Promise<void>): Promise<void> {
+  async visit(
+    since: Timestamp,
+    each: (key: HomedKey) => void | Promise<void>,
+    waitsForRoom = true,
+  ): Promise<void> {
     const { local, unsent, pauses, random, failed } = this.parts
     for (let failures = 0; !pauses.isOver; failures++) {
       try {
         for await (const key of local.walk(since)) {
-          while (unsent.size > unsentKeysMax / 2 && !pauses.isOver) await pauses.for(roomEveryMs)
+          while (waitsForRoom && unsent.size > unsentKeysMax / 2 && !pauses.isOver)
+            await pauses.for(roomEveryMs)
           if (pauses.isOver) return
           await each(key)
         }

@@ -4,6 +4,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { Hosts } from '../../dist/replication/hosts.js'
 import { KeySync } from '../../dist/replication/key-sync.js'
 import { lastExpiryOf } from '../../dist/replication/lifetime.js'
+import { unsentKeysMax } from '../../dist/replication/unsent-keys.js'
 import { seeds } from '../support/runs.js'
 import { type ExpiryCheck, ExpiryScenario } from './expiry-scenario.js'
 import { epoch, type Host } from './host.js'
@@ -123,6 +124,21 @@ it('a host that dies during its first download delays no purge, and brings nothi
   await scenario.wait(pod.begin())
   await scenario.time.pass(20_000)
   expect([at(one, key), at(pod, key), at(pod, `carts\0${999}`)]).toEqual([[], [], ['milk']])
+})
+
+it('a resynchronization ends although its download has filled the list of unsent keys', async () => {
+  const scenario = new Scenario({ hostAwayMs: 20_000 })
+  const [one] = (await scenario.begin('one')) as [Host]
+  put(one, 'carts\0ann', 'milk')
+  await scenario.time.pass(10_000)
+  one.die()
+  await scenario.time.pass(30_000)
+  const started = one.begin()
+  Object.defineProperty(one.replicator?.parts.unsent, 'size', { value: unsentKeysMax })
+  await scenario.wait(started)
+  await scenario.time.pass(10_000)
+  expect(one.logged.join()).toContain('offline for too long')
+  expect(one.replicator?.status().ready).toBe(true)
 })
 
 it('the purger names the host that holds back a tombstone', async () => {
