@@ -132,6 +132,7 @@ export type {
   HomeKey,
   HomeMessages,
   HomeNews,
+  HomeUsage,
   HomeWatch,
   Revision,
 } from './replication/home.js'

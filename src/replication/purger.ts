@@ -89,12 +89,12 @@ export class Purger {
    * `merged` is the revision up to which it has merged all entries. Never rejects.
    */
   async tick(at: Millis | undefined, merged: Revision): Promise<void> {
-    const { hosts, host } = this.parts
+    const { hosts, host, known } = this.parts
     this.due = []
     if (at !== undefined) {
       this.purgeDue(at)
       this.needsSweep ||= this.needsRefill(at)
-      if (this.needsSweep) void this.sweep()
+      if (this.needsSweep) void this.sweep(known.latest)
     }
     const usage = await this.readUsage()
     // A full home refuses heartbeats, so no host has a session until something is purged.
@@ -158,13 +158,15 @@ export class Purger {
     if (clock.now() < this.usageAt) return undefined
     this.usageAt = clock.now() + usageEveryMs
     // The session reports an unreachable home.
-    const usage = await home.usage?.().catch(() => undefined)
+    const usage = await withTimeout(clock, 'a request for its size', async () => home.usage?.()).catch(
+      () => undefined,
+    )
     this.usage = usage ?? this.usage
     return usage
   }
 
   /** Reads the home without merging anything. Resolves to false if it was too early, or did not finish. */
-  private async sweep(): Promise<boolean> {
+  private async sweep(upTo: Revision = never): Promise<boolean> {
     const { clock, pauses, failed } = this.parts
     const { rollbacks } = this
     const startedAt = clock.now()
@@ -174,10 +176,12 @@ export class Purger {
     let count = 0
     const isLast = (news: HomeNews) => {
       if (rollbacks === this.rollbacks) this.found(news)
-      return news.pending === 0
+      return news.pending === 0 || (news.type === 'beat' && news.revision >= upTo)
     }
     const pace = () => (++count % sweepBatch === 0 ? pauses.for(1) : undefined)
-    const last = await readUntil(this.parts, 0, isLast, pace).catch(failed)
+    const last = await readUntil(this.parts, 0, isLast, pace).catch((error) =>
+      pauses.isOver ? undefined : failed(error),
+    )
     this.sweepAt = clock.now() + Math.max(sweepPauseMs, sweepPauseFactor * (clock.now() - startedAt))
     this.needsSweep = last === undefined || rollbacks !== this.rollbacks
     return !this.needsSweep

@@ -354,8 +354,8 @@ export interface HomeSettings {
    */
   readonly create?: boolean | undefined
   /**
-   * How long deleted and expired keys of replicated buckets leave a tombstone, in milliseconds. It must
-   * exceed the age of any backup of the home that you might restore.
+   * How long deleted keys of replicated buckets leave a tombstone, in milliseconds. It must exceed the age
+   * of any backup of the home that you might restore. Most expired keys leave the home much sooner.
    * @defaultValue 604800000 (7 days)
    */
   readonly forgetAfterMs?: Millis | undefined

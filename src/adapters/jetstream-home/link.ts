@@ -6,11 +6,10 @@
 
 import { type JetStreamClient, type JetStreamManager, jetstreamManager } from '@nats-io/jetstream'
 import { RingspunError } from '../../base/errors.js'
-import { backOff } from '../../base/retry.js'
+import { backOff, withinOn } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import { describe } from '../../client/arguments/keys.js'
-import { setTimeout } from '../../runtime/threads/clock.js'
-import { within } from '../../runtime/threads/within.js'
+import { backgroundClock, setTimeout } from '../../runtime/threads/clock.js'
 import type { NatsMessages } from './messages.js'
 import { Puts } from './publisher.js'
 import { type NatsConnection, newInbox } from './stream.js'
@@ -67,7 +66,7 @@ export class Link {
   session(): Promise<Session> {
     if (this.current !== undefined) return this.current
     const late = () => new Error(`NATS did not respond within ${waitMsMax} ms`)
-    const opening = within(this.begin(), { ms: waitMsMax, late })
+    const opening = withinOn(backgroundClock, this.begin(), { ms: waitMsMax, late }) as Promise<Session>
     this.current = opening
     const onFailure = () => {
       const retry = () => {
@@ -214,7 +213,7 @@ async function leaveIfHung(connection: NatsConnection): Promise<void> {
   const ping = Promise.allSettled([connection.flush()])
   // A single long wait would also run out if this thread were blocked.
   for (let waits = 0; waits < pingWaitsMax; waits++) {
-    const settled = await within(ping, { ms: pingWaitMs })
+    const settled = await withinOn(backgroundClock, ping, { ms: pingWaitMs })
     if (settled !== undefined || connection.stats().inMsgs !== inMsgs) return
   }
   await connection.reconnect()

@@ -12,14 +12,7 @@ import { replicatorModule } from '../../program.js'
 import type { HomedKey } from '../../replication/home.js'
 import type { HostRecord } from '../../replication/record.js'
 import type { Replicator } from '../../replication/replicator.js'
-import {
-  clearInterval,
-  clearTimeout,
-  now,
-  setInterval,
-  setTimeout,
-  wall,
-} from '../../runtime/threads/clock.js'
+import { backgroundClock, clearInterval, now, setInterval, wall } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
@@ -48,14 +41,7 @@ const readyPollMs: Millis = 10
 /** How long a bucket's first requests wait for an unresponsive node to start reporting its writes. */
 const watchMsMax: Millis = 1_000
 
-const clock = {
-  now,
-  wall,
-  after: (ms: Millis, run: () => void) => {
-    const timer = setTimeout(run, ms).unref()
-    return () => clearTimeout(timer)
-  },
-}
+const clock = { ...backgroundClock, wall }
 
 /** The parts of the cluster that the home uses. */
 interface Served {

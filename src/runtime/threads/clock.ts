@@ -31,6 +31,15 @@ export const threadClock: Clock = {
   },
 }
 
+/** Like `threadClock`, but its timers do not keep the process running. */
+export const backgroundClock = {
+  now,
+  after(ms: Millis, run: () => void): () => void {
+    const timer = setTimeout(run, ms).unref()
+    return () => clearTimeout(timer)
+  },
+}
+
 /** How far tests have moved the wall clock, in shared memory. */
 let movedMs: Float64Array = new Float64Array(1)
 
