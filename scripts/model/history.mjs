@@ -17,6 +17,10 @@ const hasSqlite = Number.parseInt(process.versions.node, 10) >= 24
 const fixedIn = {
   // Invalidated cache entries returned after the loss of a store.
   wipeNode: '0.3.0',
+  // A counter could repeat a number after a node had paused.
+  increment: '0.3.0',
+  // Without shared memory, a new cache entry could be missed after an invalidation.
+  cacheSet: '0.3.0',
   // Reads missed values until they were copied.
   changeQuorums: '0.4.0',
   // The values of a bucket that became durable stayed in memory.
@@ -28,12 +32,13 @@ const fixedIn = {
 }
 
 /** Describes the build in a folder. */
-export function releaseIn(folder, entry = 'ringspun.js') {
+export function releaseIn(folder, isPlanted = false) {
   const { version } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
   const faults = Object.keys(fixedIn).filter(
     (step) => version.localeCompare(fixedIn[step], 'en', { numeric: true }) < 0,
   )
-  return { folder, version, faults, entry: pathToFileURL(join(folder, 'dist', entry)).href }
+  const entry = pathToFileURL(join(folder, 'dist', isPlanted ? 'index.js' : 'ringspun.js')).href
+  return { folder, version, faults, entry, isPlanted }
 }
 
 function firstState(seed, choose) {
@@ -78,7 +83,10 @@ function planRuns({ fitsInMemory }, choose, current, earlier) {
       ...choose.oneOf({}, {}, choose.oneOf(...modes)),
     }
     const next = releases[at + 1]
-    const ends = ['close', 'close', 'restore', ...(options.shared ? [] : ['kill', 'kill', 'kill'])]
+    // The holder and the commands run bundles, which have no planted bugs.
+    if (release.isPlanted) Object.assign(options, { shared: false, threads: 0 })
+    const ends = ['close', 'close', release.isPlanted ? 'close' : 'restore']
+    if (!options.shared) ends.push('kill', 'kill', 'kill')
     if (!next?.faults.includes('wipeNode')) ends.push('loseStore')
     return {
       ...release,
@@ -115,9 +123,7 @@ async function runInChild(state, plan, trace) {
   child.send({ state, plan })
   const [code, signal] = await once(child, 'close')
   try {
-    // An open waits for a holder that is exiting, but the files must not be removed under it.
-    if (plan.options.shared && (result?.end !== 'close' || plan.steps === 0))
-      command(plan, 'stop', '--dir', plan.options.dir)
+    if (plan.options.shared) command(plan, 'stop', '--dir', plan.options.dir)
   } catch {
     // The holder has already exited by itself. Otherwise, the next run fails to open the directory.
   }

@@ -57,7 +57,7 @@ async function findBug(name) {
   const folder = mkdtempSync(join(scratch, 'planted-'))
   await plant(copyBuild(folder), new URL('plants.mjs', import.meta.url).href, name)
   for (let seed = first; seed < first + seedsPerBugMax; seed++) {
-    const { failure } = await checkSeed(seed, { scratch, current: releaseIn(folder, 'index.js') })
+    const { failure } = await checkSeed(seed, { scratch, current: releaseIn(folder, true) })
     const [answer] = failure?.match(/wrong answer.*/) ?? []
     if (answer !== undefined) return console.log(`ok seed ${seed} finds that ${name} (${answer})`)
     if (failure !== undefined) console.log(`seed ${seed} failed without a wrong answer: ${failure}`)

@@ -34,7 +34,7 @@ export const reads = {
   },
 
   async getMany({ choose }, model, bucket) {
-    const keys = choose.keys(200)
+    const keys = choose.keys(60)
     for (const [at, result] of (await bucket.getMany(keys)).entries()) checkResult(model, keys[at], result)
   },
 

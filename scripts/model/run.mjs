@@ -2,6 +2,7 @@
 // steps, and ends as planned. It writes each step to its standard output, and sends the model to its parent.
 
 import { once } from 'node:events'
+import module from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Choices } from './choices.mjs'
 import { changes, nodeEvents, operations } from './events.mjs'
@@ -188,6 +189,8 @@ try {
   const log = (level, text) => level !== 'info' && console.log(`      ${level}: ${text}`)
   const run = new Run(await Cluster.open({ ...plan.options, timeout: waitMsMax, log }), state, plan)
   await run.takeSteps()
+  // A process that is killed would not save its compiled code for the next runs.
+  module.flushCompileCache?.()
   process.send({ end: await run.end(), state })
 } catch (error) {
   process.stdout.write('', () => process.send({ failure: `${error.code ?? ''} ${error.stack}`.trim() }))

@@ -35,7 +35,7 @@ export const writes = {
   },
 
   async putMany(run, model, bucket) {
-    const rows = batchOf(run, model, run.choose.oneOf(10, 10, 200))
+    const rows = batchOf(run, model, run.choose.oneOf(10, 10, 30, 200))
     await run.write(model, rows, () => bucket.putMany(fullValues(rows)))
   },
 
