@@ -4,7 +4,7 @@
 // Invariant: calls reach pending-writes.ts in the order in which they were made. If the bucket does not open,
 // every call fails with that error. A failed write causes a warning, because many libraries swallow errors.
 
-import type { RingspunError } from '../base/errors.js'
+import { isTemporary, type RingspunError } from '../base/errors.js'
 import type { Bucket, GetResult } from '../client/api/api.js'
 import { PendingWrites, type Scope } from './pending-writes.js'
 
@@ -15,6 +15,8 @@ export class AdapterBucket<T> {
   constructor(
     source: Bucket<T> | Promise<Bucket<T>>,
     private readonly adapter: string,
+    /** A rate limiter passes false, because its application chooses what an outage does to a request. */
+    private readonly warnsOfOutages = true,
   ) {
     const setOpen = (bucket: Bucket<T>) => {
       this.open = { bucket, pending: PendingWrites.of(bucket) }
@@ -90,7 +92,8 @@ export class AdapterBucket<T> {
   }
 
   private readonly warnAndThrow = (error: unknown): never => {
-    warnOnce(this.adapter, error, 'could not write to its bucket')
+    if (this.warnsOfOutages || !isTemporary(error))
+      warnOnce(this.adapter, error, 'could not write to its bucket')
     throw error
   }
 }

@@ -13,18 +13,14 @@ import { AdapterBucket } from './adapter-bucket.js'
 export type BucketSource = Bucket<unknown> | PromiseLike<Bucket<unknown>>
 
 /** Throws `option-invalid` for an unsuitable bucket. If a promise yields one, every call fails that way. */
-export function checkedBucket<T>(
-  source: BucketSource,
-  adapter: string,
-  needsCounters = false,
-): AdapterBucket<T> {
-  const check = (bucket: Bucket<unknown>) => checkBucket<T>(bucket, adapter, needsCounters)
+export function checkedBucket<T>(source: BucketSource, adapter: string, isLimiter = false): AdapterBucket<T> {
+  const check = (bucket: Bucket<unknown>) => checkBucket<T>(bucket, adapter, isLimiter)
   const isPromise = typeof (source as Partial<PromiseLike<unknown>> | undefined)?.then === 'function'
   const checked = isPromise ? Promise.resolve(source).then(check) : check(source as Bucket<unknown>)
-  return new AdapterBucket(checked, adapter)
+  return new AdapterBucket(checked, adapter, !isLimiter)
 }
 
-function checkBucket<T>(bucket: Bucket<unknown>, adapter: string, needsCounters: boolean): Bucket<T> {
+function checkBucket<T>(bucket: Bucket<unknown>, adapter: string, isLimiter: boolean): Bucket<T> {
   if (typeof bucket?.properties !== 'object') {
     throw new RingspunError('option-invalid', `${adapter} takes a bucket: pass cluster.bucket(name)`)
   }
@@ -33,7 +29,7 @@ function checkBucket<T>(bucket: Bucket<unknown>, adapter: string, needsCounters:
     const error = new RingspunError('option-invalid', reason, { bucket: bucket.name })
     throw withRemedy(error, "pass { conflicts: 'last-write-wins' } to cluster.bucket")
   }
-  if (needsCounters && bucket.properties.home === 'all' && bucket.properties.exact !== true) {
+  if (isLimiter && bucket.properties.home === 'all' && bucket.properties.exact !== true) {
     const reason = `${adapter} needs counters, which the replicated bucket '${bucket.name}' does not support`
     const error = new RingspunError('option-invalid', reason, { bucket: bucket.name })
     throw withRemedy(

@@ -4,6 +4,7 @@ import { promisify } from 'node:util'
 import Keyv from 'keyv'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { bentocacheDriver } from '../../dist/adapters/bentocache.js'
+import { checkedBucket } from '../../dist/adapters/checked-bucket.js'
 import { keyvStore } from '../../dist/adapters/keyv.js'
 import { nextIncrementalCacheHandler } from '../../dist/adapters/next.js'
 import { PendingWrites } from '../../dist/adapters/pending-writes.js'
@@ -11,6 +12,7 @@ import { expressRateLimitStore } from '../../dist/adapters/rate-limit.js'
 import { sessionStore } from '../../dist/adapters/session.js'
 import { undiciStore } from '../../dist/adapters/undici.js'
 import { unstorageDriver } from '../../dist/adapters/unstorage.js'
+import { RingspunError } from '../../dist/base/errors.js'
 import { randomBelow, seededRandom } from '../../dist/base/random.js'
 import { openShared, openSmall } from '../client/helpers.js'
 import { all } from '../runtime/threads/cluster-helpers.js'
@@ -146,4 +148,19 @@ test('Keyv accepts a ttl that is a string, and a negative ttl expires the key', 
   expect((await bucket.get('keyv::keyv:k')).expiresAt).toBeCloseTo(Date.now() + 600_000, -6)
   expect(await keyv.set('k', 'v', -1)).toBe(true)
   expect(await bucket.has('keyv::keyv:k')).toBe(false)
+})
+
+test('a rate limiter passes an outage on to its library without a warning', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  const counts = checkedBucket(
+    { name: 'hits', properties: { conflicts: 'last-write-wins' } },
+    'limiter',
+    true,
+  )
+  for (const code of ['unavailable', 'value-invalid']) {
+    const write = counts.write(['ann'], () => Promise.reject(new RingspunError(code, 'the write failed')))
+    await expect(write).rejects.toMatchObject({ code })
+  }
+  expect(warn.mock.calls.map(([, { code }]) => code)).toEqual(['value-invalid'])
 })
