@@ -138,6 +138,8 @@ const signsOfHiddenState = [
   /\.#[\p{ID_Start}_$\\]|\[native code\]/u,
   // A WeakMap, used directly or as in `internal(this).id = id`.
   /(?<!Reflect)\.[gs]et\(\s*_?this\d*\s*[,)]|\(this\)\.[\w$]+\s*=[^=]/,
+  // A field of a companion object, as in `internal(this).id`, but not `repositoryOf(this).save()`.
+  /(?<![\w$.])[\w$]+\(_?this\d*\)(\[|\??\.[\w$]+(?![\w$(]))/,
   // The helpers into which compilers turn private fields, with their own names or minified.
   /_private(Get|Add)|private_?field|(?<![\w$.])[\w$]{1,2}\(this,[\w$]{1,3}[,)]/i,
 ]

@@ -112,6 +112,8 @@ test.each([
   'save(options) { return repository.save(this, options) }',
   'with(changes) { return Object.assign({}, this, changes) }',
   'load() { return __awaiter(this, void 0, void 0, function* () {}) }',
+  'save() { return repositoryOf(this).save() }',
+  'size() { return Object.keys(this).length }',
   'format() { return "#,##0.##" }',
   '// See User.#validate.\n',
 ])('a class with the member %j has a key', (member) => {
@@ -125,6 +127,9 @@ test.each([
   '__privateGet(this, _id)',
   'r(this,t)',
   'internal(this).id = 1',
+  'return internal(this).id',
+  'return internal(this)?.id',
+  'return internal(this)[name]',
 ])('a class that reaches its private state with %s has no key', (code) => {
   expect(() => keyOf(instanceOf(`run() { ${code} }`))).toThrow('may have private state')
 })
