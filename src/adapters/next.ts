@@ -45,18 +45,19 @@ export function nextCacheHandler(of: BucketSource): NextCacheHandler {
   checkPeerVersion('next')
   const bucket = checkedBucket<StoredEntry>(of, 'nextCacheHandler')
   const tags = new RevalidatedTags(checkedBucket(of, 'nextCacheHandler'))
+  /** A get waits for the latest entry that Next.js is generating. An earlier one may never finish. */
+  const generating = new Map<string, Promise<void>>()
 
-  // A get waits for this write, even while Next.js is still generating the entry.
-  const store = (key: string, pending: Promise<NextCacheEntry>) =>
-    bucket.write([key], async (opened) => {
-      const { value, ...entry } = await pending
-      const body = new Uint8Array(await new Response(value).arrayBuffer())
-      // Next.js regenerates an entry that expires immediately on every request, so it is not stored.
-      if (entry.expire > 0) await replace(opened, key, { ...entry, value: body }, entry.expire)
-      else await opened.delete(key)
-    })
+  const store = async (key: string, pending: Promise<NextCacheEntry>) => {
+    const { value, ...entry } = await pending
+    const stored = { ...entry, value: new Uint8Array(await new Response(value).arrayBuffer()) }
+    // Next.js regenerates an entry that expires immediately on every request, so it is not stored.
+    if (entry.expire > 0) await bucket.write([key], (opened) => replace(opened, key, stored, entry.expire))
+    else await bucket.delete(key)
+  }
 
   const read = async (key: string, softTags: string[]) => {
+    await generating.get(key)
     const { value: entry } = await bucket.get(key)
     if (entry === undefined) return undefined
     const state = await tags.stateOf([...entry.tags, ...softTags], entry.timestamp)
@@ -69,10 +70,12 @@ export function nextCacheHandler(of: BucketSource): NextCacheHandler {
   return {
     get: (name, softTags) =>
       read(entryKey(name), softTags).catch((error) => warnOnce('nextCacheHandler', error)),
-    set(name, pending) {
-      // The entry may fail before the bucket is open.
-      Promise.resolve(pending).catch(() => {})
-      return store(entryKey(name), pending).catch((error) => warnOnce('nextCacheHandler', error))
+    async set(name, pending) {
+      const key = entryKey(name)
+      const done = store(key, pending).catch((error) => warnOnce('nextCacheHandler', error))
+      generating.set(key, done)
+      await done
+      if (generating.get(key) === done) generating.delete(key)
     },
     refreshTags: async () => {},
     // Infinity makes Next.js pass these tags to `get` instead.

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { bentocacheDriver } from '../../dist/adapters/bentocache.js'
 import { checkedBucket } from '../../dist/adapters/checked-bucket.js'
 import { keyvStore } from '../../dist/adapters/keyv.js'
-import { nextIncrementalCacheHandler } from '../../dist/adapters/next.js'
+import { nextCacheHandler, nextIncrementalCacheHandler } from '../../dist/adapters/next.js'
 import { PendingWrites } from '../../dist/adapters/pending-writes.js'
 import { expressRateLimitStore } from '../../dist/adapters/rate-limit.js'
 import { sessionStore } from '../../dist/adapters/session.js'
@@ -108,6 +108,14 @@ test('a read waits for no other key or prefix, but for a write that precedes a f
   await new Promise(setImmediate)
   const scopes = [['a:2'], { prefix: 'c:' }, ['a:1'], ['b:1'], {}]
   expect(scopes.filter((scope) => pending.read(scope, () => true) === true)).toEqual(scopes.slice(0, 2))
+})
+
+test('a Next.js entry that is never finished does not block the reads of a later one', async () => {
+  const handler = nextCacheHandler(cluster.bucket('renders'))
+  const entry = { tags: [], stale: 600, timestamp: Date.now(), expire: 600, revalidate: 600 }
+  void handler.set('k', new Promise(() => {}))
+  void handler.set('k', Promise.resolve({ ...entry, value: new Blob(['page']).stream() }))
+  expect(await handler.get('k', [])).toMatchObject(entry)
 })
 
 test('a graceful shutdown completes a read that waits for a write', async () => {
