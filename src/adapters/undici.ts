@@ -91,13 +91,22 @@ export function undiciStore(of: BucketSource, options: UndiciStoreOptions = {}):
   checkPeerVersion('undici')
   const responses = checkedBucket(of, 'undiciStore')
   const bodyBytesMax = options?.bodyBytesMax ?? limits.httpBodyBytesMaxDefault
-  const write = (key: string, change: (bucket: Bucket<unknown>, key: string) => Promise<unknown>) =>
-    responses
-      .write([key], (bucket) => change(bucket, key).catch(unlessClosed))
-      .then(() => {}, warnAndContinue)
+  /** The latest change in flight for each URL. It serves requests that would wait for a slow bucket. */
+  const inFlight = new Map<string, { readonly variant: Variant | undefined }>()
+  /** Stores the variant, or deletes all variants of the URL if none is given. */
+  const write = async (key: string, variant?: Variant) => {
+    const change = { variant }
+    inFlight.set(key, change)
+    const apply = (bucket: Bucket<unknown>): Promise<unknown> =>
+      (variant ? store(bucket, key, variant) : bucket.delete(key)).catch(unlessClosed)
+    await responses.write([key], apply).catch(warnAndContinue)
+    if (inFlight.get(key) === change) inFlight.delete(key)
+  }
   return {
     get(request) {
       const key = keyOf(request)
+      const change = inFlight.get(key)
+      if (change && (!change.variant || isFor(change.variant, request))) return newest([change.variant])
       try {
         const found = responses.read([key], (bucket) => find(bucket, key, request))
         return found instanceof Promise ? found.catch(warnAndContinue) : found
@@ -117,12 +126,12 @@ export function undiciStore(of: BucketSource, options: UndiciStoreOptions = {}):
         },
         final(done) {
           const variant = { ...value, method: request.method, body: Buffer.concat(chunks) }
-          void write(keyOf(request), (bucket, key) => store(bucket, key, variant))
+          void write(keyOf(request), variant)
           done()
         },
       })
     },
-    delete: (request) => write(keyOf(request), (bucket, key) => bucket.delete(key)),
+    delete: (request) => write(keyOf(request)),
   }
 }
 

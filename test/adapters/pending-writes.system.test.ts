@@ -118,6 +118,18 @@ test('a Next.js entry that is never finished does not block the reads of a later
   expect(await handler.get('k', [])).toMatchObject(entry)
 })
 
+test('undici sees its latest change of a URL without waiting for a bucket that hangs', async () => {
+  const http = undiciStore(new Promise(() => {}))
+  const request = { origin: 'http://shop.test', method: 'GET', path: '/' }
+  const times = { cachedAt: Date.now(), staleAt: Date.now(), deleteAt: Date.now() + 600_000 }
+  const response = { statusCode: 200, statusMessage: 'OK', headers: {}, vary: { accept: null }, ...times }
+  await new Promise<void>((done) => http.createWriteStream(request, response)?.end('body', done))
+  expect(http.get(request)).toMatchObject({ body: [Buffer.from('body')] })
+  expect(http.get({ ...request, headers: { accept: 'text/html' } })).toBeInstanceOf(Promise)
+  void http.delete(request)
+  expect(http.get(request)).toBeUndefined()
+})
+
 test('a graceful shutdown completes a read that waits for a write', async () => {
   const own = await openSmall(options)
   const store = keyvStore(own.bucket('closing'))
