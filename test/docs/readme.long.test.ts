@@ -39,6 +39,7 @@ describe('the programs in the manual', () => {
   it('are all found', () => {
     expect(programs.map(({ name }) => name)).toEqual([
       'README.md 1',
+      'README.md 2',
       'docs/guides/adapters.md 1',
       'docs/guides/adapters.md 2',
       'docs/guides/adapters.md 3',
