@@ -99,8 +99,8 @@ function renderEntry(
     const isShown = (it: Node) => namesakes.length === 1 || bare(it).type !== 'TSTypeAliasDeclaration'
     const body = namesakes
       .flatMap(({ text, statements }) => {
-        // Most other examples would repeat a program in the guides.
-        const source = leading.includes(name) ? text : withoutExamples(text)
+        // The examples of the other types would repeat the programs in the guides.
+        const source = name === 'Cluster' ? text : withoutExamples(text)
         return statements.filter(isShown).flatMap((statement) => renderStatement(source, statement, options))
       })
       .join('\n\n')
