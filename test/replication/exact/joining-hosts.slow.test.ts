@@ -107,6 +107,22 @@ it.each([
   }
 })
 
+it('a host whose clock is behind loses no write to a purged key', async () => {
+  const { time, home, wait, start } = scenario()
+  const old = await start('old')
+  await time.pass(5_000)
+  await wait(old.call('put', 'k', 'expired', { expires: Math.ceil(home.clock.wall()) + 2_000 }))
+  const { length } = home.stored.entries
+  await time.pass(20_000)
+  expect(home.stored.entries).toHaveLength(length - 1)
+  const late = await start('late')
+  late.replicator.parts.clock.wall = () => home.clock.wall() - 120_000
+  expect(await wait(late.call('put', 'k', 'new', {}))).toHaveProperty('result')
+  await time.pass(3_000)
+  for (const host of [old, late])
+    expect(await wait(host.call('get', 'k'))).toMatchObject({ result: { value: 'new' } })
+})
+
 it('refuses a call at once if the outage has outlasted its timeout, and lets a patient call wait', async () => {
   const { time, home, wait, start } = scenario()
   const host = await start('a')

@@ -14,9 +14,10 @@ import type { Millis } from '../../../base/units.js'
 import { latestOf, merge } from '../../../core/versions/merge.js'
 import type { StoredObject, VersionVector } from '../../../core/versions/object.js'
 import { liveSiblings } from '../../../core/versions/read.js'
+import { clockTimestamp } from '../../../core/versions/timestamp.js'
 import { encodeEntry, homeKeyOf, readEntry, versionsOf } from '../../../replication/entry.js'
 import type { HomedKey, HomeKey, Revision } from '../../../replication/home.js'
-import { deathOf } from '../../../replication/lifetime.js'
+import { deathOf, graceOf } from '../../../replication/lifetime.js'
 import type { AllParts } from '../../../replication/replicator.js'
 import { withTimeout } from '../../../replication/timing.js'
 import { homeLocksBucket } from '../../catalog/internal-buckets.js'
@@ -234,14 +235,17 @@ export class KeyDecider {
   }
 
   private plan(calls: readonly Call[], base: Base): Plan {
-    const { clock, nextDot } = this.parts
+    const { clock, nextDot, progress } = this.parts
     const [now, wall] = [clock.now(), clock.wall()]
+    // Other hosts may still have a version that the home has purged. A write must be later than that version,
+    // even if this host's clock is behind.
+    const afterPurged = clockTimestamp(progress.beatAt - graceOf(this.parts) / 2)
     let { object } = base
     const steps = calls.flatMap((call) => {
       // After a pause of this thread, the caller may have given up before the timer has run.
       if (!call.isOver && now >= call.deadline) call.expire()
       if (call.isOver) return []
-      const outcome = outcomeOf(call.request, object, nextDot(), wall)
+      const outcome = outcomeOf(call.request, object, nextDot(), wall, afterPurged)
       const isWrite = outcome.object !== object
       object = outcome.object
       return { call, response: outcome.response, isWrite }

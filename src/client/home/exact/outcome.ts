@@ -9,7 +9,7 @@ import { decodeOperation } from '../../../core/crdt/operation.js'
 import type { Put, PutFailed, PutResponse } from '../../../core/protocol/write.js'
 import { lockCodec } from '../../../core/versions/lock-version.js'
 import { codecOf, withMode } from '../../../core/versions/mode.js'
-import type { Dot, Sibling, StoredObject } from '../../../core/versions/object.js'
+import type { Dot, Sibling, StoredObject, Timestamp } from '../../../core/versions/object.js'
 import { encodeObject } from '../../../core/versions/object-codec.js'
 import { type Operated, operate } from '../../../core/versions/operate.js'
 import { contextOf, liveSiblings } from '../../../core/versions/read.js'
@@ -27,11 +27,13 @@ const noBytes = new Uint8Array(0)
 /** The home orders all additions, so a counter needs only one sum, whichever host adds to it. */
 const counterNode = 1
 
+/** A write gets a timestamp greater than `after`, whatever the wall clock says. */
 export function outcomeOf(
   request: ExactRequest,
   before: StoredObject | undefined,
   dot: Dot,
   wall: Millis,
+  after: Timestamp = 0,
 ): Outcome {
   if (request.type === 'get')
     return {
@@ -39,7 +41,7 @@ export function outcomeOf(
       response: { type: 'get-answered', object: before && copyOf(before), fastest: 0 },
     }
   const live = before && liveSiblings(before, wall)[0]
-  const made = failureOf(request, before, wall) ?? newVersion(request, before, live, dot, wall)
+  const made = failureOf(request, before, wall) ?? newVersion(request, before, live, dot, wall, after)
   if ('code' in made) return { object: before, response: made }
   const response: PutResponse = {
     type: 'put-answered',
@@ -81,9 +83,10 @@ function newVersion(
   live: Sibling | undefined,
   dot: Dot,
   wall: Millis,
+  after: Timestamp,
 ): Operated | PutFailed {
   const { change, conflicts, expires } = put
-  const stamp = nextWriteTimestamp(before, put.context, 0, wall)
+  const stamp = nextWriteTimestamp(before, put.context, after, wall)
   if (change === 'operation' || (change === 'touch' && live?.type !== undefined)) {
     const operated = operate(before, change === 'touch' ? 'expire' : decodeOperation(put.value), {
       node: counterNode,
