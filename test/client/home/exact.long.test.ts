@@ -6,6 +6,7 @@ import { seededRandom } from '../../../dist/base/random.js'
 import { Cluster, type Home } from '../../../dist/index.js'
 import { noHomeFaults, SimulatedHome } from '../../../dist/lab/sim/home/simulated-home.js'
 import { metricsOf } from '../../../dist/monitor/monitor.js'
+import { homeKeyOf } from '../../../dist/replication/entry.js'
 import { directory, startHome } from './hosts.js'
 
 const exact = { exact: true, home: 'all' } as const
@@ -293,6 +294,24 @@ it.each([
     expect((await cluster.bucket('carts').get('k')).value).toBe(3)
   },
 )
+
+it('keeps a bucket ordinary after all its entries have been purged', async () => {
+  const home = startHome()
+  const a = await open(home, 'a')
+  await a.cluster.bucket('stock', ordinary).put('k', 1, { home: true })
+  const { mock } = vi.spyOn(a.link, 'beat')
+  const isAnnounced = () =>
+    mock.calls.some(([text], at) => text.includes('stock') && mock.settledResults[at]?.value > 0)
+  await vi.waitUntil(isAnnounced, patience)
+  await a.link.forget(homeKeyOf('stock\0k'), Number.MAX_SAFE_INTEGER)
+  expect(home.stored.entries).toEqual([])
+  const b = await open(home, 'b')
+  b.cluster.bucket('stock', exact)
+  await expect(b.cluster.ready()).rejects.toMatchObject(refusal('option-invalid', 'bucket stock is exact'))
+  const c = await open(home, 'c')
+  await c.cluster.bucket('stock', ordinary).put('k', 2, { home: true })
+  expect(c.cluster.status().home).toMatchObject({ ready: true, pauses: [] })
+})
 
 it("keeps the home's counter when a host returns with a later write of its own, even across a restart", async () => {
   const { home, a, b } = await pair()

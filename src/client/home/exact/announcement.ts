@@ -17,6 +17,8 @@ export interface Announcement {
   readonly seeding?: readonly string[]
   /** The buckets that this host brings data to, and that other hosts may be serving already (seeding.ts). */
   readonly joining?: readonly string[]
+  /** This host's buckets that have had ordinary entries in the home (bucket-kinds.ts). */
+  readonly ordinary?: readonly string[]
   /** The contended keys that this host is waiting for, with the revision at which it started to wait. */
   readonly waiting?: Readonly<Record<HomeKey, Revision>>
   /** How long this host may need to use its turn. */

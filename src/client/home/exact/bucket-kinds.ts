@@ -1,6 +1,7 @@
 // Tracks whether each bucket is ordinary or exact in the home. The first entry that the watch delivers for a
 // bucket decides. An exact bucket starts with a *record*: an entry with the empty key, which no application
-// can write.
+// can write. An ordinary bucket has no record, and all its entries may expire and be purged, so the hosts
+// that use it also name it in their heartbeats.
 //
 // Invariant: a checkpoint has the kinds of all entries up to its position, so a restart hides no mismatch.
 
@@ -11,7 +12,11 @@ import type { ReplicatorParts } from '../../../replication/parts.js'
 import type { HomePause } from '../../../replication/session-observer.js'
 import { withTimeout } from '../../../replication/timing.js'
 import { partsOf } from '../local-copies.js'
+import { type Announcement, namesIn } from './announcement.js'
 import { placeholder } from './entries.js'
+
+/** Exact reads wait for a heartbeat, so it must stay small. Further buckets rely on their entries alone. */
+const announcedMax = 32
 
 /** `recorded` is an exact bucket that has had no key yet. */
 type Kind = 'ordinary' | 'recorded' | 'exact'
@@ -44,6 +49,11 @@ export class BucketKinds {
     return { kinds: [...this.kinds] }
   }
 
+  get announcement(): Announcement {
+    const ordinary = this.buckets.names().filter((bucket) => this.of(bucket) === 'ordinary')
+    return ordinary.length === 0 ? {} : { ordinary: ordinary.slice(0, announcedMax) }
+  }
+
   of(bucket: string): Kind | undefined {
     return this.kinds.get(bucket)
   }
@@ -64,12 +74,20 @@ export class BucketKinds {
     const exactKind = text === '' ? 'recorded' : 'exact'
     const kind = isExact ? exactKind : 'ordinary'
     const first = this.kinds.get(bucket)
-    if (first === undefined || (first === 'recorded' && isExact)) this.kinds.set(bucket, kind)
-    if (first === undefined && this.buckets.names().includes(bucket) && this.mismatchOf(bucket))
-      this.buckets.mismatched()
+    if (first === undefined) this.learn(bucket, kind)
+    else if (first === 'recorded' && isExact) this.kinds.set(bucket, kind)
     // A record that has lost the race would come first once the ordinary keys have been rewritten.
     if (first === 'ordinary' && kind === 'recorded' && this.sent.has(bucket))
       this.parts.home.forget(name, revision).catch(this.parts.failed)
+  }
+
+  received({ ordinary }: Announcement): void {
+    for (const bucket of namesIn(ordinary)) if (!this.kinds.has(bucket)) this.learn(bucket, 'ordinary')
+  }
+
+  private learn(bucket: string, kind: Kind): void {
+    this.kinds.set(bucket, kind)
+    if (this.buckets.names().includes(bucket) && this.mismatchOf(bucket)) this.buckets.mismatched()
   }
 
   /** Stores the record of an exact bucket, unless the home has it already, or has the bucket as ordinary. */

@@ -182,8 +182,10 @@ export class HomeDecider implements SessionObserver {
 
   get announcement(): object | undefined {
     this.classifyJoins()
-    const { recovery, turns } = this.parts
-    const announcement = { ...recovery.announcement, ...turns.announcement() }
+    const { recovery, turns, progress } = this.parts
+    // Before the first handshake, the kinds do not describe this home.
+    const kinds = progress.beatAt === 0 ? {} : this.kinds.announcement
+    const announcement = { ...kinds, ...recovery.announcement, ...turns.announcement() }
     return Object.keys(announcement).length === 0 ? undefined : announcement
   }
 
@@ -208,6 +210,7 @@ export class HomeDecider implements SessionObserver {
     if (news.type === 'entry') return this.kinds.delivered(news.key, news.entry)
     if (news.host === host) return
     const announcement = announcementIn(news.text)
+    this.kinds.received(announcement)
     recovery.received(news.host, announcement, news.revision, news.at)
     turns.received(news.host, announcement)
   }
