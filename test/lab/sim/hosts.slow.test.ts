@@ -28,6 +28,10 @@ describe('hosts with one home', () => {
     expect((await run(1428, { hosts: 2 })).violations).toEqual([])
   })
 
+  it('agree on a key whose writes have all expired during an outage', async () => {
+    expect((await run(441569009, { hosts: 2 })).violations).toEqual([])
+  })
+
   it('behave identically for the same seed', async () => {
     const [one, other] = [await run(7), await run(7)]
     expect(other.digest).toBe(one.digest)

@@ -66,11 +66,18 @@ export class HostJudge {
     return this.oracle.writesOf(key).filter((write) => this.inHome.has(write))
   }
 
+  /** Hosts need not exchange an object whose values have all expired, so it counts as purged. */
+  private unlessExpired(found: Found): Found {
+    const writes = found.ids.map((id) => this.oracle.writes.get(id))
+    const isExpired = writes.every((write) => write !== undefined && this.oracle.mayBeDead(write))
+    return isExpired ? { ...found, ids: [], isDead: true } : found
+  }
+
   checkRead(found: Found, object: StoredObject | undefined, due: readonly SimWritten[]): void {
     this.judge.checkFound(found, object)
     if (!this.faults.homeIsReliable || !this.faults.nodesAreUp) return
     for (const write of due)
-      if (this.judge.isMissing(write, found))
+      if (this.judge.isMissing(write, this.unlessExpired(found)))
         this.fail(
           'a read missed what it must see',
           `${found.key}: found ${describe(found)}, missing ${write.id}`,
@@ -78,10 +85,11 @@ export class HostJudge {
   }
 
   /** Checks a key's final state, once all hosts have converged. */
-  checkHistory(found: Found, object: StoredObject | undefined): void {
+  checkHistory(stored: Found, object: StoredObject | undefined): void {
     const { oracle, judge } = this
+    judge.checkFound(stored, object)
+    const found = this.unlessExpired(stored)
     const { key, ids } = found
-    judge.checkFound(found, object)
     for (const write of oracle.writesOf(key)) {
       if (!this.survives(write)) continue
       if (judge.isMissing(write, found))
