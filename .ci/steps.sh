@@ -22,7 +22,8 @@ phase_of() {
     # These do not depend on real time, so they run at low priority, whenever the others leave a core idle.
     simulated | seeds | planted | all-scenario-seeds) echo background ;;
     # Eight nodes need both cores of a small machine.
-    eight-cores) echo alone ;;
+    # A journey's commands have sessions of their own, so Linux would not give them priority over simulations.
+    eight-cores | journeys | more-journeys) echo alone ;;
     *) echo real-time ;;
   esac
 }
