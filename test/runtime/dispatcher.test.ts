@@ -15,7 +15,7 @@ const client = singleAddress('client', 1)
 const here = singleAddress('gateway', 1)
 const hash = hashOf(ring, key('k'))
 const get = { type: 'get', key: key('k'), hash, conflicts: 'siblings', n: 2, r: 2, pr: 0 } as const
-const fetchMessage = { type: 'fetch', key: key('k'), hash } as const
+const fetchMessage = { type: 'fetch', key: key('k'), hash, n: 3 } as const
 
 interface Bench {
   readonly host: NodeDispatcher

@@ -107,7 +107,7 @@ function bench(): Bench {
     say,
     turn,
     fetch: (name) => {
-      const number = say(name, { type: 'fetch', key: key(name), hash: hash(name) })
+      const number = say(name, { type: 'fetch', key: key(name), hash: hash(name), n: 3 })
       asked.set(number, name)
       return number
     },

@@ -53,7 +53,7 @@ test('a burst of a thousand replications and fetches is handled completely and i
     const from = singleAddress('gateway', 9)
     const message =
       request % 3 === 0
-        ? ({ type: 'fetch', key: name, hash } as const)
+        ? ({ type: 'fetch', key: name, hash, n: 3 } as const)
         : ({ type: 'replicate', key: name, hash, level: 'memory', object: objectFor(hash) } as const)
     host.receive({ to, from, request, deadline: driven.clock.now + 1_000, message })
   }

@@ -93,12 +93,12 @@ export function askSpares(
   const { spare, replicas, envelope } = pending
   if (spare === 0) return
   pending.spare = 0
-  const { key, hash } = envelope.message
+  const { key, hash, n } = envelope.message
   // A read never starts without a ring.
   const partition = partitionOf(state.ring as Ring, hash)
   for (const [slot, node] of replicas.entries())
     if (hasSlot(spare, slot))
-      turn.send(vnodeAddress(node, partition), { type: 'fetch', key, hash }, request, envelope.deadline)
+      turn.send(vnodeAddress(node, partition), { type: 'fetch', key, hash, n }, request, envelope.deadline)
 }
 
 /** Called in each sweep. Later gets do not rely on a late node until it has responded in time again. */

@@ -16,9 +16,8 @@ export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchP
     const refusal = { type: 'page-failed', code: 'data-lost' } as const
     return turn.send(envelope.from as Address<'gateway'>, refusal, envelope.request)
   }
-  // After a transfer, the successor responds. A source that remains a replica at a later position has no
-  // successor here.
-  const successor = successorFor(state, state.ring?.change?.copies ?? state.ring?.copies ?? 0)
+  // After a transfer, the successor for the bucket's n responds. A peer that copies all buckets passes no n.
+  const successor = successorFor(state, message.n || (state.ring?.change?.copies ?? state.ring?.copies ?? 0))
   if (successor !== undefined && !isFromSuccessor(successor, envelope))
     return relay(state, envelope, successor, turn)
   if (message.form === 'sum') {

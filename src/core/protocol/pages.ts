@@ -85,8 +85,9 @@ export interface FetchPage {
   readonly form: ListedForm | 'sum'
   /** The bucket's mode, which decides whether older siblings count (runtime/key-stats/shadowed-values.ts). */
   readonly conflicts?: Conflicts | undefined
-  /** The parameters of the sum: the bucket's n, and the time at which expiry is evaluated. */
+  /** The bucket's n, or 0 for a peer that copies all buckets. */
   readonly n: number
+  /** The time at which the sum evaluates expiry. */
   readonly asOf: Millis
   /** See `Scan.skipsLost`. */
   readonly skipsLost?: true | undefined

@@ -42,6 +42,8 @@ export interface Fetch {
   readonly type: 'fetch'
   readonly key: Key
   readonly hash: number
+  /** The n of the get, or 0 in a sync. The source of a transfer may have another successor for each n. */
+  readonly n: number
 }
 
 export interface Fetched {

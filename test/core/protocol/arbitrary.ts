@@ -168,7 +168,7 @@ export const generators = {
   get: fc.record({ type: fc.constant('get'), key, hash: u32, conflicts, n: small, r: small, pr: small }),
   'get-answered': fc.record({ type: fc.constant('get-answered'), object: optional(object), fastest: small }),
   'get-failed': failed('get-failed'),
-  fetch: fc.record({ type: fc.constant('fetch'), key, hash: u32 }),
+  fetch: fc.record({ type: fc.constant('fetch'), key, hash: u32, n: fc.nat(8) }),
   fetched: fc.record({
     type: fc.constant('fetched'),
     object: optional(bytes),

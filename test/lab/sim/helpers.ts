@@ -150,9 +150,9 @@ export function ask(world: World, to: Address, message: Message): Message {
 }
 
 /** Returns the response of a single replica for a key. */
-export function fetchFrom(world: World, node: NodeId, key: string): Fetched | FetchFailed {
+export function fetchFrom(world: World, node: NodeId, key: string, n = 0): Fetched | FetchFailed {
   const internal = internalKey(key)
-  const question = { type: 'fetch', key: internal, hash: hashOf(world.ring, internal) } as const
+  const question = { type: 'fetch', key: internal, hash: hashOf(world.ring, internal), n } as const
   return askVnode(world, node, key, question) as Fetched | FetchFailed
 }
 
