@@ -4,7 +4,7 @@
 // Invariant: a write reaches the derived data, the object buffer and the journal in the same call.
 
 import { type Objects, unreadable } from '../actors/storage.js'
-import { Malformed, viewOf } from '../base/bytes.js'
+import { viewOf } from '../base/bytes.js'
 import { limits } from '../base/limits.js'
 import type { Key, Partition } from '../base/units.js'
 import { bucketOfStored, isHintKey } from '../core/protocol/hint.js'
@@ -20,7 +20,12 @@ import { changesOnlyLock } from '../core/versions/lock-version.js'
 import { latestOf } from '../core/versions/merge.js'
 import { asDurable, isVolatile } from '../core/versions/mode.js'
 import type { StoredObject, Timestamp } from '../core/versions/object.js'
-import { decodeObject, encodeObject, hasValidChecksum } from '../core/versions/object-codec.js'
+import {
+  decodeObject,
+  encodeObject,
+  hasValidChecksum,
+  tryDecodeObject,
+} from '../core/versions/object-codec.js'
 import { mergedMarginBytes } from '../storage/buffer/layout.js'
 import type { VolatileKeys } from './background/volatile-keys.js'
 import type { Journal } from './commit/journal.js'
@@ -113,12 +118,7 @@ export class NodeObjects implements Objects {
   get(key: Key, hash: number): StoredObject | undefined | typeof unreadable {
     const bytes = this.getEncoded(key, hash)
     if (bytes === undefined || bytes === unreadable) return bytes
-    try {
-      return decodeObject(bytes, hash)
-    } catch (error) {
-      if (error instanceof Malformed) return unreadable
-      throw error
-    }
+    return tryDecodeObject(bytes, hash) ?? unreadable
   }
 
   getEncoded(key: Key, hash: number): Uint8Array | undefined | typeof unreadable {

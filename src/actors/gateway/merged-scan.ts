@@ -6,7 +6,6 @@
 // for an absent key: a replica's page ends before its first corrupt row, and a replica whose page starts with
 // one counts as failed.
 
-import { onlyMalformed } from '../../base/bytes.js'
 import type { Key, Millis, NodeId, RequestId } from '../../base/units.js'
 import { type Address, vnodeAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
@@ -17,7 +16,7 @@ import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import { merge } from '../../core/versions/merge.js'
 import type { StoredObject } from '../../core/versions/object.js'
-import { decodeObject } from '../../core/versions/object-codec.js'
+import { tryDecodeObject } from '../../core/versions/object-codec.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { hasDiedOrRestarted, isAlive } from '../active-preference.js'
 import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
@@ -198,13 +197,12 @@ const noKeys = new Uint8Array(0)
 export function readablePage(ring: Ring, { rows, next }: PageFetched): ReadPage | undefined {
   const read: ReadRow[] = []
   for (const { key, object } of rows) {
-    try {
-      read.push({ key, object: decodeObject(object, hashOf(ring, key)) })
-    } catch (error) {
-      onlyMalformed(error)
+    const decoded = tryDecodeObject(object, hashOf(ring, key))
+    if (decoded === undefined) {
       const last = read.at(-1)
       return last && { rows: read, next: last.key }
     }
+    read.push({ key, object: decoded })
   }
   return { rows: read, next }
 }

@@ -4,12 +4,11 @@
 // Invariant: a merge creates no event. The same object can therefore be merged again, by any coordinators and
 // in any order, with the same result.
 
-import { onlyMalformed } from '../../base/bytes.js'
 import type { Put } from '../../core/protocol/write.js'
 import { latestOf, merge } from '../../core/versions/merge.js'
 import { conflictsOf } from '../../core/versions/mode.js'
 import type { StoredObject } from '../../core/versions/object.js'
-import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
+import { encodeObject, tryDecodeObject } from '../../core/versions/object-codec.js'
 import { contextOf } from '../../core/versions/read.js'
 import type { VnodeTurn } from '../actor.js'
 import type { NewVersion } from './coordinate.js'
@@ -23,13 +22,9 @@ export function mergedVersion(
   local: StoredObject | undefined,
   turn: VnodeTurn,
 ): Pick<NewVersion, 'object' | 'context'> | Refusal {
-  let incoming: StoredObject
-  try {
-    incoming = decodeObject(value, hash)
-  } catch (error) {
-    onlyMalformed(error)
+  const incoming = tryDecodeObject(value, hash)
+  if (incoming === undefined)
     return { code: 'value-invalid', details: { reason: 'not a valid object for this key' } }
-  }
   const object = mergeWith(state, local, incoming)
   const bytes = encodeObject(object, hash).length
   // This is the size that replicas accept (replicate.ts).

@@ -11,7 +11,7 @@
 // the version and none has a later one. If it dies, the version is the latest on any primary's disk, and
 // reads consult all n primaries until they have caught up (core/quorum/tally.ts).
 
-import { copyBytes, onlyMalformed } from '../../base/bytes.js'
+import { copyBytes } from '../../base/bytes.js'
 import type { Millis, NodeId, RequestId } from '../../base/units.js'
 import { type Address, vnodeAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
@@ -19,7 +19,7 @@ import type { FetchLogged, LoggedFetched, Pin } from '../../core/protocol/read.j
 import type { Put } from '../../core/protocol/write.js'
 import { latestOf, merge } from '../../core/versions/merge.js'
 import type { StoredObject, Timestamp } from '../../core/versions/object.js'
-import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
+import { encodeObject, tryDecodeObject } from '../../core/versions/object-codec.js'
 import { acceptsWrites, isAlive } from '../active-preference.js'
 import type { VnodeTurn } from '../actor.js'
 import { unreadable } from '../storage.js'
@@ -206,10 +206,5 @@ function stampOf(object: StoredObject | undefined): Timestamp {
 }
 
 function decoded(bytes: Uint8Array, hash: number): StoredObject | typeof unreadable {
-  try {
-    return decodeObject(bytes, hash)
-  } catch (error) {
-    onlyMalformed(error)
-    return unreadable
-  }
+  return tryDecodeObject(bytes, hash) ?? unreadable
 }

@@ -4,14 +4,13 @@
 // The latest write found determines a bucket's mode. The search reads all unflushed objects, plus the first
 // object of each bucket in each partition. That is one seek each, regardless of the number of objects.
 
-import { onlyMalformed } from '../../base/bytes.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Key } from '../../base/units.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import { latestOf } from '../../core/versions/merge.js'
 import { conflictsOf } from '../../core/versions/mode.js'
 import type { Conflicts, Timestamp } from '../../core/versions/object.js'
-import { decodeObject } from '../../core/versions/object-codec.js'
+import { tryDecodeObject } from '../../core/versions/object-codec.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { keyOfRow, objectRow, partitionBounds, partitionOfRow } from '../../storage/row-keys.js'
 import type { RowKey, Store } from '../../storage/store.js'
@@ -57,13 +56,9 @@ export function findModes(
  * do not record one.
  */
 function modeOf(value: Uint8Array, hash: number): Omit<BucketMode, 'bucket'> {
-  try {
-    const object = decodeObject(value, hash)
-    return { conflicts: conflictsOf(object), stamp: latestOf(object).stamp }
-  } catch (error) {
-    onlyMalformed(error)
-    return { conflicts: 'siblings', stamp: 0 }
-  }
+  const object = tryDecodeObject(value, hash)
+  if (object === undefined) return { conflicts: 'siblings', stamp: 0 }
+  return { conflicts: conflictsOf(object), stamp: latestOf(object).stamp }
 }
 
 function noteLatest(latest: Map<string, BucketMode>, mode: BucketMode): void {

@@ -2,14 +2,14 @@
 // listed, every other row is as recent as memory. A page then looks up only those few objects in memory,
 // instead of every row's key.
 
-import { copyBytes, Malformed, viewOf, Writer } from '../../base/bytes.js'
+import { copyBytes, viewOf, Writer } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
 import type { ListedForm, RowsRead, WalkedRow } from '../../core/protocol/pages.js'
 import type { Located } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import type { Timestamp } from '../../core/versions/object.js'
-import { decodeObject } from '../../core/versions/object-codec.js'
+import { tryDecodeObject } from '../../core/versions/object-codec.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { keyOfRow } from '../../storage/row-keys.js'
 import type { Row } from '../../storage/store.js'
@@ -78,16 +78,13 @@ export function listRows(
 
 /** A corrupt object counts as new, so that the caller of the walk detects it. */
 function newestStamp(bytes: Uint8Array, hash: number): Timestamp {
-  try {
-    let newest = 0
-    for (const sibling of decodeObject(bytes, hash).siblings) {
-      if (sibling.stamp > newest) newest = sibling.stamp
-    }
-    return newest
-  } catch (error) {
-    if (error instanceof Malformed) return Number.POSITIVE_INFINITY
-    throw error
+  const object = tryDecodeObject(bytes, hash)
+  if (object === undefined) return Number.POSITIVE_INFINITY
+  let newest = 0
+  for (const sibling of object.siblings) {
+    if (sibling.stamp > newest) newest = sibling.stamp
   }
+  return newest
 }
 
 /** The keys or objects of a page. */
