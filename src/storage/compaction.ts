@@ -8,7 +8,7 @@
 import { clearTimeout, setTimeout } from '../base/system/real-time.js'
 import type { Millis } from '../base/units.js'
 import { isObjectRow, rowBytes } from './row-keys.js'
-import type { CommitLevel, Store, Write } from './store.js'
+import { type CommitLevel, type Store, untilDone, type Write } from './store.js'
 
 /** Less garbage than this is never worth a compaction. */
 export const garbageBytesMin = 1024 * 1024
@@ -122,9 +122,7 @@ export class Compaction {
       if (permit.tryLock()) break
     }
     const commit: CompactionRun['commit'] = (writes, level) =>
-      new Promise((resolve, reject) => {
-        store.commit(writes, level, (error) => (error === undefined ? resolve() : reject(error)))
-      })
+      untilDone((done) => store.commit(writes, level, done))
     try {
       if (!(await compactor.compact({ isClosing, mayContinue, commit, pause }))) return false
     } finally {

@@ -6,7 +6,7 @@ import { isBytes } from '../base/bytes.js'
 import { RingspunError } from '../base/errors.js'
 import type { Random } from '../base/random.js'
 import type { Millis } from '../base/units.js'
-import type { CommitLevel, Done, Row, RowKey, Store, Write } from './store.js'
+import type { CommitLevel, Done, ReadDone, RowKey, Store, WalkDone, Write } from './store.js'
 
 type FaultyCall = 'commit' | 'read' | 'walk'
 
@@ -34,8 +34,6 @@ export function createFaultyStore(inner: Store, plan: readonly Fault[], ports: F
   return new PlannedStore(inner, plan, ports)
 }
 
-type Callback<T> = (error: Error | undefined, result: T) => void
-
 class PlannedStore implements Store {
   private readonly calls: Record<FaultyCall, number> = { commit: 0, read: 0, walk: 0 }
 
@@ -53,7 +51,7 @@ class PlannedStore implements Store {
     this.inner.deleteRange(from, to, done)
   }
 
-  read(rows: readonly RowKey[], done: Callback<readonly (Uint8Array | Error | undefined)[]>): void {
+  read(rows: readonly RowKey[], done: ReadDone): void {
     const respond = this.late('read', done)
     this.inner.read(rows, (error, values) => {
       if (error !== undefined) return respond(error, values)
@@ -64,13 +62,7 @@ class PlannedStore implements Store {
     })
   }
 
-  walk(
-    after: RowKey,
-    before: RowKey,
-    limit: number,
-    done: Callback<readonly Row[]>,
-    backwards?: boolean,
-  ): void {
+  walk(after: RowKey, before: RowKey, limit: number, done: WalkDone, backwards?: boolean): void {
     const respond = this.late('walk', done)
     const walked: typeof done = (error, rows) => {
       if (rows.some(({ row }) => this.isUnreadable(row))) respond(readError(), [])

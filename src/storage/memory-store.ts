@@ -7,7 +7,7 @@
 
 import { RingspunError } from '../base/errors.js'
 import { OrderedRows } from './ordered-rows.js'
-import type { CommitLevel, Done, Row, RowKey, Store, Write } from './store.js'
+import type { CommitLevel, Done, ReadDone, Row, RowKey, Store, WalkDone, Write } from './store.js'
 
 export interface MemoryStore extends Store {
   /**
@@ -107,21 +107,12 @@ class SortedStore implements MemoryStore {
     this.before.clear()
   }
 
-  read(
-    rows: readonly RowKey[],
-    done: (error: Error | undefined, values: readonly (Uint8Array | Error | undefined)[]) => void,
-  ): void {
+  read(rows: readonly RowKey[], done: ReadDone): void {
     const values = this.closed ? [] : rows.map((row) => this.rows.get(row))
     this.respond(this.closed, (error) => done(error, error === undefined ? values : []))
   }
 
-  walk(
-    after: RowKey,
-    before: RowKey,
-    limit: number,
-    done: (error: Error | undefined, rows: readonly Row[]) => void,
-    backwards = false,
-  ): void {
+  walk(after: RowKey, before: RowKey, limit: number, done: WalkDone, backwards = false): void {
     const found = this.closed ? [] : this.rowsWithin(after, before, limit, backwards)
     this.respond(this.closed, (error) => done(error, error === undefined ? found : []))
   }

@@ -5,7 +5,7 @@
 
 import { limits } from '../../base/limits.js'
 import type { Bounds } from '../../storage/row-keys.js'
-import type { Row, RowKey, Store } from '../../storage/store.js'
+import type { Row, RowKey, Store, WalkDone } from '../../storage/store.js'
 
 export class RowScan {
   /** The last row of the previous page, or undefined at the start of a range. */
@@ -20,7 +20,7 @@ export class RowScan {
   ) {}
 
   /** Reads the next page of the range. */
-  read({ after, before }: Bounds, rowsMax: number, done: Parameters<Store['walk']>[3]): void {
+  read({ after, before }: Bounds, rowsMax: number, done: WalkDone): void {
     this.requested = Math.min(this.pageRows, rowsMax)
     this.store.walk(this.after ?? after, before, this.requested, done)
   }

@@ -14,14 +14,14 @@ import { decodeObject, encodeObject, hasValidChecksum } from '../../core/version
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { hintKeyOfRow, isObjectRow, partitionOfRow } from '../../storage/row-keys.js'
 import { isInGap } from '../../storage/salvage/gaps.js'
-import type { Done, Row, RowKey, Store } from '../../storage/store.js'
+import type { Done, Row, RowKey, Store, WalkDone } from '../../storage/store.js'
 import { unsoundRow } from '../../storage/tree-rows.js'
 import { type Coverage, isNeeded, type Origin, replacesLastResort } from './coverage.js'
 import { objectKeyOf } from './survey.js'
 
 export interface RowSource extends Origin {
   /** Calls back asynchronously with the next object rows and hint rows. An empty page is the end. */
-  nextPage(done: (error: Error | undefined, rows: readonly Row[]) => void): void
+  nextPage(done: WalkDone): void
 }
 
 interface Target {

@@ -17,7 +17,7 @@ import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { type RedoVisitor, walkRedo } from '../../storage/redo-log/redo-record.js'
 import { objectRow } from '../../storage/row-keys.js'
-import type { Store, Write } from '../../storage/store.js'
+import type { Done, Store, Write } from '../../storage/store.js'
 import { unsoundRow } from '../../storage/tree-rows.js'
 
 export const batchRows = 1024
@@ -130,11 +130,7 @@ class RestoredRecords implements RedoVisitor {
   }
 }
 
-export function writeRows(
-  store: Store,
-  writes: readonly Write[],
-  done: (error: Error | undefined) => void,
-): void {
+export function writeRows(store: Store, writes: readonly Write[], done: Done): void {
   if (writes.length === 0) return done(undefined)
   store.commit(writes.slice(0, batchRows), 'os', (error) => {
     if (error !== undefined) done(error)

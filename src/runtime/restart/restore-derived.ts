@@ -35,9 +35,7 @@ export class DerivedRestore {
     const takeKeys = (rows: readonly Row[]) => {
       for (const { row, value } of rows) recent.restore(row, value)
     }
-    walkAll(store, totalsBounds.after, totalsBounds.before, takeTotals, () =>
-      walkAll(store, recentBounds.after, recentBounds.before, takeKeys, done),
-    )
+    walkAll(store, totalsBounds, takeTotals, () => walkAll(store, recentBounds, takeKeys, done))
   }
 
   /** Records that an object in memory replaces this row. */

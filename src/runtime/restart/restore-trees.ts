@@ -9,7 +9,7 @@ import { modeAt } from '../../core/versions/encoded-object.js'
 import type { VisitEntry } from '../../storage/buffer/live-entries.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { type Bounds, keyOfRow, objectRow, partitionBounds } from '../../storage/row-keys.js'
-import type { Row, RowKey, Store } from '../../storage/store.js'
+import type { Done, Row, RowKey, Store } from '../../storage/store.js'
 import {
   decodeChanges,
   decodeLeaves,
@@ -44,15 +44,12 @@ export interface TreeSources {
 const pageRows = 1024
 const maxPartition: Partition = 0xffff
 
-type Done = (error: Error | undefined) => void
-
 /** Fills new trees. Calls back when they are complete, or with the store's error. */
 export function restoreTrees(trees: Trees, sources: TreeSources, done: Done): void {
   const rows: Row[] = []
   walkAll(
     sources.store,
-    treeBounds.after,
-    treeBounds.before,
+    treeBounds,
     (page) => void rows.push(...page),
     (error) => {
       if (error !== undefined) return done(error)
@@ -102,19 +99,14 @@ function loadTrees(trees: Trees, rows: readonly Row[], withUnsound: boolean): re
 }
 
 function rescan(trees: Trees, sources: TreeSources, ranges: readonly Bounds[], done: Done): void {
+  const take = (page: readonly Row[]) => {
+    for (const { row, value } of page) trees.restoreRow(sources.hashOf(keyOfRow(row)), value)
+  }
   let at = 0
   const next = (): void => {
     const range = ranges[at++]
     if (range === undefined) return done(undefined)
-    walkAll(
-      sources.store,
-      range.after,
-      range.before,
-      (page) => {
-        for (const { row, value } of page) trees.restoreRow(sources.hashOf(keyOfRow(row)), value)
-      },
-      (error) => (error === undefined ? next() : done(error)),
-    )
+    walkAll(sources.store, range, take, (error) => (error === undefined ? next() : done(error)))
   }
   next()
 }
@@ -155,16 +147,15 @@ function restoreMemory(trees: Trees, sources: TreeSources, done: Done): void {
 
 export function walkAll(
   store: Store,
-  after: RowKey,
-  before: RowKey,
+  bounds: Bounds,
   take: (rows: readonly Row[]) => void,
   done: Done,
 ): void {
-  store.walk(after, before, pageRows, (error, rows) => {
+  store.walk(bounds.after, bounds.before, pageRows, (error, rows) => {
     if (error !== undefined) return done(error)
     take(rows)
     const last = rows.at(-1)
     if (rows.length < pageRows || last === undefined) return done(undefined)
-    walkAll(store, last.row, before, take, done)
+    walkAll(store, { ...bounds, after: last.row }, take, done)
   })
 }

@@ -27,7 +27,12 @@ import {
 import type { Meta } from '../../storage/meta.js'
 import { objectsFolder, olderStoresIn } from '../../storage/missing-store.js'
 import type { Adopted, Verdict } from '../../storage/recovery.js'
-import { checkpointStore, compactionOf, type LogScan } from '../../storage/redo-log/logged-store.js'
+import {
+  checkpointStore,
+  compactionOf,
+  type LogScan,
+  type OpenedStore,
+} from '../../storage/redo-log/logged-store.js'
 import { fitWriteBuffer } from '../../storage/rocksdb/preallocation.js'
 import { includesAll } from '../../storage/row-ranges.js'
 import type { ReaderOptions } from '../../storage/salvage/store-reader.js'
@@ -50,7 +55,6 @@ import { isPoolShared } from './libuv-pool.js'
 import type { NodeTask } from './node-task.js'
 import {
   closeStore,
-  type OpenedStore,
   openStore,
   openStoreToRead,
   readHistory,

@@ -9,6 +9,7 @@ import { hostsOwner } from '../../core/protocol/hint.js'
 import { decodeMeta, type Meta, membershipRow, metaRow } from '../../storage/meta.js'
 import { objectsFolder } from '../../storage/missing-store.js'
 import { fileBytesDefault } from '../../storage/redo-log/entry-log.js'
+import type { OpenedStore } from '../../storage/redo-log/logged-store.js'
 import {
   openRocksStore,
   openRocksStoreToRead,
@@ -21,15 +22,9 @@ import {
   openSqliteStoreToRead,
   type SqliteOptions,
 } from '../../storage/sqlite/sqlite-store.js'
-import type { Store, StoreKind } from '../../storage/store.js'
+import { type Store, type StoreKind, untilDone } from '../../storage/store.js'
 import { type BucketMode, findModes, type ModeSources } from '../background/bucket-modes.js'
 import { staggered } from '../stagger.js'
-
-export interface OpenedStore {
-  readonly store: Store
-  /** Set if the store was corrupt. */
-  readonly corruption: Error | undefined
-}
 
 export interface StoreOptions extends RocksOptions, SqliteOptions {
   readonly kind: StoreKind
@@ -93,9 +88,7 @@ export function refuseHintsForHosts(store: Store, dir: string): Promise<void> {
 }
 
 export function closeStore(store: Store): Promise<void> {
-  return new Promise((resolve, reject) => {
-    store.close((error) => (error === undefined ? resolve() : reject(error)))
-  })
+  return untilDone((done) => store.close(done))
 }
 
 export function readMeta(store: Store): Promise<Meta | undefined> {

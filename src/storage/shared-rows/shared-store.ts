@@ -9,7 +9,7 @@
 import { freshBytes, latin1Slice, latin1Write } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { OrderedRows } from '../ordered-rows.js'
-import type { CommitLevel, Done, RowKey, Store, Write } from '../store.js'
+import type { CommitLevel, Done, ReadDone, RowKey, Store, WalkDone, Write } from '../store.js'
 import type { SegmentLog } from './segment-log.js'
 
 const headerBytes = 8
@@ -101,12 +101,12 @@ export class SharedStore implements Store {
     this.respond(done)
   }
 
-  read(...[rows, done]: Parameters<Store['read']>): void {
+  read(rows: readonly RowKey[], done: ReadDone): void {
     const values = this.isClosed ? [] : rows.map((row) => this.find(row))
     this.respond((error) => done(error, values))
   }
 
-  walk(...[after, before, limit, done, backwards]: Parameters<Store['walk']>): void {
+  walk(after: RowKey, before: RowKey, limit: number, done: WalkDone, backwards?: boolean): void {
     const names = this.isClosed ? [] : this.order[backwards ? 'last' : 'range'](`${after}\0`, before, limit)
     const rows = names.map((row) => ({ row, value: this.find(row) as Buffer }))
     this.respond((error) => done(error, rows))

@@ -23,7 +23,16 @@ import {
   type Range,
   type Rows,
 } from '../redo-log/logged-store.js'
-import { type CommitLevel, isDiskFull, type Row, type RowKey, type Store, type Write } from '../store.js'
+import {
+  type CommitLevel,
+  isDiskFull,
+  type ReadDone,
+  type Row,
+  type RowKey,
+  type Store,
+  type WalkDone,
+  type Write,
+} from '../store.js'
 import { type Connection, sqlite } from './binding.js'
 import { corruption, createSchema, databaseFile, hasSchema, pageBytes, RowTable } from './row-table.js'
 import { Vacuum } from './vacuum.js'
@@ -258,7 +267,7 @@ class SqliteRows implements Rows {
     setImmediate(() => (this.delayedReads === undefined ? read() : this.delayedReads.push(read)))
   }
 
-  read(rows: readonly RowKey[], done: Parameters<Store['read']>[1]): void {
+  read(rows: readonly RowKey[], done: ReadDone): void {
     const readOne = (row: RowKey) => {
       try {
         return this.table.read(row)
@@ -272,13 +281,7 @@ class SqliteRows implements Rows {
     })
   }
 
-  walk(
-    after: RowKey,
-    before: RowKey,
-    limit: number,
-    done: Parameters<Store['walk']>[3],
-    backwards = false,
-  ): void {
+  walk(after: RowKey, before: RowKey, limit: number, done: WalkDone, backwards = false): void {
     this.scheduleRead(() => {
       let found: Row[]
       try {
