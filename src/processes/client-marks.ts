@@ -10,6 +10,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { RingspunError } from '../base/errors.js'
+import { attempt } from '../base/system/attempt.js'
 import { clientProtocol, version } from '../base/version.js'
 import { lockFile, unlockFile } from '../storage/file-lock.js'
 import { type CommonOptions, commonOf, type PassedOptions } from './holder-options.js'
@@ -42,11 +43,8 @@ export function markClient(folder: string): ClientMark | undefined {
 }
 
 function publish(path: string, options: CommonOptions | null): void {
-  try {
-    writeFileSync(path + optionsSuffix, JSON.stringify(options), { mode: 0o600 })
-  } catch {
-    // Other processes treat a missing or incomplete file as unknown options.
-  }
+  // Other processes treat a missing or incomplete file as unknown options.
+  attempt(() => writeFileSync(path + optionsSuffix, JSON.stringify(options), { mode: 0o600 }))
 }
 
 function remove(path: string, lock: number): void {

@@ -9,6 +9,7 @@
 
 import type { Socket } from 'node:net'
 import { RingspunError } from '../base/errors.js'
+import { attempt } from '../base/system/attempt.js'
 import { runtime } from '../base/system/node-process.js'
 import type { MemoryName } from '../base/system/shared-pages.js'
 import { clientProtocol, memoryFormat, messageVersion, version } from '../base/version.js'
@@ -113,12 +114,8 @@ export function readLine<S extends PeerInfo>(socket: Socket): Promise<S | undefi
 }
 
 function parse<S extends PeerInfo>(line: string): S | undefined {
-  try {
-    const found = JSON.parse(line) as S
-    return typeof found?.ringspun === 'string' ? found : undefined
-  } catch {
-    return undefined
-  }
+  const found = attempt(() => JSON.parse(line) as S)
+  return typeof found?.ringspun === 'string' ? found : undefined
 }
 
 /** Whether the two processes can use one cluster. */

@@ -27,6 +27,7 @@ import {
 import { tmpdir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 import { RingspunError, withRemedy } from '../base/errors.js'
+import { attempt } from '../base/system/attempt.js'
 import { renameWithRetry } from '../base/system/rename.js'
 import { version } from '../base/version.js'
 import type { ClusterOptions } from '../client/api/api.js'
@@ -52,11 +53,7 @@ export function openHolderFolder(dir: string): string {
 
 /** Returns 0 if the holder has not written its `pid` file. */
 export function holderPid(folder: string): number {
-  try {
-    return Number(readFileSync(join(folder, 'pid'), 'latin1'))
-  } catch {
-    return 0
-  }
+  return attempt(() => Number(readFileSync(join(folder, 'pid'), 'latin1'))) ?? 0
 }
 
 const aloneFolder = 'alone'
@@ -92,18 +89,10 @@ export function directoryOf(folder: string): string {
   return dirname(basename(folder) === aloneFolder ? dirname(folder) : folder)
 }
 
-/** Returns the user ID of the owner, or undefined if the path does not exist or leads through a file. */
-function ownerOf(path: string): number | undefined {
-  try {
-    return lstatSync(path).uid
-  } catch {
-    return undefined
-  }
-}
-
 /** Refuses a process of another user, which could access neither the folder nor the holder's memory. */
 export function checkOwner(dir: string): void {
-  const uid = ownerOf(processesDirectory(dir))
+  // The path may not exist, or may lead through a file.
+  const uid = attempt(() => lstatSync(processesDirectory(dir)).uid)
   const own = process.getuid?.()
   if (uid === undefined || uid === own || own === undefined || own === 0) return
   const reason = `the cluster in ${dir} belongs to user ${uid}, and this process is user ${own}: only processes of one user can share it`
@@ -129,13 +118,9 @@ export function publishPipe(folder: string, pipe: string): void {
 
 /** Returns the pipe of the last process that listened for this folder, or undefined if there was none. */
 export function publishedPipe(folder: string): string | undefined {
-  try {
-    const name = readFileSync(join(folder, 'socket'), 'latin1')
-    return /^[0-9a-f]{32}$/.test(name) ? pipePrefix + name : undefined
-  } catch {
-    // The file is missing, or is being replaced at this moment.
-    return undefined
-  }
+  // The file may be missing, or be replaced at this moment.
+  const name = attempt(() => readFileSync(join(folder, 'socket'), 'latin1')) ?? ''
+  return /^[0-9a-f]{32}$/.test(name) ? pipePrefix + name : undefined
 }
 
 /** Calls `use` with the named socket's path, via a temporary symlink if needed to fit a socket address. */

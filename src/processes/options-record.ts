@@ -6,16 +6,14 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { attempt } from '../base/system/attempt.js'
 import { holderPid } from './holder-folder.js'
 import { commonOf, type RunningOptions } from './holder-options.js'
 
 export function recordForSuccessor(folder: string, options: RunningOptions): void {
   const record = { holder: process.pid, options: { ...commonOf(options), nodes: options.nodes } }
-  try {
-    writeFileSync(join(folder, 'options'), JSON.stringify(record), { mode: 0o600 })
-  } catch {
-    // On a full disk, the attached processes use the options that they remember.
-  }
+  // On a full disk, the attached processes use the options that they remember.
+  attempt(() => writeFileSync(join(folder, 'options'), JSON.stringify(record), { mode: 0o600 }))
 }
 
 export function recordedOptions(folder: string): RunningOptions | undefined {

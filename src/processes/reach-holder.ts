@@ -10,6 +10,7 @@ import { dirname, join } from 'node:path'
 import { RingspunError } from '../base/errors.js'
 import { deploymentId, findProgram, installedAt } from '../base/installation/installation.js'
 import { sleep } from '../base/retry.js'
+import { attempt } from '../base/system/attempt.js'
 import type { Millis } from '../base/units.js'
 import { type Attachment, type AttachmentOptions, attachOver } from '../client/attach/attachment.js'
 import { holderProgram } from '../program.js'
@@ -396,13 +397,9 @@ function holderUnresponsive(folder: string): RingspunError {
 
 /** Explains why a process is unresponsive, based on its state in Linux's /proc. */
 function causeOf(process: number): string {
-  let state: string | undefined
-  try {
-    const line = readFileSync(`/proc/${process}/stat`, 'latin1')
-    state = line[line.lastIndexOf(')') + 2]
-  } catch {
-    return ''
-  }
+  const line = attempt(() => readFileSync(`/proc/${process}/stat`, 'latin1'))
+  if (line === undefined) return ''
+  const state = line[line.lastIndexOf(')') + 2]
   if (state === 'T' || state === 't') return ': it was stopped'
   return state === 'D' ? ': it is waiting for disk I/O' : ': its event loop is blocked'
 }

@@ -21,6 +21,7 @@ import {
 import { truncate, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Clock, sleep } from '../base/retry.js'
+import { attempt } from '../base/system/attempt.js'
 import type { Millis } from '../base/units.js'
 
 /** How long a client relies on its last check of the file. */
@@ -33,11 +34,8 @@ export function removeChangeFiles(folder: string): void {
 }
 
 function remove(path: string): void {
-  try {
-    rmSync(path)
-  } catch {
-    // The client also learns from its socket that it is detached.
-  }
+  // If this fails, the client still learns from its socket that it is detached.
+  attempt(() => rmSync(path))
 }
 
 export class ChangeFileWriter {

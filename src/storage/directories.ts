@@ -13,6 +13,7 @@ import {
   statSync,
 } from 'node:fs'
 import { dirname, resolve } from 'node:path'
+import { attempt } from '../base/system/attempt.js'
 import { runSteps, syncDirectorySteps } from './disk-steps.js'
 import { type FileIo, poolIo, syncFile } from './file-io.js'
 import { guarded } from './native-guard.js'
@@ -77,11 +78,7 @@ const isSame = (file: Stats, named: Stats) =>
   file.ino === named.ino && (process.platform === 'win32' || file.dev === named.dev)
 
 export function hasName(file: number, path: string): boolean {
-  try {
-    return isSame(fstatSync(file), statSync(path))
-  } catch {
-    return false
-  }
+  return attempt(() => isSame(fstatSync(file), statSync(path))) ?? false
 }
 
 /** Returns an asynchronous `hasName`, for polling a disk that may not respond. */

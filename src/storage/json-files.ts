@@ -29,6 +29,7 @@ import { type FileHandle, open, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { crc32 } from '../base/crc.js'
 import { RingspunError } from '../base/errors.js'
+import { attempt } from '../base/system/attempt.js'
 import { renameWithRetry } from '../base/system/rename.js'
 import { type DiskSteps, runSteps, syncDirectorySteps } from './disk-steps.js'
 
@@ -197,11 +198,8 @@ function writeCopy(path: string, bytes: Buffer): void {
 
 /** Cleans up after a failed write. A second failure must not hide the first one. */
 function discard(path: string): void {
-  try {
-    rmSync(path, { force: true })
-  } catch {
-    // Readers ignore a file without a valid checksum.
-  }
+  // Readers ignore a file without a valid checksum.
+  attempt(() => rmSync(path, { force: true }))
 }
 
 const textOf = (value: unknown) => `${JSON.stringify(value, null, 2)}\n`

@@ -5,18 +5,11 @@
 
 import { existsSync, readFileSync, unlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { attempt } from '../base/system/attempt.js'
 import { renameWithRetry } from '../base/system/rename.js'
 import type { NodeId } from '../base/units.js'
 import { syncDirectory } from './directories.js'
 import { highWaterFile } from './high-water.js'
-
-function attempt<R>(step: () => R): R | undefined {
-  try {
-    return step()
-  } catch {
-    return undefined
-  }
-}
 
 /** Returns no items if the note is missing or corrupt. */
 export function readNote<T>(path: string, isItem: (item: Partial<T> | null) => boolean): T[] {

@@ -17,6 +17,7 @@ import {
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
+import { attempt } from '../system/attempt.js'
 
 export interface PackageFile {
   readonly source: string
@@ -63,11 +64,7 @@ export function idOf(files: readonly PackageFile[]): string {
 
 /** A file that can no longer be read counts as changed. */
 export function isUnchanged({ source, checksum }: PackageFile): boolean {
-  try {
-    return checksumOf(source) === checksum
-  } catch {
-    return false
-  }
+  return attempt(() => checksumOf(source) === checksum) ?? false
 }
 
 const checksums = new Map<string, { readonly stamp: string; readonly checksum: string }>()

@@ -2,6 +2,7 @@
 // dependency, which each thread loads on first use.
 
 import { getSystemErrorName } from 'node:util'
+import { attempt } from './attempt.js'
 import { packageLoader } from './load-package.js'
 
 export interface Libc {
@@ -36,11 +37,8 @@ let isLoaded = false
 export function libc(): Libc | undefined {
   if (!isLoaded) {
     isLoaded = true
-    try {
-      known = load()
-    } catch {
-      // The package is not installed, or has no binary for this system.
-    }
+    // The package may not be installed, or have no binary for this system.
+    known = attempt(load)
   }
   return known
 }
@@ -52,13 +50,7 @@ function load(): Libc {
     'intptr_t mmap(uintptr_t at, size_t bytes, int protection, int flags, int file, int64_t from)',
   )
   const fcntl = library.func('int fcntl(int file, int command, ...)')
-  const optional = (declaration: string) => {
-    try {
-      return library.func(declaration)
-    } catch {
-      return undefined
-    }
-  }
+  const optional = (declaration: string) => attempt(() => library.func(declaration))
   return {
     pageBytes: library.func('int getpagesize()')() as number,
     addressOf: (memory) => koffi.address(new Uint8Array(memory, 0, 1)),

@@ -19,6 +19,7 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { clientProtocol, memoryFormat } from '../version.js'
+import { attempt } from './attempt.js'
 import { createFenceFile, type FenceFile, fenceBytes, removeFenceFile } from './fence-file.js'
 import { nodeProcess, runtime } from './node-process.js'
 import {
@@ -348,11 +349,8 @@ function noteMemory(descriptor: number, { from, bytes }: MemoryName, keeping: Re
     readNotes(directory)
   }
   own.add(path)
-  try {
-    writeFileSync(path, JSON.stringify(note), { mode: 0o600 })
-  } catch {
-    // Without a note, the memory is simply lost when its holder exits.
-  }
+  // Without a note, the memory is simply lost when its holder exits.
+  attempt(() => writeFileSync(path, JSON.stringify(note), { mode: 0o600 }))
   return () => {
     if (own.delete(path) && own.size === 0) nodeProcess.off('exit', removeOwn)
     remove(path)
@@ -364,11 +362,8 @@ function removeOwn(): void {
 }
 
 function remove(path: string): void {
-  try {
-    unlinkSync(path)
-  } catch {
-    // Another process has already removed it.
-  }
+  // Another process may have removed it already.
+  attempt(() => unlinkSync(path))
 }
 
 /** Returns the previous holder's regions still open in live processes, and removes earlier holders' notes. */

@@ -9,6 +9,7 @@
 // every process that uses the last pages.
 
 import { fstatSync, ftruncateSync, readFileSync, readSync, writeSync } from 'node:fs'
+import { attempt } from './attempt.js'
 import { type Libc, libc } from './libc.js'
 
 // Constants from <sys/mman.h> and <fcntl.h>.
@@ -122,11 +123,7 @@ export class MemoryFile {
  * first use, and the OOM killer deals with a shortage, as it does for all other memory.
  */
 export function isOvercommitDisabled(): boolean {
-  try {
-    return readFileSync('/proc/sys/vm/overcommit_memory', 'latin1').startsWith('2')
-  } catch {
-    return false
-  }
+  return attempt(() => readFileSync('/proc/sys/vm/overcommit_memory', 'latin1').startsWith('2')) ?? false
 }
 
 /** Returns the name of a range in a file that this process has open. */

@@ -8,6 +8,7 @@
 
 import { closeSync, constants, fstatSync, openSync, statSync, writeSync } from 'node:fs'
 import { Socket } from 'node:net'
+import { attempt } from './attempt.js'
 import { libc } from './libc.js'
 
 /**
@@ -81,11 +82,7 @@ export function listenForWakes(words: Int32Array, at: number, onWake: () => void
 
 /** Returns undefined if the process or its file is gone. */
 function inodeOf(path: string): number | undefined {
-  try {
-    return statSync(path).ino
-  } catch {
-    return undefined
-  }
+  return attempt(() => statSync(path).ino)
 }
 
 interface Writer {

@@ -7,6 +7,7 @@
 
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import { attempt } from '../../base/system/attempt.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
 import { readJson } from '../../storage/json-files.js'
 import type { ClusterOptions } from '../api/api.js'
@@ -41,21 +42,14 @@ function pick<T extends object, K extends keyof T>(from: T, keys: readonly K[]):
 }
 
 function read(dir: string): OptionsFile {
-  try {
-    const json = readJson(join(dir, file))
-    return typeof json === 'object' && json !== null ? json : {}
-  } catch {
-    return {}
-  }
+  const json = attempt(() => readJson(join(dir, file)))
+  return typeof json === 'object' && json !== null ? json : {}
 }
 
 function write(directory: DataDirectory, record: OptionsFile): void {
   if (isDeepStrictEqual(read(directory.path), record)) return
-  try {
-    directory.writeJson(file, record)
-  } catch {
-    // A cluster on a full disk must still open and serve reads.
-  }
+  // A cluster on a full disk must still open and serve reads.
+  attempt(() => directory.writeJson(file, record))
 }
 
 export function recordOptions(directory: DataDirectory, settings: ClusterSettings): void {

@@ -3,6 +3,7 @@
 
 import { isBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
+import { attempt } from '../../base/system/attempt.js'
 import type { NodeId } from '../../base/units.js'
 import { decodeHistory, emptyHistory, type History } from '../../core/membership/history.js'
 import { hostsOwner } from '../../core/protocol/hint.js'
@@ -97,12 +98,8 @@ export function readMeta(store: Store): Promise<Meta | undefined> {
       if (error !== undefined) return reject(error)
       if (row === undefined) return resolve(undefined)
       if (row instanceof Error) return reject(row)
-      try {
-        resolve(decodeMeta(row))
-      } catch {
-        // A node with a corrupt meta row is treated as having lost its data.
-        resolve(undefined)
-      }
+      // A node with a corrupt meta row is treated as having lost its data.
+      resolve(attempt(() => decodeMeta(row)))
     })
   })
 }
@@ -112,11 +109,7 @@ export function readHistory(store: Store): Promise<History> {
   return new Promise((resolve) => {
     store.read([membershipRow], (error, [row]) => {
       if (error !== undefined || !isBytes(row)) return resolve(emptyHistory)
-      try {
-        resolve(decodeHistory(row))
-      } catch {
-        resolve(emptyHistory)
-      }
+      resolve(attempt(() => decodeHistory(row)) ?? emptyHistory)
     })
   })
 }

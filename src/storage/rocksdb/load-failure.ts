@@ -3,6 +3,7 @@
 
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { attempt } from '../../base/system/attempt.js'
 import { storeBinary } from '../../program.js'
 
 /** Maps the loader's error message to a remedy. `name` is the pattern's first capture group. */
@@ -48,10 +49,6 @@ function remedyFor(message: string): string | undefined {
 
 /** Detects musl among the libraries that are mapped into this process. */
 function usesMusl(): boolean {
-  try {
-    return /\/ld-musl-/.test(readFileSync('/proc/self/maps', 'latin1'))
-  } catch {
-    // This is not Linux.
-    return false
-  }
+  // Only Linux has this file.
+  return attempt(() => /\/ld-musl-/.test(readFileSync('/proc/self/maps', 'latin1'))) ?? false
 }
