@@ -36,17 +36,14 @@ export function nextTime(): Millis {
 }
 
 export class RevalidatedTags {
-  private readonly tagsMax: number
   private readonly own = new Map<string, readonly Mark[]>()
   private forgottenAt: Millis = 0
 
   /** `tagsMax` is the number of tags whose marks this thread keeps. */
   constructor(
     private readonly bucket: AdapterBucket<readonly Mark[] | TagTimes>,
-    tagsMax = 100_000,
-  ) {
-    this.tagsMax = tagsMax
-  }
+    private readonly tagsMax = 100_000,
+  ) {}
 
   /**
    * Without `durations`, the tags expire immediately. With it, they become stale now, and expire after

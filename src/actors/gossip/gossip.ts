@@ -61,12 +61,8 @@ export interface UnpersistedChange {
   readonly epoch: number
 }
 
-export interface GossipState {
+export interface GossipState extends GossipOptions {
   readonly self: Address<'gossip'>
-  readonly everyMs: Millis
-  readonly fanout: number
-  readonly seedShare: number
-  readonly observers: readonly NodeId[]
   /** The seeds, excluding this node. */
   readonly seeds: readonly NodeId[]
   history: History

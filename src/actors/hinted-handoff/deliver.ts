@@ -17,8 +17,7 @@ import type { ReplicateFailed } from '../../core/protocol/write.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { nextRequest, type StorageTurn, startCountOf } from '../actor.js'
-import type { PageWalk } from '../page-walk.js'
-import { awaitsPage, isWalkDone, newWalk, requestPage, takePage } from '../page-walk.js'
+import { awaitsPage, isWalkDone, newWalk, type PageWalk, requestPage, takePage } from '../page-walk.js'
 import {
   type Delivery,
   type DeliveryRound,

@@ -17,6 +17,7 @@ import { isCorruption, type Row } from '../../storage/store.js'
 import { type DerivedRows, timeOfDeath } from '../derived/derived-rows.js'
 import type { NodeStorage, StoragePorts } from '../ports.js'
 import type { Admission } from './admission.js'
+import { failedPage } from './key-lists.js'
 import type { Walks } from './walks.js'
 
 export interface DeadObjectsParts {
@@ -92,7 +93,7 @@ export class DeadObjects {
 
   private fail(wanted: DeadRowsRequest, error: Error): void {
     if (isCorruption(error)) this.ports.corruptionFound(error)
-    this.respond(wanted, { type: 'rows-read', rows: [], next: undefined, failed: true })
+    this.respond(wanted, failedPage)
   }
 
   private respond({ asker, request }: DeadRowsRequest, message: RowsRead): void {

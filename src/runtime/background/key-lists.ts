@@ -217,7 +217,7 @@ function beginsWith({ bytes, keyAt, valueAt }: EntryPlace, prefix: Uint8Array): 
   return true
 }
 
-const failedPage: RowsRead = { type: 'rows-read', rows: [], next: undefined, failed: true }
+export const failedPage: RowsRead = { type: 'rows-read', rows: [], next: undefined, failed: true }
 
 /**
  * Determines whether an encoded object has a value that is neither deleted nor expired. It counts as dead

@@ -9,7 +9,7 @@ import { assert } from '../../base/assert.js'
 import { copyBytes, isBytes } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
 import type { Incarnation, Key, Millis, Partition } from '../../base/units.js'
-import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
+import { hashOf, partitionOf } from '../../core/ring/ring.js'
 import { latestTimestamp as latestStampOf, modeOf } from '../../core/versions/encoded-object.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
@@ -28,22 +28,17 @@ import type { IncarnationInfo, NodeStorage } from '../ports.js'
 import type { RowCopy } from '../repair/copy-rows.js'
 import { batchRows, restoreRedo } from './replay-log.js'
 import { DerivedRestore } from './restore-derived.js'
-import { restoreIndexes } from './restore-indexes.js'
+import { type IndexSources, restoreIndexes } from './restore-indexes.js'
 import { restoreTrees, type TreeSources } from './restore-trees.js'
 
-export interface RecoverySources {
-  readonly store: Store
-  /** True if there is no disk, so all of the node's data is in memory. */
-  readonly isMemoryAlone: boolean
+export interface RecoverySources extends IndexSources {
   readonly memory: ObjectBuffer
   /** The result of `adoptMemory` on an earlier incarnation's memory. */
   readonly adopted: Adopted | undefined
-  readonly ring: Ring
   /** The largest n of any bucket. */
   readonly replicaCount: number
   /** True if the cluster is being created, so the node has acknowledged nothing. */
   readonly newborn: boolean
-  readonly meta: Meta | undefined
   /** The last batch in the high-water file, or undefined if the file is missing or corrupt. */
   readonly highWater: number | undefined
   /** The last batch of this node that the other nodes remember. */
@@ -55,11 +50,8 @@ export interface RecoverySources {
   /** The highest timestamp that any node has written. */
   readonly latestStamp: Timestamp
   readonly wall: Millis
-  readonly incarnation: Incarnation
   /** Set if part or all of the store is known to be lost. */
   readonly corruption: Error | undefined
-  /** Set if the disk is full. This incarnation then only reads its store. */
-  readonly full: Error | undefined
   /**
    * Called once the meta row is on disk, so the high-water file may name this incarnation. Throws if that
    * write fails.

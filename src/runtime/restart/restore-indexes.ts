@@ -37,6 +37,7 @@ export interface IndexSources {
   /** The meta row that the previous incarnation left. */
   readonly meta: Meta | undefined
   readonly incarnation: Incarnation
+  /** True if there is no disk, so all of the node's data is in memory. */
   readonly isMemoryAlone: boolean
   /** Set if the disk is full, so that nothing may be written. */
   readonly full: Error | undefined

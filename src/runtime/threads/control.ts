@@ -139,12 +139,11 @@ export function wrapControl(port: MessagePort): RemoteControl {
     call(what, deadlineMs) {
       if (ended !== undefined) return Promise.reject(ended)
       return new Promise((resolve, reject) => {
-        const timer = setTimeout(() => {
-          settle()
-          reject(
+        const late = () =>
+          fail(
             new RingspunError('deadline', `a node did not respond to a control call within ${deadlineMs} ms`),
           )
-        }, deadlineMs)
+        const timer = setTimeout(late, deadlineMs)
         const settle = () => {
           clearTimeout(timer)
           open.delete(fail)
@@ -154,13 +153,10 @@ export function wrapControl(port: MessagePort): RemoteControl {
           reject(reason)
         }
         open.add(fail)
-        what(remote).then(
-          (value) => {
-            settle()
-            resolve(value)
-          },
-          (error: Error) => fail(error),
-        )
+        what(remote).then((value) => {
+          settle()
+          resolve(value)
+        }, fail)
       })
     },
     end(reason) {
