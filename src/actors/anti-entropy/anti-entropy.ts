@@ -15,11 +15,11 @@ import { addReports, emptyReport, type Synced, type WritesMissed } from '../../c
 import { preferenceList } from '../../core/ring/preference.js'
 import { type Actor, type AntiEntropyTurn, firstRequest, nextRequest } from '../actor.js'
 import {
-  newRaiseScan,
-  raiseReplicaCountDue,
+  newReplicaCountScan,
   replicaCountsChanged,
-  restartRaiseScan,
+  restartReplicaCountScan,
   rowsRead,
+  updateReplicaCountDue,
 } from './replica-count.js'
 import type { AntiEntropyState, Pair } from './state.js'
 
@@ -58,7 +58,7 @@ export const antiEntropyActor: Actor<AntiEntropyState, AntiEntropyMessage, AntiE
       leftoversDue: 0,
       total: emptyReport,
       compared: 0,
-      raising: newRaiseScan(),
+      scan: newReplicaCountScan(),
     }
   },
 
@@ -78,7 +78,7 @@ export const antiEntropyActor: Actor<AntiEntropyState, AntiEntropyMessage, AntiE
       case 'copies-changed':
         return replicaCountsChanged(state, message, turn)
       case 'raise-copies-due':
-        return raiseReplicaCountDue(state, turn)
+        return updateReplicaCountDue(state, turn)
       case 'rows-read':
         return rowsRead(state, envelope, message, turn)
     }
@@ -120,7 +120,7 @@ function ringChanged(state: AntiEntropyState, message: RingChanged, turn: AntiEn
   state.equalRounds = -1
   state.leftoversDue = turn.now + leftoversEveryMs
   // This node may have received objects that carry a smaller n.
-  restartRaiseScan(state, turn)
+  restartReplicaCountScan(state, turn)
   arm(state, turn)
 }
 

@@ -1,4 +1,4 @@
-// The state of the anti-entropy actor: the replicas still to be compared, and the progress of raising replica
+// The state of the anti-entropy actor: the replicas left to compare, and the progress of updating replica
 // counts. All of it can safely be lost, because a new incarnation starts again at the first partition.
 
 import type { Millis, NodeId, Partition, RequestId } from '../../base/units.js'
@@ -44,17 +44,17 @@ export interface AntiEntropyState {
   total: SyncReport
   /** The number of finished syncs. */
   compared: number
-  readonly raising: RaiseScan
+  readonly scan: ReplicaCountScan
 }
 
 /** The state of the scan for objects whose n differs from their bucket's n (replica-count.ts). */
-export interface RaiseScan {
+export interface ReplicaCountScan {
   /** The n of every bucket that is not in `nByBucket`. Undefined until the first `copies-changed` arrives. */
   defaultN: number | undefined
   nByBucket: ReadonlyMap<string, number>
   /** The remainder of this round. */
   walk: PageWalk
-  /** Whether this round has found an object whose n is too small. */
+  /** Whether this round has found an object with the wrong n. */
   hasFound: boolean
   roundDue: Millis
   /** Any round that was due before this time is followed by another round. */

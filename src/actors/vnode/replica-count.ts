@@ -1,7 +1,7 @@
 // Gives a stored object the replica count of its bucket (anti-entropy/replica-count.ts). The versions do not
 // change, and merging keeps the greater count (versions/merge).
 
-import type { RaiseReplicaCount } from '../../core/protocol/replica-count.js'
+import type { UpdateReplicaCount } from '../../core/protocol/replica-count.js'
 import { isVolatile, replicaCountOf, withPlace, withReplicas } from '../../core/versions/mode.js'
 import type { VnodeTurn } from '../actor.js'
 import { currentReplicaCount } from '../current-quorums.js'
@@ -12,9 +12,9 @@ import type { VnodeState } from './state.js'
  * Updates one object's replica count. Skipping an object is safe, because anti-entropy sends `raise-copies`
  * until none is left.
  */
-export function raiseReplicaCount(
+export function updateReplicaCount(
   state: VnodeState,
-  { key, hash, copies }: RaiseReplicaCount,
+  { key, hash, copies }: UpdateReplicaCount,
   turn: VnodeTurn,
 ): void {
   // A transfer's receiver would miss the change, because only writes are forwarded.

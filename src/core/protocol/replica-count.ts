@@ -17,7 +17,7 @@ export interface ReplicaCountsChanged {
 }
 
 /** Anti-entropy to a local vnode, with no response: update this key's replica count to `copies`. */
-export interface RaiseReplicaCount {
+export interface UpdateReplicaCount {
   readonly type: 'raise-copies'
   readonly key: Key
   readonly hash: number
@@ -25,6 +25,6 @@ export interface RaiseReplicaCount {
 }
 
 /** Anti-entropy's timer for scanning for objects whose replica count is outdated. */
-export interface RaiseReplicaCountDue {
+export interface UpdateReplicaCountDue {
   readonly type: 'raise-copies-due'
 }

@@ -107,7 +107,7 @@ describe('values of a bucket whose n is raised', () => {
     world.pass(200_000)
     expectRaised(world, 2)
     for (const { node } of world.nodes.values())
-      expect(nodeOf(world, node).dispatcher?.actors.antiEntropy.raising, `node ${node}`).toMatchObject({
+      expect(nodeOf(world, node).dispatcher?.actors.antiEntropy.scan, `node ${node}`).toMatchObject({
         walk: { parts: [], request: 0 },
         timerAt: undefined,
       })
