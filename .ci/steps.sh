@@ -42,7 +42,7 @@ model() { offline on_node_24 node scripts/model/main.mjs "$@"; }
 # Prints the lines of its input that are not among its arguments.
 except() { grep -vxFf <(printf '%s\n' "$@"); }
 
-main_journeys=(test/journeys/{tutorial,commands}.test.ts)
+main_journeys=(test/journeys/{tutorial,readme-commands}.test.ts)
 main_rounds=(kill-9 terminate power full-disk several-stores)
 matrix_test=test/life-cycle/matrix.long.test.ts
 linearizable_test=test/replication/exact/linearizable.long.test.ts

@@ -1,5 +1,5 @@
-// Runs every command on the directory of an application with default options, while it is open and while it
-// is closed. The server takes free ports, and the experiments, which last minutes, are shortened.
+// Runs the commands on the directory of an application with default options, while it is open and while it
+// is closed. The experiments, which last minutes, are shortened. readme-commands.test.ts has the others.
 
 import { expect, test } from 'vitest'
 import { Project, privateCopy, program } from './project.js'
@@ -31,13 +31,6 @@ const onClosedDirectory = [
   ['accept-loss', /no loss to accept/],
 ]
 const experiments = [
-  [
-    "load --workload cart --event '5s kill node 2'",
-    /\S/,
-    // The node restarts under a load that saturates a small machine, so it may be slow while it catches up.
-    /^(writing up|warm-up|[\d.]+ m?s left|verifying|ringspun warn: node 2 (ended|is slow))/,
-  ],
-  ['paper --quick --only fig-8', /ringspun-paper\.html/, /^fig-8: /],
   ['sim --seeds 1', /\S/],
   ['tune --seconds 1', /\S/],
 ]
@@ -64,7 +57,8 @@ test('every command has a journey', async () => {
   const help = await new Project({}).run('npx ringspun --help')
   const listed = [...help.matchAll(/^ {2}(\S+) {2}/gm)].map(([, name]) => name)
   const tables = [...onAnyDirectory, ...onOpenDirectory, ...onClosedDirectory, ...experiments]
-  const covered = [...tables.map(([command]) => command.split(' ')[0]), 'top', 'restore', 'serve', 'stop']
+  const inReadme = ['serve', 'stop', 'load', 'paper']
+  const covered = [...tables.map(([command]) => command.split(' ')[0]), 'top', 'restore', ...inReadme]
   expect(covered.sort()).toEqual(listed.sort())
 })
 
@@ -97,17 +91,6 @@ test('on a closed directory, each command works or says that it needs a running 
     ],
     ' --dir ./new',
   )
-})
-
-test("the README's server answers redis-cli and serves its dashboard", async () => {
-  const project = new Project({}, privateCopy)
-  const server = project.start('npx ringspun serve --dir ./data --http 0 --port 0', { stderr: /^\S+ info / })
-  const [, port, http] = await server.printed(/resp=127\.0\.0\.1:(\d+) .*http=(\S+)\n/)
-  expect(await project.run(`redis-cli -p ${port} set greeting hello`)).toBe('OK\n')
-  expect(await project.run(`redis-cli -p ${port} get greeting`)).toBe('hello\n')
-  expect(await (await fetch(`http://${http}/`)).text()).toContain('<title>')
-  await project.run('ringspun stop --dir ./data')
-  expect(await server.exited).toBe(0)
 })
 
 test('the experiments remove their temporary clusters', async () => {
