@@ -37,8 +37,8 @@ import { ReplicaReadChecker } from './promises/replica-reads.js'
 import { heldBy, wrongKeyStats } from './recount.js'
 import type { World } from './world.js'
 
-export interface Violation {
-  readonly check: CheckName
+export interface Violation<Check = CheckName> {
+  readonly check: Check
   readonly at: Millis
   readonly text: string
 }
@@ -54,7 +54,7 @@ const downSecondsMax = 9
 
 export class Checks {
   readonly violations: Violation[] = []
-  private readonly judge: Judge
+  readonly judge: Judge
   private readonly durability: DurabilityChecker
   private readonly replicaReads: ReplicaReadChecker
   /** The number of rows that each node had flushed when its flushed objects were last checked. */
@@ -110,14 +110,11 @@ export class Checks {
     })
   }
 
-  checkResponse(request: SimRequest, response: ClientMessage, via: NodeId): void {
+  checkResponse(request: SimRequest, response: ClientMessage): void {
+    const { via, respondedAt = 0, deadline } = request
     // Only the client's own gateway is checked, because a response from a node's gateway can be lost like any
     // other message.
-    if (
-      via === 0 &&
-      request.respondedAt !== undefined &&
-      request.respondedAt > request.deadline + responseMarginMs
-    ) {
+    if (via === 0 && respondedAt > deadline + responseMarginMs) {
       this.fail('a request was answered late or never', `${request.message.type} #${request.id}`)
     }
     if ('code' in response && errorTable[response.code] === undefined) {
@@ -134,9 +131,9 @@ export class Checks {
     // Update the oracle's clock, because a listing omits values that have expired since the last periodic
     // update.
     this.noteWall()
-    this.checkFound(found, object)
+    this.judge.checkFound(found, object)
     if (!isStrict && !this.nemesis.isCalm) return
-    const missing = due.filter((write) => this.oracle.survives(write) && this.isMissing(write, found))
+    const missing = due.filter((write) => this.oracle.survives(write) && this.judge.isMissing(write, found))
     if (missing.length === 0) return
     const names = missing.map(({ id }) => id).join(' ')
     this.fail('a read missed what it must see', `${found.key}: found ${describe(found)}, missing ${names}`)
@@ -173,14 +170,6 @@ export class Checks {
       if (isOver(other, write.respondedAt) || isOver(write, other.respondedAt)) continue
       this.fail('two have won', `${write.key}: ${other.id} and ${write.id}`)
     }
-  }
-
-  isMissing(write: SimWritten, found: Found): boolean {
-    return this.judge.isMissing(write, found)
-  }
-
-  checkFound(found: Found, object: StoredObject | undefined): void {
-    this.judge.checkFound(found, object)
   }
 
   /** Checks, across all messages of the run, that each dot identifies only one write. */

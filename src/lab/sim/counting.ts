@@ -5,7 +5,6 @@
 // This checks totals rather than a history. The oracle knows which acknowledged writes the run's faults may
 // have destroyed.
 
-import { errorTable } from '../../base/errors.js'
 import { type Random, randomBelow } from '../../base/random.js'
 import { decodeResult, encodeOperation, type Operation, operation } from '../../core/crdt/operation.js'
 import { namesOf, numberOfCounter } from '../../core/crdt/read.js'
@@ -15,7 +14,7 @@ import { liveSiblings } from '../../core/versions/read.js'
 import type { Checks } from './checks.js'
 import { keyIn, simBucket } from './client.js'
 import type { Nemesis } from './nemesis.js'
-import type { Fate, SimWritten } from './oracle.js'
+import { fateOf, type WriteAttempt } from './oracle.js'
 import type { ExactPlan, SimOperation } from './plan.js'
 import type { Sessions } from './sessions.js'
 
@@ -26,13 +25,12 @@ interface Change {
   readonly amount: number
   readonly member: string
   readonly isRemoval: boolean
-  readonly tries: SimWritten[]
+  readonly tries: WriteAttempt[]
 }
 
 /** The key prefix of the counters in the exact bucket. */
 const exactName = 't.exact'
 const triesMax = 4
-const nothing: ReadonlySet<string> = new Set()
 
 export class Counting {
   readonly keys = new Set<string>()
@@ -94,7 +92,7 @@ export class Counting {
     const { key } = change
     if (change.tries.length === 0) this.changes.push(change)
     const { w, dw, level, isStrict, timeoutMs, via } = planned
-    const written = { ...unwritten, key, w, dw, level, isStrict, at: world.now() }
+    const written: WriteAttempt = { key, w, dw, level, at: world.now(), fate: 'open' }
     change.tries.push(written)
     const conflicts = 'last-write-wins'
     const isExact = key.startsWith(exactName)
@@ -111,13 +109,12 @@ export class Counting {
     } as const
     const wasFaultFree = nemesis.isCalm
     const request = world.client.put(key, encodeOperation(wanted), options)
-    sessions.open.set(request, planned)
+    sessions.open.add(request)
     request.onResponse = (response) => {
       sessions.open.delete(request)
-      checks.checkResponse(request, response, via)
-      written.respondedAt = world.now()
+      checks.checkResponse(request, response)
       written.fate = fateOf(response)
-      sessions.outcomes[written.fate === 'open' ? 'unknown' : written.fate]++
+      sessions.outcomes[written.fate]++
       if (written.fate === 'ok') {
         if (isExact || (wasFaultFree && nemesis.isCalm && change.amount > 0))
           this.checkNumber(key, response, isExact ? change.amount : 1)
@@ -172,26 +169,4 @@ export class Counting {
         checks.fail('a count is wrong', `${key} contains ${member}, which was never added`)
     }
   }
-}
-
-const unwritten: SimWritten = {
-  id: '',
-  key: '',
-  isDelete: false,
-  isFirst: false,
-  history: nothing,
-  covered: nothing,
-  w: 0,
-  dw: 0,
-  level: 'disk',
-  isStrict: false,
-  expires: 0,
-  at: 0,
-  respondedAt: 0,
-  fate: 'open',
-}
-
-function fateOf(response: ClientMessage): Fate {
-  if (response.type !== 'put-failed') return 'ok'
-  return errorTable[response.code]?.outcome === 'refused' ? 'refused' : 'unknown'
 }

@@ -16,9 +16,9 @@ import { internalKey, keyIn, keyOf, simBucket } from './client.js'
 import type { Counting } from './counting.js'
 import { describe } from './judge.js'
 import type { Nemesis } from './nemesis.js'
-import { foundOf, Oracle } from './oracle.js'
+import { foundOf } from './oracle.js'
 import { objectsOf } from './recount.js'
-import { copiesOf, corrupt } from './replicas.js'
+import { copiesOf, corrupt, intactCopyOf } from './replicas.js'
 import type { Sessions } from './sessions.js'
 import type { World } from './world.js'
 
@@ -32,8 +32,6 @@ const checkEveryMs: Millis = 2_000
 const countLagMs: Millis = 200
 
 export class Ending {
-  private readonly partitions: number
-
   constructor(
     private readonly world: World,
     private readonly sessions: Sessions,
@@ -41,18 +39,16 @@ export class Ending {
     private readonly nemesis: Nemesis,
     private readonly applying: ApplicationWorkload | undefined,
     private readonly counting: Counting,
-  ) {
-    this.partitions = world.ring.partitions
-  }
+  ) {}
 
   run(): void {
     const { world, nemesis, checks, sessions } = this
     nemesis.heal()
     world.runUntil(() => sessions.open.size === 0, 90_000)
-    for (const [request, { via }] of sessions.open) {
+    for (const request of sessions.open) {
       // A request through a node's gateway is exempt, because a real client would see its connection close if
       // that node died.
-      if (via === 0)
+      if (request.via === 0)
         checks.fail('a request was answered late or never', `${request.message.type} #${request.id}`)
     }
     let wrong: string | undefined = 'not checked yet'
@@ -111,7 +107,7 @@ export class Ending {
       // store.
       const isCounted = !unknown.includes(partitionOf(world.ring, hashOf(world.ring, internal)))
       if (!internal.startsWith(prefix) || !isCounted) continue
-      const object = copiesOf(world, key).find((copy) => copy !== corrupt) as StoredObject | undefined
+      const object = intactCopyOf(world, key)
       if (object !== undefined && liveSiblings(object, at).length > 0) live++
     }
     return live
@@ -158,7 +154,7 @@ export class Ending {
   private ringProblem(): string | undefined {
     const { world } = this
     const { ring } = world
-    for (let partition = 0; partition < this.partitions; partition++) {
+    for (let partition = 0; partition < ring.partitions; partition++) {
       const replicas = preferenceList(ring, partition).slice(0, world.copies)
       const distinct = new Set(replicas).size
       const isFull = distinct === Math.min(world.copies, ring.nodes.length)
@@ -205,29 +201,15 @@ export class Ending {
   private compareWithHistory(): void {
     const { world, checks, sessions, counting } = this
     const { oracle } = sessions
-    for (const key of counting.keys) {
-      const object = copiesOf(world, key).find((copy) => copy !== corrupt) as StoredObject | undefined
-      counting.compare(key, object)
-    }
+    for (const key of counting.keys) counting.compare(key, intactCopyOf(world, key))
     for (const key of oracle.keys) {
-      const object = copiesOf(world, key).find((copy) => copy !== corrupt) as StoredObject | undefined
+      const object = intactCopyOf(world, key)
       const found = foundOf(key, object)
-      checks.checkFound(found, object)
+      checks.judge.checkFound(found, object)
       const complaint = this.applying?.problemWith(sessions, key, object)
       if (complaint !== undefined) checks.fail('the application says so', `${key}: ${complaint}`)
-      for (const write of oracle.writesOf(key)) {
-        if (!oracle.survives(write)) continue
-        if (checks.isMissing(write, found)) {
-          checks.fail(
-            'an acknowledged write is lost',
-            `${key}: found ${describe(found)}, which does not include or replace ${write.id}`,
-          )
-        }
-        const back = Oracle.isLatest(key) ? undefined : found.ids.find((id) => oracle.hasReplaced(write, id))
-        if (back !== undefined) {
-          checks.fail('a value that was replaced is back', `${key}: ${back}, which ${write.id} had replaced`)
-        }
-      }
+      for (const write of oracle.writesOf(key))
+        if (oracle.survives(write)) checks.judge.checkSurvivor(write, found)
     }
   }
 }

@@ -27,6 +27,18 @@ export class Judge {
     return !candidates.some((other) => !this.isBefore(other, write))
   }
 
+  /** Checks that the final state of a key contains or replaces a write that must have survived. */
+  checkSurvivor(write: SimWritten, found: Found): void {
+    const { key, ids } = found
+    if (this.isMissing(write, found)) {
+      const text = `${key}: found ${describe(found)}, which does not include or replace ${write.id}`
+      this.fail('an acknowledged write is lost', text)
+    }
+    const back = Oracle.isLatest(key) ? undefined : ids.find((id) => this.oracle.hasReplaced(write, id))
+    if (back !== undefined)
+      this.fail('a value that was replaced is back', `${key}: ${back}, which ${write.id} had replaced`)
+  }
+
   private isBefore(earlier: SimWritten, later: SimWritten): boolean {
     if (earlier === later) return false
     if (later.history.has(earlier.id)) return true

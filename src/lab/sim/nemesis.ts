@@ -14,6 +14,7 @@ import { randomBelow, seededRandom } from '../../base/random.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
 import { rebalance } from '../../core/ring/planning/rebalance.js'
+import type { Store } from '../../storage/store.js'
 import { type DiskFaults, FaultyDisk, noDiskFaults } from './disk.js'
 import type { FaultKind, SimFault } from './faults.js'
 import { evictFlushed } from './flushed-objects.js'
@@ -54,6 +55,7 @@ export class Nemesis {
   clockIsTrue = true
   ringIsFixed = true
   private readonly disks = new Map<NodeId, DiskFaults>()
+  private diskStarts = 0
   private readonly held: [NodeId, NodeId][] = []
   isOver = false
   /** Called when the whole process has died, including its clients. */
@@ -71,27 +73,19 @@ export class Nemesis {
       world.schedule(fault.at, () => (fault.on === undefined ? this.begin(fault) : triggers.arm(fault)))
   }
 
-  /** Returns a function that wraps a node's store with the faults of its disk. */
-  static wrapDisk(
-    nemesis: () => Nemesis | undefined,
-    world: () => World,
-    { seed, commitMsMax, pageMs }: SimPlan,
-  ): (node: NodeId, store: FaultyDisk['inner']) => FaultyDisk {
-    let starts = 0
-    return (node, store) => {
-      const random = seededRandom(seed, 30_000 + ++starts)
-      const faults = nemesis()?.faultsOf(node) ?? noDiskFaults()
-      const simNode = world().nodes.get(node)
-      const startCount = simNode?.startCount
-      return new FaultyDisk(store, faults, {
-        random,
-        now: () => world().now(),
-        schedule: (delay, run) => world().scheduleFor(node, delay, run),
-        isOver: () => simNode?.alive !== true || simNode.startCount !== startCount,
-        commitMsMax,
-        pageMs,
-      })
-    }
+  /** Wraps a node's store with the faults of its disk. */
+  wrapDisk(node: NodeId, store: Store): FaultyDisk {
+    const { world, plan } = this
+    const simNode = world.nodes.get(node)
+    const startCount = simNode?.startCount
+    return new FaultyDisk(store, this.faultsOf(node), {
+      random: seededRandom(plan.seed, 30_000 + ++this.diskStarts),
+      now: () => world.now(),
+      schedule: (delay, run) => world.scheduleFor(node, delay, run),
+      isOver: () => simNode?.alive !== true || simNode.startCount !== startCount,
+      commitMsMax: plan.commitMsMax,
+      pageMs: plan.pageMs,
+    })
   }
 
   faultsOf(node: NodeId): DiskFaults {
@@ -157,7 +151,8 @@ export class Nemesis {
         world.wallOffset += (fault.amount - 0.5) * 120_000
         return
       case 'drift':
-        return this.drift((fault.amount - 0.5) * 0.001)
+        this.clockIsTrue = false
+        return world.setDrift((fault.amount - 0.5) * 0.001)
       case 'ring':
         return this.changeRing(fault)
       case 'audit':
@@ -281,38 +276,28 @@ export class Nemesis {
    */
   private wipe(node: SimNode, { amount }: SimFault): void {
     if (this.damages.length > 0) return
-    const { world } = this
-    const exited = node.exitNotice('wiped', { failure: true })
-    this.damages.push({ at: world.now(), kind: 'wipe' })
     if (amount < 0.5 && this.plan.reapAfterMs === 0) node.corruptLog(2 * amount)
     else node.wipe()
-    world.threads.resume(node.node)
-    world.notifySupervisor(exited)
-    this.nodeLost()
+    this.noteLoss(node, 'wiped')
   }
 
   /** Copies a node's disk, and replaces the disk with that copy after `ageMs`. */
   private restore(node: SimNode, { amount }: SimFault, ageMs: Millis): void {
     if (this.damages.length > 0) return
-    const { world } = this
     const backup = node.disk.copy()
     this.later(ageMs, () => {
       if (this.damages.length > 0) return
-      const exited = node.exitNotice('restored', { failure: true })
-      this.damages.push({ at: world.now(), kind: 'wipe' })
       node.restore(backup, amount < 0.5)
-      world.threads.resume(node.node)
-      world.notifySupervisor(exited)
-      this.nodeLost()
+      this.noteLoss(node, 'restored')
     })
   }
 
-  private drift(rate: number): void {
-    this.clockIsTrue = false
+  private noteLoss(node: SimNode, reason: string): void {
     const { world } = this
-    // Changing the rate must not make the clock jump.
-    world.wallOffset += world.now() * (world.wallDrift - rate)
-    world.wallDrift = rate
+    this.damages.push({ at: world.now(), kind: 'wipe' })
+    world.threads.resume(node.node)
+    world.notifySupervisor(node.exitNotice(reason, { failure: true }))
+    this.nodeLost()
   }
 
   /** Changes the membership: nodes leave, rejoin, or are replaced by new nodes. */

@@ -56,15 +56,6 @@ export interface Delivery {
   readonly toStartCount: number
 }
 
-/** A message in flight. */
-interface Frame {
-  readonly delivery: Delivery
-  readonly bytes: Buffer
-  readonly link: number
-  /** The probability that the message is corrupted. */
-  readonly damage: number
-}
-
 export class Network {
   private readonly streams = new Map<number, Random>()
   private readonly lastArrival = new Map<number, Millis>()
@@ -153,11 +144,12 @@ export class Network {
     const isPut = type === 'put'
     const isNews = type === 'nodes-changed' || (type === 'ring-changed' && !this.options.losesRings)
     const times = isNews ? 1 : this.cut.has(link) || lost ? 0 : twice && !isPut ? 2 : 1
-    for (let i = 0; i < times; i++)
-      this.carry({ delivery, bytes, link, damage: isNews ? 0 : this.options.damage }, random)
+    for (let i = 0; i < times; i++) this.carry(delivery, bytes, link, isNews ? 0 : this.options.damage)
   }
 
-  private carry({ delivery, bytes, link, damage }: Frame, random: Random): void {
+  /** `damage` is the probability that the message is corrupted. */
+  private carry(delivery: Delivery, bytes: Buffer, link: number, damage: number): void {
+    const random = this.stream(link)
     const { delayMsMin, delayMsMax, tail, tailMsMax, reordering } = this.options
     const now = this.now()
     let arrival = now + delayMsMin + random() * (delayMsMax - delayMsMin)

@@ -2,7 +2,9 @@
 // unique id, and its writer records which values its context covered. That alone determines what a read may
 // return and what must survive, independently of the cluster's clocks and dots (Dynamo 4.4).
 
+import { errorTable } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
+import type { ClientMessage } from '../../core/protocol/envelope.js'
 import type { Level } from '../../core/protocol/write.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { exactPrefix, generationOf } from './client.js'
@@ -30,6 +32,21 @@ export interface SimWritten {
   fate: Fate
 }
 
+/** The fields that determine whether a write must survive. */
+export type WriteAttempt = Pick<SimWritten, 'key' | 'w' | 'dw' | 'level' | 'at' | 'fate'>
+
+type DraftWrite = Omit<SimWritten, 'id' | 'history' | 'covered' | 'respondedAt' | 'fate'>
+
+/** Returns the outcome of a put according to the error table. */
+export function fateOf(response: ClientMessage): Exclude<Fate, 'open'> {
+  if (response.type !== 'put-failed') return 'ok'
+  return errorTable[response.code]?.outcome === 'refused' ? 'refused' : 'unknown'
+}
+
+export function conflictsOf(key: string): 'last-write-wins' | 'siblings' {
+  return Oracle.isLatest(key) ? 'last-write-wins' : 'siblings'
+}
+
 /** The result of reading a key. */
 export interface Found {
   readonly key: string
@@ -45,33 +62,32 @@ export class Oracle {
   /** The latest time that the wall clock has shown. */
   wallMax: Millis = 0
   private readonly byKey = new Map<string, SimWritten[]>()
-  /** Returns the current generation of the bucket. */
-  private readonly generation: () => number
   private last = 0
 
   constructor(
     private readonly dataLosses: readonly DataLoss[],
     /** Whether dead objects are purged in this run. */
     private readonly purges: boolean,
-    generation = () => 0,
-  ) {
-    this.generation = generation
-  }
+    /** Returns the current generation of the bucket. */
+    private readonly generation = () => 0,
+  ) {}
 
   noteWall(wall: Millis): void {
     this.wallMax = Math.max(this.wallMax, wall)
   }
 
-  nextId(): string {
-    return `v${++this.last}`
-  }
-
-  begin(write: SimWritten): void {
+  /** Records a write before it is sent. `seen` has the ids that its context covers. */
+  begin(draft: DraftWrite, seen: Pick<SimWritten, 'history' | 'covered'>): SimWritten {
+    const id = `v${++this.last}`
+    const history = new Set(seen.history).add(id)
+    const covered = new Set(seen.covered).add(id)
+    const write: SimWritten = { id, history, covered, respondedAt: 0, fate: 'open', ...draft }
     this.writes.set(write.id, write)
     this.keys.add(write.key)
     const same = this.byKey.get(write.key)
     if (same === undefined) this.byKey.set(write.key, [write])
     else same.push(write)
+    return write
   }
 
   writesOf(key: string): readonly SimWritten[] {
@@ -88,7 +104,7 @@ export class Oracle {
   }
 
   /** Whether an acknowledged write must still exist, given the faults that have since destroyed data. */
-  survives(write: SimWritten): boolean {
+  survives(write: WriteAttempt): boolean {
     if (write.fate !== 'ok' || this.isCleared(write.key)) return false
     let wipes = 0
     for (const { at, kind } of this.dataLosses) {

@@ -10,7 +10,7 @@ import { encodeObject } from '../../core/versions/object-codec.js'
 import { timestampSeconds } from '../../core/versions/timestamp.js'
 import { nextWriteTimestamp, write } from '../../core/versions/write.js'
 import { internalKey } from './client.js'
-import { Oracle, type SimWritten } from './oracle.js'
+import { conflictsOf, type SimWritten } from './oracle.js'
 
 export class OtherHost {
   /** Each write gets its own actor, as if each came from a different incarnation of a node. */
@@ -22,7 +22,7 @@ export class OtherHost {
   /** Returns the encoded object that the other host would write. */
   write(written: SimWritten, text: string, context: Context | undefined, wall: Millis): Uint8Array {
     const { key, isDelete, expires } = written
-    const conflicts = Oracle.isLatest(key) ? 'last-write-wins' : 'siblings'
+    const conflicts = conflictsOf(key)
     this.lastStamp = nextWriteTimestamp(undefined, context, this.lastStamp, wall)
     const sibling = {
       dot: { actor: firstActor + ++this.writes, counter: 1 },

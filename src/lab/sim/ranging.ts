@@ -64,19 +64,10 @@ export class Ranging {
   }
 
   private page(operation: SimOperation, message: Range, query: RangeQuery): void {
-    const { sessions, checks } = this
-    const { world } = sessions
-    const { timeoutMs, via } = operation
-    const request = world.client.send(message, timeoutMs, via)
-    sessions.open.set(request, operation)
-    request.onResponse = (response) => {
-      sessions.open.delete(request)
-      checks.checkResponse(request, response, via)
-      if (response.type !== 'range-answered') {
-        sessions.outcomes.failedReads++
-        return
-      }
-      sessions.outcomes.reads++
+    const { sessions } = this
+    const request = sessions.world.client.send(message, operation.timeoutMs, operation.via)
+    sessions.trackRead(request, (response) => {
+      if (response.type !== 'range-answered') return
       const { fields, isReverse } = message
       const entries = textsIn(response.entries)
       this.checkOrder(message, entries)
@@ -89,7 +80,7 @@ export class Ranging {
         const bounds = isReverse ? { to: last } : { from: `${last}\0` }
         this.page(operation, { ...message, ...bounds }, { ...query, pages: query.pages + 1 })
       } else this.compare(message, query)
-    }
+    })
   }
 
   private checkOrder({ from, to, isReverse }: Range, entries: readonly string[]): void {
@@ -126,7 +117,7 @@ export class Ranging {
       // it exists.
       const found = { key, ids, isDead: true }
       const missing = mustSee.filter(
-        (write) => !write.isDelete && oracle.survives(write) && checks.isMissing(write, found),
+        (write) => !write.isDelete && oracle.survives(write) && checks.judge.isMissing(write, found),
       )
       if (missing.length === 0) continue
       const shown = `returned ${ids.join(' ') || 'nothing'} instead of ${missing.map(({ id }) => id).join(' ')}`

@@ -31,6 +31,10 @@ export function copiesOf(world: World, key: string): Replica[] {
   })
 }
 
+export function intactCopyOf(world: World, key: string): StoredObject | undefined {
+  return copiesOf(world, key).find((copy) => copy !== corrupt)
+}
+
 export function decodeReplica(bytes: Uint8Array | undefined, hash: number): Replica {
   try {
     return bytes && decodeObject(bytes, hash)

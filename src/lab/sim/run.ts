@@ -80,11 +80,7 @@ export function worldWithFaults(plan: SimPlan, trace: boolean, timeline?: Timeli
     reapAfterMs: plan.reapAfterMs,
     gossipEveryMs: plan.gossipEveryMs,
     transcript: trace ? 'lines' : 'digest',
-    wrapStore: Nemesis.wrapDisk(
-      () => nemesis,
-      () => world,
-      plan,
-    ),
+    wrapStore: (node, store) => nemesis?.wrapDisk(node, store) ?? store,
     interrupts: interruptions(plan, () => nemesis?.isOver ?? true),
     rarely: rareBranches(plan, rare, () => nemesis?.isOver ?? true),
   })

@@ -2,8 +2,7 @@
 // with or without it. The oracle records every write before it is sent, and the checks see every response
 // before the workload does. Workloads (workload.ts) call `read`, `write` and `list`.
 
-import { errorTable } from '../../base/errors.js'
-import type { Key, Millis, NodeId, Partition } from '../../base/units.js'
+import type { Key, Millis, Partition } from '../../base/units.js'
 import type { ClientMessage } from '../../core/protocol/envelope.js'
 import { keysIn } from '../../core/protocol/key-list.js'
 import type { Scan } from '../../core/protocol/pages.js'
@@ -15,7 +14,7 @@ import type { Checks } from './checks.js'
 import { internalKey, keyIn, keyOf, type SimRequest, type SimWrite, simBucket } from './client.js'
 import { ExactHistories, type ExactSeen } from './exact.js'
 import type { SimNode } from './node.js'
-import { foundOf, Oracle, placedValue, type SimWritten } from './oracle.js'
+import { conflictsOf, fateOf, foundOf, Oracle, placedValue, type SimWritten } from './oracle.js'
 import { OtherHost } from './other-host.js'
 import type { SimOperation } from './plan.js'
 import { throughToken } from './tokens.js'
@@ -77,7 +76,7 @@ export interface Writing {
 
 export class Sessions {
   /** The requests that have no response yet. */
-  readonly open = new Map<SimRequest, SimOperation>()
+  readonly open = new Set<SimRequest>()
   readonly outcomes = { ok: 0, refused: 0, unknown: 0, reads: 0, failedReads: 0, glances: 0 }
   readonly exact = new ExactHistories()
   private readonly otherHost: OtherHost
@@ -110,32 +109,16 @@ export class Sessions {
     const key = this.present(named)
     const { w, dw, level, isStrict, timeoutMs, via } = operation
     const { seen, isDelete = false, expires = 0, isExact = false, isElsewhere = false } = writing
-    const id = oracle.nextId()
-    const history = new Set(seen.history).add(id)
-    const covered = new Set(seen.covered).add(id)
-    const write: SimWritten = {
-      id,
-      key,
-      isDelete,
-      isFirst: writing.condition === 'absent' && !isExact,
-      history,
-      covered,
-      w,
-      dw,
-      level,
-      isStrict,
-      expires,
-      at: world.now(),
-      respondedAt: 0,
-      fate: 'open',
-    }
-    oracle.begin(write)
+    const isFirst = writing.condition === 'absent' && !isExact
+    const draft = { key, isDelete, isFirst, w, dw, level, isStrict, expires, at: world.now() }
+    const write = oracle.begin(draft, seen)
+    const { id, history, covered } = write
     const text = isDelete ? '' : `${id} ${writing.body ?? ''} ${this.padding}`
     const { place } = writing
     const own = place === undefined || isDelete ? text : placedValue(place, text)
     const value = isElsewhere ? this.otherHost.write(write, text, seen.context, world.wall()) : own
     const request = world.client.put(key, value, {
-      conflicts: Oracle.isLatest(key) ? 'last-write-wins' : 'siblings',
+      conflicts: conflictsOf(key),
       change: isElsewhere ? 'merge' : isDelete ? 'delete' : 'value',
       w,
       dw,
@@ -149,9 +132,9 @@ export class Sessions {
       exact: isExact,
       ...(seen.context && !isElsewhere && { context: this.viaToken(operation, key, seen.context) }),
     })
-    this.open.set(request, operation)
+    this.open.add(request)
     request.onResponse = (response) => {
-      this.noteOutcome(request, write, response, via)
+      this.noteOutcome(request, write, response)
       this.readSharedMemory(operation, key)
       if (response.type === 'put-answered') {
         // If the clock has no new event, the context does not cover the write itself.
@@ -171,15 +154,24 @@ export class Sessions {
     return throughToken(this.world.ring, key, context, operation.index, complain)
   }
 
-  private noteOutcome(request: SimRequest, write: SimWritten, response: ClientMessage, via: NodeId): void {
+  private noteOutcome(request: SimRequest, write: SimWritten, response: ClientMessage): void {
     this.open.delete(request)
     write.respondedAt = this.world.now()
-    if (response.type === 'put-answered') write.fate = 'ok'
-    else if (response.type === 'put-failed')
-      write.fate = errorTable[response.code]?.outcome === 'refused' ? 'refused' : 'unknown'
-    this.outcomes[write.fate === 'open' ? 'unknown' : write.fate]++
+    write.fate = fateOf(response)
+    this.outcomes[write.fate]++
     if (write.fate === 'ok') this.checks.checkAcknowledged(write)
-    this.checks.checkResponse(request, response, via)
+    this.checks.checkResponse(request, response)
+  }
+
+  /** Keeps a read open until its response arrives, which is checked and counted before `then` gets it. */
+  trackRead(request: SimRequest, then: (response: ClientMessage) => void): void {
+    this.open.add(request)
+    request.onResponse = (response) => {
+      this.open.delete(request)
+      this.checks.checkResponse(request, response)
+      this.outcomes[response.type === `${request.message.type}-answered` ? 'reads' : 'failedReads']++
+      then(response)
+    }
   }
 
   read(
@@ -197,17 +189,10 @@ export class Sessions {
       pr: isStrict ? r : 0,
       timeoutMs,
       via,
-      conflicts: Oracle.isLatest(key) ? 'last-write-wins' : 'siblings',
+      conflicts: conflictsOf(key),
     })
-    this.open.set(request, operation)
-    request.onResponse = (response) => {
-      this.open.delete(request)
-      checks.checkResponse(request, response, via)
-      if (response.type !== 'get-answered') {
-        this.outcomes.failedReads++
-        return
-      }
-      this.outcomes.reads++
+    this.trackRead(request, (response) => {
+      if (response.type !== 'get-answered') return
       const { object } = response
       const found = foundOf(key, object)
       checks.checkRead(found, object, due, isStrict)
@@ -215,7 +200,7 @@ export class Sessions {
       const seen = { context, history: this.oracle.historyOf(found), covered: this.oracle.coveredBy(found) }
       this.memories.set(placeOf(operation, key), seen)
       then(object, seen)
-    }
+    })
   }
 
   /** Reads an exact key through the decider of its partition. */
@@ -230,24 +215,17 @@ export class Sessions {
     this.exactOperations.set(key, operation)
     const request = world.client.get(key, { w, timeoutMs, via, conflicts: 'last-write-wins' })
     const read = exact.begin(key, { isRead: true })
-    this.open.set(request, operation)
-    request.onResponse = (response) => {
-      this.open.delete(request)
-      checks.checkResponse(request, response, via)
-      if (response.type !== 'get-answered') {
-        this.outcomes.failedReads++
-        return then(undefined)
-      }
-      this.outcomes.reads++
+    this.trackRead(request, (response) => {
+      if (response.type !== 'get-answered') return then(undefined)
       const found = foundOf(key, response.object)
-      checks.checkFound(found, response.object)
+      checks.judge.checkFound(found, response.object)
       const [id = ''] = found.ids
       read.id = id
       exact.end(read, response, 'ok')
       const seen = { id, context: response.object && contextOf(response.object) }
       exact.noteSeen(client, key, seen)
       then(seen)
-    }
+    })
   }
 
   /** The condition `unchanged` means unchanged since this client last read or wrote the key. */
@@ -325,17 +303,10 @@ export class Sessions {
   ): void {
     const { world, checks } = this
     const { r, timeoutMs, via, isStrict, key: named } = operation
-    const conflicts = Oracle.isLatest(named) ? 'last-write-wins' : 'siblings'
+    const conflicts = conflictsOf(named)
     const request = world.client.scan({ ...at, conflicts, r }, timeoutMs, via)
-    this.open.set(request, operation)
-    request.onResponse = (response) => {
-      this.open.delete(request)
-      checks.checkResponse(request, response, via)
-      if (response.type !== 'scan-answered') {
-        this.outcomes.failedReads++
-        return
-      }
-      this.outcomes.reads++
+    this.trackRead(request, (response) => {
+      if (response.type !== 'scan-answered') return
       const { rows, keys, next } = response
       const bucket = at.prefix.slice(0, at.prefix.indexOf('\0') + 1)
       for (const key of keysIn(keys)) {
@@ -355,7 +326,7 @@ export class Sessions {
         due.delete(name)
       }
       if (next !== undefined) this.page(operation, { ...at, after: next }, due, listed)
-    }
+    })
   }
 
   /** Reads the object buffers of r replicas in shared memory, as clients do before they send a message. */
@@ -369,11 +340,7 @@ export class Sessions {
     sought.hash = hash
     // With w = n, the read adds none of this thread's own writes, which could hide a stale replica.
     world.shared.readValue(sought, world.copies, operation.r, world.copies)
-    const found = world.shared.decode(
-      sought,
-      world.copies,
-      Oracle.isLatest(key) ? 'last-write-wins' : 'siblings',
-    )
+    const found = world.shared.decode(sought, world.copies, conflictsOf(key))
     if (found === undefined) return
     this.outcomes.glances++
     const { object } = found
@@ -410,7 +377,7 @@ export class Sessions {
 
   /** Handles the death of the process. The outcome of all pending requests stays unknown. */
   processDied(): void {
-    for (const request of this.open.keys()) if (request.forgotten) this.open.delete(request)
+    for (const request of this.open) if (request.forgotten) this.open.delete(request)
     for (const write of this.oracle.writes.values()) if (write.fate === 'open') write.fate = 'unknown'
     this.memories.clear()
   }

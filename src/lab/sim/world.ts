@@ -75,6 +75,7 @@ export class World implements SimNodeWorld {
   readonly serving: ServingTable
   readonly logShifts = { shiftOrigin: Number.POSITIVE_INFINITY }
   shared: SharedReads
+  private readonly deciderMemory: SharedArrayBuffer
   readonly deciders: DeciderTable
   /** See `WorldOptions.interrupts`. */
   interrupts: () => Interruption | undefined
@@ -101,7 +102,7 @@ export class World implements SimNodeWorld {
   private readonly jammed = new Map<NodeId, Millis>()
   /** Counts the restarts of the process. A node start that was scheduled before a restart is ignored. */
   private processRestarts = 0
-  private readonly wrap: (node: NodeId, store: Store) => Store
+  readonly wrapStore: (node: NodeId, store: Store) => Store
   /** The dispatcher of the clients' thread. */
   dispatcher: ClientDispatcher
 
@@ -120,7 +121,7 @@ export class World implements SimNodeWorld {
     this.threads = new Threads(this.timeline, (thread) => this.dispatcherOf(thread))
     this.warms = options.warms ?? true
     this.cores = options.cores ?? 1
-    this.wrap = options.wrapStore ?? ((_node, store) => store)
+    this.wrapStore = options.wrapStore ?? ((_node, store) => store)
     const nodes = Array.from({ length: options.nodes }, (_, index) => index + 1)
     this.ring = createRing({
       epoch: 1,
@@ -133,7 +134,8 @@ export class World implements SimNodeWorld {
     this.serving = new ServingTable(createServingTable(this.ring.partitions), this.ring.partitions)
     this.serving.setEpoch(this.ring.epoch)
     this.serving.assumeHints(nodes)
-    this.deciders = new DeciderTable(createDeciderTable(this.ring.partitions))
+    this.deciderMemory = createDeciderTable(this.ring.partitions)
+    this.deciders = new DeciderTable(this.deciderMemory)
     this.deciders.startAbove(0)
     this.interrupts = options.interrupts ?? (() => undefined)
     this.network = new Network(
@@ -208,7 +210,7 @@ export class World implements SimNodeWorld {
   /** Returns a node thread's view of the decider table. Undefined means the client, which never stalls. */
   decidersOf(node: SimNode | undefined): Deciders {
     const stall = (ms: Millis) => node && this.stall(node, ms)
-    return new InterruptedDeciders(this.deciders, () => this.interrupts(), stall)
+    return new InterruptedDeciders(this.deciderMemory, () => this.interrupts(), stall)
   }
 
   now(): Millis {
@@ -372,13 +374,24 @@ export class World implements SimNodeWorld {
     if (!node.alive || node.startCount !== startCount) throw new ThreadEnded()
   }
 
+  /** Changes the wall clock's drift without making it jump. */
+  setDrift(drift: number): void {
+    this.wallOffset += this.now() * (this.wallDrift - drift)
+    this.wallDrift = drift
+  }
+
   /** Makes the node's mailboxes full for `ms`. */
   jam(node: NodeId, ms: Millis): void {
     this.jammed.set(node, this.now() + ms)
   }
 
   notifySupervisor(message: SupervisorMessage): void {
-    const to = singleAddress('supervisor', supervisorThread)
+    this.notify('supervisor', message)
+  }
+
+  /** Sends a message from the machine to an actor of the clients' thread. */
+  private notify(actor: 'supervisor' | 'claimant', message: Envelope['message']): void {
+    const to = singleAddress(actor, supervisorThread)
     const from = singleAddress('machine', supervisorThread)
     this.deliverHere({ to, from, request: 0, deadline: 0, message })
   }
@@ -447,13 +460,11 @@ export class World implements SimNodeWorld {
     else if (message.type === 'persist-ring') {
       this.ring = message.ring
       this.members.keepRing(message.ring)
-      this.serving.setEpoch(message.ring.epoch)
+      const { epoch } = message.ring
+      this.serving.setEpoch(epoch)
       if (message.ring.change === undefined) this.schedule(fileWriteMs, () => this.members.act())
-      const to = singleAddress('claimant', supervisorThread)
-      const from = singleAddress('machine', supervisorThread)
-      const kept = { type: 'ring-persisted', epoch: message.ring.epoch } as const
       // Writing ring.json takes a moment.
-      this.schedule(fileWriteMs, () => this.deliverHere({ to, from, request: 0, deadline: 0, message: kept }))
+      this.schedule(fileWriteMs, () => this.notify('claimant', { type: 'ring-persisted', epoch }))
     }
   }
 
@@ -499,10 +510,7 @@ export class World implements SimNodeWorld {
 
   /** Starts a ring change to these owners. */
   change(owners: Uint16Array): void {
-    const to = singleAddress('claimant', supervisorThread)
-    const from = singleAddress('machine', supervisorThread)
-    const message = { type: 'change-owners', owners: Array.from(owners), copies: this.copies } as const
-    this.deliverHere({ to, from, request: 0, deadline: 0, message })
+    this.notify('claimant', { type: 'change-owners', owners: Array.from(owners), copies: this.copies })
   }
 
   /** The transfers of the current ring change. */
@@ -532,10 +540,6 @@ export class World implements SimNodeWorld {
       if (node.node !== asked) seen = Math.max(seen, node.meta?.peers[asked] ?? 0)
     }
     return seen
-  }
-
-  wrapStore(node: NodeId, store: Store): Store {
-    return this.wrap(node, store)
   }
 
   note(line: string): void {

@@ -10,7 +10,7 @@ import type { Context } from '../../../core/versions/object.js'
 import { recentBounds } from '../../../storage/derived-rows.js'
 import type { MemoryStore } from '../../../storage/memory-store.js'
 import { exactPrefix, type SimRequest } from '../client.js'
-import { Oracle } from '../oracle.js'
+import { conflictsOf, Oracle } from '../oracle.js'
 import type { World } from '../world.js'
 
 /** Long enough for a flush, and for tombstones to be reaped. */
@@ -97,8 +97,4 @@ export class AgedData {
     for (const request of requests) this.world.runUntil(() => request.response !== undefined)
     return requests.map(({ response }) => response)
   }
-}
-
-function conflictsOf(key: string) {
-  return Oracle.isLatest(key) ? 'last-write-wins' : 'siblings'
 }

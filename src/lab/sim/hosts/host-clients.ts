@@ -1,11 +1,10 @@
 // The clients of a multi-host run. They move between hosts and keep the contexts of their reads, as browsers
 // behind a load balancer do. The oracle records every write before it is sent.
 
-import { errorTable } from '../../../base/errors.js'
 import { type Random, randomBelow, seededRandom } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
 import { contextOf } from '../../../core/versions/read.js'
-import { foundOf, Oracle, type SimWritten } from '../oracle.js'
+import { conflictsOf, fateOf, foundOf, type Oracle, type SimWritten } from '../oracle.js'
 import { type KeyKnowledge, nothingSeen } from '../sessions.js'
 import { clockEntries, type SimHost } from './host.js'
 import type { HostFaults } from './host-faults.js'
@@ -72,29 +71,14 @@ export class HostClients {
     const { oracle, outcomes, open } = this
     const { key, client, dw, level, isHomed } = operation
     const { world } = host
-    const id = oracle.nextId()
     const w = Math.floor(world.copies / 2) + 1
-    const history = new Set(seen.history).add(id)
-    const covered = new Set(seen.covered).add(id)
-    const about = {
-      id,
-      key,
-      isDelete,
-      isFirst: false,
-      history,
-      covered,
-      w,
-      dw,
-      level,
-      isStrict: false,
-      expires,
-    }
-    const write: SimWritten = { ...about, at: world.now(), respondedAt: 0, fate: 'open' }
-    oracle.begin(write)
+    const draft = { key, isDelete, isFirst: false, w, dw, level, isStrict: false, expires, at: world.now() }
+    const write = oracle.begin(draft, seen)
+    const { id, history, covered } = write
     open.set(write, host)
     this.judge.writtenOn(write, host)
     const request = world.client.put(key, isDelete ? '' : id, {
-      conflicts: Oracle.isLatest(key) ? 'last-write-wins' : 'siblings',
+      conflicts: conflictsOf(key),
       change: isDelete ? 'delete' : 'value',
       ...{ w, dw, level, expires, clockEntries, timeoutMs },
       ...(seen.context && { context: seen.context }),
@@ -102,13 +86,11 @@ export class HostClients {
     request.onResponse = (response) => {
       open.delete(write)
       write.respondedAt = world.now()
-      if (response.type === 'put-answered') {
-        write.fate = 'ok'
-        this.memories.set(`${client} ${key}`, { context: response.context, history, covered })
-        if (isHomed) this.waitForHome(host, write)
-      } else if (response.type === 'put-failed')
-        write.fate = errorTable[response.code].outcome === 'refused' ? 'refused' : 'unknown'
-      outcomes[write.fate === 'open' ? 'unknown' : write.fate]++
+      write.fate = fateOf(response)
+      outcomes[write.fate]++
+      if (response.type !== 'put-answered') return
+      this.memories.set(`${client} ${key}`, { context: response.context, history, covered })
+      if (isHomed) this.waitForHome(host, write)
     }
   }
 
@@ -144,7 +126,7 @@ export class HostClients {
     then: (seen: KeyKnowledge) => void,
   ): void {
     const { oracle, outcomes } = this
-    const conflicts = Oracle.isLatest(key) ? 'last-write-wins' : 'siblings'
+    const conflicts = conflictsOf(key)
     const request = world.client.get(key, { r: Math.floor(world.copies / 2) + 1, conflicts, timeoutMs })
     request.onResponse = (response) => {
       if (response.type !== 'get-answered') {
@@ -152,7 +134,7 @@ export class HostClients {
         return
       }
       outcomes.reads++
-      oracle.wallMax = Math.max(oracle.wallMax, world.wall())
+      oracle.noteWall(world.wall())
       const { object } = response
       const found = foundOf(key, object)
       this.judge.checkRead(found, object, due)

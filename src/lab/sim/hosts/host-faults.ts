@@ -7,7 +7,6 @@ import type { Millis, NodeId } from '../../../base/units.js'
 import type { Revision } from '../../../replication/home.js'
 import type { SimulatedHome } from '../home/simulated-home.js'
 import type { SimWritten } from '../oracle.js'
-import type { World } from '../world.js'
 import type { SimHost } from './host.js'
 import type { HostFault, HostFaultKind, HostsPlan } from './plan.js'
 import type { WaitingTimeline } from './waiting-timeline.js'
@@ -71,8 +70,8 @@ export class HostFaults {
     const host = this.hosts[fault.host] as SimHost
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1)
     host.world.note(`fault ${fault.index}: ${kind}, ${ms.toFixed(0)} ms`)
-    if (this.onHome(fault, host)) return
-    const { world } = host
+    const { home, timeline } = this
+    const { world, name } = host
     const node = 1 + randomBelow(seededRandom(this.plan.seed, 40_000 + fault.index), world.nodes.size)
     switch (kind) {
       case 'node-dies':
@@ -90,38 +89,24 @@ export class HostFaults {
         return
       case 'clock-drifts':
         this.clockIsAccurate = false
-        return setDrift(world, (amount - 0.5) * 0.02)
-      default:
-    }
-  }
-
-  private onHome({ kind, ms, amount }: HostFault, { name }: SimHost): boolean {
-    const { home, timeline } = this
-    switch (kind) {
+        return world.setDrift((amount - 0.5) * 0.02)
       case 'cut-off':
         home.cutOff(name)
-        timeline.schedule(ms, () => home.reconnect(name))
-        return true
+        return timeline.schedule(ms, () => home.reconnect(name))
       case 'home-silent':
-        home.silence(ms)
-        return true
+        return home.silence(ms)
       case 'watches-silent':
-        home.silence(ms, true)
-        return true
+        return home.silence(ms, true)
       case 'home-confused':
         this.homeIsReliable = false
-        home.confuse(ms)
-        return true
+        return home.confuse(ms)
       case 'home-set-back': {
         this.homeIsReliable = false
         // An older backup would resurrect values whose tombstones all hosts have purged.
         const ageMs = amount * backupAge * this.plan.forgetAfterMs
         const noted = this.revisions.at(-1 - Math.ceil(ageMs / noteMs)) ?? 0
-        home.rollBack(amount < 0.2 ? 0 : noted, restoreMsMin + ms / 5)
-        return true
+        return home.rollBack(amount < 0.2 ? 0 : noted, restoreMsMin + ms / 5)
       }
-      default:
-        return false
     }
   }
 
@@ -140,10 +125,4 @@ export class HostFaults {
       world.wallOffset = 0
     }
   }
-}
-
-/** Changes the clock's drift without making it jump. */
-function setDrift(world: World, drift: number): void {
-  world.wallOffset -= world.now() * (drift - world.wallDrift)
-  world.wallDrift = drift
 }

@@ -3,8 +3,9 @@
 import type { Millis } from '../../../base/units.js'
 import type { StoredObject } from '../../../core/versions/object.js'
 import type { CheckName } from '../check-name.js'
+import type { Violation } from '../checks.js'
 import { describe, Judge } from '../judge.js'
-import { type Found, Oracle, type SimWritten } from '../oracle.js'
+import type { Found, Oracle, SimWritten } from '../oracle.js'
 import type { SimHost } from './host.js'
 import type { HostFaults } from './host-faults.js'
 
@@ -14,11 +15,7 @@ type HostCheckName =
   | 'what is dead is never forgotten'
   | 'a host carries what the home has'
 
-export interface HostViolation {
-  readonly check: HostCheckName
-  readonly at: Millis
-  readonly text: string
-}
+export type HostViolation = Violation<HostCheckName>
 
 const violationsMax = 20
 
@@ -89,17 +86,7 @@ export class HostJudge {
     const { oracle, judge } = this
     judge.checkFound(stored, object)
     const found = this.unlessExpired(stored)
-    const { key, ids } = found
-    for (const write of oracle.writesOf(key)) {
-      if (!this.survives(write)) continue
-      if (judge.isMissing(write, found))
-        this.fail(
-          'an acknowledged write is lost',
-          `${key}: found ${describe(found)}, which does not include or replace ${write.id}`,
-        )
-      const back = Oracle.isLatest(key) ? undefined : ids.find((id) => oracle.hasReplaced(write, id))
-      if (back !== undefined)
-        this.fail('a value that was replaced is back', `${key}: ${back}, which ${write.id} had replaced`)
-    }
+    for (const write of oracle.writesOf(found.key))
+      if (this.survives(write)) judge.checkSurvivor(write, found)
   }
 }

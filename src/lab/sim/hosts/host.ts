@@ -178,11 +178,13 @@ class WakingCopies extends ClusterCopies {
   }
 }
 
-class SimIncarnation implements HostIncarnation {
+/** One run of a host's process. None of its code runs after it has ended. */
+class SimIncarnation {
   isOver = false
 
   constructor(private readonly timeline: WaitingTimeline) {}
 
+  /** Runs a callback that may resolve promises of this incarnation. */
   wake(run: () => void): void {
     if (this.isOver) return
     this.timeline.wakes()
@@ -191,7 +193,7 @@ class SimIncarnation implements HostIncarnation {
 }
 
 /** Wraps the home so that the replicator of an ended incarnation cannot send calls or receive responses. */
-function whileAlive(incarnation: HostIncarnation, home: Home): Home {
+function whileAlive(incarnation: SimIncarnation, home: Home): Home {
   const passed = <A extends unknown[], R>(call: (...all: A) => Promise<R>) => {
     return (...all: A) =>
       new Promise<R>((resolve, reject) => {
@@ -227,13 +229,6 @@ function whileAlive(incarnation: HostIncarnation, home: Home): Home {
 // Presents a simulated host's cluster through the interface that client/home/local-copies.ts expects. That
 // code therefore runs here unchanged, with the same requests, events and scans as in production.
 
-/** One run of a host's process. None of its code runs after it has ended. */
-export interface HostIncarnation {
-  readonly isOver: boolean
-  /** Runs a callback that may resolve promises of this incarnation. */
-  wake(run: () => void): void
-}
-
 /** Requests are reported as late for this long, once every `lateEveryMs`. */
 const lateMs: Millis = 3_000
 const lateEveryMs: Millis = 10_000
@@ -241,7 +236,7 @@ const lateEveryMs: Millis = 10_000
 /** A put with a context must find the versions that it replaces, however many incarnations wrote the key. */
 export const clockEntries = 32
 
-function clusterOf(world: World, incarnation: HostIncarnation, timing: Timing): HostCluster {
+function clusterOf(world: World, incarnation: SimIncarnation, timing: Timing): HostCluster {
   const { ring, generations, homes, copies: n } = world
   const quorum = Math.floor(n / 2) + 1
   const properties: BucketProperties = {
@@ -288,7 +283,7 @@ const passAtOnce = <R>(
 class SimRequests {
   constructor(
     private readonly world: World,
-    private readonly incarnation: HostIncarnation,
+    private readonly incarnation: SimIncarnation,
   ) {}
 
   check(): void {}

@@ -7,7 +7,7 @@ import { liveSiblings, sameObject } from '../../../core/versions/read.js'
 import { readEntry } from '../../../replication/entry.js'
 import type { SimulatedHome } from '../home/simulated-home.js'
 import { foundOf, idOf, type Oracle } from '../oracle.js'
-import { copiesOf, corrupt } from '../replicas.js'
+import { copiesOf, corrupt, intactCopyOf } from '../replicas.js'
 import { wallClockStart } from '../world.js'
 import { homedKey, type SimHost } from './host.js'
 import type { HostClients } from './host-clients.js'
@@ -46,7 +46,7 @@ export async function endHosts(run: HostsRun): Promise<void> {
   const later = await waitWhile(run, () => differenceOf(run))
   if (later !== undefined) judge.fail('hosts do not become equal', `at the end: ${later}`)
   for (const key of oracle.keys)
-    judge.checkHistory(foundOf(key, heldBy(run.hosts[0] as SimHost, key)), undefined)
+    judge.checkHistory(foundOf(key, intactCopyOf((run.hosts[0] as SimHost).world, key)), undefined)
 }
 
 async function forget(run: HostsRun): Promise<void> {
@@ -67,7 +67,7 @@ async function waitWhile(
   let found: string | undefined
   for (let second = 0; second < seconds; second++) {
     await timeline.pass(1_000)
-    oracle.wallMax = Math.max(oracle.wallMax, wallClockStart + timeline.now)
+    oracle.noteWall(wallClockStart + timeline.now)
     found = wrong()
     if (found === undefined) return undefined
   }
@@ -76,13 +76,9 @@ async function waitWhile(
 
 function checkHistory({ hosts, oracle, judge }: HostsRun): void {
   for (const key of oracle.keys) {
-    const object = heldBy(hosts[0] as SimHost, key)
+    const object = intactCopyOf((hosts[0] as SimHost).world, key)
     judge.checkHistory(foundOf(key, object), object)
   }
-}
-
-function heldBy({ world }: SimHost, key: string): StoredObject | undefined {
-  return copiesOf(world, key).find((copy) => copy !== corrupt) as StoredObject | undefined
 }
 
 /** Describes the first way in which the hosts and the home have not converged. */
@@ -135,6 +131,6 @@ function firstDead({ hosts, home, oracle, timeline }: HostsRun): string | undefi
   for (const [key, object] of entriesOf(home))
     if (isDead(object)) return `${key.replace('\0', '/')} in the home`
   for (const key of oracle.keys)
-    for (const host of hosts) if (isDead(heldBy(host, key))) return `${key} on ${host.name}`
+    for (const host of hosts) if (isDead(intactCopyOf(host.world, key))) return `${key} on ${host.name}`
   return undefined
 }

@@ -6,6 +6,7 @@ import { type Random, randomBelow, seededRandom } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
 import type { Level } from '../../../core/protocol/write.js'
 import { drawHomeFaults, type HomeFaults, noHomeFaults } from '../home/simulated-home.js'
+import type { PlanOptions } from '../plan.js'
 
 export const hostFaultKinds = [
   'node-dies',
@@ -69,16 +70,13 @@ export interface HostsPlan {
   readonly operations: readonly HostOperation[]
 }
 
-export interface HostsPlanOptions {
+export interface HostsPlanOptions extends Pick<PlanOptions, 'faults' | 'operations'> {
   /** The number of hosts, from 2 to 4. */
   readonly hosts: number
   /** The number of nodes per host. By default, the seed picks 1 to 3. */
   readonly nodes?: number | undefined
   /** The virtual time during which faults occur. By default, the seed picks it. */
   readonly seconds?: number | undefined
-  /** The indexes of the faults and operations to keep. By default, all are kept. */
-  readonly faults?: ReadonlySet<number> | undefined
-  readonly operations?: ReadonlySet<number> | undefined
   /** The kinds of faults to inject. By default, the seed picks them. */
   readonly kinds?: readonly HostFaultKind[] | undefined
 }

@@ -14,6 +14,7 @@ import { type Random, seededRandom } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
 import { SimulatedHome } from '../home/simulated-home.js'
 import { Oracle } from '../oracle.js'
+import type { RunOutcome } from '../run.js'
 import { World, wallClockStart } from '../world.js'
 import { SimHost } from './host.js'
 import { HostClients } from './host-clients.js'
@@ -23,16 +24,10 @@ import { endHosts } from './hosts-ending.js'
 import type { HostFaultKind, HostsPlan } from './plan.js'
 import { WaitingTimeline } from './waiting-timeline.js'
 
-export interface HostsOutcome {
-  readonly seed: number
+export interface HostsOutcome extends Omit<RunOutcome, 'violations' | 'rare' | 'faults' | 'outcomes'> {
   readonly violations: readonly HostViolation[]
-  readonly digest: string
-  readonly virtualMs: Millis
-  readonly events: number
   readonly faults: ReadonlyMap<HostFaultKind, number>
   readonly outcomes: HostClients['outcomes']
-  /** The transcripts of all hosts, if `trace` was set. */
-  readonly lines: readonly string[]
 }
 
 interface HostsRunOptions {
@@ -77,7 +72,7 @@ export async function runHosts(
   try {
     for (let second = 0; second < plan.seconds; second++) {
       await timeline.pass(1_000)
-      for (const { world } of hosts) oracle.wallMax = Math.max(oracle.wallMax, world.wall())
+      for (const { world } of hosts) oracle.noteWall(world.wall())
     }
     isOver = true
     await endHosts({ hosts, home, timeline, oracle, judge, clients, faults })

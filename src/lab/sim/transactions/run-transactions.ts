@@ -15,29 +15,18 @@ import { LockSearch } from '../../../transactions/lock-search.js'
 import { receiptsBucket, recordsBucket, snapshotsBucket } from '../../../transactions/ports.js'
 import { imageTag, markerTag } from '../../../transactions/snapshot-keys.js'
 import { Sweeper } from '../../../transactions/sweeper.js'
-import type { FaultKind } from '../faults.js'
+import type { Violation } from '../checks.js'
 import { WaitingTimeline } from '../hosts/waiting-timeline.js'
 import { type ExactPlan, type PlanOptions, planOf, type SimPlan } from '../plan.js'
-import { worldWithFaults } from '../run.js'
+import { type RunOutcome, worldWithFaults } from '../run.js'
 import { bankBucket, type ClientEnvironment, type ClientFaults, steps, TransactionClient } from './client.js'
 import { checkHistory } from './history.js'
 import { SimulatedHolder } from './holder.js'
 import { accounts, lists, type TransactionCheck, TransactionWorkload } from './workload.js'
 
-export interface TransactionsOutcome {
-  readonly seed: number
-  readonly violations: readonly {
-    readonly check: TransactionCheck
-    readonly at: Millis
-    readonly text: string
-  }[]
-  readonly digest: string
-  readonly virtualMs: Millis
-  readonly events: number
-  readonly faults: ReadonlyMap<FaultKind, number>
+export interface TransactionsOutcome extends Omit<RunOutcome, 'violations' | 'rare' | 'outcomes'> {
+  readonly violations: readonly Violation<TransactionCheck>[]
   readonly outcomes: TransactionWorkload['outcomes'] & ClientEnvironment['events']
-  /** The transcript, if `trace` was set. */
-  readonly lines: readonly string[]
 }
 
 interface TransactionsRunOptions extends PlanOptions {
@@ -78,7 +67,7 @@ class TransactionsRun {
   private readonly environment: ClientEnvironment
   private readonly nemesis: ReturnType<typeof worldWithFaults>['nemesis']
   private readonly workload: TransactionWorkload
-  private readonly violations: TransactionsOutcome['violations'][number][] = []
+  private readonly violations: Violation<TransactionCheck>[] = []
   private readonly clients: TransactionClient[] = []
   private open = 0
 

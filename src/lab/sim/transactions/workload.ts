@@ -77,14 +77,11 @@ export class TransactionWorkload {
   /** The calls that share each ID, and whether one was told that the ID had taken effect. */
   private readonly retried: { readonly calls: Call[]; isConfirmed: boolean }[] = []
   private readonly snapshots: { readonly begunAt: Millis; readonly lists: Lists }[] = []
-  private readonly fail: (check: TransactionCheck, text: string) => void
 
   constructor(
     private readonly nextClient: () => TransactionClient,
-    fail: TransactionWorkload['fail'],
-  ) {
-    this.fail = fail
-  }
+    private readonly fail: (check: TransactionCheck, text: string) => void,
+  ) {}
 
   /** Performs one operation. It rejects only if there is a bug. */
   async perform(random: Random, timeoutMs: Millis): Promise<void> {
