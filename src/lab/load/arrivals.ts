@@ -2,10 +2,10 @@
 // arrive at random (a Poisson process) or at even intervals, and the rate may change during the run. The same
 // seed produces the same arrival times.
 
-import { RingspunError } from '../../base/errors.js'
 import type { Random } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
 import { parseDuration } from './events.js'
+import { optionError } from './option-error.js'
 
 /** Requests per second, summed over all client threads. */
 export type Rate =
@@ -131,7 +131,7 @@ const form =
   '5000, 1000..8000 (ramp), 1000,2000,4000 (steps), sine:1000..8000 or sine:1000..8000/60s, with the prefix fixed: for even intervals'
 
 function refuse(reason: string): never {
-  throw new RingspunError('option-invalid', `${reason}; rates are ${form}`, { option: 'arrivals' })
+  throw optionError('arrivals', `${reason}; rates are ${form}`)
 }
 
 function parseArrivals(text: string): Arrivals {

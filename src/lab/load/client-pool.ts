@@ -1,10 +1,10 @@
 // Starts the client threads of a run in a Piscina pool, and calls them through Comlink. A call to a thread
 // that has died fails with the error that killed it.
 
+import { startThreads } from './thread-pool.js'
 import '../../runtime/threads/control.js'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { type Endpoint, proxy, type Remote, releaseProxy, wrap } from 'comlink'
-import { Piscina } from 'piscina'
 import { RingspunError } from '../../base/errors.js'
 import type { ClientControl } from './client.js'
 import type { ClientTask } from './client-thread.js'
@@ -25,14 +25,7 @@ export function startClientThreads(
   metronomes: readonly MessagePort[],
 ): ClientThreads {
   const { clients: count } = settings
-  const pool = new Piscina({
-    filename: new URL('./client-thread.js', import.meta.url).href,
-    name: 'runClient',
-    minThreads: count,
-    maxThreads: count,
-    concurrentTasksPerWorker: 1,
-    atomics: 'disabled',
-  })
+  const pool = startThreads(new URL('./client-thread.js', import.meta.url), 'runClient', count)
   const remotes: Remote<ClientControl>[] = []
   const clients = Array.from({ length: count }, (_, client) => {
     const { port1, port2 } = new MessageChannel()

@@ -2,7 +2,6 @@
 // share of the initial keys, runs the workload, and verifies its share of the ledger. Functions cannot be
 // sent to another thread, so a client's task is plain data.
 
-import { RingspunError } from '../../base/errors.js'
 import type { Random } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
 import type { BucketProperties } from '../../client/api/api.js'
@@ -17,6 +16,7 @@ import { Ledger } from './ledger/ledger.js'
 import { Marker } from './ledger/marks.js'
 import { WriteSample } from './ledger/write-sample.js'
 import { WakeUps } from './metronome.js'
+import { optionError } from './option-error.js'
 import {
   type ClientSettings,
   isWarmUp,
@@ -108,8 +108,7 @@ export class Client implements ClientControl {
     const bucket = { ...this.workload.bucket, ...settings.bucket }
     this.connection = await connect(bucket)
     if (settings.templates.length > 0 && this.connection.command === undefined) {
-      const reason = 'commands need a server with the Redis protocol: use a redis:// target'
-      throw new RingspunError('option-invalid', reason, { option: 'commands' })
+      throw optionError('commands', 'commands need a server with the Redis protocol: use a redis:// target')
     }
     this.session = this.newSession()
     if (settings.logsHistograms) this.recorder = new (await import('./histogram-log.js')).IntervalRecorder()
@@ -158,8 +157,7 @@ export class Client implements ClientControl {
       this.workload.requestShare ?? Math.max(0, Math.ceil((requests - this.parts.client) / clients))
     if (!isOnePass) return length === 0 ? 0 : share
     if (length !== undefined) return Math.min(length, share)
-    const reason = 'one pass needs a workload with a trace, such as cache:trace=requests.csv'
-    throw new RingspunError('option-invalid', reason, { option: 'onePass' })
+    throw optionError('onePass', 'one pass needs a workload with a trace, such as cache:trace=requests.csv')
   }
 
   async run(part: Part, reportSecond: ReportSecond): Promise<PartResult> {

@@ -2,8 +2,8 @@
 // cluster is under load.
 
 import { closest } from '../../base/closest.js'
-import { RingspunError } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
+import { optionError } from './option-error.js'
 
 export type Action =
   | { readonly type: 'kill' | 'wipe' | 'leave'; readonly node: NodeId }
@@ -44,8 +44,7 @@ export function parseDuration(text: string): Millis | undefined {
 export function parseEvent(text: string): LoadEvent {
   const refuse = (reason: string): never => {
     const known = forms.map((form) => `"${form}"`).join(', ')
-    const all = `event ${JSON.stringify(text)}: ${reason}; events are ${known}`
-    throw new RingspunError('option-invalid', all, { option: 'events' })
+    throw optionError('events', `event ${JSON.stringify(text)}: ${reason}; events are ${known}`)
   }
   const words = text.trim().toLowerCase().split(/\s+/)
   const atMs = parseDuration(words[0] ?? '') ?? refuse('it must start with a time, such as 10s')
@@ -85,7 +84,7 @@ export function checkEvents(events: readonly LoadEvent[], nodes: readonly NodeId
       for (let node = 1; node <= action.nodes; node++) known.add(last + node)
     } else if (action.type !== 'heal' && !known.has(action.node)) {
       const reason = `event ${JSON.stringify(text)}: the cluster has the nodes ${[...known].join(' ')}`
-      throw new RingspunError('option-invalid', reason, { option: 'events' })
+      throw optionError('events', reason)
     }
   }
 }

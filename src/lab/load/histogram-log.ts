@@ -6,9 +6,9 @@
 
 import { appendFileSync, writeFileSync } from 'node:fs'
 import hdr, { type Histogram } from 'hdr-histogram-js'
-import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { type EncodedHistogram, nanosMax, nanosOf } from './measured.js'
+import { optionError } from './option-error.js'
 
 /** By convention, the column with an interval's maximum is in milliseconds. */
 const nanosPerMilli = 1e6
@@ -57,7 +57,7 @@ export class HistogramLog {
     try {
       writeFileSync(path, '')
     } catch (error) {
-      throw new RingspunError('option-invalid', describeFailure(error), { option: 'histogramLog' }, error)
+      throw optionError('histogramLog', describeFailure(error), error)
     }
   }
 

@@ -2,7 +2,8 @@
 //
 // Invariant: a run does not judge a service level on other data than its workload describes.
 
-import { RingspunError } from '../../base/errors.js'
+import type { RingspunError } from '../../base/errors.js'
+import { optionError } from './option-error.js'
 
 /** The result of reading the kept keys. The sizes cover only the keys that were found. */
 export class KeptKeys {
@@ -31,7 +32,7 @@ const count = (value: number): string => Math.round(value).toLocaleString('en-US
 export function checkKeptKeys(clients: readonly KeptKeys[], prefix: string): string | undefined {
   const sum = (name: keyof KeptKeys): number => clients.reduce((total, kept) => total + kept[name], 0)
   const refuse = (reason: string): RingspunError =>
-    new RingspunError('option-invalid', `${reason}, or write the keys again with --keep`, { option: 'reuse' })
+    optionError('reuse', `${reason}, or write the keys again with --keep`)
   const [found, missing, larger, smaller] = [sum('found'), sum('missing'), sum('larger'), sum('smaller')]
   if (found === 0 && missing > 0)
     throw refuse(

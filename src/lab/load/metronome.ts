@@ -2,9 +2,9 @@
 // woken.
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
-import { Piscina } from 'piscina'
 import type { Millis } from '../../base/units.js'
 import type { ClientSettings, Part } from './options.js'
+import { startThreads } from './thread-pool.js'
 
 export interface Metronome {
   /** One port per client. A message means that requests are due, and contains the time it was sent. */
@@ -15,14 +15,9 @@ export interface Metronome {
 
 export async function startMetronome(settings: ClientSettings): Promise<Metronome> {
   const channels = Array.from({ length: settings.clients }, () => new MessageChannel())
-  const pool = new Piscina({
-    filename: new URL('./metronome-thread.js', import.meta.url).href,
-    minThreads: 1,
-    maxThreads: 1,
-    atomics: 'disabled',
-  })
+  const pool = startThreads(new URL('./metronome-thread.js', import.meta.url), 'connect', 1)
   const ports = channels.map(({ port2 }) => port2)
-  await pool.run({ settings, ports }, { name: 'connect', transferList: ports })
+  await pool.run({ settings, ports }, { transferList: ports })
   return {
     ports: channels.map(({ port1 }) => port1),
     start: (part) => {

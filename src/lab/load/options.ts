@@ -23,6 +23,7 @@ import {
 import { isRedisUrl, parseRedisUrl } from '../../redis-client/address.js'
 import { type Arrivals, checkArrivals, Schedule } from './arrivals.js'
 import { type LoadEvent, parseEvent } from './events.js'
+import { optionError } from './option-error.js'
 import type { Row } from './report.js'
 import { levelTypeOf, parseServiceLevel, type ServiceLevel } from './service-level.js'
 import { prefixFor, type TargetInput, type TargetSettings } from './targets/connection.js'
@@ -253,13 +254,12 @@ function withFileDefaults(
   }
 }
 
-function refuse(option: string, reason: string): RingspunError {
-  return new RingspunError('option-invalid', reason, { option })
-}
-
 function targetSettingsOf({ target, prefix, connections, pipeline, inFlight }: LoadOptions): TargetSettings {
   if (pipeline !== undefined && typeof inFlight === 'number')
-    throw refuse('pipeline', 'the pipeline depth determines the operations in flight: set only one of them')
+    throw optionError(
+      'pipeline',
+      'the pipeline depth determines the operations in flight: set only one of them',
+    )
   const server = typeof target === 'string' && isRedisUrl(target) ? parseRedisUrl(target) : undefined
   return { prefix: prefixFor(prefix), connections: server && (connections ?? server.connections), pipeline }
 }
@@ -272,23 +272,23 @@ function inFlightOf(options: LoadOptions, target: TargetSettings): number {
 
 function checkCombination(client: ClientSettings, workload: RunSettings['workload']): void {
   if (client.keep && !client.hasOwnPrefix)
-    throw refuse('prefix', 'keep and reuse need a prefix, by which a later run finds the keys')
+    throw optionError('prefix', 'keep and reuse need a prefix, by which a later run finds the keys')
   if (client.inFlight > inFlightMax)
-    throw refuse('pipeline', `connections times pipeline must be at most ${inFlightMax}`)
+    throw optionError('pipeline', `connections times pipeline must be at most ${inFlightMax}`)
   if (client.templates.length > 0 && workload !== commandsWorkload.name)
-    throw refuse(
+    throw optionError(
       'commands',
       'commands replace the workload: omit it, or set parameters as in commands:size=64',
     )
   if (client.templates.length === 0 && workload === commandsWorkload.name)
-    throw refuse('commands', "the workload commands needs templates, such as --command 'GET __key__'")
+    throw optionError('commands', "the workload commands needs templates, such as --command 'GET __key__'")
   if (client.isOnePass && client.warmUpMs > 0)
-    throw refuse(
+    throw optionError(
       'warmUpSeconds',
       'one pass through a trace has no warm-up, which would use up part of the trace',
     )
   if (!client.hasDuration && typeof client.arrivals?.rate === 'object')
-    throw refuse('seconds', 'a rate that changes during the run needs a duration: set seconds')
+    throw optionError('seconds', 'a rate that changes during the run needs a duration: set seconds')
 }
 
 export function checkLoadOptions(given: LoadOptions): RunSettings {
@@ -329,8 +329,7 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
   const events = (options.events ?? []).map(parseEvent)
   const late = events.find(({ atMs }) => atMs >= client.durationMs)
   if (late !== undefined) {
-    const reason = `event ${JSON.stringify(late.text)}: the run ends after ${seconds} seconds`
-    throw new RingspunError('option-invalid', reason, { option: 'events' })
+    throw optionError('events', `event ${JSON.stringify(late.text)}: the run ends after ${seconds} seconds`)
   }
   const types = templates.length === 0 ? undefined : templates.map(({ name }) => levelTypeOf(name))
   const levels = sla.map((text) => parseServiceLevel(text, types))

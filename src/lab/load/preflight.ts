@@ -1,8 +1,8 @@
 // Compares a workload with its target before anything is written. It refuses a run that cannot do what was
 // asked, and warns about one that may displace other data.
 
-import { RingspunError } from '../../base/errors.js'
 import type { Prepared } from './client.js'
+import { optionError } from './option-error.js'
 import type { RunSettings } from './options.js'
 import type { ServerReport } from './report.js'
 import type { Target } from './targets/connection.js'
@@ -16,20 +16,19 @@ export function refuseUnfitRun(
   prepared: readonly Prepared[],
   servers: readonly ServerReport[],
 ): void {
-  const refuse = (option: string, reason: string) => new RingspunError('option-invalid', reason, { option })
   const types = [...new Set(prepared.flatMap((each) => each.types ?? []))]
   for (const { kind, text } of sla) {
     if (kind === undefined || types.length === 0 || types.includes(kind)) continue
     const reason = `the workload has no ${kind} operations, only ${types.join(' and ')}`
-    throw refuse('sla', `service level ${JSON.stringify(text)}: ${reason}`)
+    throw optionError('sla', `service level ${JSON.stringify(text)}: ${reason}`)
   }
   for (const { address, deniedCommands } of servers) {
     if (deniedCommands.includes('SCAN') && types.includes('scan'))
-      throw refuse('workload', `the workload has scans, but ${address} does not allow SCAN`)
+      throw optionError('workload', `the workload has scans, but ${address} does not allow SCAN`)
     // Templates may only read.
     if (deniedCommands.includes('DEL') && !client.keep && client.templates.length === 0) {
       const remedy = 'allow DEL, or choose a --prefix that this user may write'
-      throw refuse(
+      throw optionError(
         'target',
         `${address} does not allow deleting keys that start with ${target.prefix}, so they would stay behind: ${remedy}`,
       )
@@ -49,7 +48,7 @@ export async function refuseSharedKeys(targets: readonly Target[]): Promise<void
       const other = users.get(keySpace) ?? target
       if (other !== target) {
         const reason = `${other.name} and ${target.name} are the same database, so their runs would overwrite each other's keys: omit --prefix, or run them one at a time`
-        throw new RingspunError('option-invalid', reason, { option: 'prefix' })
+        throw optionError('prefix', reason)
       }
       users.set(keySpace, target)
     }

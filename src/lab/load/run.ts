@@ -20,6 +20,7 @@ import { combineFindings } from './ledger/check-all.js'
 import { createLedgerMemory, type LedgerMemory } from './ledger/key-table.js'
 import { wallOffset } from './measured.js'
 import { type Metronome, startMetronome } from './metronome.js'
+import { optionError } from './option-error.js'
 import {
   type ClientSettings,
   checkLoadOptions,
@@ -87,7 +88,7 @@ export class LoadRun {
     try {
       if (settings.client.keep && target.isTemporary) {
         const reason = `keep and reuse need a target that outlives the run, but ${target.name} is temporary`
-        throw new RingspunError('option-invalid', reason, { option: 'target' })
+        throw optionError('target', reason)
       }
       await target.checkEvents(settings.events)
       metronome = settings.client.arrivals && (await startMetronome(settings.client))
@@ -102,15 +103,17 @@ export class LoadRun {
   async prepare(): Promise<void> {
     const { settings, target } = this
     this.offsetBefore = wallOffset()
-    this.prepared = await allOrStop(
-      this.clients.map((client) => client.prepare()),
-      () => this.end(),
-    )
+    this.prepared = await this.onAllClients((client) => client.prepare())
     const { servers = [] } = await target.observe()
     refuseUnfitRun(settings, this.prepared, servers)
     const warnings = warningsBeforeRun(settings, this.prepared[0] as Prepared, servers)
     await Promise.all(warnings.map((warning) => settings.onWarning(warning)))
     if (!this.isEnded) await this.preload()
+  }
+
+  /** Runs a phase on all clients. If one of them fails, the others are stopped. */
+  private onAllClients<T>(phase: (client: ClientControl) => Promise<T>): Promise<T[]> {
+    return allOrStop(this.clients.map(phase), () => this.end())
   }
 
   private async preload(): Promise<void> {
@@ -131,10 +134,7 @@ export class LoadRun {
           `deleted ${deleted.toLocaleString('en-US')} keys of an earlier run under ${this.target.prefix}, because --reuse was not given`,
         )
     }
-    const kept = await allOrStop(
-      this.clients.map((client) => client.preload()),
-      () => this.end(),
-    )
+    const kept = await this.onAllClients((client) => client.preload())
     if (!this.isEnded) this.missingKeys = checkKeptKeys(kept, this.target.prefix)
     if (this.missingKeys !== undefined) await this.settings.onWarning(this.missingKeys)
     // On a full server, the evictions that made room for the keys would otherwise excuse losing them all.
@@ -161,16 +161,13 @@ export class LoadRun {
     this.metronome?.start(part)
     this.events.start(part)
     try {
-      const results = await allOrStop(
-        this.clients.map(async (client) => {
-          const result = await client.run(part, async (second, ms, measured) =>
-            this.totals.add(second, ms, measured),
-          )
-          this.totals.addResult(result)
-          return result
-        }),
-        () => this.end(),
-      )
+      const results = await this.onAllClients(async (client) => {
+        const result = await client.run(part, async (second, ms, measured) =>
+          this.totals.add(second, ms, measured),
+        )
+        this.totals.addResult(result)
+        return result
+      })
       const worst = (name: keyof Outages) => Math.max(...results.map(({ outages }) => outages[name]))
       this.outages = { longestMs: worst('longestMs'), totalMs: worst('totalMs') }
       const isLast =
@@ -194,10 +191,7 @@ export class LoadRun {
       const part = { ...warmUpPart, startAt: now() + leadMs - warmUpPart.fromMs }
       totals.begin(part)
       this.metronome?.start(part)
-      await allOrStop(
-        this.clients.map((client) => client.run(part, async (...second) => totals.add(...second))),
-        () => this.end(),
-      )
+      await this.onAllClients((client) => client.run(part, async (...second) => totals.add(...second)))
       totals.closeAll()
       this.extraWarmUpSeconds = Math.round((now() - startedAt) / 1000)
     }
@@ -378,7 +372,7 @@ function startClients(
       typeof workload === 'string'
         ? 'only the thread that opened a cluster can share it with client threads'
         : 'a workload object runs in the calling thread: give the path of its module to use more threads'
-    throw new RingspunError('option-invalid', `threads must be 1: ${reason}`, { option: 'threads' })
+    throw optionError('threads', `threads must be 1: ${reason}`)
   }
   const client = new Client({
     client: 0,

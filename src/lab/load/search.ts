@@ -2,9 +2,9 @@
 // Dynamo paper states a service level. Each trial is a complete, verified run with its own keys, so the
 // backlog of an overloaded trial does not reach the next.
 
-import { RingspunError } from '../../base/errors.js'
 import { perSecondMax } from './arrivals.js'
 import { runLoad } from './load.js'
+import { optionError } from './option-error.js'
 import { checkLoadOptions, type LoadOptions } from './options.js'
 import type { LoadReport, Trial } from './report.js'
 
@@ -96,14 +96,17 @@ function trialOf(rate: number, report: LoadReport): Trial {
 
 function checkSearch(options: LoadOptions): { start: number | undefined; spacing: 'random' | 'even' } {
   const { sla, client } = checkLoadOptions(options)
-  const refuse = (option: string, reason: string) => new RingspunError('option-invalid', reason, { option })
   if (sla.length === 0 || sla.some(({ perSecondMin }) => perSecondMin !== undefined))
-    throw refuse('sla', 'a search needs an sla without a rate, such as p99.9=20ms')
+    throw optionError('sla', 'a search needs an sla without a rate, such as p99.9=20ms')
   if (client.requests !== undefined || client.isOnePass)
-    throw refuse('requests', 'each trial of a search ends after a number of seconds, not of requests')
+    throw optionError('requests', 'each trial of a search ends after a number of seconds, not of requests')
   const { rate: start, spacing = 'random' } = client.arrivals ?? {}
-  if (typeof start === 'object') throw refuse('arrivals', 'a search starts from a single rate, such as 5000')
+  if (typeof start === 'object')
+    throw optionError('arrivals', 'a search starts from a single rate, such as 5000')
   if (options.histogramLog !== undefined)
-    throw refuse('histogramLog', 'a histogram log covers one run: search first, and then run at that rate')
+    throw optionError(
+      'histogramLog',
+      'a histogram log covers one run: search first, and then run at that rate',
+    )
   return { start, spacing }
 }

@@ -3,10 +3,10 @@
 
 import type { RecordableHistogram } from 'node:perf_hooks'
 import { closest } from '../../base/closest.js'
-import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { parseDuration } from './events.js'
 import { kinds, millisAt } from './measured.js'
+import { optionError } from './option-error.js'
 
 export interface ServiceLevel {
   /** The operation type. Undefined means all types together. */
@@ -28,8 +28,7 @@ export function levelTypeOf(row: string): string {
 
 export function parseServiceLevel(text: string, types: readonly string[] = kinds): ServiceLevel {
   const refuse = (reason: string): never => {
-    const all = `service level ${JSON.stringify(text)}: ${reason}; write it like ${form}`
-    throw new RingspunError('option-invalid', all, { option: 'sla' })
+    throw optionError('sla', `service level ${JSON.stringify(text)}: ${reason}; write it like ${form}`)
   }
   const shape =
     /^(?:([a-zA-Z][\w.-]*):)?(p\d+(?:\.\d+)?|max)(?:=|<=|<)([\d.]+\w*)(?:@(\d+(?:\.\d+)?)(?:rps|\/s)?)?$/

@@ -25,35 +25,6 @@ import {
 import type { Steps } from './steps.js'
 import { busyMax, isLate } from './verdict.js'
 
-type MeasuredReport = Omit<
-  LoadReport,
-  | 'target'
-  | 'targetDescription'
-  | 'warmUpSeconds'
-  | 'workload'
-  | 'parameters'
-  | 'note'
-  | 'seed'
-  | 'threads'
-  | 'inFlight'
-  | 'connections'
-  | 'pipeline'
-  | 'prefix'
-  | 'keysKept'
-  | 'servers'
-  | 'outages'
-  | 'unfinished'
-  | 'arrivals'
-  | 'keys'
-  | 'events'
-  | 'check'
-  | 'bucket'
-  | 'hitRatio'
-  | 'verdict'
-  | 'problems'
-  | 'warnings'
->
-
 /** A second that not all clients have reported yet. */
 interface OpenSecond {
   readonly measured: Measured
@@ -75,8 +46,6 @@ export class Totals {
   private clientMicros = 0
   private unsent = 0
   private queued = 0
-  private readonly steps: Steps | undefined
-  private readonly log: HistogramLog | undefined
   /** The last second of each client that has finished the current part. */
   private lastSeconds: number[] = []
   /** The CPU time of the process, from the first to the last measured second of each part. */
@@ -87,12 +56,9 @@ export class Totals {
   constructor(
     private readonly clients: number,
     private readonly onRow: OnRow,
-    steps?: Steps,
-    log?: HistogramLog,
-  ) {
-    this.steps = steps
-    this.log = log
-  }
+    private readonly steps?: Steps,
+    private readonly log?: HistogramLog,
+  ) {}
 
   begin({ untilMs }: Part): void {
     this.seconds = Math.ceil(untilMs / 1000)
@@ -130,7 +96,8 @@ export class Totals {
     this.unsent += unsent
   }
 
-  report(levels: readonly ServiceLevel[]): MeasuredReport {
+  /** Returns the measured fields of a `LoadReport`. */
+  report(levels: readonly ServiceLevel[]) {
     const { rows, sum } = this
     const kinds = Object.entries(sum.latencies).map(([kind, histogram]) => [kind, latenciesOf(histogram)])
     const histogram = histogramOfAll(sum)
@@ -151,7 +118,7 @@ export class Totals {
       failedByType: sum.failed,
       errors: sum.errors,
       errorExamples: sum.errorExamples,
-      latencies: { ...Object.fromEntries(kinds), all },
+      latencies: { ...Object.fromEntries(kinds), all } as LoadReport['latencies'],
       distribution: distributionOf(histogram),
       failures: sum.failures && latenciesOf(sum.failures),
       lateness: sum.lateness && latenciesOf(sum.lateness),

@@ -2,7 +2,7 @@
 
 import { pathToFileURL } from 'node:url'
 import { closest } from '../../base/closest.js'
-import { RingspunError } from '../../base/errors.js'
+import { optionError } from './option-error.js'
 import type { AnyWorkload, Workload, WorkloadKind, WorkloadSettings } from './workload.js'
 import { cache, diurnal, facebook, hotKey } from './workloads/cache.js'
 import { makeCommands, type Template } from './workloads/commands.js'
@@ -22,8 +22,7 @@ export function parseWorkload(text: string): { workload: string; parameters: Par
   for (const pair of list === '' ? [] : list.split(',')) {
     const [, name, value] = /^([\w.-]+)=(.*)$/.exec(pair) ?? []
     if (name === undefined || value === undefined) {
-      const reason = `the workload ${text}: ${JSON.stringify(pair)} is not PARAMETER=VALUE`
-      throw new RingspunError('option-invalid', reason, { option: 'workload' })
+      throw optionError('workload', `the workload ${text}: ${JSON.stringify(pair)} is not PARAMETER=VALUE`)
     }
     parameters[name] = value
   }
@@ -64,13 +63,11 @@ export function workloadNameOf(workload: string | object): string {
 
 async function load(source: string): Promise<WorkloadKind> {
   const found = await import(pathToFileURL(source).href).catch((cause: unknown) => {
-    const reason = `cannot load the workload ${source}: ${(cause as Error).message}`
-    throw new RingspunError('option-invalid', reason, { option: 'workload' }, cause)
+    throw optionError('workload', `cannot load the workload ${source}: ${(cause as Error).message}`, cause)
   })
   const workload = found.workload as Partial<WorkloadKind> | undefined
   if (typeof workload?.make === 'function') return workload as WorkloadKind
-  const reason = `${source} must export a workload: export const workload = { about, make }`
-  throw new RingspunError('option-invalid', reason, { option: 'workload' })
+  throw optionError('workload', `${source} must export a workload: export const workload = { about, make }`)
 }
 
 function named(name: string): WorkloadKind {
@@ -78,8 +75,7 @@ function named(name: string): WorkloadKind {
   const names = Object.keys(workloads)
   const near = closest(name, names)
   const remedy = near === undefined ? `there are ${names.join(', ')}` : `did you mean ${near}?`
-  const reason = `there is no workload ${JSON.stringify(name)}: ${remedy}`
-  throw new RingspunError('option-invalid', reason, { option: 'workload' })
+  throw optionError('workload', `there is no workload ${JSON.stringify(name)}: ${remedy}`)
 }
 
 // The built-in workloads, by name.

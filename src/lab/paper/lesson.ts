@@ -9,7 +9,7 @@ import type { Millis } from '../../base/units.js'
 import type { ClusterOptions } from '../../client/api/api.js'
 import type { LocalCluster } from '../../client/cluster/cluster.js'
 import { openCluster } from '../../client/cluster/open-cluster.js'
-import type { Plot, Point } from '../../monitor/charts/plot.js'
+import type { Plot, Point, Series } from '../../monitor/charts/plot.js'
 import type { Experiment } from '../../runtime/threads/node-task.js'
 import type { Fault } from '../../storage/faulty-store.js'
 import { millisAt, newHistogram } from '../load/measured.js'
@@ -24,7 +24,7 @@ export interface Compared {
   readonly name: string
   readonly unit: Unit
   /** The paper's result: a range if the paper shows a curve, and undefined if it gives no number. */
-  readonly paper: number | readonly [number, number] | undefined
+  readonly paper?: number | readonly [number, number] | undefined
   readonly ours: number
 }
 
@@ -194,6 +194,15 @@ export function typicalMean({ rows }: Rows): Millis {
 /** Removes the points with an infinite latency, which a plot cannot show. */
 export function drawable(points: readonly Point[]): readonly Point[] {
   return points.filter(([, y]) => Number.isFinite(y))
+}
+
+export function line(name: string, colour: number, points: readonly Point[]): Series {
+  return { name, as: 'line', colour, points: drawable(points) }
+}
+
+/** The offered load, as a reference on the right-hand axis. */
+export function loadLine(points: readonly Point[]): Series {
+  return { name: 'load', as: 'line', colour: 6, isRight: true, isReference: true, points }
 }
 
 export interface Second {

@@ -3,7 +3,7 @@
 //
 // Invariant: the cluster holds only the measurement's keys, which are numbers.
 
-import { Piscina } from 'piscina'
+import type { Piscina } from 'piscina'
 import { bucketPrefix } from '../../base/internal-key.js'
 import { sleep } from '../../base/retry.js'
 import type { Millis, NodeId } from '../../base/units.js'
@@ -15,6 +15,7 @@ import type { Conflicts } from '../../core/versions/object.js'
 import { Cluster } from '../../processes/open.js'
 import { threadClock } from '../../runtime/threads/clock.js'
 import { createPutTimes, type PutTimes } from '../../runtime/threads/put-times.js'
+import { startThreads } from '../load/thread-pool.js'
 import { AcknowledgedWrites, keys, PutRun, type RunTimings } from './put-run.js'
 import type { Setting } from './settings.js'
 import type { ReadResults, StaleReadsTask } from './stale-reads.js'
@@ -49,9 +50,7 @@ export class MeasuredCluster {
     readonly cluster: LocalCluster,
     readonly conflicts: Conflicts,
   ) {
-    const filename = new URL('./stale-reads.js', import.meta.url).href
-    const threads = { minThreads: 1, maxThreads: 1, atomics: 'disabled' } as const
-    this.readers = new Piscina({ filename, name: 'countStaleReads', ...threads })
+    this.readers = startThreads(new URL('./stale-reads.js', import.meta.url), 'countStaleReads', 1)
     this.ring = cluster.dispatcher.gateway.ring as Ring
     this.nodes = this.ring.nodes.length
   }

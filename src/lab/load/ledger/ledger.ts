@@ -100,16 +100,14 @@ export class Ledger {
   corruptKey: string | undefined
   private readonly words: Int32Array
   private readonly times: Float64Array
-  private readonly inherits: boolean
   private readonly fingerprints: number[] = []
 
   constructor(
     private readonly table: KeyTable,
     private readonly marker: Marker,
     private readonly guarantees: Guarantees,
-    inherits = false,
+    private readonly inherits = false,
   ) {
-    this.inherits = inherits
     this.words = table.words
     this.times = table.times
   }

@@ -27,7 +27,6 @@ function writeInt32(bytes: Uint8Array, at: number, word: number): void {
 export class Marker {
   /** The fingerprint of the value that `mark` last returned. */
   last = 0
-  private number: number
   /** An aligned copy of the current value, so that it can be hashed a word at a time. */
   private words = new Int32Array(viewBytesMax)
   private bytes = new Uint8Array(this.words.buffer)
@@ -35,12 +34,10 @@ export class Marker {
 
   /** The clients of a run start at consecutive write numbers. */
   constructor(
-    firstNumber: number,
+    private number: number,
     private readonly clients: number,
     private readonly isMarking: boolean,
-  ) {
-    this.number = firstNumber
-  }
+  ) {}
 
   /** Returns the bytes to write, which are valid until the next call. The workload's value is not changed. */
   mark(keyHash: number, value: Uint8Array): Uint8Array {

@@ -1,7 +1,7 @@
 // A target that responds to every request immediately and stores nothing. It measures the load generator's
 // own overhead.
 
-import { RingspunError } from '../../../base/errors.js'
+import { optionError } from '../option-error.js'
 import type { Connection, Found, Target } from './connection.js'
 
 export function connectToEmpty(): Connection {
@@ -36,9 +36,7 @@ export const emptyTarget: Target = {
   observe: async () => ({ evictions: 0, wasDegraded: false }),
   checkEvents: async (events) => {
     if (events.length === 0) return
-    throw new RingspunError('option-invalid', 'events need a cluster: empty: has no nodes', {
-      option: 'events',
-    })
+    throw optionError('events', 'events need a cluster: empty: has no nodes')
   },
   act: async () => {},
   close: async () => {},

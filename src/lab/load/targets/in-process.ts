@@ -4,7 +4,6 @@
 // leaves no trace for runs with other settings.
 
 import { createHash } from 'node:crypto'
-import { RingspunError } from '../../../base/errors.js'
 import { sleep } from '../../../base/retry.js'
 import type { Millis, NodeId } from '../../../base/units.js'
 import type {
@@ -17,6 +16,7 @@ import type {
 import type { Receiver } from '../../../redis-client/pipe.js'
 import { now, threadClock } from '../../../runtime/threads/clock.js'
 import { type Action, checkEvents } from '../events.js'
+import { optionError } from '../option-error.js'
 import {
   type Connection,
   CounterSum,
@@ -156,7 +156,7 @@ export function parseClusterUrl(text: string): ClusterOptions {
   const [, query = ''] = /^cluster:(?:\?(.*))?$/.exec(text) ?? []
   if (query === '' && !/^cluster:\??$/.test(text)) {
     const reason = `the target ${JSON.stringify(text)} must be cluster: or cluster:?nodes=4&dir=./data`
-    throw new RingspunError('option-invalid', reason, { option: 'target' })
+    throw optionError('target', reason)
   }
   const given = [...new URLSearchParams(query)]
   return Object.fromEntries(given.map(([name, value]) => [name, /^\d+$/.test(value) ? Number(value) : value]))
@@ -188,8 +188,7 @@ export function targetOfCluster(cluster: Cluster | AttachedCluster, name: string
     checkEvents: async (events) => {
       if (events.length === 0) return
       if (own === undefined) {
-        const reason = 'events can be used only in the thread that opened the cluster'
-        throw new RingspunError('option-invalid', reason, { option: 'events' })
+        throw optionError('events', 'events can be used only in the thread that opened the cluster')
       }
       const nodes = own.status().nodes.map(({ node }) => node)
       checkEvents(events, nodes)

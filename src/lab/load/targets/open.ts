@@ -1,9 +1,9 @@
 // Opens a target from a URL, an open cluster, or cluster options. The code for each kind of target is loaded
 // on demand.
 
-import { RingspunError } from '../../../base/errors.js'
 import type { BucketProperties, Cluster, ClusterOptions } from '../../../client/api/api.js'
 import { withoutCredentials } from '../../../redis-client/address.js'
+import { optionError } from '../option-error.js'
 import type { Address, Connection, Target, TargetInput, TargetSettings } from './connection.js'
 
 export async function openTarget(input: TargetInput, settings: TargetSettings): Promise<Target> {
@@ -25,7 +25,7 @@ export async function openTarget(input: TargetInput, settings: TargetSettings): 
   const known =
     'redis://HOST:PORT, rediss://HOST:PORT, unix:///PATH, cluster: (a new cluster in this process) and empty: (responds immediately)'
   const reason = `there is no target ${JSON.stringify(withoutCredentials(input))}; targets are ${known}`
-  throw new RingspunError('option-invalid', reason, { option: 'target' })
+  throw optionError('target', reason)
 }
 
 /** Connects to a target from a client thread. */

@@ -4,7 +4,6 @@
 // Invariant: if two columns have an equal claim to a role, the file is refused.
 
 import { closest } from '../../../base/closest.js'
-import { RingspunError } from '../../../base/errors.js'
 import { limits } from '../../../base/limits.js'
 import { type CsvRow, type Sample, shown } from '../../../tables/rows.js'
 import {
@@ -21,6 +20,7 @@ import {
 } from '../../../tables/table.js'
 import { TableReader } from '../../../tables/table-reader.js'
 import type { Fault } from '../../../tables/text.js'
+import { optionError } from '../option-error.js'
 import { inferColumns, kindOf } from './infer-columns.js'
 import { type Columns, columnsAdvice, type Role, roles } from './requests.js'
 
@@ -206,5 +206,5 @@ function parseList(text: string): string[] {
       ? `be a dot-separated list of ${known.join(', ')}, and must include key`
       : `name only one ${repeated} column`
   const reason = `columns must ${rule}, got ${JSON.stringify(text)}${near === undefined ? '' : `; did you mean ${near}?`}`
-  throw new RingspunError('option-invalid', reason, { option: 'columns' })
+  throw optionError('columns', reason)
 }

@@ -8,7 +8,7 @@ import { formatOf, formatParameters } from '../trace/parameters.js'
 import type { TraceRequest } from '../trace/requests.js'
 import { loadTrace, type Trace } from '../trace/trace.js'
 import type { Moment, Operation, Workload, WorkloadSettings } from '../workload.js'
-import { keyParameters, readShare, sizeDraw, sizes, typesOf, valueDraw, writeShare } from './common.js'
+import { getsAndPuts, keyParameters, readShare, sizeDraw, sizes, typesOf, valueDraw } from './common.js'
 import {
   cachedNames,
   decimal,
@@ -227,11 +227,8 @@ export const diurnal = workloadKind(
   'diurnal',
   'one day with a peak at noon (needs --rate): the number of popular keys grows with the load',
   diurnalParameters,
-  (run, { trough, requests, keys: popularity, exponent, reads, writes: given, size }) => {
+  (run, { trough, requests, keys: popularity, exponent, ...mix }) => {
     const { random, keys, clients } = run
-    const writes = writeShare(run, reads, given)
-    const nextValue = valueDraw(random, size)
-    const nameOf = keyNames('key', keys)
     let window = -1
     let drawn = 0
     let drawPopular = popularityDraw(popularity, random, 1, exponent)
@@ -246,20 +243,13 @@ export const diurnal = workloadKind(
       drawn = 0
     }
 
-    return {
-      marks: true,
-      bucket: { conflicts: 'last-write-wins' },
-      operationTypes: typesOf({ get: 1 - writes, put: writes }),
-      initial: (index) => ({ key: nameOf(index), value: nextValue() }),
-      load: (moment) => loadAt(moment, trough),
-      draw({ elapsedMs, durationMs }) {
-        const now = Math.floor((elapsedMs * windows) / durationMs)
-        if (now !== window) beginWindow(now)
-        drawn++
-        const key = nameOf((first + drawPopular()) % keys)
-        return random() < writes ? { type: 'put', key, value: nextValue() } : { type: 'get', key }
-      },
-    }
+    const workload = getsAndPuts(run, 'key', mix, ({ elapsedMs, durationMs }) => {
+      const now = Math.floor((elapsedMs * windows) / durationMs)
+      if (now !== window) beginWindow(now)
+      drawn++
+      return (first + drawPopular()) % keys
+    })
+    return { ...workload, load: (moment) => loadAt(moment, trough) }
   },
 )
 
@@ -279,22 +269,12 @@ export const hotKey = workloadKind(
   'hot-key',
   'a storm on one key in the middle of the run; otherwise, keys are uniformly distributed',
   hotKeyParameters,
-  (run, { share, begin, end, keys: popularity, exponent, reads, writes: given, size }) => {
+  (run, { share, begin, end, keys: popularity, exponent, ...mix }) => {
     const { random, keys } = run
-    const writes = writeShare(run, reads, given)
-    const nextValue = valueDraw(random, size)
-    const nameOf = keyNames('key', keys)
     const any = popularityDraw(popularity, random, keys, exponent, run)
-    return {
-      marks: true,
-      bucket: { conflicts: 'last-write-wins' },
-      operationTypes: typesOf({ get: 1 - writes, put: writes }),
-      initial: (index) => ({ key: nameOf(index), value: nextValue() }),
-      draw({ elapsedMs, durationMs }) {
-        const isStorm = elapsedMs >= begin * durationMs && elapsedMs < end * durationMs
-        const key = nameOf(isStorm && random() < share ? 0 : any())
-        return random() < writes ? { type: 'put', key, value: nextValue() } : { type: 'get', key }
-      },
-    }
+    return getsAndPuts(run, 'key', mix, ({ elapsedMs, durationMs }) => {
+      const isStorm = elapsedMs >= begin * durationMs && elapsedMs < end * durationMs
+      return isStorm && random() < share ? 0 : any()
+    })
   },
 )

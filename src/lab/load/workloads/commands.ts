@@ -4,9 +4,9 @@
 //
 // Invariant: an argument that contains `__key__` starts with the run's prefix, so that cleanup finds it.
 
-import { RingspunError } from '../../../base/errors.js'
 import { splitInline } from '../../../server/resp/parser.js'
 import { discrete, popularityDraw, uniform } from '../draws.js'
+import { optionError } from '../option-error.js'
 import { type AnyWorkload, Command, type WorkloadSettings } from '../workload.js'
 import { keyParameters, sizes, valueDraw } from './common.js'
 import { keyNames, parameterLines, readParameters } from './parameters.js'
@@ -35,9 +35,7 @@ const changesConnection =
 
 export function parseTemplate(text: string): Template {
   const refuse = (reason: string): never => {
-    throw new RingspunError('option-invalid', `command ${JSON.stringify(text)}: ${reason}`, {
-      option: 'commands',
-    })
+    throw optionError('commands', `command ${JSON.stringify(text)}: ${reason}`)
   }
   const [, weight = '1', command = '', rest = ''] =
     /^(?:(\d{1,9}(?:\.\d+)?)\s+)?([a-z][\w.-]*)(\s.*)?$/is.exec(text.trim()) ??

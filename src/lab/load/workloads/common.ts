@@ -1,12 +1,12 @@
 // The parameters that every built-in workload has: the share of reads, the key distribution and the value
 // sizes. Each workload chooses its own defaults.
 
-import { RingspunError } from '../../../base/errors.js'
 import { limits } from '../../../base/limits.js'
 import type { Random } from '../../../base/random.js'
 import { type Draw, discrete, type Popularity, popularities } from '../draws.js'
-import type { Operation, WorkloadSettings } from '../workload.js'
-import { choice, decimal, type Parameter, Values } from './parameters.js'
+import { optionError } from '../option-error.js'
+import type { Moment, Operation, Workload, WorkloadSettings } from '../workload.js'
+import { choice, decimal, keyNames, type Parameter, Values } from './parameters.js'
 
 interface SizeRange {
   readonly min: number
@@ -71,14 +71,39 @@ export function keyParameters(preset: Popularity, about = 'key distribution') {
 }
 
 /** Returns the share of writes for a workload that accepts it either as `reads` or as `writes`. */
-export function writeShare({ parameters }: WorkloadSettings, reads: number, writes: number): number {
+function writeShare({ parameters }: WorkloadSettings, reads: number, writes: number): number {
   if (parameters['reads'] === undefined) return writes
   if (parameters['writes'] === undefined) return 1 - reads
   const reason = 'the workload parameters reads and writes set the same ratio: give only one of them'
-  throw new RingspunError('option-invalid', reason, { option: 'reads' })
+  throw optionError('reads', reason)
 }
 
 /** Returns the operation types whose weight is above 0. */
 export function typesOf(weights: Partial<Record<Operation['type'], number>>): Operation['type'][] {
   return Object.entries(weights).flatMap(([type, weight]) => (weight > 0 ? (type as Operation['type']) : []))
+}
+
+/** A last-write-wins workload of gets and puts on the initial keys. `drawKey` chooses a key's index. */
+export function getsAndPuts(
+  run: WorkloadSettings,
+  prefix: string,
+  values: { readonly reads: number; readonly writes: number; readonly size: string; readonly ttl?: number },
+  drawKey: (moment: Moment) => number,
+): Workload {
+  const writes = writeShare(run, values.reads, values.writes)
+  const nextValue = valueDraw(run.random, values.size)
+  const nameOf = keyNames(prefix, run.keys)
+  const { ttl } = values
+  return {
+    marks: true,
+    bucket: { conflicts: 'last-write-wins' },
+    operationTypes: typesOf({ get: 1 - writes, put: writes }),
+    initial: (index) => ({ key: nameOf(index), value: nextValue() }),
+    draw(moment) {
+      const key = nameOf(drawKey(moment))
+      if (run.random() >= writes) return { type: 'get', key }
+      const value = nextValue()
+      return ttl === undefined ? { type: 'put', key, value } : { type: 'put', key, value, ttl }
+    },
+  }
 }

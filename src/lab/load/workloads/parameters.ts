@@ -6,6 +6,7 @@ import { closest } from '../../../base/closest.js'
 import { RingspunError } from '../../../base/errors.js'
 import type { Random } from '../../../base/random.js'
 import { describe } from '../../../client/arguments/keys.js'
+import { optionError } from '../option-error.js'
 import type { Workload, WorkloadKind, WorkloadSettings } from '../workload.js'
 
 export interface Parameter<T> {
@@ -75,7 +76,7 @@ export function readParameters<S extends ParameterTable>(
     const read = parameter.read(value)
     if (read === undefined) {
       const reason = `${name} of workload ${workload} must be ${parameter.expects}, got ${describe(value)}`
-      throw new RingspunError('option-invalid', reason, { option: name })
+      throw optionError(name, reason)
     }
     values[name] = read
   }

@@ -8,7 +8,7 @@ import { limits } from '../../../base/limits.js'
 import type { Random } from '../../../base/random.js'
 import { type Draw, discrete, popularityDraw } from '../draws.js'
 import type { Workload, WorkloadSettings } from '../workload.js'
-import { keyParameters, readShare, sizeDraw, sizes, typesOf, valueDraw, writeShare } from './common.js'
+import { getsAndPuts, keyParameters, readShare, sizeDraw, sizes, typesOf, valueDraw } from './common.js'
 import { decimal, integer, keyNames, type ValuesOf, workloadKind } from './parameters.js'
 
 const parameters = {
@@ -202,23 +202,8 @@ export const session = workloadKind(
   'session',
   'web sessions: last-write-wins, with expiry',
   sessionParameters,
-  (run, { reads, writes: given, ttl, size, keys, exponent }) => {
-    const { random, keys: users } = run
-    const writes = writeShare(run, reads, given)
-    const nextValue = valueDraw(random, size)
-    const nameOf = keyNames('session', users)
-    const user = popularityDraw(keys, random, users, exponent, run)
-    return {
-      marks: true,
-      bucket: { conflicts: 'last-write-wins' },
-      operationTypes: typesOf({ get: 1 - writes, put: writes }),
-      initial: (index) => ({ key: nameOf(index), value: nextValue() }),
-      draw() {
-        const key = nameOf(user())
-        return random() < writes ? { type: 'put', key, value: nextValue(), ttl } : { type: 'get', key }
-      },
-    }
-  },
+  (run, { keys, exponent, ...mix }) =>
+    getsAndPuts(run, 'session', mix, popularityDraw(keys, run.random, run.keys, exponent, run)),
 )
 
 // A product catalog (Dynamo 6), which reads from one replica and writes to all. Occasionally, all entries are

@@ -4,11 +4,11 @@
 // Invariant: every property is honored, refused, or named in the run's note as having no effect.
 
 import { readFileSync, statSync } from 'node:fs'
-import { RingspunError } from '../../../base/errors.js'
 import { limits } from '../../../base/limits.js'
 import type { Random } from '../../../base/random.js'
 import { perSecondMax } from '../arrivals.js'
 import { type Draw, uniform, zipf } from '../draws.js'
+import { optionError } from '../option-error.js'
 import type { Workload, WorkloadKind, WorkloadSettings } from '../workload.js'
 import { choice, decimal, integer, parameterLines, readParameters, type ValuesOf } from './parameters.js'
 import { makeYcsb, ycsbParameters } from './ycsb.js'
@@ -72,8 +72,7 @@ export function readYcsbFile(path: string, parameters: WorkloadSettings['paramet
   const entries = Object.entries(found)
   const known = entries.filter(([name]) => Object.hasOwn(properties, name))
   if (workload === undefined && known.length === 0) return undefined
-  const refuse = (reason: string) =>
-    new RingspunError('option-invalid', `${path}: ${reason}`, { option: 'workload' })
+  const refuse = (reason: string) => optionError('workload', `${path}: ${reason}`)
   // go-ycsb calls it `core`.
   if (workload !== undefined && !/^core$|(^|\.)CoreWorkload$/.test(workload))
     throw refuse(`only YCSB's CoreWorkload is supported, got ${workload}`)

@@ -1,17 +1,17 @@
 // Figure 4: the mean and p99.9 latencies of reads and writes while the load rises and falls over a day. The
 // day is compressed into a minute or two.
 
-import type { Point } from '../../../monitor/charts/plot.js'
 import { runLoad } from '../../load/load.js'
 import type { OnRow } from '../../load/options.js'
 import type { LoadReport } from '../../load/report.js'
 import type { WorkloadKind } from '../../load/workload.js'
 import {
-  drawable,
   type Finding,
   gets,
   judged,
   type Lesson,
+  line,
+  loadLine,
   medianOf,
   puts,
   rounded,
@@ -74,16 +74,10 @@ function findingOf(reads: Day, writes: Day, seconds: number): Finding {
   })
   const [get, put] = [typical(reads), typical(writes)]
   const hour = (second: number) => ((second + 0.5) * 24) / seconds
-  const line = (name: string, colour: number, points: readonly Point[]) => ({
-    name,
-    as: 'line' as const,
-    colour,
-    points: drawable(points.map(([second, ms]) => [hour(second), ms])),
-  })
-  const slowest = ({ windows }: Day) => windows.map(({ second, p999 }) => [second, p999] as const)
+  const slowest = ({ windows }: Day) => windows.map(({ second, p999 }) => [hour(second), p999] as const)
   const means = ({ report }: Day) =>
     report.rows.flatMap(({ second, latencies: { count, mean } }) =>
-      count > 0 ? [[second, mean] as const] : [],
+      count > 0 ? [[hour(second), mean] as const] : [],
     )
   const holds = put.mean > get.mean && put.p999 > 4 * put.mean
   return {
@@ -91,12 +85,7 @@ function findingOf(reads: Day, writes: Day, seconds: number): Finding {
       { name: 'p99.9 of writes', unit: 'ms', paper: 200, ours: put.p999 },
       { name: 'p99.9 of reads', unit: 'ms', paper: 200, ours: get.p999 },
       { name: 'write p99.9 / write mean', unit: 'times', paper: 10, ours: put.p999 / put.mean },
-      {
-        name: 'write mean / read mean',
-        unit: 'times',
-        paper: undefined,
-        ours: put.mean / get.mean,
-      },
+      { name: 'write mean / read mean', unit: 'times', ours: put.mean / get.mean },
     ],
     plots: [
       {
@@ -110,14 +99,7 @@ function findingOf(reads: Day, writes: Day, seconds: number): Finding {
           line('reads, p99.9', 1, slowest(reads)),
           line('writes, mean', 2, means(writes)),
           line('reads, mean', 1, means(reads)),
-          {
-            name: 'load',
-            as: 'line',
-            colour: 6,
-            isRight: true,
-            isReference: true,
-            points: writes.report.rows.map(({ second }) => [hour(second), 2 * loadAt(hour(second))]),
-          },
+          loadLine(writes.report.rows.map(({ second }) => [hour(second), 2 * loadAt(hour(second))])),
         ],
       },
     ],

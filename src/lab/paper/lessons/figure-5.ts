@@ -6,11 +6,11 @@ import { runByTurns } from '../../load/load.js'
 import type { LoadReport } from '../../load/report.js'
 import {
   diskOf2007,
-  drawable,
   type Finding,
   judged,
   type Laboratory,
   type Lesson,
+  line,
   p999Of,
   puts,
   typicalP999,
@@ -62,12 +62,7 @@ function measure(laboratory: Laboratory, isSlow: boolean): Promise<Disk> {
 function findingOf(here: Disk, slow: Disk): Finding {
   const p999 = typicalP999
   const gain = (disk: Disk) => p999(disk.through) / p999(disk.buffered)
-  const line = (name: string, { rows }: LoadReport, colour: number) => ({
-    name,
-    as: 'line' as const,
-    colour,
-    points: drawable(rows.map((row) => [row.second, p999Of(row)])),
-  })
+  const bySecond = ({ rows }: LoadReport) => rows.map((row) => [row.second, p999Of(row)] as const)
   const holds = gain(slow) >= 5
   return {
     compared: [
@@ -79,9 +74,9 @@ function findingOf(here: Disk, slow: Disk): Finding {
       },
       { name: 'p99.9, buffered, 2007 disk', unit: 'ms', paper: [35, 70], ours: p999(slow.buffered) },
       { name: 'speedup, 2007 disk', unit: 'times', paper: 5, ours: gain(slow) },
-      { name: 'p99.9, write-through, this disk', unit: 'ms', paper: undefined, ours: p999(here.through) },
-      { name: 'p99.9, buffered, this disk', unit: 'ms', paper: undefined, ours: p999(here.buffered) },
-      { name: 'speedup, this disk', unit: 'times', paper: undefined, ours: gain(here) },
+      { name: 'p99.9, write-through, this disk', unit: 'ms', ours: p999(here.through) },
+      { name: 'p99.9, buffered, this disk', unit: 'ms', ours: p999(here.buffered) },
+      { name: 'speedup, this disk', unit: 'times', ours: gain(here) },
     ],
     plots: [
       {
@@ -90,10 +85,10 @@ function findingOf(here: Disk, slow: Disk): Finding {
         x: { title: 'time (s)' },
         y: { title: 'p99.9 of puts (ms)', scale: 'log' },
         series: [
-          line('write-through, 2007 disk', slow.through, 2),
-          line('buffered, 2007 disk', slow.buffered, 1),
-          line('write-through, this disk', here.through, 4),
-          line('buffered, this disk', here.buffered, 3),
+          line('write-through, 2007 disk', 2, bySecond(slow.through)),
+          line('buffered, 2007 disk', 1, bySecond(slow.buffered)),
+          line('write-through, this disk', 4, bySecond(here.through)),
+          line('buffered, this disk', 3, bySecond(here.buffered)),
         ],
       },
     ],

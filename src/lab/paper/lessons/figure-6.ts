@@ -7,7 +7,7 @@
 
 import { type Random, seededRandom } from '../../../base/random.js'
 import type { NodeId } from '../../../base/units.js'
-import { amount, type Finding, type Lesson, meanOf, pause } from '../lesson.js'
+import { amount, type Finding, type Lesson, line, loadLine, meanOf, pause } from '../lesson.js'
 import { outOfBalance, type Partitioning, partitioning, requestLoads } from '../strategies.js'
 
 const nodes = Array.from({ length: 30 }, (_, index) => index + 1)
@@ -85,13 +85,14 @@ function findingOf(all: readonly HalfHour[], days: number): Finding {
   const mean = (some: readonly HalfHour[], kind: 'paper' | 'ours') => meanOf(some.map((each) => each[kind]))
   const [night, day] = [mean(quiet, 'paper'), mean(busy, 'paper')]
   const [oursAtNight, oursByDay] = [mean(quiet, 'ours'), mean(busy, 'ours')]
+  const byHour = (kind: 'paper' | 'ours') => all.map((each) => [each.hour, each[kind]] as const)
   const holds = night > day && oursAtNight > oursByDay
   return {
     compared: [
       { name: 'out of balance at low load, random tokens', unit: '%', paper: 20, ours: night },
       { name: 'out of balance at high load, random tokens', unit: '%', paper: 10, ours: day },
-      { name: 'at low load, equal partitions', unit: '%', paper: undefined, ours: oursAtNight },
-      { name: 'at high load, equal partitions', unit: '%', paper: undefined, ours: oursByDay },
+      { name: 'at low load, equal partitions', unit: '%', ours: oursAtNight },
+      { name: 'at high load, equal partitions', unit: '%', ours: oursByDay },
     ],
     plots: [
       {
@@ -101,26 +102,9 @@ function findingOf(all: readonly HalfHour[], days: number): Finding {
         y: { title: 'out of balance (%)' },
         right: { title: 'load (%)', min: 0, max: 100 },
         series: [
-          {
-            name: 'random tokens',
-            as: 'line',
-            colour: 2,
-            points: all.map((each) => [each.hour, each.paper]),
-          },
-          {
-            name: 'equal partitions',
-            as: 'line',
-            colour: 1,
-            points: all.map((each) => [each.hour, each.ours]),
-          },
-          {
-            name: 'load',
-            as: 'line',
-            colour: 6,
-            isRight: true,
-            isReference: true,
-            points: all.map((each) => [each.hour, 100 * each.load]),
-          },
+          line('random tokens', 2, byHour('paper')),
+          line('equal partitions', 1, byHour('ours')),
+          loadLine(all.map((each) => [each.hour, 100 * each.load])),
         ],
       },
     ],

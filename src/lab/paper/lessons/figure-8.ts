@@ -3,7 +3,7 @@
 // third strategy and implementations of its two predecessors.
 
 import { seededRandom } from '../../../base/random.js'
-import { type Finding, type Lesson, meanOf, pause } from '../lesson.js'
+import { type Finding, type Lesson, line, meanOf, pause } from '../lesson.js'
 import { efficiency, ownership, partitioning, type Strategy } from '../strategies.js'
 
 const nodes = Array.from({ length: 30 }, (_, index) => index + 1)
@@ -76,7 +76,7 @@ function findingOf(
   const points = (some: readonly Measured[]) => some.map((each) => [each.bytes, each.efficiency] as const)
   return {
     compared: [
-      { name: '1: random tokens, 128 per node', unit: 'ratio', paper: undefined, ours: one.efficiency },
+      { name: '1: random tokens, 128 per node', unit: 'ratio', ours: one.efficiency },
       {
         name: '2: equal partitions, 128 random tokens per node',
         unit: 'ratio',
@@ -92,9 +92,9 @@ function findingOf(
         x: { title: 'size of the ring on each node (bytes)', scale: 'log', min: 100, max: 100_000 },
         y: { title: 'mean load / load of the hottest node', min: 0.6, max: 1 },
         series: [
-          { name: '1: random tokens', as: 'line', colour: 2, points: points(first) },
-          { name: '2: equal partitions, random tokens', as: 'line', colour: 3, points: points(second) },
-          { name: '3: equal partitions, Q/S per node', as: 'line', colour: 1, points: points(third) },
+          line('1: random tokens', 2, points(first)),
+          line('2: equal partitions, random tokens', 3, points(second)),
+          line('3: equal partitions, Q/S per node', 1, points(third)),
         ],
       },
     ],

@@ -2,10 +2,20 @@
 // stale reads is predicted from them (src/lab/tune), and availability is tested in the simulator.
 
 import type { NodeId } from '../../../base/units.js'
+import type { SimRequest } from '../../sim/client.js'
 import type { SimNode } from '../../sim/node.js'
 import { World } from '../../sim/world.js'
 import { type MatrixRow, quorumMatrix } from '../../tune/matrix.js'
-import { amount, type Finding, type Lesson, pause, type Table, troubleIn } from '../lesson.js'
+import { isStrict } from '../../tune/settings.js'
+import {
+  amount,
+  type Finding,
+  type Laboratory,
+  type Lesson,
+  pause,
+  type Table,
+  troubleIn,
+} from '../lesson.js'
 
 const nodes = 5
 /** The replication factor of the paper's services. */
@@ -19,8 +29,8 @@ export const quorums: Lesson = {
   method: 'measured on this machine',
   seconds: { quick: 12, whole: 70 },
   run: async (laboratory) => {
-    const { isQuick, seed, signal } = laboratory
-    const available = await availabilities({ seed, nodes, n, keys: isQuick ? 20 : 100, signal })
+    const { isQuick, signal } = laboratory
+    const available = await availabilities(laboratory)
     const durationMs = isQuick ? 8_000 : 60_000
     const { rows, cores, puts, gets, failures } = await quorumMatrix({
       dir: laboratory.directory(),
@@ -37,8 +47,6 @@ export const quorums: Lesson = {
   },
 }
 
-const isStrict = ({ r, w }: MatrixRow) => r + w > n
-
 function findingOf(rows: readonly MatrixRow[], available: readonly Availability[], cores: number): Finding {
   const rowOf = (r: number, w: number) => rows.find((row) => row.r === r && row.w === w) as MatrixRow
   const missed = ({ stale }: MatrixRow) => 100 * (stale[0] ?? 0)
@@ -53,25 +61,10 @@ function findingOf(rows: readonly MatrixRow[], available: readonly Availability[
   const names = Array.from({ length: n }, (_, index) => String(index + 1))
   return {
     compared: [
-      {
-        name: 'reads that miss the latest write, (3, 2, 2)',
-        unit: '%',
-        paper: undefined,
-        ours: missed(rowOf(2, 2)),
-      },
-      {
-        name: `stale reads with the worst setting, ${worstName}`,
-        unit: '%',
-        paper: undefined,
-        ours: missed(worst),
-      },
-      { name: 'p99.9 of writes, (3, 2, 2)', unit: 'ms', paper: undefined, ours: rowOf(2, 2).writes.p999 },
-      {
-        name: 'p99.9 of writes, (3, 1, 3), a read engine',
-        unit: 'ms',
-        paper: undefined,
-        ours: rowOf(1, 3).writes.p999,
-      },
+      { name: 'reads that miss the latest write, (3, 2, 2)', unit: '%', ours: missed(rowOf(2, 2)) },
+      { name: `stale reads with the worst setting, ${worstName}`, unit: '%', ours: missed(worst) },
+      { name: 'p99.9 of writes, (3, 2, 2)', unit: 'ms', ours: rowOf(2, 2).writes.p999 },
+      { name: 'p99.9 of writes, (3, 1, 3), a read engine', unit: 'ms', ours: rowOf(1, 3).writes.p999 },
     ],
     plots: [
       {
@@ -144,19 +137,10 @@ export interface Availability {
   readonly writes: number
 }
 
-interface AvailabilityOptions {
-  readonly seed: number
-  readonly nodes: number
-  readonly n: number
-  /** The number of keys that are read and written with each setting. */
-  readonly keys: number
-  /** Aborting the signal ends the test with an error. */
-  readonly signal: AbortSignal
-}
-
 /** Tests every combination of r, w and the number of nodes that are down. */
-async function availabilities(options: AvailabilityOptions): Promise<Availability[]> {
-  const { seed, nodes, n, keys, signal } = options
+async function availabilities({ isQuick, seed, signal }: Laboratory): Promise<Availability[]> {
+  /** The number of keys that are read and written with each setting. */
+  const keys = isQuick ? 20 : 100
   const world = new World({ seed, nodes, n, transcript: 'digest' }).start()
   const found: Availability[] = []
   const names = Array.from({ length: keys }, (_, index) => `key${index}`)
@@ -171,10 +155,8 @@ async function availabilities(options: AvailabilityOptions): Promise<Availabilit
         // Each round writes its own keys, so that hints from earlier rounds cannot satisfy the reads.
         const puts = names.map((name) => world.client.put(`${name} ${down} ${r} ${w}`, 'next', { n, w }))
         world.runUntil(() => [...gets, ...puts].every(({ response }) => response !== undefined))
-        const share = (
-          some: readonly { readonly response: { readonly type: string } | undefined }[],
-          type: string,
-        ) => some.filter(({ response }) => response?.type === type).length / keys
+        const share = (some: readonly SimRequest[], type: string) =>
+          some.filter(({ response }) => response?.type === type).length / keys
         found.push({ n, r, w, down, reads: share(gets, 'get-answered'), writes: share(puts, 'put-answered') })
       }
     }

@@ -109,10 +109,10 @@ function findingOf(byRobots: readonly LoadReport[], withFailures: LoadReport, de
   return {
     compared: [
       { name: 'reads with one version', unit: '%', paper: 99.94, ours: single },
-      { name: 'with two', unit: '%', paper: undefined, ours: (100 * usual.two) / all },
-      { name: 'with three or more', unit: '%', paper: undefined, ours: (100 * usual.more) / all },
-      { name: 'with several, 3 % of operations by robots', unit: '%', paper: undefined, ours: robots },
-      { name: 'with several, no robots, nodes die', unit: '%', paper: undefined, ours: failures },
+      { name: 'with two', unit: '%', ours: (100 * usual.two) / all },
+      { name: 'with three or more', unit: '%', ours: (100 * usual.more) / all },
+      { name: 'with several, 3 % of operations by robots', unit: '%', ours: robots },
+      { name: 'with several, no robots, nodes die', unit: '%', ours: failures },
     ],
     plots: [
       {

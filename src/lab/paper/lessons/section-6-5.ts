@@ -10,12 +10,12 @@ import { now, threadClock } from '../../../runtime/threads/clock.js'
 import { runLoad } from '../../load/load.js'
 import type { LoadReport, Row } from '../../load/report.js'
 import {
-  drawable,
   type Finding,
   getsAndPuts,
   judged,
   type Laboratory,
   type Lesson,
+  line,
   meanOf,
   medianOf,
   p999Of,
@@ -157,20 +157,10 @@ function findingOf(controlled: readonly Rebuild[], free: readonly Rebuild[], obj
   const last = Math.max(...all.map(({ during }) => during.rows.length)) - 1
   return {
     compared: [
-      {
-        name: 'p99.9 during / before the rebuild, with control',
-        unit: 'times',
-        paper: undefined,
-        ours: on,
-      },
-      {
-        name: 'p99.9 during / before the rebuild, without control',
-        unit: 'times',
-        paper: undefined,
-        ours: off,
-      },
-      { name: 'time to rebuild with control', unit: 'seconds', paper: undefined, ours: seconds(controlled) },
-      { name: 'time to rebuild without control', unit: 'seconds', paper: undefined, ours: seconds(free) },
+      { name: 'p99.9 during / before the rebuild, with control', unit: 'times', ours: on },
+      { name: 'p99.9 during / before the rebuild, without control', unit: 'times', ours: off },
+      { name: 'time to rebuild with control', unit: 'seconds', ours: seconds(controlled) },
+      { name: 'time to rebuild without control', unit: 'seconds', ours: seconds(free) },
     ],
     plots: [
       {
@@ -179,8 +169,8 @@ function findingOf(controlled: readonly Rebuild[], free: readonly Rebuild[], obj
         x: { title: 'time since the node lost its data (s)' },
         y: { title: 'p99.9 of requests (ms)', scale: 'log' },
         series: [
-          { name: 'without control', as: 'line', colour: 2, points: bySecond(free) },
-          { name: 'admission control', as: 'line', colour: 1, points: bySecond(controlled) },
+          line('without control', 2, bySecond(free)),
+          line('admission control', 1, bySecond(controlled)),
           {
             name: 'before',
             as: 'line',
@@ -208,7 +198,5 @@ function bySecond(some: readonly Rebuild[]): readonly (readonly [number, number]
   const seconds = new Map<number, number[]>()
   for (const row of rowsOf(some, 'during'))
     seconds.set(row.second, [...(seconds.get(row.second) ?? []), p999Of(row)])
-  return drawable(
-    [...seconds].sort(([a], [b]) => a - b).map(([second, values]) => [second, medianOf(values)]),
-  )
+  return [...seconds].sort(([a], [b]) => a - b).map(([second, values]) => [second, medianOf(values)])
 }

@@ -1,10 +1,10 @@
 // A Redis protocol server as a target. Events also work on a ringspun server, provided that it allows faults.
 
-import { RingspunError } from '../../../../base/errors.js'
 import { nameOf, parseRedisUrl } from '../../../../redis-client/address.js'
 import type { Pipe } from '../../../../redis-client/pipe.js'
 import { openRouter } from '../../../../redis-client/router.js'
 import { type Action, checkEvents, type LoadEvent } from '../../events.js'
+import { optionError } from '../../option-error.js'
 import type { RedisTargetAddress, Target, TargetSettings } from '../connection.js'
 import { lastChangeDone } from '../in-process.js'
 import { RedisObserver } from './observer.js'
@@ -50,8 +50,7 @@ async function isChanging(pipe: Pipe): Promise<boolean> {
 async function check(pipe: Pipe, isRingspun: boolean, events: readonly LoadEvent[]): Promise<void> {
   if (events.length === 0) return
   if (!isRingspun) {
-    const reason = 'events need a ringspun cluster: this server has no nodes'
-    throw new RingspunError('option-invalid', reason, { option: 'events' })
+    throw optionError('events', 'events need a ringspun cluster: this server has no nodes')
   }
   const ring = JSON.parse(String(await pipe.send(['RS.RING']))) as { nodes: { node: number }[] }
   checkEvents(
@@ -65,8 +64,7 @@ async function check(pipe: Pipe, isRingspun: boolean, events: readonly LoadEvent
     const probe = action.type === 'stall' ? ['STALL', String(ring.nodes[0]?.node), '1'] : ['CHECK']
     const reply = await pipe.send([command, ...probe]).then(String, (error: Error) => error.message)
     if (action.type === 'stall' ? reply === 'OK' : !/is refused|NOPERM/.test(reply)) continue
-    const reason = `the server does not allow the event ${JSON.stringify(text)}: ${reply}`
-    throw new RingspunError('option-invalid', reason, { option: 'events' })
+    throw optionError('events', `the server does not allow the event ${JSON.stringify(text)}: ${reply}`)
   }
 }
 

@@ -96,8 +96,6 @@ class ReadReceiver implements Receiver<Reply> {
 
 class RedisConnection implements Connection {
   readonly stores = true
-  /** Undefined if cleanup can find the keys with SCAN. */
-  protected readonly written: WrittenKeys | undefined
   private readonly cursors = new Map<Pipe, string>()
   private scans = 0
 
@@ -105,10 +103,9 @@ class RedisConnection implements Connection {
     protected readonly router: Router,
     protected readonly prefix: string,
     readonly guarantees: Guarantees,
-    written?: WrittenKeys,
-  ) {
-    this.written = written
-  }
+    /** Undefined if cleanup can find the keys with SCAN. */
+    protected readonly written?: WrittenKeys,
+  ) {}
 
   get(key: string, receiver: Receiver<Found>): void {
     const name: Word = [this.prefix, key]
