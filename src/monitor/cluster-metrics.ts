@@ -4,64 +4,49 @@ import type { NodeStatus } from '../client/api/reports.js'
 import { sliceReasons } from '../runtime/background/admission.js'
 import {
   type CounterName,
-  fieldsOf,
   type Group,
   latencyKinds,
   latencyLimit,
   operationKinds,
   outcomes,
 } from '../runtime/shared/counters.js'
-import type { Family, HistogramSample, Sample } from './exposition.js'
+import type { Family } from './exposition.js'
 import { homeMetrics } from './home-metrics.js'
-import { type Disk, type Reading, type ServerCounts, sliceReason } from './reading.js'
+import { labelled, type Metric, single } from './metric.js'
+import { type Disk, fieldOf, type Reading, type ServerCounts, sliceReason } from './reading.js'
 import { transactionMetrics } from './transaction-metrics.js'
 
-interface Definition<T> {
-  readonly name: string
-  readonly help: string
-  readonly labels: readonly string[]
-  /** Returns the samples, or undefined if the metric does not apply to this cluster. */
-  readonly read: (reading: Reading) => readonly T[] | undefined
-}
-
-export type Metric =
-  | ({ readonly type: 'counter' | 'gauge' } & Definition<Sample>)
-  | ({ readonly type: 'histogram' } & Definition<HistogramSample>)
-
-type Plain = 'counter' | 'gauge'
-
-function single(
-  type: Plain,
-  name: string,
-  help: string,
-  value: (reading: Reading) => number | undefined,
-): Metric {
-  const read = (reading: Reading) => {
-    const found = value(reading)
-    return found === undefined ? undefined : [{ value: found }]
-  }
-  return { type, name, help, labels: [], read }
-}
-
 function nodeMetric(
-  type: Plain,
   name: string,
   help: string,
   value: (node: NodeStatus, reading: Reading) => number,
 ): Metric {
-  const read = (reading: Reading) =>
-    reading.status.nodes.map((node) => ({ labels: { node: node.node }, value: value(node, reading) }))
-  return { type, name, help, labels: ['node'], read }
+  return labelled(name, help, ['node'], (reading) =>
+    reading.status.nodes.map((node) => ({ labels: { node: node.node }, value: value(node, reading) })),
+  )
 }
 
-const counted = (type: Plain, name: string, help: string, counter: CounterName) =>
-  nodeMetric(type, name, help, ({ node }, { counters }) => counters.get(node, counter))
+const nodeField = (name: string, help: string, field: keyof NodeStatus) =>
+  nodeMetric(name, help, (node) => Number(node[field]))
 
-const diskMetric = (name: string, help: string, value: (disk: Disk) => number) =>
-  single('gauge', name, help, ({ disk }) => disk && value(disk))
+const counted = (name: string, help: string, counter: CounterName) =>
+  nodeMetric(name, help, ({ node }, { counters }) => counters.get(node, counter))
 
-const serverMetric = (type: Plain, name: string, help: string, value: (server: ServerCounts) => number) =>
-  single(type, name, help, ({ server }) => server && value(server))
+const diskField = (name: string, help: string, field: keyof Disk) =>
+  single(name, help, ({ disk }) => disk?.[field])
+
+const serverField = (name: string, help: string, field: keyof ServerCounts) =>
+  single(name, help, ({ server }) => server?.[field])
+
+/** A metric with one sample per bucket or per cache. */
+function groupMetric(kind: 'bucket' | 'cache', name: string, help: string, value: (group: Group) => number) {
+  return labelled(name, help, [kind], (reading) =>
+    reading[`${kind}s`].map((group) => ({
+      labels: { [kind]: group.name || otherBuckets },
+      value: value(group),
+    })),
+  )
+}
 
 const states: readonly NodeStatus['state'][] = [
   'up',
@@ -77,15 +62,13 @@ const states: readonly NodeStatus['state'][] = [
 const otherBuckets = '(others)'
 /** The labels for the number of siblings that a get found. */
 const versions = ['0', '1', '2', '3', '4+'] as const
-const writes = fieldsOf.bucket.indexOf('writes')
 
 const requests: readonly Metric[] = [
-  {
-    type: 'counter',
-    name: 'ringspun_operations_total',
-    help: 'Completed client operations. The outcome ok includes conditions that were not met. Refused operations had no effect, and indeterminate ones may have taken effect.',
-    labels: ['operation', 'outcome'],
-    read: ({ counters, buckets }) =>
+  labelled(
+    'ringspun_operations_total',
+    'Completed client operations. The outcome ok includes conditions that were not met. Refused operations had no effect, and indeterminate ones may have taken effect.',
+    ['operation', 'outcome'],
+    ({ counters, buckets }) =>
       operationKinds.flatMap((operation) =>
         outcomes.map((outcome) => {
           const isGet = operation === 'get' && outcome === 'ok'
@@ -93,7 +76,7 @@ const requests: readonly Metric[] = [
           return { labels: { operation, outcome }, value }
         }),
       ),
-  },
+  ),
   {
     type: 'histogram',
     name: 'ringspun_operation_duration_seconds',
@@ -106,331 +89,210 @@ const requests: readonly Metric[] = [
       }),
   },
   single(
-    'counter',
     'ringspun_gets_by_messages_total',
     'Gets that were served through messages to nodes. All other gets were read from shared memory.',
     ({ counters }) => counters.operations('get', 'ok'),
   ),
-  {
-    type: 'counter',
-    name: 'ringspun_get_versions_total',
-    help: 'Gets by the number of siblings found. 0 means that the key did not exist.',
-    labels: ['versions'],
-    read: ({ buckets }) =>
+  labelled(
+    'ringspun_get_versions_total',
+    'Gets by the number of siblings found. 0 means that the key did not exist.',
+    ['versions'],
+    ({ buckets }) =>
       versions.map((label, field) => ({ labels: { versions: label }, value: sumOf(buckets, field) })),
-  },
-  {
-    type: 'counter',
-    name: 'ringspun_bucket_operations_total',
-    help: 'Successful gets and writes of each bucket.',
-    labels: ['bucket', 'operation'],
-    read: ({ buckets }) =>
+  ),
+  labelled(
+    'ringspun_bucket_operations_total',
+    'Successful gets and writes of each bucket.',
+    ['bucket', 'operation'],
+    ({ buckets }) =>
       buckets.flatMap((group) => {
         const bucket = group.name || otherBuckets
         return [
           { labels: { bucket, operation: 'get' }, value: getsOf([group]) },
-          { labels: { bucket, operation: 'write' }, value: sumOf([group], writes) },
+          { labels: { bucket, operation: 'write' }, value: fieldOf(group, 'writes') },
         ]
       }),
-  },
-  {
-    type: 'counter',
-    name: 'ringspun_bucket_conflicts_total',
-    help: 'Gets that found siblings, per bucket.',
-    labels: ['bucket'],
-    read: ({ buckets }) =>
-      buckets.map((group) => ({
-        labels: { bucket: group.name || otherBuckets },
-        value: conflictsOf([group]),
-      })),
-  },
+  ),
+  groupMetric('bucket', 'ringspun_bucket_conflicts_total', 'Gets that found siblings, per bucket.', (group) =>
+    conflictsOf([group]),
+  ),
 ]
 
-type CacheField = (typeof fieldsOf.cache)[number]
-const cacheField = ({ values }: Group, field: CacheField) => values[fieldsOf.cache.indexOf(field)] ?? 0
 const answers = { hit: 'hits', stale: 'staleHits', miss: 'misses', joined: 'joined' } as const
 
 const caches: readonly Metric[] = [
-  {
-    type: 'counter',
-    name: 'ringspun_cache_calls_total',
-    help: 'Cache calls by result: hit (a fresh value), stale (an expired value), miss, or joined (waited for a load that another call had started).',
-    labels: ['cache', 'answer'],
-    read: ({ caches }) =>
+  labelled(
+    'ringspun_cache_calls_total',
+    'Cache calls by result: hit (a fresh value), stale (an expired value), miss, or joined (waited for a load that another call had started).',
+    ['cache', 'answer'],
+    ({ caches }) =>
       caches.flatMap((group) =>
         Object.entries(answers).map(([answer, field]) => ({
           labels: { cache: group.name || otherBuckets, answer },
-          value: cacheField(group, field),
+          value: fieldOf(group, field),
         })),
       ),
-  },
-  {
-    type: 'counter',
-    name: 'ringspun_cache_loads_total',
-    help: 'Completed loader calls, per cache.',
-    labels: ['cache', 'outcome'],
-    read: ({ caches }) =>
+  ),
+  labelled(
+    'ringspun_cache_loads_total',
+    'Completed loader calls, per cache.',
+    ['cache', 'outcome'],
+    ({ caches }) =>
       caches.flatMap((group) => {
         const cache = group.name || otherBuckets
-        const failed = cacheField(group, 'loadFailures')
+        const failed = fieldOf(group, 'loadFailures')
         return [
-          { labels: { cache, outcome: 'ok' }, value: cacheField(group, 'loads') - failed },
+          { labels: { cache, outcome: 'ok' }, value: fieldOf(group, 'loads') - failed },
           { labels: { cache, outcome: 'failed' }, value: failed },
         ]
       }),
-  },
-  {
-    type: 'counter',
-    name: 'ringspun_cache_load_seconds_total',
-    help: 'Total time spent in loaders, per cache.',
-    labels: ['cache'],
-    read: ({ caches }) =>
-      caches.map((group) => ({
-        labels: { cache: group.name || otherBuckets },
-        value: cacheField(group, 'loadMs') / 1000,
-      })),
-  },
-  {
-    type: 'counter',
-    name: 'ringspun_cache_skipped_requests_total',
-    help: 'Cache reads and writes that were skipped because their node was not responding.',
-    labels: ['cache'],
-    read: ({ caches }) =>
-      caches.map((group) => ({
-        labels: { cache: group.name || otherBuckets },
-        value: cacheField(group, 'skippedRequests'),
-      })),
-  },
+  ),
+  groupMetric(
+    'cache',
+    'ringspun_cache_load_seconds_total',
+    'Total time spent in loaders, per cache.',
+    (group) => fieldOf(group, 'loadMs') / 1000,
+  ),
+  groupMetric(
+    'cache',
+    'ringspun_cache_skipped_requests_total',
+    'Cache reads and writes that were skipped because their node was not responding.',
+    (group) => fieldOf(group, 'skippedRequests'),
+  ),
 ]
 
 const nodes: readonly Metric[] = [
-  {
-    type: 'gauge',
-    name: 'ringspun_node_state',
-    help: 'The state of each node: 1 for the current state, 0 for the others.',
-    labels: ['node', 'state'],
-    read: ({ status }) =>
+  labelled(
+    'ringspun_node_state',
+    'The state of each node: 1 for the current state, 0 for the others.',
+    ['node', 'state'],
+    ({ status }) =>
       status.nodes.flatMap(({ node, state: present }) =>
         states.map((state) => ({ labels: { node, state }, value: state === present ? 1 : 0 })),
       ),
-  },
-  nodeMetric('counter', 'ringspun_node_restarts_total', 'Restarts of the node.', (node) =>
+  ),
+  nodeMetric('ringspun_node_restarts_total', 'Restarts of the node.', (node) =>
     Math.max(0, node.generation - 1),
   ),
-  nodeMetric(
-    'gauge',
+  nodeField(
     'ringspun_node_complete',
     '0 while the node is catching up on lost data, otherwise 1.',
-    (node) => Number(node.complete),
+    'complete',
   ),
+  nodeField('ringspun_node_partitions', 'Partitions of which the node is a primary.', 'partitions'),
+  nodeField('ringspun_node_queued_messages', 'Messages queued in the node.', 'queued'),
   nodeMetric(
-    'gauge',
-    'ringspun_node_partitions',
-    'Partitions of which the node is a primary.',
-    (node) => node.partitions,
-  ),
-  nodeMetric('gauge', 'ringspun_node_queued_messages', 'Messages queued in the node.', (node) => node.queued),
-  nodeMetric(
-    'gauge',
     'ringspun_node_delay_seconds',
     'The longest event loop delay of the node in the last second.',
     (node) => node.loopDelayMs / 1000,
   ),
-  nodeMetric(
-    'counter',
-    'ringspun_node_copies_stored_total',
-    'Replica writes that the node has stored.',
-    (node) => node.replications,
-  ),
-  nodeMetric('gauge', 'ringspun_node_objects', 'Objects in the memory of the node.', (node) => node.objects),
-  nodeMetric(
-    'gauge',
-    'ringspun_node_memory_bytes',
-    'Bytes of objects in memory.',
-    (node) => node.bufferBytes,
-  ),
-  nodeMetric(
-    'gauge',
+  nodeField('ringspun_node_copies_stored_total', 'Replica writes that the node has stored.', 'replications'),
+  nodeField('ringspun_node_objects', 'Objects in the memory of the node.', 'objects'),
+  nodeField('ringspun_node_memory_bytes', 'Bytes of objects in memory.', 'bufferBytes'),
+  nodeField(
     'ringspun_node_unflushed_bytes',
     'Bytes in memory that are not flushed to the store yet.',
-    (node) => node.dirtyBytes,
+    'dirtyBytes',
   ),
-  nodeMetric('gauge', 'ringspun_node_heap_bytes', 'Bytes of the JavaScript heap.', (node) => node.heapBytes),
-  nodeMetric(
-    'gauge',
+  nodeField('ringspun_node_heap_bytes', 'Bytes of the JavaScript heap.', 'heapBytes'),
+  nodeField(
     'ringspun_node_list_bytes',
     'Heap bytes used by the sorted lists for range queries.',
-    (node) => node.listBytes,
+    'listBytes',
   ),
-  nodeMetric(
-    'counter',
-    'ringspun_node_evictions_total',
-    'Objects evicted from memory to make room.',
-    (node) => node.evictions,
-  ),
-  nodeMetric('counter', 'ringspun_node_batches_total', 'Batches written to disk.', (node) => node.commits),
-  nodeMetric('counter', 'ringspun_node_fsyncs_total', 'Calls to fsync.', (node) => node.fsyncs),
+  nodeField('ringspun_node_evictions_total', 'Objects evicted from memory to make room.', 'evictions'),
+  nodeField('ringspun_node_batches_total', 'Batches written to disk.', 'commits'),
+  nodeField('ringspun_node_fsyncs_total', 'Calls to fsync.', 'fsyncs'),
 ]
 
 const repair: readonly Metric[] = [
-  nodeMetric(
-    'gauge',
-    'ringspun_hints',
-    'Hints that the node currently stores for unreachable nodes.',
-    (node) => node.hints,
-  ),
-  nodeMetric(
-    'gauge',
-    'ringspun_hint_bytes',
-    'Bytes of the hints that the node currently stores.',
-    (node) => node.hintBytes,
-  ),
-  counted('counter', 'ringspun_hints_kept_total', 'Hints stored for other nodes.', 'hintsKept'),
-  counted(
-    'counter',
-    'ringspun_hints_delivered_total',
-    'Hints delivered to their target node.',
-    'hintsDelivered',
-  ),
-  nodeMetric(
-    'counter',
+  nodeField('ringspun_hints', 'Hints that the node currently stores for unreachable nodes.', 'hints'),
+  nodeField('ringspun_hint_bytes', 'Bytes of the hints that the node currently stores.', 'hintBytes'),
+  counted('ringspun_hints_kept_total', 'Hints stored for other nodes.', 'hintsKept'),
+  counted('ringspun_hints_delivered_total', 'Hints delivered to their target node.', 'hintsDelivered'),
+  nodeField(
     'ringspun_hints_lost_total',
     'Hints that were refused for lack of space, corrupt, or dropped. Anti-entropy repairs these writes.',
-    (node) => node.hintsLost,
+    'hintsLost',
   ),
   single(
-    'counter',
     'ringspun_read_repairs_total',
     'Stale or corrupt replicas fixed by read repair.',
     ({ status }) => status.readRepairs,
   ),
   single(
-    'gauge',
     'ringspun_lost_partitions',
     'Partitions in which keys may be lost, because all replicas were corrupt. It needs an operator.',
     ({ status }) => status.lostPartitions,
   ),
-  nodeMetric(
-    'counter',
-    'ringspun_syncs_total',
-    'Anti-entropy comparisons of two replicas.',
-    (node) => node.compared,
-  ),
-  nodeMetric(
-    'counter',
-    'ringspun_sync_repairs_total',
-    'Objects repaired by anti-entropy.',
-    (node) => node.mended,
-  ),
-  nodeMetric(
-    'counter',
+  nodeField('ringspun_syncs_total', 'Anti-entropy comparisons of two replicas.', 'compared'),
+  nodeField('ringspun_sync_repairs_total', 'Objects repaired by anti-entropy.', 'mended'),
+  nodeField(
     'ringspun_reaped_total',
     'Tombstones and expired values that were removed on all nodes.',
-    (node) => node.reaped,
+    'reaped',
   ),
-  single(
-    'counter',
-    'ringspun_transfers_total',
-    'Partition replicas transferred to another node.',
-    ({ counters }) => counters.total('transfers'),
+  single('ringspun_transfers_total', 'Partition replicas transferred to another node.', ({ counters }) =>
+    counters.total('transfers'),
   ),
-  single(
-    'counter',
-    'ringspun_transferred_bytes_total',
-    'Bytes copied by partition transfers.',
-    ({ counters }) => counters.total('transferBytes'),
+  single('ringspun_transferred_bytes_total', 'Bytes copied by partition transfers.', ({ counters }) =>
+    counters.total('transferBytes'),
   ),
   counted(
-    'counter',
     'ringspun_background_slices_total',
     'Pages of the store that background work has read.',
     'slicesTaken',
   ),
   counted(
-    'gauge',
     'ringspun_background_waiting',
     'Background tasks waiting to read their next page.',
     'slicesWaiting',
   ),
   nodeMetric(
-    'gauge',
     'ringspun_background_slices_limit',
     'Pages that background work may read per second. The limit drops while requests are slow.',
     ({ slices }) => slices ?? Number.POSITIVE_INFINITY,
   ),
-  {
-    type: 'gauge',
-    name: 'ringspun_background_reason',
-    help: 'The reason for the background limit: 1 for the current reason, 0 for the others.',
-    labels: ['node', 'reason'],
-    read: ({ status, counters }) =>
+  labelled(
+    'ringspun_background_reason',
+    'The reason for the background limit: 1 for the current reason, 0 for the others.',
+    ['node', 'reason'],
+    ({ status, counters }) =>
       status.nodes.flatMap(({ node }) =>
         sliceReasons.map((reason) => ({
           labels: { node, reason },
           value: reason === sliceReason(counters, node) ? 1 : 0,
         })),
       ),
-  },
+  ),
 ]
 
 const machine: readonly Metric[] = [
-  {
-    type: 'gauge',
-    name: 'ringspun_info',
-    help: 'The version of ringspun and the identity of the cluster.',
-    labels: ['version', 'cluster'],
-    read: ({ status }) => [{ labels: { version: status.version, cluster: status.id }, value: 1 }],
-  },
-  diskMetric(
-    'ringspun_disk_free_bytes',
-    'Free space on the disk of the data directory.',
-    (disk) => disk.freeBytes,
+  labelled(
+    'ringspun_info',
+    'The version of ringspun and the identity of the cluster.',
+    ['version', 'cluster'],
+    ({ status }) => [{ labels: { version: status.version, cluster: status.id }, value: 1 }],
   ),
-  diskMetric('ringspun_disk_size_bytes', 'Size of the disk of the data directory.', (disk) => disk.sizeBytes),
-  serverMetric(
-    'gauge',
-    'ringspun_connections',
-    'Open Redis protocol connections.',
-    (server) => server.connections,
-  ),
-  serverMetric('counter', 'ringspun_connections_total', 'Accepted connections.', (server) => server.accepted),
-  serverMetric(
-    'counter',
+  diskField('ringspun_disk_free_bytes', 'Free space on the disk of the data directory.', 'freeBytes'),
+  diskField('ringspun_disk_size_bytes', 'Size of the disk of the data directory.', 'sizeBytes'),
+  serverField('ringspun_connections', 'Open Redis protocol connections.', 'connections'),
+  serverField('ringspun_connections_total', 'Accepted connections.', 'accepted'),
+  serverField(
     'ringspun_connections_rejected_total',
     'Connections rejected because of the connection limit.',
-    (server) => server.rejected,
+    'rejected',
   ),
-  serverMetric(
-    'counter',
-    'ringspun_commands_total',
-    'Redis protocol commands received.',
-    (server) => server.commands,
-  ),
-  serverMetric(
-    'counter',
-    'ringspun_command_errors_total',
-    'Commands that returned an error.',
-    (server) => server.errors,
-  ),
-  serverMetric(
-    'counter',
-    'ringspun_received_bytes_total',
-    'Bytes received from connections.',
-    (server) => server.bytesIn,
-  ),
-  serverMetric(
-    'counter',
-    'ringspun_sent_bytes_total',
-    'Bytes sent to connections.',
-    (server) => server.bytesOut,
-  ),
-  single('counter', 'process_cpu_seconds_total', 'CPU time of the process.', () => {
+  serverField('ringspun_commands_total', 'Redis protocol commands received.', 'commands'),
+  serverField('ringspun_command_errors_total', 'Commands that returned an error.', 'errors'),
+  serverField('ringspun_received_bytes_total', 'Bytes received from connections.', 'bytesIn'),
+  serverField('ringspun_sent_bytes_total', 'Bytes sent to connections.', 'bytesOut'),
+  single('process_cpu_seconds_total', 'CPU time of the process.', () => {
     const { user, system } = process.cpuUsage()
     return (user + system) / 1e6
   }),
-  single('gauge', 'process_resident_memory_bytes', 'Resident memory of the process.', residentBytes),
+  single('process_resident_memory_bytes', 'Resident memory of the process.', residentBytes),
   single(
-    'gauge',
     'process_start_time_seconds',
     'When the process started, in seconds since 1970.',
     () => performance.timeOrigin / 1000,

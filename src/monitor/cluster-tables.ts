@@ -34,6 +34,14 @@ export function tablesOf(reading: Reading, usage: Usage, before: Before, seconds
   ]
 }
 
+/** A row whose cells are keyed by the titles of their columns. */
+type KeyedRow = Omit<TableRow, 'cells'> & { readonly cells: Readonly<Record<string, string>> }
+
+function contentsOf(rows: readonly KeyedRow[]): Pick<Table, 'columns' | 'rows'> {
+  const columns = Object.keys(rows[0]?.cells ?? {})
+  return { columns, rows: rows.map((row) => ({ ...row, cells: Object.values(row.cells) })) }
+}
+
 const reasons = {
   'no-requests': 'unthrottled',
   'requests-late': 'throttled: requests are slow',
@@ -42,120 +50,88 @@ const reasons = {
 } as const
 
 function nodeTable({ status, counters }: Reading, { has }: Usage, before: Before, seconds: number): Table {
-  const rows = status.nodes.map((node): TableRow => {
+  const rows = status.nodes.map((node): KeyedRow => {
     const last = before.nodes.find((each) => each.node === node.node)
     const stored = Math.max(0, node.replications - (last?.replications ?? 0)) / seconds
     return {
       node: node.node,
       isAlarming: shownState(node) !== 'up',
-      cells: [
-        `Node ${node.node}`,
-        shownState(node),
-        count(stored),
-        count(node.objects),
-        bytes(node.bufferBytes),
-        count(node.evictions),
-        ...(has.buckets ? [count(node.hints)] : []),
-        count(Math.max(0, node.generation - 1)),
-        ...(has.buckets ? [reasons[sliceReason(counters, node.node)]] : []),
-      ],
+      cells: {
+        node: `Node ${node.node}`,
+        state: shownState(node),
+        'replica writes per second': count(stored),
+        'objects in memory': count(node.objects),
+        memory: bytes(node.bufferBytes),
+        evictions: count(node.evictions),
+        ...(has.buckets && { hints: count(node.hints) }),
+        restarts: count(Math.max(0, node.generation - 1)),
+        ...(has.buckets && { 'background work': reasons[sliceReason(counters, node.node)] }),
+      },
     }
   })
   return {
     title: 'Nodes',
     about: 'Each node stores a share of the data. When one fails, the others keep serving requests.',
     isOfNodes: true,
-    columns: [
-      'node',
-      'state',
-      'replica writes per second',
-      'objects in memory',
-      'memory',
-      'evictions',
-      ...(has.buckets ? ['hints'] : []),
-      'restarts',
-      ...(has.buckets ? ['background work'] : []),
-    ],
-    rows,
+    ...contentsOf(rows),
   }
 }
 
-const memoryColumns = ['memory', 'evictions'] as const
-
 /** Only buckets and caches with their own `memory` budget have memory metrics. */
-function memoryCells(memory: GroupReading['memory']): string[] {
+function memoryCells(memory: GroupReading['memory']): KeyedRow['cells'] {
   return memory === undefined
-    ? ['shared', '–']
-    : [`${bytes(memory.bytes)} of ${bytes(memory.most)}`, count(memory.evictions)]
+    ? { memory: 'shared', evictions: '–' }
+    : { memory: `${bytes(memory.bytes)} of ${bytes(memory.most)}`, evictions: count(memory.evictions) }
 }
 
 function bucketTable(reading: Reading, usage: Usage, before: Usage['buckets'], seconds: number): Table {
   const { buckets, replicas, has } = usage
   const named = [...replicas.keys()].slice(0, limits.bucketsNamedMax)
   const hasOthers = replicas.size > named.length || buckets.some(({ name }) => name === '')
-  const rows = [...named, ...(hasOthers ? [''] : [])].map((row): TableRow => {
+  const rows = [...named, ...(hasOthers ? [''] : [])].map((row): KeyedRow => {
     const isInRow = ({ name }: GroupReading) => (row === '' ? !named.includes(name) : name === row)
     const [now, last] = [buckets.filter(isInRow), before.filter(isInRow)]
     const gets = getsOf(now)
     return {
-      cells: [
-        row === '' ? 'all others' : row,
-        String(replicas.get(row) ?? '–'),
-        gets === 0 ? '–' : percent(1 - totalOf(now, 'missing') / gets, 1),
-        count(Math.max(0, gets - getsOf(last)) / seconds),
-        count(Math.max(0, totalOf(now, 'writes') - totalOf(last, 'writes')) / seconds),
+      cells: {
+        bucket: row === '' ? 'all others' : row,
+        replicas: String(replicas.get(row) ?? '–'),
+        'keys found': gets === 0 ? '–' : percent(1 - totalOf(now, 'missing') / gets, 1),
+        'gets per second': count(Math.max(0, gets - getsOf(last)) / seconds),
+        'writes per second': count(Math.max(0, totalOf(now, 'writes') - totalOf(last, 'writes')) / seconds),
         ...memoryCells(row === '' ? undefined : reading.memoryOf(row)),
-        ...(has.siblings ? [count(conflictsOf(now))] : []),
-      ],
+        ...(has.siblings && { 'gets with siblings': count(conflictsOf(now)) }),
+      },
     }
   })
   return {
     title: 'Buckets',
     about: 'A bucket is a named set of keys with its own settings.',
-    columns: [
-      'bucket',
-      'replicas',
-      'keys found',
-      'gets per second',
-      'writes per second',
-      ...memoryColumns,
-      ...(has.siblings ? ['gets with siblings'] : []),
-    ],
-    rows,
+    ...contentsOf(rows),
   }
 }
 
 function cacheTable(caches: Reading['caches'], before: Reading['caches'], seconds: number): Table {
-  const rows = caches.map((cache): TableRow => {
+  const rows = caches.map((cache): KeyedRow => {
     const last = before.filter(({ name }) => name === cache.name)
     const calls = callsOf(cache)
     const loads = fieldOf(cache, 'loads')
     return {
-      cells: [
-        cache.name === '' ? 'all others' : cache.name,
-        calls === 0 ? '–' : percent(hitsOf(cache) / calls, 1),
-        count(Math.max(0, calls - sum(last.map(callsOf))) / seconds),
-        count(Math.max(0, loads - totalOf(last, 'loads')) / seconds),
-        loads === 0 ? '–' : duration(fieldOf(cache, 'loadMs') / loads),
-        count(fieldOf(cache, 'loadFailures')),
-        count(fieldOf(cache, 'loadTimeouts')),
+      cells: {
+        cache: cache.name === '' ? 'all others' : cache.name,
+        hits: calls === 0 ? '–' : percent(hitsOf(cache) / calls, 1),
+        'calls per second': count(Math.max(0, calls - sum(last.map(callsOf))) / seconds),
+        'loads per second': count(Math.max(0, loads - totalOf(last, 'loads')) / seconds),
+        'mean load time': loads === 0 ? '–' : duration(fieldOf(cache, 'loadMs') / loads),
+        'failed loads': count(fieldOf(cache, 'loadFailures')),
+        'timed out': count(fieldOf(cache, 'loadTimeouts')),
         ...memoryCells(cache.memory),
-      ],
+      },
     }
   })
   return {
     title: 'Caches',
     about: 'A cache is shared by all threads. On a miss, only one of them calls the loader.',
-    columns: [
-      'cache',
-      'hits',
-      'calls per second',
-      'loads per second',
-      'mean load time',
-      'failed loads',
-      'timed out',
-      ...memoryColumns,
-    ],
-    rows,
+    ...contentsOf(rows),
   }
 }

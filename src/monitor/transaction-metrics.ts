@@ -1,20 +1,19 @@
 // The metrics of transactions, which are part of the table in cluster-metrics.ts.
 
-import { fieldsOf } from '../runtime/shared/counters.js'
-import type { Reading } from './reading.js'
+import type { fieldsOf } from '../runtime/shared/counters.js'
+import { single } from './metric.js'
+import { type Reading, totalOf } from './reading.js'
 
 type Field = (typeof fieldsOf.transaction)[number]
 
 const outcomes = ['committed', 'read', 'replayed', 'refused', 'indeterminate'] as const
 
 function countOf({ counters }: Reading, field: Field): number {
-  const at = fieldsOf.transaction.indexOf(field)
-  return counters.groups('transaction').reduce((sum, { values }) => sum + (values[at] ?? 0), 0)
+  return totalOf(counters.groups('transaction'), field)
 }
 
 function total(name: string, help: string, field: Field, scale = 1) {
-  const read = (reading: Reading) => [{ value: countOf(reading, field) * scale }]
-  return { type: 'counter', name, help, labels: [], read } as const
+  return single(name, help, (reading) => countOf(reading, field) * scale)
 }
 
 export const transactionMetrics = [
