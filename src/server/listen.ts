@@ -1,27 +1,33 @@
 // Starts listening on a port or a Unix socket. A failure becomes an error that names the address.
 
+import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server } from 'node:net'
-import { RingspunError } from '../base/errors.js'
+import { type ErrorDetails, RingspunError } from '../base/errors.js'
 
-export function listen(server: Server, host: string, port: number): Promise<{ host: string; port: number }> {
-  return new Promise((resolve, fail) => {
-    const onError = (cause: NodeJS.ErrnoException): void => {
-      const reason = `cannot listen on ${host}:${port}: ${cause.code ?? cause.message}`
-      const code = cause.code === 'EADDRINUSE' ? 'address-in-use' : 'option-invalid'
-      fail(new RingspunError(code, reason, { host, port }, cause))
-    }
-    server.once('error', onError)
-    try {
-      server.listen({ host, port }, () => {
-        server.removeListener('error', onError)
-        const address = server.address() as AddressInfo
-        resolve({ host: address.address, port: address.port })
-      })
-    } catch (cause) {
-      // `listen` throws for an invalid port.
-      onError(cause as NodeJS.ErrnoException)
-    }
-  })
+export async function listen(
+  server: Server,
+  host: string,
+  port: number,
+): Promise<{ host: string; port: number }> {
+  await listening(() => server.listen({ host, port }), `${host}:${port}`, { host, port })
+  const address = server.address() as AddressInfo
+  return { host: address.address, port: address.port }
+}
+
+/** `start` throws for an invalid port, and the server emits any other error. */
+async function listening(start: () => Server, address: string, details: ErrorDetails): Promise<void> {
+  try {
+    await once(start(), 'listening')
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException
+    const reason = `cannot listen on ${address}: ${code ?? message}`
+    throw new RingspunError(
+      code === 'EADDRINUSE' ? 'address-in-use' : 'option-invalid',
+      reason,
+      details,
+      cause,
+    )
+  }
 }
 
 /** Throws if a server could not listen on these addresses. They are released again afterwards. */
@@ -31,36 +37,21 @@ export async function tryToListen(host: string, port: number, socket: string | u
   const server = createServer((early) => early.destroy())
   await listen(server, host, port)
   await stop(server)
-  if (socket !== undefined) {
-    let onSocket: Server | undefined
-    await listenOnSocket(socket, (listening) => {
-      onSocket = listening.on('connection', (early) => early.destroy())
-    })
-    if (onSocket !== undefined) await stop(onSocket)
-  }
+  if (socket === undefined) return
+  const onSocket = await listenOnSocket(socket)
+  await stop(onSocket.on('connection', (early) => early.destroy()))
 }
 
 /** Operating systems reject or truncate longer socket paths. */
 const socketBytesMax = 103
 
-export function listenOnSocket(path: string, serve: (server: Server) => void): Promise<void> {
+export async function listenOnSocket(path: string): Promise<Server> {
+  const bytes = Buffer.byteLength(path)
+  if (bytes === 0 || bytes > socketBytesMax || path.includes('\0')) {
+    const reason = `the path of a socket must have 1 to ${socketBytesMax} bytes, got ${bytes}`
+    throw new RingspunError('option-invalid', reason, { limit: socketBytesMax })
+  }
   const server = createServer({ allowHalfOpen: true })
-  return new Promise<void>((resolve, fail) => {
-    const bytes = Buffer.byteLength(path)
-    if (bytes === 0 || bytes > socketBytesMax || path.includes('\0')) {
-      const reason = `the path of a socket must have 1 to ${socketBytesMax} bytes, got ${bytes}`
-      return fail(new RingspunError('option-invalid', reason, { limit: socketBytesMax }))
-    }
-    const onError = (cause: NodeJS.ErrnoException): void => {
-      const code = cause.code === 'EADDRINUSE' ? 'address-in-use' : 'option-invalid'
-      const reason = `cannot listen on ${path}: ${cause.code ?? cause.message}`
-      fail(new RingspunError(code, reason, { socket: path }, cause))
-    }
-    server.once('error', onError)
-    server.listen(path, () => {
-      server.removeListener('error', onError)
-      serve(server)
-      resolve()
-    })
-  })
+  await listening(() => server.listen(path), path, { socket: path })
+  return server
 }

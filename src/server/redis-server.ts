@@ -158,7 +158,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     closed ??= closeGracefully(servers, connections)
     return closed
   }
-  if (options.socket !== undefined) await listenOnSocket(options.socket, serve).catch(refuseAfter(close))
+  if (options.socket !== undefined) await listenOnSocket(options.socket).then(serve, refuseAfter(close))
   return {
     ...{ host, port, socket: options.socket, statistics: state.statistics, close },
     get connections() {

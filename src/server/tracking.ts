@@ -105,16 +105,10 @@ export class Tracking implements ServerTracking {
 
   async start(session: Session, options: TrackingOptions): Promise<void> {
     if (this.started === undefined) {
-      const names = Array.from({ length: databasesMax }, (_, at) =>
-        at === 0 ? 'default' : databaseBucket(at),
+      // Every watch reports missed events, so only the first one passes that on.
+      this.watches = databaseWatches(
+        (at, event) => (event.type !== 'missed' || at === 0) && this.onEvent(event),
       )
-      this.watches = names.map((bucket, at) => ({
-        bucket,
-        prefix: '',
-        isActive: false,
-        // Every watch reports missed events, so only the first one passes that on.
-        emit: (event) => (event.type !== 'missed' || at === 0) && this.onEvent(event),
-      }))
       this.started = startWatches(this.cluster, this.watches)
     }
     this.tracked.add(session)
@@ -288,12 +282,7 @@ export class KeyspaceNotifications {
   private isWatching = false
 
   constructor(private readonly cluster: Cluster) {
-    this.watches = Array.from({ length: databasesMax }, (_, database) => ({
-      bucket: database === 0 ? 'default' : databaseBucket(database),
-      prefix: '',
-      isActive: false,
-      emit: (event) => this.onEvent(database, event),
-    }))
+    this.watches = databaseWatches((database, event) => this.onEvent(database, event))
   }
 
   /** The flags, formatted as Redis would. */
@@ -332,6 +321,15 @@ export class KeyspaceNotifications {
     if (flags.includes('K')) events.deliver(`__keyspace@${database}__:${event.key}`, Buffer.from(name))
     if (flags.includes('E')) events.deliver(`__keyevent@${database}__:${name}`, key)
   }
+}
+
+function databaseWatches(emit: (database: number, event: KeyEvent) => void): BucketWatch[] {
+  return Array.from({ length: databasesMax }, (_, database) => ({
+    bucket: database === 0 ? 'default' : databaseBucket(database),
+    prefix: '',
+    isActive: false,
+    emit: (event) => emit(database, event),
+  }))
 }
 
 // Starting watches has a timeout, so that the command gets a reply even while a node is unresponsive.

@@ -13,15 +13,13 @@ import { type ImportTarget, importLines, rulesOf, splitLines } from '../../impor
 import { fromJson, parseJson } from '../../import-export/json-values.js'
 import { within } from '../../runtime/threads/within.js'
 import { ok, type Reply } from '../resp/reply.js'
-import { integer, word } from './arguments.js'
-import type { Arguments, Command, Session } from './command.js'
+import { integer, type Mutable, word } from './arguments.js'
+import { type Arguments, adminCommand, type Command, type Session } from './command.js'
 import { CommandError, syntaxError } from './errors.js'
 
 /** RS.STATUS [VERBOSE]. */
 function status({ server }: Session, args: Arguments): Reply {
-  if (args.length > 2 || (args.length === 2 && word(args[1]) !== 'VERBOSE'))
-    throw new CommandError(syntaxError)
-  return JSON.stringify(server.cluster.status({ verbose: args.length === 2 }))
+  return JSON.stringify(server.cluster.status({ verbose: flag(args, 'VERBOSE') }))
 }
 
 /** RS.QUEUES: the BullMQ queues, with their job counts by state. */
@@ -67,14 +65,6 @@ interface Explained {
   readonly explanation?: Explanation
 }
 
-function ring({ server }: Session): Reply {
-  return JSON.stringify(server.cluster.admin.ring())
-}
-
-function nodes({ server }: Session): Reply {
-  return JSON.stringify(server.cluster.status().nodes)
-}
-
 /** RS.HINTS [PAUSE n | RESUME n | DROP n]. */
 async function hints({ server }: Session, args: Arguments): Promise<Reply> {
   const { admin } = server.cluster
@@ -115,8 +105,6 @@ async function repair({ server }: Session, args: Arguments): Promise<Reply> {
   return toJson(await server.cluster.admin.repair({ deep: flag(args, 'DEEP') }))
 }
 
-type Mutable<T> = { -readonly [Name in keyof T]: T[Name] }
-
 /** Parses the options of RS.PLAN JOIN, REPLACE n and WEIGHT n. */
 function joinOptions(args: Arguments, from: number): Mutable<JoinOptions> {
   const join: Mutable<JoinOptions> = {}
@@ -150,10 +138,6 @@ function plan({ server }: Session, args: Arguments): Reply {
 
 async function commit({ server }: Session): Promise<Reply> {
   return JSON.stringify(await server.cluster.admin.commit())
-}
-
-function transfers({ server }: Session): Reply {
-  return JSON.stringify(server.cluster.admin.transfers())
 }
 
 interface OpenBackup {
@@ -214,18 +198,18 @@ async function importEntries({ server }: Session, args: Arguments): Promise<Repl
 }
 
 export const adminCommands: readonly Command[] = [
-  { name: 'rs.status', arity: -1, order: 'free', flags: ['admin'], run: status },
-  { name: 'rs.queues', arity: 1, order: 'free', flags: ['admin'], run: queues },
-  { name: 'rs.figures', arity: 1, order: 'free', flags: ['admin'], run: showMetrics },
-  { name: 'rs.explain', arity: 4, order: 'free', flags: ['admin'], run: explain },
-  { name: 'rs.ring', arity: 1, order: 'free', flags: ['admin'], run: ring },
-  { name: 'rs.nodes', arity: 1, order: 'free', flags: ['admin'], run: nodes },
-  { name: 'rs.plan', arity: -2, order: 'alone', flags: ['admin'], run: plan },
-  { name: 'rs.commit', arity: 1, order: 'alone', flags: ['admin'], run: commit },
-  { name: 'rs.transfers', arity: 1, order: 'free', flags: ['admin'], run: transfers },
-  { name: 'rs.hints', arity: -1, order: 'alone', flags: ['admin'], run: hints },
-  { name: 'rs.verify', arity: -1, order: 'alone', flags: ['admin'], run: verify },
-  { name: 'rs.backup', arity: -1, order: 'alone', flags: ['admin'], run: backup },
-  { name: 'rs.import', arity: -2, order: 'alone', flags: ['admin'], run: importEntries },
-  { name: 'rs.repair', arity: -1, order: 'alone', flags: ['admin'], run: repair },
+  adminCommand('rs.status', -1, 'free', status),
+  adminCommand('rs.queues', 1, 'free', queues),
+  adminCommand('rs.figures', 1, 'free', showMetrics),
+  adminCommand('rs.explain', 4, 'free', explain),
+  adminCommand('rs.ring', 1, 'free', ({ server }) => JSON.stringify(server.cluster.admin.ring())),
+  adminCommand('rs.nodes', 1, 'free', ({ server }) => JSON.stringify(server.cluster.status().nodes)),
+  adminCommand('rs.plan', -2, 'alone', plan),
+  adminCommand('rs.commit', 1, 'alone', commit),
+  adminCommand('rs.transfers', 1, 'free', ({ server }) => JSON.stringify(server.cluster.admin.transfers())),
+  adminCommand('rs.hints', -1, 'alone', hints),
+  adminCommand('rs.verify', -1, 'alone', verify),
+  adminCommand('rs.backup', -1, 'alone', backup),
+  adminCommand('rs.import', -2, 'alone', importEntries),
+  adminCommand('rs.repair', -1, 'alone', repair),
 ]

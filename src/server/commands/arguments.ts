@@ -40,6 +40,8 @@ export function largeInteger(bytes: Buffer | undefined): bigint {
   return BigInt(text)
 }
 
+export const bytesOf = (binary: string): Buffer => Buffer.from(binary, 'latin1')
+
 /** Returns an option or subcommand in upper case, or '' if the argument is too long to be one. */
 export function word(bytes: Buffer | undefined): string {
   if (bytes === undefined || bytes.length > 32) return ''
@@ -81,7 +83,7 @@ export function instantOf(unit: ExpiryUnit, amount: Buffer | undefined, command:
   return at
 }
 
-type Mutable<T> = { -readonly [Name in keyof T]: T[Name] }
+export type Mutable<T> = { -readonly [Name in keyof T]: T[Name] }
 
 /** Parses name-value pairs from index `start` on. A repeated name is an error. */
 export function namedOptions(args: Arguments, start: number): ReadonlyMap<string, Buffer> {

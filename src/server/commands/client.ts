@@ -4,18 +4,17 @@
 // Invariant: client names contain no spaces or newlines, so each connection takes one line in CLIENT LIST.
 
 import { error, map, none, ok, type Reply } from '../resp/reply.js'
-import { integer, word } from './arguments.js'
+import { integer, type Mutable, word } from './arguments.js'
 import type { Arguments, Command, Session, TrackingOptions } from './command.js'
 import { CommandError, printable, syntaxError } from './errors.js'
 import { family, refusedSubcommands, type Subcommands } from './family.js'
 
+const isVisible = (byte: number): boolean => byte >= 33 && byte <= 126
+
 /** Validates a client name: only printable characters, and no spaces. An empty name removes the name. */
 export function validName(bytes: Buffer): string {
-  for (const byte of bytes) {
-    if (byte < 33 || byte > 126) {
-      throw new CommandError('ERR Client names cannot contain spaces, newlines or special characters.')
-    }
-  }
+  if (!bytes.every(isVisible))
+    throw new CommandError('ERR Client names cannot contain spaces, newlines or special characters.')
   if (bytes.length > 256) throw new CommandError('ERR Client names cannot be longer than 256 bytes.')
   return bytes.toString('latin1')
 }
@@ -78,11 +77,8 @@ function setInfo(session: Session, args: Arguments): Reply {
   if (attribute !== 'LIB-NAME' && attribute !== 'LIB-VER') {
     return error(`ERR Unrecognized option '${(args[2] as Buffer).toString('latin1', 0, 128)}'`)
   }
-  for (const byte of value) {
-    if (byte < 33 || byte > 126) {
-      return error(`ERR ${attribute.toLowerCase()} cannot contain spaces, newlines or special characters.`)
-    }
-  }
+  if (!value.every(isVisible))
+    return error(`ERR ${attribute.toLowerCase()} cannot contain spaces, newlines or special characters.`)
   const text = value.toString('latin1', 0, 256)
   if (attribute === 'LIB-NAME') session.libraryName = text
   else session.libraryVersion = text
@@ -196,8 +192,6 @@ const notOptIn = 'ERR CLIENT CACHING YES is only valid when tracking is enabled 
 const notOptOut = 'ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.'
 const noOpt =
   'ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled'
-
-type Mutable<T> = { -readonly [Name in keyof T]: T[Name] }
 
 function options(session: Session, args: Arguments): TrackingOptions {
   const found: Mutable<TrackingOptions> = {

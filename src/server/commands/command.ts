@@ -233,3 +233,12 @@ export interface Command {
 }
 
 export type CommandTable = ReadonlyMap<string, Command>
+
+/** The properties of a command that reads the key in its first argument. */
+export const read = { order: 'read', keys: [1, 1, 1], flags: ['readonly', 'fast'] } as const
+/** The properties of a command that writes the key in its first argument. */
+export const write = { order: 'write', keys: [1, 1, 1], flags: ['write', 'fast'] } as const
+
+export function adminCommand(name: string, arity: number, order: Command['order'], run: Command['run']) {
+  return { name, arity, order, flags: ['admin'], run }
+}

@@ -2,13 +2,13 @@
 // INCR has changed becomes a CRDT counter, which preserves all concurrent additions. The other commands write
 // strings, for which the last write wins.
 
-import { RingspunError } from '../../base/errors.js'
 import { type Operation, operation, type Result } from '../../core/crdt/operation.js'
 import type { Reply } from '../resp/reply.js'
-import { integer, largeInteger, namedOptions } from './arguments.js'
-import type { Arguments, Command, Session } from './command.js'
+import { integer, largeInteger, type Mutable, namedOptions } from './arguments.js'
+import { type Arguments, type Command, type Session, write } from './command.js'
 import { change, checkDecimal, countOf } from './data-types.js'
 import { CommandError, syntaxError } from './errors.js'
+import { unlessConditionFailed } from './strings.js'
 
 /** Returns the count as a number, or as a BigInt if it exceeds 2^53. */
 export function numberReply({ count }: Result): Reply {
@@ -50,28 +50,24 @@ function setRange({ bucket }: Session, args: Arguments): Promise<Reply> {
   return change(bucket, args[1] as Buffer, wanted).then(countOf)
 }
 
-type Mutable<T> = { -readonly [Name in keyof T]?: T[Name] }
-
 /**
  * RS.INCRBY bucket key amount [MIN n] [MAX n] [ID id]. If the result would be out of bounds, replies with
  * null and leaves the number unchanged.
  */
 function addWithin({ server }: Session, args: Arguments): Promise<Reply> {
   const bucket = server.bucketNamed((args[1] as Buffer).toString('latin1'))
-  const more: Mutable<Operation> = { amount: largeInteger(args[3]) }
+  const more: Partial<Mutable<Operation>> = { amount: largeInteger(args[3]) }
   for (const [name, value] of namedOptions(args, 4)) {
     if (name === 'MIN') more.min = largeInteger(value)
     else if (name === 'MAX') more.max = largeInteger(value)
     else if (name === 'ID' && value.length > 0 && value.length <= 64) more.id = value.toString('latin1')
     else throw new CommandError(syntaxError)
   }
-  return change(bucket, args[2] as Buffer, operation('add', [], more)).then(numberReply, (failure) => {
-    if (failure instanceof RingspunError && failure.code === 'condition-failed') return null
-    throw failure
-  })
+  return change(bucket, args[2] as Buffer, operation('add', [], more)).then(
+    numberReply,
+    unlessConditionFailed(null),
+  )
 }
-
-const write = { order: 'write', keys: [1, 1, 1], flags: ['write', 'fast'] } as const
 
 export const counterCommands: readonly Command[] = [
   { name: 'incr', arity: 2, ...write, run: addOne(1n) },

@@ -9,8 +9,8 @@ import { operation } from '../../core/crdt/operation.js'
 import { fieldOf, fieldsOf, namesOf } from '../../core/crdt/read.js'
 import { dataTypes } from '../../core/crdt/typed-value.js'
 import { map, ok, type Reply } from '../resp/reply.js'
-import { largeInteger, word } from './arguments.js'
-import type { Arguments, Command, Session } from './command.js'
+import { bytesOf, largeInteger, word } from './arguments.js'
+import { type Arguments, type Command, read, type Session, write } from './command.js'
 import { numberReply, textOf } from './counters.js'
 import {
   change,
@@ -24,7 +24,6 @@ import {
 import { CommandError, syntaxError, wrongArity } from './errors.js'
 
 const codecByte = Buffer.from([codecs.bytes])
-const bytesOf = (name: string): Buffer => Buffer.from(name, 'latin1')
 
 function setFields(name: string, reply: (changed: Reply) => Reply): Command['run'] {
   return ({ bucket }, args) => {
@@ -134,9 +133,6 @@ const scanFields = entriesCommand((entries, args) => {
   const pattern = partScanPattern(args)
   return ['0', entries.filter(([name]) => pattern === undefined || globMatches(pattern, name)).flat()]
 })
-
-const read = { order: 'read', keys: [1, 1, 1], flags: ['readonly', 'fast'] } as const
-const write = { order: 'write', keys: [1, 1, 1], flags: ['write', 'fast'] } as const
 
 export const hashCommands: readonly Command[] = [
   { name: 'hset', arity: -4, ...write, run: setFields('hset', (changed) => changed) },

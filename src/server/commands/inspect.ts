@@ -20,7 +20,7 @@ import { storedBuckets } from '../../client/operator/backup.js'
 import { textJson } from '../../import-export/format-entry.js'
 import { type Json, type JsonObject, toJson } from '../../import-export/json-values.js'
 import { cacheWall } from '../../runtime/threads/clock.js'
-import type { Arguments, Command } from './command.js'
+import { type Arguments, adminCommand, type Command } from './command.js'
 
 export interface BucketSummary {
   readonly name: string
@@ -152,13 +152,9 @@ function command(
   arity: number,
   read: (cluster: LocalCluster, args: Arguments) => Promise<object>,
 ): Command {
-  return {
-    name,
-    arity,
-    order: 'alone',
-    flags: ['admin'],
-    run: async ({ server }, args) => JSON.stringify(await read(server.cluster as LocalCluster, args)),
-  }
+  return adminCommand(name, arity, 'alone', async ({ server }, args) =>
+    JSON.stringify(await read(server.cluster as LocalCluster, args)),
+  )
 }
 
 export const inspectCommands: readonly Command[] = [

@@ -16,7 +16,7 @@ import { dataTypes } from '../../core/crdt/typed-value.js'
 import { wall } from '../../runtime/threads/clock.js'
 import { error, ok, type Reply, simple } from '../resp/reply.js'
 import { type ExpiryUnit, instantOf, integer, isInteger, word } from './arguments.js'
-import type { Arguments, ByteBucket, Command, Session } from './command.js'
+import { type Arguments, type ByteBucket, type Command, read, type Session, write } from './command.js'
 import { heldAt, typeName } from './data-types.js'
 import { CommandError, printable, syntaxError } from './errors.js'
 import { family, refusedSubcommands } from './family.js'
@@ -166,7 +166,6 @@ async function flushAll({ server }: Session, args: Arguments): Promise<Reply> {
   return ok
 }
 
-const read = { order: 'read', keys: [1, 1, 1], flags: ['readonly', 'fast'] } as const
 const several = { keys: [1, -1, 1] } as const
 
 export const keyspaceCommands: readonly Command[] = [
@@ -275,8 +274,6 @@ const persist: Command['run'] = async ({ bucket }, args) => {
   if (result.values.length === 0 || result.expiresAt === 0) return 0
   return bucket.expire(key, 0).then(() => 1, absentAsZero)
 }
-
-const write = { order: 'write', keys: [1, 1, 1], flags: ['write', 'fast'] } as const
 
 export const expiryCommands: readonly Command[] = [
   { name: 'expire', arity: -3, ...write, run: expire('EX', 'expire') },

@@ -6,6 +6,7 @@
 import { globMatches } from '../../base/glob.js'
 import { checkMessageBytes, eventsOf } from '../../client/watch/messaging.js'
 import type { Reply } from '../resp/reply.js'
+import { bytesOf } from './arguments.js'
 import type { Arguments, Command, Session, Subscriptions } from './command.js'
 import { CommandError } from './errors.js'
 import { family } from './family.js'
@@ -13,7 +14,6 @@ import { family } from './family.js'
 type Kind = 'channel' | 'pattern'
 
 const textOf = (name: Buffer): string => name.toString('latin1')
-const bytesOf = (name: string): Buffer => Buffer.from(name, 'latin1')
 
 /** Returns the connection's subscriptions, creating the record on first use. */
 function subscriptionsOf(session: Session): Subscriptions {

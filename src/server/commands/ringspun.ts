@@ -7,7 +7,7 @@ import { isDatabaseBucket } from '../../client/arguments/keys.js'
 import { awaitPromotion } from '../../client/catalog/await-promotion.js'
 import { propertiesOf, setDatabase } from '../../client/catalog/databases.js'
 import { map, ok, type Reply } from '../resp/reply.js'
-import { integer, namedOptions, readOptions, word, writeOptions } from './arguments.js'
+import { integer, type Mutable, namedOptions, readOptions, word, writeOptions } from './arguments.js'
 import type { Arguments, Command, Session } from './command.js'
 import { CommandError, syntaxError } from './errors.js'
 
@@ -68,10 +68,8 @@ async function range({ server }: Session, args: Arguments): Promise<Reply> {
   return [cursor, entries.flatMap(({ key, values }) => (hasValues ? [key, values.at(-1) ?? null] : [key]))]
 }
 
-type Mutable<T> = { -readonly [Name in keyof T]?: T[Name] }
-
-function properties(args: Arguments): Mutable<BucketProperties> {
-  const wanted: Mutable<BucketProperties> = {}
+function properties(args: Arguments): Partial<Mutable<BucketProperties>> {
+  const wanted: Partial<Mutable<BucketProperties>> = {}
   for (const [name, value] of namedOptions(args, 2)) {
     const text = word(value).toLowerCase()
     if (name === 'N' || name === 'R' || name === 'W' || name === 'DW') {

@@ -6,12 +6,11 @@ import { operation } from '../../core/crdt/operation.js'
 import { hasName, namesOf } from '../../core/crdt/read.js'
 import { dataTypes } from '../../core/crdt/typed-value.js'
 import { error, type Reply } from '../resp/reply.js'
-import { integer, word } from './arguments.js'
-import type { Arguments, Command, Session } from './command.js'
+import { bytesOf, integer, word } from './arguments.js'
+import { type Arguments, type Command, read, type Session, write } from './command.js'
 import { change, countOf, partScanPattern, pickRandom, randomCount, readTyped } from './data-types.js'
 import { CommandError, syntaxError } from './errors.js'
 
-const bytesOf = (member: string): Buffer => Buffer.from(member, 'latin1')
 const outOfRange = 'ERR value is out of range, must be positive'
 
 function changeMembers(action: 'add-members' | 'delete-members'): Command['run'] {
@@ -112,8 +111,6 @@ const intersection: Combine = (first, others) =>
 const difference: Combine = (first, others) =>
   [...first].filter((member) => !others.some((each) => each.has(member)))
 
-const read = { order: 'read', keys: [1, 1, 1], flags: ['readonly', 'fast'] } as const
-const write = { order: 'write', keys: [1, 1, 1], flags: ['write', 'fast'] } as const
 const several = { order: 'read', keys: [1, -1, 1], flags: ['readonly'] } as const
 
 export const setCommands: readonly Command[] = [

@@ -13,7 +13,7 @@ import type { PlainPut } from '../../client/bucket/writes.js'
 import { wall } from '../../runtime/threads/clock.js'
 import { error, ok, type Reply, replyBytes } from '../resp/reply.js'
 import { instant, integer, isExpiryUnit, word } from './arguments.js'
-import type { Arguments, ByteBucket, Command, Session } from './command.js'
+import { type Arguments, type ByteBucket, type Command, read, type Session, write } from './command.js'
 import { wrongType } from './data-types.js'
 import { CommandError, syntaxError, wrongArity } from './errors.js'
 import { readMany } from './read-many.js'
@@ -245,9 +245,6 @@ function getRange({ server, bucket }: Session, args: Arguments): Promise<Reply> 
     return value.subarray(start, Math.max(end + 1, start))
   })
 }
-
-const read = { order: 'read', keys: [1, 1, 1], flags: ['readonly', 'fast'] } as const
-const write = { order: 'write', keys: [1, 1, 1], flags: ['write', 'fast'] } as const
 
 export const stringCommands: readonly Command[] = [
   { name: 'get', arity: 2, ...read, run: get },

@@ -48,12 +48,8 @@ function information(session: Session, args: Arguments): Reply {
 }
 
 function supported(session: Session): Command[] {
-  const commands: Command[] = []
   // The table holds each command under its lower-case and its upper-case name.
-  for (const [name, command] of session.server.commands) {
-    if (name === command.name && !command.flags.includes('refused')) commands.push(command)
-  }
-  return commands
+  return [...new Set(session.server.commands.values())].filter(({ flags }) => !flags.includes('refused'))
 }
 
 function list(session: Session, args: Arguments): Reply {

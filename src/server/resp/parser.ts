@@ -407,22 +407,8 @@ function hexDigit(byte: number | undefined): number {
   return lower >= 97 && lower <= 102 ? lower - 87 : -1
 }
 
-function unescaped(byte: number): number {
-  switch (byte) {
-    case 110:
-      return 10
-    case 114:
-      return 13
-    case 116:
-      return 9
-    case 98:
-      return 8
-    case 97:
-      return 7
-    default:
-      return byte
-  }
-}
+/** The control character for each letter that may follow a backslash. */
+const escapes: Readonly<Record<string, number>> = { n: 10, r: 13, t: 9, b: 8, a: 7 }
 
 /** Returns the line's arguments (none for a blank line), or undefined if the quotes are unbalanced. */
 export function splitInline(line: Buffer): Buffer[] | undefined {
@@ -478,7 +464,7 @@ function quoted(
       }
       const high = next === 120 ? hexDigit(line[at + 2]) : -1
       const low = high < 0 ? -1 : hexDigit(line[at + 3])
-      scratch[length++] = low < 0 ? unescaped(next) : high * 16 + low
+      scratch[length++] = low < 0 ? (escapes[String.fromCharCode(next)] ?? next) : high * 16 + low
       at += low < 0 ? 2 : 4
       continue
     }
