@@ -1,7 +1,7 @@
 // `ringspun verify` compares all replicas. `ringspun repair` also repairs the replicas that differ.
 
-import type { Comparison } from '../../client/api/reports.js'
-import { sendCommand, serverOf, serverOptions } from '../connect/send-command.js'
+import type { Comparison, NodeStatus } from '../../client/api/reports.js'
+import { sendCommand, serverOf, serverOptions, showReport } from '../connect/send-command.js'
 import { type Option, optionLines, readArguments } from '../terminal/arguments.js'
 import { print, printJson } from '../terminal/output.js'
 import { bytes, duration, table } from '../terminal/table.js'
@@ -42,29 +42,20 @@ ${optionLines(repairOptions)}`
 async function showVerify(args: readonly string[]): Promise<number> {
   const given = readArguments(args, verifyOptions)
   const words = given['trees'] === true ? ['RS.VERIFY', 'TREES'] : ['RS.VERIFY']
-  const report = (await sendCommand(serverOf(given), words)) as ComparisonReport
-  if (given['json'] === true) printJson(report)
-  else print(render(report, false))
-  return report.equal ? 0 : 1
+  const { equal } = await showReport(given, words, (report: ComparisonReport) => render(report, false))
+  return equal ? 0 : 1
 }
 
 async function showRepair(args: readonly string[]): Promise<number> {
   const given = readArguments(args, repairOptions)
   if (given['now'] !== true && given['deep'] !== true) return showBackgroundRepair(given)
   const words = given['deep'] === true ? ['RS.REPAIR', 'DEEP'] : ['RS.REPAIR']
-  const report = (await sendCommand(serverOf(given), words)) as ComparisonReport
-  if (given['json'] === true) printJson(report)
-  else print(render(report, true))
+  await showReport(given, words, (report: ComparisonReport) => render(report, true))
   return 0
 }
 
 async function showBackgroundRepair(given: Parameters<typeof serverOf>[0]): Promise<number> {
-  const nodes = (await sendCommand(serverOf(given), ['RS.NODES'])) as readonly {
-    readonly node: number
-    readonly compared: number
-    readonly mended: number
-    readonly hintsLost: number
-  }[]
+  const nodes = (await sendCommand(serverOf(given), ['RS.NODES'])) as readonly NodeStatus[]
   if (given['json'] === true)
     printJson(nodes.map(({ node, compared, mended, hintsLost }) => ({ node, compared, mended, hintsLost })))
   else {

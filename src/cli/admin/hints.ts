@@ -4,7 +4,7 @@ import type { HintReport } from '../../client/api/reports.js'
 import { sendCommand, sendExpectingOk, serverOf, serverOptions } from '../connect/send-command.js'
 import { integerOption, type Option, optionLines, readArguments, UsageError } from '../terminal/arguments.js'
 import { print, printJson } from '../terminal/output.js'
-import { bytes, duration, table } from '../terminal/table.js'
+import { bytes, duration, tableOf } from '../terminal/table.js'
 
 const options: readonly Option[] = [
   { name: 'pause', value: 'NODE', help: 'pause the delivery of hints to this node' },
@@ -42,17 +42,14 @@ async function showHints(args: readonly string[]): Promise<number> {
 
 function render(reports: readonly HintReport[]): string[] {
   if (reports.length === 0) return ['there are no hints']
-  return table(
-    ['on node', 'for node', 'hints', 'size', 'oldest', 'paused'],
-    reports.map(({ keeper, owner, count, bytes: size, ageMs, paused }) => [
-      String(keeper),
-      String(owner),
-      count.toLocaleString('en'),
-      bytes(size),
-      duration(ageMs),
-      paused ? 'yes' : 'no',
-    ]),
-  )
+  return tableOf(reports, {
+    'on node': (hints) => hints.keeper,
+    'for node': (hints) => hints.owner,
+    hints: (hints) => hints.count,
+    size: (hints) => bytes(hints.bytes),
+    oldest: (hints) => duration(hints.ageMs),
+    paused: (hints) => (hints.paused ? 'yes' : 'no'),
+  })
 }
 
 export const hints = { run: showHints, help }

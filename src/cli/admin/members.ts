@@ -1,10 +1,9 @@
 // `ringspun plan`, `commit` and `transfers`: add, remove and replace nodes, and change their weights.
 
 import type { ChangeReport, Plan } from '../../client/api/reports.js'
-import { sendCommand, serverOf, serverOptions } from '../connect/send-command.js'
+import { serverOptions, showReport } from '../connect/send-command.js'
 import { integerOption, type Option, optionLines, readArguments, UsageError } from '../terminal/arguments.js'
-import { print, printJson } from '../terminal/output.js'
-import { bytes, duration, table } from '../terminal/table.js'
+import { bytes, duration, table, tableOf } from '../terminal/table.js'
 
 const planOptions: readonly Option[] = [
   {
@@ -51,7 +50,8 @@ async function showPlan(args: readonly string[]): Promise<number> {
   const wantsNode = what === 'leave' || what === 'replace' || what === 'weight'
   if (what !== 'join' && !wantsNode)
     throw new UsageError('plan needs one of: join, leave NODE, replace NODE, weight NODE')
-  if (wantsNode && (second === undefined || second.startsWith('--'))) nodeMissing(what)
+  if (wantsNode && (second === undefined || second.startsWith('--')))
+    throw new UsageError(`plan ${what} needs the number of a node, such as: plan ${what} 2`)
   const given = readArguments(wantsNode ? rest : args.slice(1), planOptions)
   const words = ['RS.PLAN', what.toUpperCase()]
   if (wantsNode) words.push(String(integerOption({ node: second }, 'node', 1, nodesMax)))
@@ -64,17 +64,13 @@ async function showPlan(args: readonly string[]): Promise<number> {
   ] as const) {
     if (given[name] !== undefined) words.push(word, String(given[name]))
   }
-  const plan = (await sendCommand(serverOf(given), words)) as Plan
-  if (given['json'] === true) printJson(plan)
-  else print([...render(plan), '', 'nothing has changed yet: run ringspun commit to apply the plan'])
+  await showReport(given, words, (plan: Plan) =>
+    render(plan, 'nothing has changed yet: run ringspun commit to apply the plan'),
+  )
   return 0
 }
 
-function nodeMissing(what: string): never {
-  throw new UsageError(`plan ${what} needs the number of a node, such as: plan ${what} 2`)
-}
-
-function render(plan: Plan): string[] {
+function render(plan: Plan, nextStep: string): string[] {
   const { moved, replicaMoves, balanceBefore, balanceAfter, violationsBefore, violationsAfter } = plan
   const violations = (kinds: Plan['violationsBefore']) =>
     `${kinds.nodes} nodes, ${kinds.hosts} hosts, ${kinds.zones} zones`
@@ -90,14 +86,16 @@ function render(plan: Plan): string[] {
         [node, before, after, gained, lost].map(String),
       ),
     ),
+    '',
+    nextStep,
   ]
 }
 
 async function showCommit(args: readonly string[]): Promise<number> {
   const given = readArguments(args, serverOptions)
-  const plan = (await sendCommand(serverOf(given), ['RS.COMMIT'])) as Plan
-  if (given['json'] === true) printJson(plan)
-  else print([...render(plan), '', 'the change has started: ringspun transfers shows its progress'])
+  await showReport(given, ['RS.COMMIT'], (plan: Plan) =>
+    render(plan, 'the change has started: ringspun transfers shows its progress'),
+  )
   return 0
 }
 
@@ -105,38 +103,32 @@ const linesMax = 20
 
 async function showTransfers(args: readonly string[]): Promise<number> {
   const given = readArguments(args, serverOptions)
-  const report = (await sendCommand(serverOf(given), ['RS.TRANSFERS'])) as ChangeReport
-  if (given['json'] === true) {
-    printJson(report)
-    return 0
-  }
-  const { isChanging, partitions, moved, bytesPerSecond, etaMs, transfers } = report
-  if (!isChanging) print([`no transfers: all ${partitions} partitions are in place`])
-  else {
-    const left = etaMs === undefined ? 'unknown' : duration(etaMs)
-    const waiting = transfers.filter(({ stage }) => stage === 'waiting').length
-    const shown = transfers.filter(({ stage }) => stage !== 'done').slice(0, linesMax)
-    print([
-      `${moved} of ${partitions} partitions are in place; ${bytes(report.bytes)} copied, ${bytes(bytesPerSecond)}/s, time left: ${left}`,
-      `${transfers.length} transfers: ${transfers.filter(({ stage }) => stage === 'done').length} done, ${waiting} waiting`,
-      '',
-      ...table(
-        ['partition', 'place', 'from', 'to', 'stage', 'objects', 'size', 'tries', 'waiting for'],
-        shown.map((each) => [
-          String(each.partition),
-          String(each.place),
-          String(each.giver),
-          String(each.receiver),
-          each.stage,
-          each.objects.toLocaleString('en'),
-          bytes(each.bytes),
-          String(each.tries),
-          each.reason,
-        ]),
-      ),
-    ])
-  }
+  await showReport(given, ['RS.TRANSFERS'], renderTransfers)
   return 0
+}
+
+function renderTransfers(report: ChangeReport): string[] {
+  const { isChanging, partitions, moved, bytesPerSecond, etaMs, transfers } = report
+  if (!isChanging) return [`no transfers: all ${partitions} partitions are in place`]
+  const left = etaMs === undefined ? 'unknown' : duration(etaMs)
+  const waiting = transfers.filter(({ stage }) => stage === 'waiting').length
+  const shown = transfers.filter(({ stage }) => stage !== 'done').slice(0, linesMax)
+  return [
+    `${moved} of ${partitions} partitions are in place; ${bytes(report.bytes)} copied, ${bytes(bytesPerSecond)}/s, time left: ${left}`,
+    `${transfers.length} transfers: ${transfers.filter(({ stage }) => stage === 'done').length} done, ${waiting} waiting`,
+    '',
+    ...tableOf(shown, {
+      partition: (each) => String(each.partition),
+      place: (each) => each.place,
+      from: (each) => each.giver,
+      to: (each) => each.receiver,
+      stage: (each) => each.stage,
+      objects: (each) => each.objects,
+      size: (each) => bytes(each.bytes),
+      tries: (each) => String(each.tries),
+      'waiting for': (each) => each.reason,
+    }),
+  ]
 }
 
 export const plan = { run: showPlan, help: planHelp }

@@ -2,10 +2,9 @@
 
 import type { NodeStatus, RingReport } from '../../client/api/reports.js'
 import { shownState } from '../../client/operator/shown-state.js'
-import { sendCommand, serverOf, serverOptions } from '../connect/send-command.js'
+import { serverOptions, showReport } from '../connect/send-command.js'
 import { type Option, optionLines, readArguments } from '../terminal/arguments.js'
-import { print, printJson } from '../terminal/output.js'
-import { bytes, table } from '../terminal/table.js'
+import { bytes, type Columns, table, tableOf } from '../terminal/table.js'
 
 const ringOptions: readonly Option[] = [
   { name: 'partitions', help: 'list the nodes of every partition' },
@@ -29,65 +28,51 @@ ${optionLines(serverOptions)}`
 
 async function showRing(args: readonly string[]): Promise<number> {
   const given = readArguments(args, ringOptions)
-  const report = (await sendCommand(serverOf(given), ['RS.RING'])) as RingReport
-  if (given['json'] === true) {
-    printJson(report)
-    return 0
-  }
+  await showReport(given, ['RS.RING'], (report: RingReport) =>
+    renderRing(report, given['partitions'] === true),
+  )
+  return 0
+}
+
+function renderRing(report: RingReport, listsPartitions: boolean): string[] {
   const { epoch, partitions, copies, hash, nodes, preferences } = report
   const most = Math.max(...nodes.map((node) => node.owned))
   const balance = most === 0 ? 1 : partitions / nodes.length / most
-  print([
+  const rows = preferences.map((list, partition) => [String(partition), list.slice(0, copies).join(' ')])
+  return [
     `ring epoch ${epoch}  ${partitions} partitions  ${copies} replicas by default  hash ${hash}  balance ${balance.toFixed(3)}`,
     '',
     ...table(
       ['node', 'owns', 'replica of'],
       nodes.map(({ node, owned, replicas }) => [String(node), String(owned), String(replicas)]),
     ),
-  ])
-  if (given['partitions'] === true) {
-    const rows = preferences.map((list, partition) => [String(partition), list.slice(0, copies).join(' ')])
-    print(['', ...table(['partition', 'nodes'], rows)])
-  }
-  return 0
+    ...(listsPartitions ? ['', ...table(['partition', 'nodes'], rows)] : []),
+  ]
 }
 
 async function showNodes(args: readonly string[]): Promise<number> {
   const given = readArguments(args, serverOptions)
-  const nodes = (await sendCommand(serverOf(given), ['RS.NODES'])) as readonly NodeStatus[]
-  if (given['json'] === true) printJson(nodes)
-  else print(table(titles, nodes.map(cells)))
+  await showReport(given, ['RS.NODES'], (nodes: readonly NodeStatus[]) => tableOf(nodes, columns))
   return 0
 }
 
-const titles = [
-  'node',
-  'state',
-  'starts',
-  'partitions',
-  'complete',
-  'objects',
-  'memory',
-  'hints',
-  'compared',
-  'repaired',
-  'reaped',
-]
+/** The first columns of both `ringspun nodes` and `ringspun status`. */
+export const nodeColumns: Columns<NodeStatus> = {
+  node: (node) => node.node,
+  state: shownState,
+  starts: (node) => String(node.generation),
+  partitions: (node) => String(node.partitions),
+  complete: (node) => (node.complete ? 'yes' : 'no'),
+  objects: (node) => node.objects,
+  memory: (node) => bytes(node.bufferBytes),
+}
 
-function cells(node: NodeStatus): string[] {
-  return [
-    String(node.node),
-    shownState(node),
-    String(node.generation),
-    String(node.partitions),
-    node.complete ? 'yes' : 'no',
-    node.objects.toLocaleString('en'),
-    bytes(node.bufferBytes),
-    node.hints.toLocaleString('en'),
-    node.compared.toLocaleString('en'),
-    node.mended.toLocaleString('en'),
-    node.reaped.toLocaleString('en'),
-  ]
+const columns: Columns<NodeStatus> = {
+  ...nodeColumns,
+  hints: (node) => node.hints,
+  compared: (node) => node.compared,
+  repaired: (node) => node.mended,
+  reaped: (node) => node.reaped,
 }
 
 export const ring = { run: showRing, help: ringHelp }

@@ -4,12 +4,12 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { QueuesStatus } from '../../adapters/bullmq-status.js'
 import type { ClusterStatus, HomeStatus } from '../../client/api/reports.js'
-import { shownState } from '../../client/operator/shown-state.js'
 import { describeDecision } from '../../runtime/shared/decisions.js'
 import { sendCommand, serverOf, serverOptions } from '../connect/send-command.js'
 import { type Option, optionLines, readArguments } from '../terminal/arguments.js'
 import { print, printJson } from '../terminal/output.js'
-import { bytes, duration, table } from '../terminal/table.js'
+import { bytes, duration, tableOf } from '../terminal/table.js'
+import { nodeColumns } from './ring.js'
 
 const options: readonly Option[] = [
   { name: 'verbose', help: 'also show the last 1,000 decisions of all threads, with their reasons' },
@@ -59,27 +59,18 @@ async function readQueues(server: ReturnType<typeof serverOf>): Promise<Queues> 
 }
 
 function queueLines({ queues = [], queuesIncomplete }: Queues): string[] {
-  const titles = [
-    'bucket',
-    'queue',
-    'waiting',
-    'active',
-    'delayed',
-    'waiting for children',
-    'completed',
-    'failed',
-  ]
-  const rows = queues.map(
-    ({ bucket, name, waiting, active, delayed, waitingChildren, completed, failed }) => [
-      bucket,
-      name,
-      ...[waiting, active, delayed, waitingChildren, completed, failed].map((count) =>
-        count.toLocaleString('en'),
-      ),
-    ],
-  )
+  const lines = tableOf(queues, {
+    bucket: (queue) => queue.bucket,
+    queue: (queue) => queue.name,
+    waiting: (queue) => queue.waiting,
+    active: (queue) => queue.active,
+    delayed: (queue) => queue.delayed,
+    'waiting for children': (queue) => queue.waitingChildren,
+    completed: (queue) => queue.completed,
+    failed: (queue) => queue.failed,
+  })
   return [
-    ...(rows.length === 0 ? [] : ['', ...table(titles, rows)]),
+    ...(queues.length === 0 ? [] : ['', ...lines]),
     ...(queuesIncomplete === undefined ? [] : ['', `the list of queues is incomplete: ${queuesIncomplete}`]),
   ]
 }
@@ -138,48 +129,25 @@ function render(first: ClusterStatus, second: ClusterStatus): string[] {
       : []),
     '',
   ]
-  const titles = [
-    'node',
-    'state',
-    'starts',
-    'partitions',
-    'complete',
-    'objects',
-    'memory',
-    'unflushed',
-    'hints',
-    'queued',
-    'puts/s',
-    'copies/s',
-    'gets/s',
-    'fsyncs/s',
-    'delay',
-  ]
-  const rows = second.nodes.map((node) => {
-    // A node may have joined or left between the two samples.
-    const before = first.nodes.find((each) => each.node === node.node) ?? node
-    const rate = (name: 'puts' | 'gets' | 'replications' | 'fsyncs') =>
-      Math.max(0, Math.round((node[name] - before[name]) / seconds)).toLocaleString('en')
-    return [
-      String(node.node),
-      shownState(node),
-      String(node.generation),
-      String(node.partitions),
-      node.complete ? 'yes' : 'no',
-      node.objects.toLocaleString('en'),
-      bytes(node.bufferBytes),
-      bytes(node.dirtyBytes),
-      node.hints.toLocaleString('en'),
-      String(node.queued),
-      rate('puts'),
-      rate('replications'),
-      rate('gets'),
-      rate('fsyncs'),
-      `${node.loopDelayMs} ms`,
-    ]
+  const rate =
+    (name: 'puts' | 'gets' | 'replications' | 'fsyncs') => (node: ClusterStatus['nodes'][number]) => {
+      // A node may have joined or left between the two samples.
+      const before = first.nodes.find((each) => each.node === node.node) ?? node
+      return Math.max(0, Math.round((node[name] - before[name]) / seconds))
+    }
+  const lines = tableOf(second.nodes, {
+    ...nodeColumns,
+    unflushed: (node) => bytes(node.dirtyBytes),
+    hints: (node) => node.hints,
+    queued: (node) => String(node.queued),
+    'puts/s': rate('puts'),
+    'copies/s': rate('replications'),
+    'gets/s': rate('gets'),
+    'fsyncs/s': rate('fsyncs'),
+    delay: (node) => `${node.loopDelayMs} ms`,
   })
   const note = 'Cache hits and most gets read shared memory without a node. ringspun top counts them.'
-  return [...head, ...table(titles, rows), ...second.nodes.flatMap(buildLines), '', note]
+  return [...head, ...lines, ...second.nodes.flatMap(buildLines), '', note]
 }
 
 function buildLines({

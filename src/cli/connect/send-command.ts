@@ -15,6 +15,7 @@ import {
 import { ConnectionError, Pipe } from '../../redis-client/pipe.js'
 import { ReplyError } from '../../redis-client/reply-reader.js'
 import { type Arguments, integerOption, type Option, UsageError } from '../terminal/arguments.js'
+import { print, printJson } from '../terminal/output.js'
 import { parseReport, unexpectedReply } from './reply-shapes.js'
 import { passwordsIn, textIn } from './secret-files.js'
 
@@ -82,6 +83,18 @@ const noPassword = /^ERR AUTH <password> called without any password/
 /** Resolves with the server's JSON report, after checking that it has the shape expected for the command. */
 export function sendCommand(server: Server, words: readonly string[]): Promise<unknown> {
   return send(server, words, (reply) => parseReport(words[0] ?? '', reply))
+}
+
+/** Sends a command, and prints its report either as JSON or as the lines that `render` returns. */
+export async function showReport<R>(
+  given: Arguments,
+  words: readonly string[],
+  render: (report: R) => readonly string[],
+): Promise<R> {
+  const report = (await sendCommand(serverOf(given), words)) as R
+  if (given['json'] === true) printJson(report)
+  else print(render(report))
+  return report
 }
 
 /** Sends a command whose expected reply is OK. */

@@ -3,12 +3,13 @@
 import { runDamage } from '../../lab/sim/damage/run-damage.js'
 import { hostsPlanOf } from '../../lab/sim/hosts/plan.js'
 import { runHosts } from '../../lab/sim/hosts/run-hosts.js'
-import { planOf } from '../../lab/sim/plan.js'
+import { type PlanOptions, planOf } from '../../lab/sim/plan.js'
 import { runPlan } from '../../lab/sim/run.js'
 import { runShortRuns } from '../../lab/sim/short-runs.js'
 import { runTransactions } from '../../lab/sim/transactions/run-transactions.js'
 
-export interface SeedsTask {
+export interface SeedsTask
+  extends Pick<PlanOptions, 'nodes' | 'copies' | 'seconds' | 'faults' | 'operations'> {
   readonly from: number
   readonly to: number
   /** The number of hosts. Undefined means a single cluster without a home. */
@@ -19,11 +20,6 @@ export interface SeedsTask {
   readonly damage: boolean
   /** Whether the cluster only ever runs for moments. */
   readonly shortRuns: boolean
-  readonly nodes: number | undefined
-  readonly copies: number | undefined
-  readonly seconds: number | undefined
-  readonly faults: ReadonlySet<number> | undefined
-  readonly operations: ReadonlySet<number> | undefined
 }
 
 export interface SeedResult {
@@ -31,21 +27,19 @@ export interface SeedResult {
   readonly check: string | undefined
   readonly text: string | undefined
   readonly virtualMs: number
-  readonly events: number
-  readonly digest: string
   readonly faults: ReadonlyMap<string, number>
   readonly rare: ReadonlyMap<string, { taken: number; seen: number }>
   readonly outcomes: Readonly<Record<string, number>>
 }
 
 export async function runSeeds(task: SeedsTask): Promise<SeedResult[]> {
-  if (task.hosts !== undefined || task.transactions || task.damage || task.shortRuns)
-    return runWaitingSeeds(task)
   const results: SeedResult[] = []
   for (let seed = task.from; seed <= task.to; seed++) {
-    const { violations, virtualMs, events, digest, faults, rare, outcomes } = runPlan(planOf(seed, task))
+    const outcome = await runSeed(seed, task, false)
+    const { violations, virtualMs, faults, outcomes } = outcome
+    const rare = 'rare' in outcome ? outcome.rare : new Map()
     const { check, text } = violations[0] ?? {}
-    results.push({ seed, check, text, virtualMs, events, digest, faults, rare, outcomes })
+    results.push({ seed, check, text, virtualMs, faults, rare, outcomes })
   }
   return results
 }
@@ -53,23 +47,12 @@ export async function runSeeds(task: SeedsTask): Promise<SeedResult[]> {
 /** Resolves after all pending microtasks have run. */
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-/** Runs a seed of one of the special simulations: several hosts, transactions, damage or short runs. */
-export function runWaiting(seed: number, task: SeedsTask, trace: boolean) {
+/** Runs one seed of the simulation that the task selects. */
+export function runSeed(seed: number, task: SeedsTask, trace: boolean) {
   const { hosts } = task
   if (task.shortRuns) return runShortRuns(seed, { ...task, trace })
   if (task.damage) return runDamage(seed, { ...task, trace })
-  return hosts === undefined
-    ? runTransactions(seed, { ...task, settle, trace })
-    : runHosts(hostsPlanOf(seed, { ...task, hosts }), { settle, trace })
-}
-
-async function runWaitingSeeds(task: SeedsTask): Promise<SeedResult[]> {
-  const results: SeedResult[] = []
-  for (let seed = task.from; seed <= task.to; seed++) {
-    const outcome = await runWaiting(seed, task, false)
-    const { violations, virtualMs, events, digest, faults, outcomes } = outcome
-    const { check, text } = violations[0] ?? {}
-    results.push({ seed, check, text, virtualMs, events, digest, faults, rare: new Map(), outcomes })
-  }
-  return results
+  if (hosts !== undefined) return runHosts(hostsPlanOf(seed, { ...task, hosts }), { settle, trace })
+  if (task.transactions) return runTransactions(seed, { ...task, settle, trace })
+  return runPlan(planOf(seed, task), { trace })
 }

@@ -2,8 +2,7 @@
 // failed seed can be reproduced with a single command, optionally with a trace or shrunk to the smallest plan
 // that still fails.
 
-import { Piscina } from 'piscina'
-import { planOf } from '../../lab/sim/plan.js'
+import { startThreads } from '../../lab/load/thread-pool.js'
 import { runPlan } from '../../lab/sim/run.js'
 import { commandOf, indexesOf, shrink } from '../../lab/sim/shrink.js'
 import {
@@ -16,7 +15,7 @@ import {
 } from '../terminal/arguments.js'
 import { canShowProgress, clearProgress, print, printJson, showProgress } from '../terminal/output.js'
 import { duration, table } from '../terminal/table.js'
-import { runWaiting, type SeedResult, type SeedsTask } from './sim-worker.js'
+import { runSeed, type SeedResult, type SeedsTask } from './sim-worker.js'
 
 const options: readonly Option[] = [
   { name: 'seeds', value: 'A..B', help: 'seeds to run: a range, or one number', default: '1..100' },
@@ -48,12 +47,7 @@ run. Exit code 0 when all guarantees held, 1 when one was broken.
 Options:
 ${optionLines(options)}`
 
-interface SeedRange {
-  readonly from: number
-  readonly to: number
-}
-
-function rangeOf(given: Arguments): SeedRange {
+function rangeOf(given: Arguments): Pick<SeedsTask, 'from' | 'to'> {
   const text = String(given['seeds'] ?? '1..100')
   const match = /^(\d{1,9})(?:\.\.(\d{1,9}))?$/.exec(text)
   const from = Number(match?.[1])
@@ -108,19 +102,15 @@ async function run(args: readonly string[]): Promise<number> {
 }
 
 async function showTrace(task: SeedsTask): Promise<number> {
-  const { from, hosts } = task
-  const { lines, violations } =
-    hosts === undefined && !task.transactions && !task.damage && !task.shortRuns
-      ? runPlan(planOf(from, task), { trace: true })
-      : await runWaiting(from, task, true)
+  const { lines, violations } = await runSeed(task.from, task, true)
   print(lines)
   print(violations.map(({ check, at, text }) => `${at.toFixed(3)} BROKEN ${check}: ${text}`))
   return violations.length === 0 ? 0 : 1
 }
 
 function showShrunk(task: SeedsTask, isTraced: boolean): number {
-  const { from, nodes, copies, seconds, faults, operations } = task
-  const shrunk = shrink(from, { nodes, copies, seconds, faults, operations })
+  const { from } = task
+  const shrunk = shrink(from, task)
   if (shrunk === undefined) {
     print([`seed ${from} breaks no guarantee`])
     return 0
@@ -144,17 +134,9 @@ function showShrunk(task: SeedsTask, isTraced: boolean): number {
 const chunk = 5
 
 async function showAll(task: SeedsTask, jobs: number, isJson: boolean): Promise<number> {
-  const filename = new URL('./sim-worker.js', import.meta.url).href
-  const pool = new Piscina({
-    filename,
-    name: 'runSeeds',
-    minThreads: jobs,
-    maxThreads: jobs,
-    atomics: 'disabled',
-  })
+  const pool = startThreads(new URL('./sim-worker.js', import.meta.url), 'runSeeds', jobs)
   const began = performance.now()
   const all: SeedResult[] = []
-  const progress = new Progress(task.to - task.from + 1)
   try {
     const chunks: Promise<void>[] = []
     for (let from = task.from; from <= task.to; from += chunk) {
@@ -162,7 +144,7 @@ async function showAll(task: SeedsTask, jobs: number, isJson: boolean): Promise<
       chunks.push(
         pool.run(part).then((results: SeedResult[]) => {
           all.push(...results)
-          progress.show(all, performance.now() - began)
+          showSeeds(all, task.to - task.from + 1, performance.now() - began)
         }),
       )
     }
@@ -170,7 +152,7 @@ async function showAll(task: SeedsTask, jobs: number, isJson: boolean): Promise<
   } finally {
     await pool.destroy()
   }
-  progress.end()
+  clearProgress()
   all.sort((a, b) => a.seed - b.seed)
   const report = reportOf(all, task, performance.now() - began, jobs)
   if (isJson) printJson(report)
@@ -179,23 +161,12 @@ async function showAll(task: SeedsTask, jobs: number, isJson: boolean): Promise<
 }
 
 /** A progress bar, which is shown only on a terminal. */
-class Progress {
-  private readonly isShown = canShowProgress()
-
-  constructor(private readonly total: number) {}
-
-  show(all: readonly SeedResult[], ms: number): void {
-    if (!this.isShown) return
-    const done = Math.round((30 * all.length) / this.total)
-    const failed = all.filter(({ check }) => check !== undefined).length
-    const virtual = Math.round(all.reduce((sum, each) => sum + each.virtualMs, 0) / ms)
-    const bar = '#'.repeat(done).padEnd(30, '.')
-    showProgress(`[${bar}] ${all.length}/${this.total} seeds, ${virtual} virtual s/s, ${failed} failed`)
-  }
-
-  end(): void {
-    clearProgress()
-  }
+function showSeeds(all: readonly SeedResult[], total: number, ms: number): void {
+  if (!canShowProgress()) return
+  const failed = all.filter(({ check }) => check !== undefined).length
+  const virtual = Math.round(all.reduce((sum, each) => sum + each.virtualMs, 0) / ms)
+  const bar = '#'.repeat(Math.round((30 * all.length) / total)).padEnd(30, '.')
+  showProgress(`[${bar}] ${all.length}/${total} seeds, ${virtual} virtual s/s, ${failed} failed`)
 }
 
 type Report = ReturnType<typeof reportOf>
@@ -215,19 +186,14 @@ function reportOf(all: readonly SeedResult[], task: SeedsTask, ms: number, jobs:
       rare[branch] = { taken: sum.taken + taken, seen: sum.seen + seen }
     }
   }
-  const { hosts, nodes, copies, seconds, faults: only, operations } = task
+  const { hosts } = task
   const flag = task.shortRuns
     ? 'short-runs'
     : (['transactions', 'damage'] as const).find((name) => task[name])
   const mode = flag ? ` --${flag}` : hosts === undefined ? '' : ` --hosts ${hosts}`
   const failures = all
     .filter(({ check }) => check !== undefined)
-    .map(({ seed, check, text }) => ({
-      seed,
-      check,
-      text,
-      command: commandOf(seed, { nodes, copies, seconds, faults: only, operations }) + mode,
-    }))
+    .map(({ seed, check, text }) => ({ seed, check, text, command: commandOf(seed, task) + mode }))
   const rate = virtualMs / ms / jobs
   return {
     seeds: all.length,

@@ -91,10 +91,9 @@ async function run(args: readonly string[]): Promise<number> {
   const removeHandler = onStopSignal(() => exitInterrupted(dir))
   const [load] = loadavg()
   try {
-    const progress = progressLine(seconds)
     const settings = { dir: join(dir, 'data'), nodes, conflicts, wishes: targets, durationMs: seconds * 1000 }
-    const report = await measure({ ...settings, progress: progress.show })
-    progress.end()
+    const report = await measure({ ...settings, progress: (done) => showMeasuring(done, seconds) })
+    clearProgress()
     const isInMemory = await isOnMemoryFileSystem(dir)
     if (given['json'] === true) printJson({ wishes: targets, isInMemory, ...report })
     else print(renderReport(report, targets, { dir: parent, isInMemory, load }))
@@ -128,14 +127,9 @@ async function isOnMemoryFileSystem(dir: string): Promise<boolean> {
 }
 
 /** A progress bar, which is shown only on a terminal. */
-function progressLine(seconds: number): { show(done: number): void; end(): void } {
-  return {
-    show: (done) => {
-      const bar = '#'.repeat(Math.round(30 * done)).padEnd(30, '.')
-      showProgress(`[${bar}] measuring, ${Math.ceil(seconds * (1 - done))} s left`)
-    },
-    end: clearProgress,
-  }
+function showMeasuring(done: number, seconds: number): void {
+  const bar = '#'.repeat(Math.round(30 * done)).padEnd(30, '.')
+  showProgress(`[${bar}] measuring, ${Math.ceil(seconds * (1 - done))} s left`)
 }
 
 export const tune = { run, help }

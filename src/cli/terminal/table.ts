@@ -6,6 +6,15 @@ export function table(titles: readonly string[], rows: readonly (readonly string
   return [line(titles), ...rows.map(line)]
 }
 
+/** The cell of an item in each column, by the column's title. */
+export type Columns<T> = Readonly<Record<string, (item: T) => string | number>>
+
+/** Formats one row per item. A cell that is a number gets thousands separators. */
+export function tableOf<T>(items: readonly T[], columns: Columns<T>): string[] {
+  const rows = items.map((item) => Object.values(columns).map((cell) => cell(item).toLocaleString('en')))
+  return table(Object.keys(columns), rows)
+}
+
 export function bytes(count: number): string {
   if (count < 1024) return `${count} B`
   if (count < 1024 * 1024) return `${(count / 1024).toFixed(1)} KiB`
