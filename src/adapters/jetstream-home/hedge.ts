@@ -9,8 +9,15 @@ import { clearInterval, setInterval } from '../../runtime/threads/clock.js'
 const repeatEveryMs: Millis = 500
 const repeatsMax = 5
 
-/** Resolves with the earliest result, or rejects if the first request fails. `discard` gets the others. */
-export function hedge<T>(request: () => Promise<T>, discard: (result: T) => void = () => {}): Promise<T> {
+/**
+ * Resolves with the earliest result, or rejects if the first request fails. `discard` gets the others.
+ * `extraMs` lengthens the interval for a request that is expensive for the server.
+ */
+export function hedge<T>(
+  request: () => Promise<T>,
+  discard: (result: T) => void = () => {},
+  extraMs: Millis = 0,
+): Promise<T> {
   return new Promise((resolve, reject) => {
     let isSettled = false
     let repeats = 0
@@ -30,7 +37,7 @@ export function hedge<T>(request: () => Promise<T>, discard: (result: T) => void
     const timer = setInterval(() => {
       if (++repeats === repeatsMax) clearInterval(timer)
       request().then(accept, () => {})
-    }, repeatEveryMs)
+    }, repeatEveryMs + extraMs)
     timer.unref()
   })
 }

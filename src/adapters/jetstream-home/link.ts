@@ -40,6 +40,8 @@ export class Link {
    * been lost at each change.
    */
   changes = 0
+  /** The number of messages after the last one that a watch received. The next watch usually resumes there. */
+  pending = 0
   private connecting: Promise<NatsConnection> | undefined
   private connection: NatsConnection | undefined
   /** The publisher for the current connection. */

@@ -2,9 +2,9 @@
 // the server, and replaces that consumer if it goes quiet, skips a message, or belongs to a lost connection.
 // Consumers die silently with their server.
 //
-// Messages wait in a backlog while the receiver applies backpressure. NATS doubles a consumer's window with
-// each flow control reply, from 2 MiB to 32 MiB, so a watch that is behind does not reply. It works off its
-// backlog, and continues with a new consumer. A pull consumer would need an additional permission.
+// Messages wait in a backlog while the receiver applies backpressure, and the flow control reply waits for
+// them. NATS doubles a consumer's window with each reply, from 2 MiB to 32 MiB, so the watch replaces a
+// consumer whose window no longer fits. A pull consumer would need an additional permission.
 //
 // Invariants: every message with a revision above `after` that is still in the stream is delivered exactly
 // once. The backlog exceeds `backlogBytesMax` by at most one message.
@@ -41,8 +41,8 @@ interface Consumer {
   /** The number of messages that the consumer has sent. */
   sent: number
   receivedAt: Millis
-  /** True if the consumer is waiting for a flow control reply that it will not get. */
-  isStalled?: boolean
+  /** The subject for the flow control reply that is due once the backlog is empty. */
+  owedReply?: string | undefined
 }
 
 /** The interval at which an idle consumer sends heartbeats. */
@@ -52,9 +52,14 @@ const checkEveryMs: Millis = 200
 /** The server removes a consumer that has had no subscriber for this long. */
 const inactiveMsMax: Millis = 10_000
 /** The first window of a consumer fits, so only a window that has grown is cut short. */
-const backlogBytesMax = 8_388_608
+const backlogBytesMax = 16_777_216
 /** The approximate heap size of a waiting message, without its payload. */
 const messageBytes = 512
+/**
+ * The time that a busy server gets per pending message to create a consumer. It visits every subject to count
+ * them, so requests that are repeated sooner can pile up until none succeeds.
+ */
+const countMsPerMessage = 0.01
 
 const nanosecondsOf = (ms: Millis): number => ms * 1_000_000
 
@@ -127,6 +132,7 @@ export class StreamWatch {
       const consumer = await hedge(
         () => this.create(session),
         (spare) => this.remove(spare),
+        this.link.pending * countMsPerMessage,
       )
       if (this.isClosed) this.remove(consumer)
       else this.consume(consumer)
@@ -198,6 +204,7 @@ export class StreamWatch {
     }
     consumer.sent = number
     this.after = revision
+    this.link.pending = pending
     this.accept({
       subject: message.subject,
       entry: entryOf(revision, message.data, message.headers),
@@ -229,7 +236,7 @@ export class StreamWatch {
       }
     }
     this.isBehind = false
-    if (this.consumer !== undefined && !this.consumer.isStalled) return
+    if (this.consumer !== undefined) return this.sendOwedReply(this.consumer)
     this.failures = 0
     this.replace()
   }
@@ -245,11 +252,16 @@ export class StreamWatch {
       this.drop()
       return
     }
-    const { connection } = consumer.session
     // A stall also occurs if the reply was lost, or if the user is not permitted to send it.
-    if (headers.get('Nats-Consumer-Stalled') !== '') this.drop()
-    else if (reply && this.isBehind) consumer.isStalled = true
-    else if (reply && !connection.isClosed()) connection.publish(reply)
+    if (headers.get('Nats-Consumer-Stalled') !== '' && consumer.owedReply === undefined) this.drop()
+    if (reply) consumer.owedReply = reply
+    if (!this.isBehind) this.sendOwedReply(consumer)
+  }
+
+  private sendOwedReply(consumer: Consumer): void {
+    const { owedReply, session } = consumer
+    consumer.owedReply = undefined
+    if (owedReply !== undefined && !session.connection.isClosed()) session.connection.publish(owedReply)
   }
 }
 
