@@ -8,12 +8,12 @@ common='workflow short journeys chaos upgrade model system long simulated seeds'
 # test/support/rotation.ts also knows the number of slices.
 slices=(package platforms faults cores)
 # Each of these steps runs a different quarter of its checks in each slice.
-in_every_slice='life-cycle rotating-tests planted all-scenario-seeds'
+in_every_slice='life-cycle rotating-tests planted all-scenario-seeds all-unit-seeds'
 declare -A only_in=(
   [package]='installs more-journeys redis-benchmark'
   [platforms]='runtimes more-upgrades fuzz'
   [faults]='more-chaos model-plants'
-  [cores]='linearizable all-unit-seeds eight-cores'
+  [cores]='linearizable eight-cores'
 )
 
 phase_of() {
@@ -110,10 +110,12 @@ step_rotating_tests() { suite_on_node_24 long $(sed -n "s/^$slice //p" .ci/rotat
 
 step_planted() { simulations planted; }
 
-step_all_scenario_seeds() {
-  RINGSPUN_RUNS=1 simulations simulated --shard=$((RINGSPUN_SLICE_INDEX + 1))/${#slices[@]} \
-    $(grep -rl support/runs.js test/scenarios)
-}
+# Prints the arguments that select this slice's share of the seeded test files in a folder.
+seeded_share() { echo --shard=$((RINGSPUN_SLICE_INDEX + 1))/${#slices[@]} && grep -rl support/runs.js "$1"; }
+
+step_all_scenario_seeds() { RINGSPUN_RUNS=1 simulations simulated $(seeded_share test/scenarios); }
+
+step_all_unit_seeds() { RINGSPUN_RUNS=1 suite_on_node_24 short $(seeded_share test); }
 
 ## The steps of one slice
 
@@ -149,8 +151,6 @@ step_model_plants() { model --plants; }
 step_linearizable() {
   RINGSPUN_EXACT_CALLS=20000 RINGSPUN_SEED=$RINGSPUN_ROTATION suite_on_node_24 long $linearizable_test
 }
-
-step_all_unit_seeds() { RINGSPUN_RUNS=1 suite_on_node_24 short $(grep -rl support/runs.js test); }
 
 step_eight_cores() {
   RINGSPUN_CORES=8 check npm run test:journeys
