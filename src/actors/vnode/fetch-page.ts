@@ -7,7 +7,7 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import { type FetchPage, type RowsRead, unknownSum } from '../../core/protocol/pages.js'
 import type { VnodeTurn } from '../actor.js'
 import { isFromSuccessor, relay, successorFor } from './handoff/source.js'
-import { addPending } from './pending.js'
+import { addPending, type PendingPage } from './pending.js'
 import type { VnodeState } from './state.js'
 
 export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchPage, turn: VnodeTurn): void {
@@ -29,7 +29,8 @@ export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchP
   const isListing = envelope.from.kind === 'gateway' && message.since === 0
   const hasKeysAlone = message.form === 'keys' || message.form === 'count'
   const most = hasKeysAlone ? limits.listedKeysMax : limits.walkRowsMax
-  const request = addPending(state, { type: 'page', envelope: envelope as Envelope<FetchPage> })
+  const asked = envelope as Envelope<FetchPage>
+  const request = addPending(state, { type: 'page', envelope: asked, wasComplete: state.complete })
   turn.partitions.walk({
     asker: state.self,
     partition: state.self.partition,
@@ -38,7 +39,8 @@ export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchP
     prefix: message.prefix,
     after: message.after,
     limit: turn.rarely('page-of-one') ? 1 : Math.min(Math.max(1, message.limit), most),
-    begunAt: message.begunAt,
+    // Writes that were acknowledged before the listing began may have reached this replica only since.
+    begunAt: Math.max(message.begunAt, state.filledAt),
     since: message.since,
     priority: isListing ? 'client' : 'background',
     form: message.form,
@@ -53,7 +55,7 @@ const noPage = { rows: [], keys: new Uint8Array(0), count: 0, next: undefined } 
 
 export function respondWithPage(
   state: VnodeState,
-  asked: Envelope<FetchPage>,
+  { envelope: asked, wasComplete }: PendingPage,
   message: RowsRead,
   turn: VnodeTurn,
 ): void {
@@ -66,7 +68,7 @@ export function respondWithPage(
   const { rows, next, keys = noPage.keys, count = 0, sum = unknownSum } = message
   turn.send(
     requester as Address<'gateway'>,
-    { type: 'page-fetched', rows, keys, count, next, sum, complete: state.complete },
+    { type: 'page-fetched', rows, keys, count, next, sum, complete: wasComplete && state.complete },
     asked.request,
     // The rows were read after the request arrived, so they may stay in flight until its deadline.
     asked.deadline,

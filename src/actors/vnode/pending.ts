@@ -99,9 +99,16 @@ export interface RelayedRequest {
  * clear the partition.
  */
 type PendingRows =
-  | { readonly type: 'page'; readonly envelope: Envelope<FetchPage> }
+  | PendingPage
   | { readonly type: 'leftover-page'; readonly handback: Handback }
   | { readonly type: 'cleared-page'; readonly walk: PageWalk }
+
+export interface PendingPage {
+  readonly type: 'page'
+  readonly envelope: Envelope<FetchPage>
+  /** Whether the replica was complete when the read began. The page may lack what has arrived since. */
+  readonly wasComplete: boolean
+}
 
 /** A listing that the dispatcher is reading, either to serve `fetch-listing` or for this vnode's own sync. */
 type PendingListing =

@@ -95,7 +95,7 @@ const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
     'page-failed': relay,
   },
   page: {
-    'rows-read': (state, _envelope, { envelope }, rows, turn) => respondWithPage(state, envelope, rows, turn),
+    'rows-read': (state, _envelope, page, rows, turn) => respondWithPage(state, page, rows, turn),
   },
   'leftover-page': {
     'rows-read': (state, _envelope, { handback }, rows, turn) => returnPage(state, handback, rows, turn),
