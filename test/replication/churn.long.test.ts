@@ -13,6 +13,7 @@ import { hasNats, startNats, type TestNats } from '../adapters/nats-servers.js'
 import { folderOfFile } from '../support/end-of-file.js'
 import { runs } from '../support/runs.js'
 import { Pod } from './churn/pod.js'
+import { recordPurges } from './churn/purges.js'
 
 const build = process.env['RINGSPUN_BUILD'] ?? process.cwd()
 const otherBuild = process.env['RINGSPUN_OTHER_BUILD']
@@ -118,6 +119,7 @@ class Churn {
 
   async run(): Promise<void> {
     const random = seededRandom(seed)
+    const repeatPurges = await recordPurges(this.nats, 'churn-0')
     await Promise.all(slots.map((slot) => this.start(slot)))
     for (let round = 1; round <= replacements; round++) {
       const slot = randomBelow(random, slots.length)
@@ -125,7 +127,7 @@ class Churn {
       const restartsNats = round % 5 === 2
       if (restartsNats) await this.nats.kill(0)
       const stops = chosen.map((each) => this.stop(each, round > 2 && random() < 0.2))
-      await Promise.all([...stops, restartsNats && this.nats.restart(0)])
+      await Promise.all([...stops, restartsNats && this.nats.restart(0).then(repeatPurges)])
       await Promise.all(chosen.map((each) => this.start(each)))
     }
     await Promise.all(slots.map((slot) => this.stop(slot, false)))
@@ -170,6 +172,22 @@ test.skipIf(!hasNats).concurrent.for([false, true])(
     expect((await pod.call<string[][]>('read', [...churn.kept.keys()], true)).flat()).toEqual([])
   },
 )
+
+// When this test fails, NATS has fixed the defect. Remove `recordPurges`, and the limit in the guide.
+test.skipIf(!hasNats)('NATS restores the predecessor of a purged message after a crash', async () => {
+  const nats = await startNats()
+  const connect = async () => jetstreamManager(await nats.connect({ reconnect: false }))
+  const manager = await connect()
+  await manager.streams.add({ name: 's', subjects: ['first', 'key', 'last'], max_msgs_per_subject: 1 })
+  await manager.jetstream().publish('first')
+  for (const text of ['value', 'tombstone']) await manager.jetstream().publish('key', text)
+  await manager.streams.purge('s', { filter: 'key' })
+  await manager.jetstream().publish('last')
+  await nats.kill(0)
+  await nats.restart(0)
+  const { streams } = await connect()
+  expect((await streams.getMessage('s', { last_by_subj: 'key' }))?.string()).toBe('value')
+})
 
 if (otherBuild !== undefined)
   test('two releases share a home, and take over the directories of each other', {
