@@ -11,8 +11,8 @@ slices=(package platforms faults cores)
 in_every_slice='life-cycle rotating-tests planted all-scenario-seeds all-unit-seeds'
 declare -A only_in=(
   [package]='installs more-journeys redis-benchmark'
-  [platforms]='runtimes more-upgrades fuzz'
-  [faults]='more-chaos model-plants'
+  [platforms]='runtimes more-upgrades'
+  [faults]='more-chaos model-plants fuzz'
   [cores]='linearizable eight-cores'
 )
 
