@@ -40,7 +40,7 @@ export class Link {
    * been lost at each change.
    */
   changes = 0
-  /** The number of messages after the last one that a watch received. The next watch usually resumes there. */
+  /** How many messages follow the last one received. The next watch usually resumes there. */
   pending = 0
   private connecting: Promise<NatsConnection> | undefined
   private connection: NatsConnection | undefined
