@@ -1,17 +1,25 @@
 // The rows for caches.
 
 import { deepEqual, equal, ok } from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
 
 const store = ({ cache, key }) => cache().set(key, 'old', { tags: [key] })
 const stored = ({ cache, key }) => entryOf(cache(), key)
 const optionsOf = ({ waits: { signal } }) => ({ signal })
 const doubleOf = ({ cache, key }) => cache().cached((number) => 2 * number, { name: key })
 
-/** A cache reports a miss if its node does not respond within two seconds, so such a read is repeated. */
-async function entryOf(cache, key) {
-  const startedAt = performance.now()
+/**
+ * A cache reports a miss if its node does not respond within two seconds, and then skips that node until it
+ * responds again. Only such a read is repeated, for up to a minute.
+ */
+async function entryOf(cache, key, deadline = performance.now() + 60_000) {
+  const [startedAt, { skippedRequests }] = [performance.now(), cache.stats()]
   const value = await cache.get(key)
-  return value === undefined && performance.now() - startedAt >= 2_000 ? entryOf(cache, key) : value
+  if (value !== undefined || startedAt > deadline) return value
+  const wasSkipped = cache.stats().skippedRequests > skippedRequests
+  if (!wasSkipped && performance.now() - startedAt < 2_000) return undefined
+  await sleep(100)
+  return entryOf(cache, key, deadline)
 }
 
 async function checkHit(cell) {
