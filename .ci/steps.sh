@@ -8,7 +8,7 @@ common='workflow short journeys chaos upgrade model system long simulated seeds'
 # test/support/rotation.ts also knows the number of slices.
 slices=(package platforms faults cores)
 # Each of these steps runs a different quarter of its checks in each slice.
-in_every_slice='life-cycle rotating-tests planted all-scenario-seeds all-unit-seeds'
+in_every_slice='life-cycle rotating-tests planted all-scenario-seeds all-unit-seeds lessons'
 declare -A only_in=(
   [package]='installs more-journeys redis-benchmark'
   [platforms]='runtimes more-upgrades'
@@ -23,7 +23,8 @@ phase_of() {
     simulated | seeds | planted | all-scenario-seeds) echo background ;;
     # Eight nodes need both cores of a small machine.
     # A journey's commands have sessions of their own, so Linux would not give them priority over simulations.
-    eight-cores | journeys | more-journeys) echo alone ;;
+    # A lesson's rebuild yields to requests, so it may not finish on a busy machine.
+    eight-cores | journeys | more-journeys | lessons) echo alone ;;
     *) echo real-time ;;
   esac
 }
@@ -116,6 +117,13 @@ seeded_share() { echo --shard=$((RINGSPUN_SLICE_INDEX + 1))/${#slices[@]} && gre
 step_all_scenario_seeds() { RINGSPUN_RUNS=1 simulations simulated $(seeded_share test/scenarios); }
 
 step_all_unit_seeds() { RINGSPUN_RUNS=1 suite_on_node_24 short $(seeded_share test); }
+
+# Fails if an experiment cannot finish, which the command's exit code does not show. Verdicts are not judged.
+step_lessons() {
+  local shares=(quorums,fig-5 fig-4,table-2 fig-6,section-6.3 fig-8,section-6.5)
+  node dist/cli/main.js paper --quick --only "${shares[RINGSPUN_SLICE_INDEX]}" --out "$work/paper.html" &&
+    ! grep 'This experiment failed' "$work/paper.html"
+}
 
 ## The steps of one slice
 

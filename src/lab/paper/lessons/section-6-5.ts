@@ -102,7 +102,8 @@ async function rebuild(
   const running = runLoad({
     ...shared,
     seconds: rebuildSecondsMax,
-    // The node is wiped only after the warm-up, because preparing the run needs all nodes.
+    warmUpSeconds: 1,
+    // The first row ends the warm-up. The node is wiped only then, because preparing the run needs all nodes.
     onRow: ({ second }) => {
       secondsDone = second + 1
       begin()
