@@ -2,6 +2,7 @@
 //
 // Invariant: a string that Redis rejects as a number is rejected here too.
 
+import { patternBytesMax } from '../../base/glob.js'
 import type { Millis } from '../../base/units.js'
 import type { PutOptions, ReadOptions, WriteOptions } from '../../client/api/api.js'
 import { expiresMax, expiresMin } from '../../client/bucket/change.js'
@@ -137,4 +138,43 @@ export function keyRange({ keys, keyCountAt }: Command, args: Arguments): readon
   // The command has not validated its arguments yet.
   const count = Number.parseInt((args[keyCountAt] as Buffer).toString('latin1', 0, 20), 10) || 0
   return [keyCountAt + 1, Math.min(keyCountAt + count, args.length - 1), 1]
+}
+
+export function checkedPattern(pattern: Buffer): Buffer {
+  if (pattern.length > patternBytesMax) {
+    throw new CommandError(`ERR pattern is longer than ${patternBytesMax} bytes`)
+  }
+  return pattern
+}
+
+interface ScanRequest {
+  readonly number: number
+  readonly count: number
+  readonly pattern: Buffer | undefined
+  /** The TYPE filter, in lower case. */
+  readonly type: string | undefined
+}
+
+/**
+ * Parses the arguments of SCAN ('keys'), or of HSCAN or SSCAN ('parts'). The first page of those two contains
+ * everything, so their `COUNT` has no effect.
+ */
+export function scanRequest(args: Arguments, over: 'keys' | 'parts'): ScanRequest {
+  const cursorAt = over === 'keys' ? 1 : 2
+  const text = (args[cursorAt] as Buffer).toString('latin1', 0, 24)
+  if (!/^[0-9]{1,20}$/.test(text)) throw new CommandError('ERR invalid cursor')
+  let pattern: Buffer | undefined
+  let type: string | undefined
+  let count = 0
+  for (let i = cursorAt + 1; i < args.length; i += 2) {
+    const [option, value] = [word(args[i]), args[i + 1]]
+    if (value === undefined) throw new CommandError(syntaxError)
+    if (option === 'COUNT') {
+      count = integer(value)
+      if (count < 1) throw new CommandError(syntaxError)
+    } else if (option === 'MATCH') pattern = over === 'keys' ? checkedPattern(value) : value
+    else if (option === 'TYPE' && over === 'keys') type = word(value).toLowerCase()
+    else throw new CommandError(syntaxError)
+  }
+  return { number: Number(text), count, pattern, type }
 }

@@ -6,7 +6,7 @@ import { type Operation, operation, type Result } from '../../core/crdt/operatio
 import type { Reply } from '../resp/reply.js'
 import { integer, largeInteger, type Mutable, namedOptions } from './arguments.js'
 import { type Arguments, type Command, type Session, write } from './command.js'
-import { change, checkDecimal, countOf } from './data-types.js'
+import { change, checkDecimal, countCommand, countOf } from './data-types.js'
 import { CommandError, syntaxError } from './errors.js'
 import { unlessConditionFailed } from './strings.js'
 
@@ -38,10 +38,6 @@ function addDecimal({ bucket }: Session, args: Arguments): Promise<Reply> {
 }
 
 export const textOf = ({ parts }: Result): Reply => parts[0] as Uint8Array
-
-function append({ bucket }: Session, args: Arguments): Promise<Reply> {
-  return change(bucket, args[1] as Buffer, operation('append', [args[2] as Buffer])).then(countOf)
-}
 
 function setRange({ bucket }: Session, args: Arguments): Promise<Reply> {
   const offset = integer(args[2])
@@ -80,7 +76,7 @@ export const counterCommands: readonly Command[] = [
   },
   { name: 'decrby', arity: 3, ...write, run: subtract },
   { name: 'incrbyfloat', arity: 3, ...write, run: addDecimal },
-  { name: 'append', arity: 3, ...write, run: append },
+  { name: 'append', arity: 3, ...write, run: countCommand('append') },
   { name: 'setrange', arity: 4, ...write, run: setRange },
   { name: 'rs.incrby', arity: -4, ...write, keys: [2, 2, 1], bucketAt: 1, run: addWithin },
 ]

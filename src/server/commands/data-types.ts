@@ -7,13 +7,13 @@
 import { RingspunError } from '../../base/errors.js'
 import type { Held, TypedKeys } from '../../client/types/typed-keys.js'
 import { isDecimal } from '../../core/crdt/decimals.js'
-import type { Operation, Result } from '../../core/crdt/operation.js'
+import { type Operation, operation, type Result } from '../../core/crdt/operation.js'
 import { sampleMembers } from '../../core/crdt/set.js'
 import { type DataType, dataTypes } from '../../core/crdt/typed-value.js'
 import { error, type Reply } from '../resp/reply.js'
-import { integer, word } from './arguments.js'
-import type { Arguments, ByteBucket, Session } from './command.js'
-import { CommandError, notAnInteger, syntaxError } from './errors.js'
+import { integer } from './arguments.js'
+import type { ByteBucket, Command, Session } from './command.js'
+import { CommandError, notAnInteger } from './errors.js'
 
 export const wrongTypeText = 'WRONGTYPE Operation against a key holding the wrong kind of value'
 export const wrongType = error(wrongTypeText)
@@ -55,10 +55,10 @@ export type NumberText = 'value' | 'hash value'
 export function change(
   bucket: ByteBucket,
   key: Buffer,
-  operation: Operation,
+  wanted: Operation,
   what: NumberText = 'value',
 ): Promise<Result> {
-  return typesOf(bucket).operate(key, operation).catch(asRedisError(what))
+  return typesOf(bucket).operate(key, wanted).catch(asRedisError(what))
 }
 
 const asRedisError =
@@ -77,6 +77,12 @@ const asRedisError =
 /** Converts a result's count into an integer reply. */
 export const countOf = ({ count }: Result): Reply => Number(count)
 
+/** Builds a command that applies an operation to the arguments after the key, and replies with its count. */
+export function countCommand(action: Operation['action']): Command['run'] {
+  return ({ bucket }, args) =>
+    change(bucket, args[1] as Buffer, operation(action, args.slice(2))).then(countOf)
+}
+
 /** Returns the key's value and type. Concurrent values are always strings, so the first stands for all. */
 export async function heldAt(bucket: ByteBucket, key: Uint8Array): Promise<Held | undefined> {
   try {
@@ -93,25 +99,6 @@ export function typeName(held: Held | undefined): string {
   if (held === undefined) return 'none'
   if (held.type === dataTypes.map) return 'hash'
   return held.type === dataTypes.set ? 'set' : 'string'
-}
-
-/**
- * Parses the arguments of HSCAN or SSCAN, and returns the pattern. The first page contains everything, so
- * `COUNT` has no effect.
- */
-export function partScanPattern(args: Arguments): Buffer | undefined {
-  if (!/^[0-9]{1,20}$/.test((args[2] as Buffer).toString('latin1', 0, 24))) {
-    throw new CommandError('ERR invalid cursor')
-  }
-  let pattern: Buffer | undefined
-  for (let at = 3; at < args.length; at += 2) {
-    const value = args[at + 1]
-    const option = word(args[at])
-    if (value === undefined || (option !== 'MATCH' && option !== 'COUNT')) throw new CommandError(syntaxError)
-    if (option === 'MATCH') pattern = value
-    else if (integer(value) < 1) throw new CommandError(syntaxError)
-  }
-  return pattern
 }
 
 /** Validates the amount of INCRBYFLOAT or HINCRBYFLOAT. */

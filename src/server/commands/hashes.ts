@@ -9,14 +9,14 @@ import { operation } from '../../core/crdt/operation.js'
 import { fieldOf, fieldsOf, namesOf } from '../../core/crdt/read.js'
 import { dataTypes } from '../../core/crdt/typed-value.js'
 import { map, ok, type Reply } from '../resp/reply.js'
-import { bytesOf, largeInteger, word } from './arguments.js'
+import { bytesOf, largeInteger, scanRequest, word } from './arguments.js'
 import { type Arguments, type Command, read, type Session, write } from './command.js'
 import { numberReply, textOf } from './counters.js'
 import {
   change,
   checkDecimal,
+  countCommand,
   countOf,
-  partScanPattern,
   pickRandom,
   randomCount,
   readTyped,
@@ -44,10 +44,6 @@ function fieldParts(args: Arguments): Uint8Array[] {
 
 function setNewField({ bucket }: Session, args: Arguments): Promise<Reply> {
   return change(bucket, args[1] as Buffer, operation('put-new-field', fieldParts(args))).then(countOf)
-}
-
-function deleteFields({ bucket }: Session, args: Arguments): Promise<Reply> {
-  return change(bucket, args[1] as Buffer, operation('delete-fields', args.slice(2))).then(countOf)
 }
 
 /** Returns a field's value as bytes. A set, which only the library can write, is joined with commas. */
@@ -130,7 +126,7 @@ function randomFields(session: Session, args: Arguments): Reply | Promise<Reply>
 }
 
 const scanFields = entriesCommand((entries, args) => {
-  const pattern = partScanPattern(args)
+  const { pattern } = scanRequest(args, 'parts')
   return ['0', entries.filter(([name]) => pattern === undefined || globMatches(pattern, name)).flat()]
 })
 
@@ -138,7 +134,7 @@ export const hashCommands: readonly Command[] = [
   { name: 'hset', arity: -4, ...write, run: setFields('hset', (changed) => changed) },
   { name: 'hmset', arity: -4, ...write, run: setFields('hmset', () => ok) },
   { name: 'hsetnx', arity: 4, ...write, run: setNewField },
-  { name: 'hdel', arity: -3, ...write, run: deleteFields },
+  { name: 'hdel', arity: -3, ...write, run: countCommand('delete-fields') },
   { name: 'hincrby', arity: 4, ...write, run: add },
   { name: 'hincrbyfloat', arity: 4, ...write, run: addDecimal },
   { name: 'hget', arity: 3, ...read, run: fieldCommand((value) => value ?? null) },

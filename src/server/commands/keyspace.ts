@@ -4,7 +4,7 @@
 // FLUSHDB clears the selected database, and FLUSHALL clears all sixteen. Neither clears the application's
 // buckets.
 
-import { globMatches, literalPrefix, patternBytesMax } from '../../base/glob.js'
+import { globMatches, literalPrefix } from '../../base/glob.js'
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import { writeAll } from '../../client/bucket/batch.js'
@@ -15,7 +15,15 @@ import { fieldsOf, namesOf } from '../../core/crdt/read.js'
 import { dataTypes } from '../../core/crdt/typed-value.js'
 import { wall } from '../../runtime/threads/clock.js'
 import { error, ok, type Reply, simple } from '../resp/reply.js'
-import { type ExpiryUnit, instantOf, integer, isInteger, word } from './arguments.js'
+import {
+  checkedPattern,
+  type ExpiryUnit,
+  instantOf,
+  integer,
+  isInteger,
+  scanRequest,
+  word,
+} from './arguments.js'
 import { type Arguments, type ByteBucket, type Command, read, type Session, write } from './command.js'
 import { heldAt, typeName } from './data-types.js'
 import { CommandError, printable, syntaxError } from './errors.js'
@@ -57,50 +65,8 @@ async function type({ bucket }: Session, args: Arguments): Promise<Reply> {
   return simple(typeName(await heldAt(bucket, args[1] as Buffer)))
 }
 
-interface ScanRequest {
-  readonly number: number
-  readonly count: number
-  readonly pattern: Buffer | undefined
-  /** The TYPE filter, in lower case. */
-  readonly type: string | undefined
-}
-
-function checkedPattern(pattern: Buffer): Buffer {
-  if (pattern.length > patternBytesMax) {
-    throw new CommandError(`ERR pattern is longer than ${patternBytesMax} bytes`)
-  }
-  return pattern
-}
-
-function scanRequest(args: Arguments): ScanRequest {
-  const text = (args[1] as Buffer).toString('latin1', 0, 24)
-  if (!/^[0-9]{1,20}$/.test(text)) throw new CommandError('ERR invalid cursor')
-  let pattern: Buffer | undefined
-  let type: string | undefined
-  let count = 0
-  for (let i = 2; i < args.length; i += 2) {
-    const value = args[i + 1]
-    if (value === undefined) throw new CommandError(syntaxError)
-    switch (word(args[i])) {
-      case 'COUNT':
-        count = integer(value)
-        if (count < 1) throw new CommandError(syntaxError)
-        break
-      case 'MATCH':
-        pattern = checkedPattern(value)
-        break
-      case 'TYPE':
-        type = word(value).toLowerCase()
-        break
-      default:
-        throw new CommandError(syntaxError)
-    }
-  }
-  return { number: Number(text), count, pattern, type }
-}
-
 async function scan({ server, bucket }: Session, args: Arguments): Promise<Reply> {
-  const { number, count, pattern, type: wanted } = scanRequest(args)
+  const { number, count, pattern, type: wanted } = scanRequest(args, 'keys')
   const { cursors } = server
   const cursor = number === 0 ? undefined : cursors.find(number, bucket.name)
   if (number !== 0 && cursor === undefined) return error('ERR invalid cursor')

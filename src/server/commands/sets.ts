@@ -6,17 +6,12 @@ import { operation } from '../../core/crdt/operation.js'
 import { hasName, namesOf } from '../../core/crdt/read.js'
 import { dataTypes } from '../../core/crdt/typed-value.js'
 import { error, type Reply } from '../resp/reply.js'
-import { bytesOf, integer, word } from './arguments.js'
+import { bytesOf, integer, scanRequest, word } from './arguments.js'
 import { type Arguments, type Command, read, type Session, write } from './command.js'
-import { change, countOf, partScanPattern, pickRandom, randomCount, readTyped } from './data-types.js'
+import { change, countCommand, pickRandom, randomCount, readTyped } from './data-types.js'
 import { CommandError, syntaxError } from './errors.js'
 
 const outOfRange = 'ERR value is out of range, must be positive'
-
-function changeMembers(action: 'add-members' | 'delete-members'): Command['run'] {
-  return ({ bucket }, args) =>
-    change(bucket, args[1] as Buffer, operation(action, args.slice(2))).then(countOf)
-}
 
 /** SPOP key [count]. */
 function take({ bucket }: Session, args: Arguments): Reply | Promise<Reply> {
@@ -57,7 +52,7 @@ const randomMembers = membersCommand((members, args) => {
 })
 
 const scanMembers = membersCommand((members, args) => {
-  const pattern = partScanPattern(args)
+  const { pattern } = scanRequest(args, 'parts')
   return ['0', members.map(bytesOf).filter((member) => pattern === undefined || globMatches(pattern, member))]
 })
 
@@ -114,8 +109,8 @@ const difference: Combine = (first, others) =>
 const several = { order: 'read', keys: [1, -1, 1], flags: ['readonly'] } as const
 
 export const setCommands: readonly Command[] = [
-  { name: 'sadd', arity: -3, ...write, run: changeMembers('add-members') },
-  { name: 'srem', arity: -3, ...write, run: changeMembers('delete-members') },
+  { name: 'sadd', arity: -3, ...write, run: countCommand('add-members') },
+  { name: 'srem', arity: -3, ...write, run: countCommand('delete-members') },
   { name: 'spop', arity: -2, ...write, run: take },
   {
     name: 'smembers',
