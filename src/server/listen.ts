@@ -55,3 +55,14 @@ export async function listenOnSocket(path: string): Promise<Server> {
   await listening(() => server.listen(path), path, { socket: path })
   return server
 }
+
+/**
+ * Returns an error handler that closes the resources in order and then rethrows. An open resource would keep
+ * the process alive.
+ */
+export function failAfterClosing(...open: readonly { close(): Promise<void> }[]) {
+  return async (error: unknown): Promise<never> => {
+    for (const each of open) await each.close()
+    throw error
+  }
+}

@@ -19,7 +19,7 @@ import { commandTable } from './commands/table.js'
 import { Connection } from './connection.js'
 import { type ConnectionLimits, connectionLimits, SizeEstimate } from './connection-limits.js'
 import { CursorTable } from './cursors.js'
-import { listen, listenOnSocket } from './listen.js'
+import { failAfterClosing, listen, listenOnSocket } from './listen.js'
 import type { Passwords } from './passwords.js'
 import { ReplyBudget } from './reply-budget.js'
 import { RequestRoom } from './request-room.js'
@@ -39,11 +39,6 @@ export interface RedisServerOptions {
   readonly passwords?: Passwords | undefined
   /** The TLS identity. By default, connections are unencrypted. */
   readonly tls?: TlsIdentity | undefined
-  /**
-   * The maximum size of a request's argument. Defaults to the cluster's `valueBytesMax`, and is never below
-   * the maximum key size.
-   */
-  readonly valueBytesMax?: number
   /** Connections beyond this number get an error and are closed. Defaults to 1,024. */
   readonly connectionsMax?: number
   /** Allows RS.FAULT. Defaults to false. */
@@ -158,7 +153,8 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     closed ??= closeGracefully(servers, connections)
     return closed
   }
-  if (options.socket !== undefined) await listenOnSocket(options.socket).then(serve, refuseAfter(close))
+  if (options.socket !== undefined)
+    await listenOnSocket(options.socket).then(serve, failAfterClosing({ close }))
   return {
     ...{ host, port, socket: options.socket, statistics: state.statistics, close },
     get connections() {
@@ -188,13 +184,6 @@ function limitHandshakes(server: Server, { settings, warnings }: ServerState): v
 function handshakeFailure({ message, reason }: Error & { readonly reason?: string }): string {
   if (reason === 'wrong version number') return 'it does not speak TLS'
   return reason ?? message
-}
-
-function refuseAfter(close: () => Promise<void>): (error: unknown) => Promise<never> {
-  return async (error) => {
-    await close()
-    throw error
-  }
 }
 
 function newStatistics(): Statistics {
@@ -253,7 +242,7 @@ function makeState(
     statistics,
     settings: {
       ...bound,
-      valueBytesMax: Math.max(options.valueBytesMax ?? cluster.options.valueBytesMax, limits.keyBytesMax),
+      valueBytesMax: Math.max(cluster.options.valueBytesMax, limits.keyBytesMax),
       connectionsMax: options.connectionsMax ?? connectionsDefault,
       keepAliveMs,
       faults: options.faults ?? false,

@@ -12,7 +12,7 @@ import type { ServerCounts } from '../../monitor/reading.js'
 import { serveDirectory } from '../../processes/serve-directory.js'
 import { threadClock } from '../../runtime/threads/clock.js'
 import { declarePoolOwned } from '../../runtime/threads/libuv-pool.js'
-import { tryToListen } from '../../server/listen.js'
+import { failAfterClosing, tryToListen } from '../../server/listen.js'
 import { connectionsDefault, type RedisServer, startRedisServer } from '../../server/redis-server.js'
 import { storeKinds } from '../../storage/store.js'
 import {
@@ -240,7 +240,6 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
       const source = new ClusterSource(title, cluster, () => countsOf(server))
       return () => ({ title: source.title, ...source.sample() })
     },
-    valueBytesMax: cluster.options.valueBytesMax,
     log,
   }).catch(failAfterClosing(served))
   const title = `ringspun serve, ${server.host}:${server.port}`
@@ -260,17 +259,6 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
   // Output that is never read would keep this process alive.
   setTimeout(() => process.exit(), outputDrainMsMax).unref()
   return 0
-}
-
-/**
- * Returns an error handler that closes the resources in order and then rethrows. An open resource would keep
- * the process alive.
- */
-function failAfterClosing(...open: readonly { close(): Promise<void> }[]) {
-  return async (error: unknown): Promise<never> => {
-    for (const each of open) await each.close()
-    throw error
-  }
 }
 
 function countsOf({ connections, statistics }: RedisServer): ServerCounts {
