@@ -278,16 +278,12 @@ const names = {
 
 export class KeyspaceNotifications {
   private readonly watches: readonly BucketWatch[]
-  private flags_ = ''
+  /** The flags, formatted as Redis would. */
+  flags = ''
   private isWatching = false
 
   constructor(private readonly cluster: Cluster) {
     this.watches = databaseWatches((database, event) => this.onEvent(database, event))
-  }
-
-  /** The flags, formatted as Redis would. */
-  get flags(): string {
-    return this.flags_
   }
 
   /** Sets the flags, and resolves once event delivery starts. Returns false for a flag unknown to Redis. */
@@ -296,7 +292,7 @@ export class KeyspaceNotifications {
     if ([...wanted].some((flag) => !allKinds.includes(flag) && !otherFlags.includes(flag))) return false
     const kinds = [...allKinds].filter((flag) => wanted.has(flag)).join('')
     const others = [...otherFlags].filter((flag) => wanted.has(flag)).join('')
-    this.flags_ = `${kinds === allKinds ? 'A' : kinds}${others}`
+    this.flags = `${kinds === allKinds ? 'A' : kinds}${others}`
     const isWanted = /[KE]/.test(others) && kinds !== ''
     if (isWanted !== this.isWatching) {
       this.isWatching = isWanted
@@ -314,7 +310,7 @@ export class KeyspaceNotifications {
   private onEvent(database: number, event: KeyEvent): void {
     if (event.type === 'clear' || event.type === 'missed') return
     const { flag, name } = names[event.type]
-    const { flags_: flags } = this
+    const { flags } = this
     if (!flags.includes(flag) && !flags.includes('A')) return
     const events = eventsOf(this.cluster)
     const key = Buffer.from(event.key, 'latin1')

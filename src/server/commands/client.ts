@@ -85,13 +85,8 @@ function setInfo(session: Session, args: Arguments): Reply {
   return ok
 }
 
-/** The filters of CLIENT KILL. A connection is closed if it matches all of them. */
-interface KillFilter {
-  readonly matches: readonly ((session: Session) => boolean)[]
-  readonly skipsOwn: boolean
-}
-
-function parseKillFilter(args: Arguments): KillFilter {
+/** Parses the filters of CLIENT KILL. A connection is closed if it matches all of them. */
+function parseKillFilter(own: Session, args: Arguments): (session: Session) => boolean {
   const matches: ((session: Session) => boolean)[] = []
   let skipsOwn = true
   for (let i = 2; i < args.length; i += 2) {
@@ -112,19 +107,17 @@ function parseKillFilter(args: Arguments): KillFilter {
     } else if (option === 'SKIPME' && ['YES', 'NO'].includes(word(value))) skipsOwn = word(value) === 'YES'
     else throw new CommandError(syntaxError)
   }
-  return { matches, skipsOwn }
+  return (session) => !(skipsOwn && session === own) && matches.every((match) => match(session))
 }
 
 /** CLIENT KILL address:port, or CLIENT KILL with options. */
 function kill(own: Session, args: Arguments): Reply {
   const isOldSyntax = args.length === 3
   const address = args[2]?.toString('latin1')
-  const { matches, skipsOwn } = isOldSyntax
-    ? { matches: [(session: Session) => session.address === address], skipsOwn: false }
-    : parseKillFilter(args)
+  const matches = isOldSyntax ? (other: Session) => other.address === address : parseKillFilter(own, args)
   let closed = 0
   for (const session of own.server.sessions.values()) {
-    if ((session === own && skipsOwn) || !matches.every((match) => match(session))) continue
+    if (!matches(session)) continue
     closed++
     // The client's own connection closes after this reply.
     if (session === own) own.closing = true

@@ -32,7 +32,7 @@ function subscriptionsOf(session: Session): Subscriptions {
   return session.subscriptions
 }
 
-const sizeOf = ({ channel, pattern }: Subscriptions): number => channel.size + pattern.size
+const sizeOf = (all: Subscriptions | undefined): number => (all ? all.channel.size + all.pattern.size : 0)
 
 function subscribe(kind: Kind, name: string): Command['run'] {
   return async (session, args) => {
@@ -58,12 +58,9 @@ function unsubscribe(kind: Kind, name: string): Command['run'] {
     const replies = names.map((each): Reply => {
       if (subscriptions?.[kind].delete(each) === true)
         eventsOf(session.server.cluster).unsubscribe(kind, each, subscriptions.listener)
-      return {
-        type: 'push',
-        items: [name, bytesOf(each), subscriptions === undefined ? 0 : sizeOf(subscriptions)],
-      }
+      return { type: 'push', items: [name, bytesOf(each), sizeOf(subscriptions)] }
     })
-    const left = subscriptions === undefined ? 0 : sizeOf(subscriptions)
+    const left = sizeOf(subscriptions)
     if (left === 0) session.subscriptions = undefined
     if (replies.length === 0) replies.push({ type: 'push', items: [name, null, left] })
     return { type: 'series', replies }

@@ -140,12 +140,10 @@ export function operatorTable(): CommandTable {
 
 function tableOf(chosen: typeof families): CommandTable {
   const table = new Map<string, Command>()
-  for (const family of chosen) {
-    for (const command of family) {
-      if (table.has(command.name)) throw new Error(`two commands are named ${command.name}`)
-      table.set(command.name, command)
-      table.set(command.name.toUpperCase(), command)
-    }
+  for (const command of chosen.flat()) {
+    if (table.has(command.name)) throw new Error(`two commands are named ${command.name}`)
+    table.set(command.name, command)
+    table.set(command.name.toUpperCase(), command)
   }
   return table
 }
