@@ -1,5 +1,6 @@
 // `ringspun hints`: shows hints, and pauses, resumes or drops those for one node.
 
+import { limits } from '../../base/limits.js'
 import type { HintReport } from '../../client/api/reports.js'
 import { sendCommand, sendExpectingOk, serverOf, serverOptions } from '../connect/send-command.js'
 import { integerOption, type Option, optionLines, readArguments, UsageError } from '../terminal/arguments.js'
@@ -21,8 +22,6 @@ number and size of the hints, the age of the oldest one, and whether delivery is
 Options:
 ${optionLines(options)}`
 
-const nodesMax = 64
-
 async function showHints(args: readonly string[]): Promise<number> {
   const given = readArguments(args, options)
   const server = serverOf(given)
@@ -31,7 +30,7 @@ async function showHints(args: readonly string[]): Promise<number> {
     throw new UsageError(`--${wanted.join(' and --')} cannot be combined: use one of them`)
   const [what] = wanted
   if (what !== undefined) {
-    const node = integerOption(given, what, 1, nodesMax) as number
+    const node = integerOption(given, what, 1, limits.nodesMax) as number
     await sendExpectingOk(server, ['RS.HINTS', what.toUpperCase(), String(node)])
   }
   const reports = (await sendCommand(server, ['RS.HINTS'])) as readonly HintReport[]

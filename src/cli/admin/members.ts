@@ -1,5 +1,6 @@
 // `ringspun plan`, `commit` and `transfers`: add, remove and replace nodes, and change their weights.
 
+import { limits } from '../../base/limits.js'
 import type { ChangeReport, Plan } from '../../client/api/reports.js'
 import { serverOptions, showReport } from '../connect/send-command.js'
 import { integerOption, type Option, optionLines, readArguments, UsageError } from '../terminal/arguments.js'
@@ -43,8 +44,6 @@ Shows the replicas that are moving between nodes: bytes copied, transfer rate, a
 Options:
 ${optionLines(serverOptions)}`
 
-const nodesMax = 64
-
 async function showPlan(args: readonly string[]): Promise<number> {
   const [what, second, ...rest] = args
   const wantsNode = what === 'leave' || what === 'replace' || what === 'weight'
@@ -54,7 +53,7 @@ async function showPlan(args: readonly string[]): Promise<number> {
     throw new UsageError(`plan ${what} needs the number of a node, such as: plan ${what} 2`)
   const given = readArguments(wantsNode ? rest : args.slice(1), planOptions)
   const words = ['RS.PLAN', what.toUpperCase()]
-  if (wantsNode) words.push(String(integerOption({ node: second }, 'node', 1, nodesMax)))
+  if (wantsNode) words.push(String(integerOption({ node: second }, 'node', 1, limits.nodesMax)))
   if (what === 'weight' && given['weight'] === undefined)
     throw new UsageError('plan weight NODE needs --weight W')
   for (const [name, word] of [

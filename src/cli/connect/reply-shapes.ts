@@ -1,6 +1,8 @@
 // The shapes of the JSON reports that commands request from a server. The server may be another program or
 // another version, so a report is checked before it is used. A shape names only the fields that are printed.
 
+import { attempt } from '../../base/system/attempt.js'
+
 export const unexpectedReply = 'the server is not ringspun, or it is an incompatible version'
 
 type Check = (value: unknown) => boolean
@@ -118,11 +120,6 @@ const shapes: Readonly<Record<string, Check>> = {
 /** Parses the reply to a command. Returns undefined unless it is the report that ringspun sends for it. */
 export function parseReport(command: string, reply: unknown): unknown {
   if (!Buffer.isBuffer(reply)) return undefined
-  let report: unknown
-  try {
-    report = JSON.parse(reply.toString())
-  } catch {
-    return undefined
-  }
+  const report: unknown = attempt(() => JSON.parse(reply.toString()))
   return (shapes[command] ?? record(''))(report) ? report : undefined
 }

@@ -5,6 +5,7 @@
 // logged and the previous settings stay in effect.
 
 import { statSync } from 'node:fs'
+import { attempt } from '../../base/system/attempt.js'
 import type { Millis } from '../../base/units.js'
 import { Passwords } from '../../server/passwords.js'
 import { type Pem, type TlsFiles, TlsIdentity } from '../../server/tls-identity.js'
@@ -105,10 +106,6 @@ function watchFiles(paths: readonly string[], log: Log, reload: () => void): voi
 
 /** Returns a string that changes with the file. It is constant for a pipe, which can be read only once. */
 function fingerprintOf(path: string): string {
-  try {
-    const found = statSync(path)
-    return found.isFile() ? `${found.ino} ${found.mtimeMs} ${found.size}` : ''
-  } catch {
-    return ''
-  }
+  const found = attempt(() => statSync(path))
+  return found?.isFile() ? `${found.ino} ${found.mtimeMs} ${found.size}` : ''
 }

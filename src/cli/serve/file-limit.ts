@@ -2,15 +2,12 @@
 // in this process crash if no descriptors are left for them.
 
 import { readFileSync } from 'node:fs'
+import { attempt } from '../../base/system/attempt.js'
 
 /** Returns the open file limit, or undefined if it is unknown. */
 function openFilesMax(): number | undefined {
-  try {
-    const line = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))
-    return line === null ? undefined : Number(line[1])
-  } catch {
-    return undefined
-  }
+  const line = attempt(() => /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1')))
+  return line ? Number(line[1]) : undefined
 }
 
 /** Returns half of the open file limit, or undefined if that allows at least `usual` connections. */

@@ -2,16 +2,13 @@
 
 import { readFileSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
+import { attempt } from '../../base/system/attempt.js'
 import type { Millis } from '../../base/units.js'
 import { now } from '../../runtime/threads/clock.js'
 
 /** Returns the CPU time of the calling thread in microseconds, or NaN if the system does not report it. */
 export function threadMicros(): number {
-  try {
-    return Number(readFileSync('/proc/thread-self/schedstat', 'latin1').split(' ')[0]) / 1000
-  } catch {
-    return Number.NaN
-  }
+  return Number(attempt(() => readFileSync('/proc/thread-self/schedstat', 'latin1').split(' ')[0])) / 1000
 }
 
 /**

@@ -6,6 +6,7 @@
 import { readFileSync, statSync } from 'node:fs'
 import { limits } from '../../../base/limits.js'
 import type { Random } from '../../../base/random.js'
+import { attempt } from '../../../base/system/attempt.js'
 import { perSecondMax } from '../arrivals.js'
 import { type Draw, uniform, zipf } from '../draws.js'
 import { optionError } from '../option-error.js'
@@ -101,12 +102,9 @@ export function readYcsbFile(path: string, parameters: WorkloadSettings['paramet
 /** Returns '' for a module or an unreadable file. Loading the path as a module then reports any error. */
 function textOf(path: string): string {
   if (/\.[cm]?[jt]s$/.test(path)) return ''
-  try {
-    const stats = statSync(path)
-    return stats.isFile() && stats.size <= fileBytesMax ? readFileSync(path, 'utf8') : ''
-  } catch {
-    return ''
-  }
+  const stats = attempt(() => statSync(path))
+  if (!stats?.isFile() || stats.size > fileBytesMax) return ''
+  return attempt(() => readFileSync(path, 'utf8')) ?? ''
 }
 
 /** A name is followed by `=`, `:` or a space. A backslash at the end of a line continues that line. */
