@@ -66,46 +66,36 @@ export interface QuorumMatrix {
 export interface MatrixOptions {
   /** A directory on the disk to measure. It must be empty or not exist. The caller deletes it afterwards. */
   readonly dir: string
-  /** The number of nodes. The default is the same as for `Cluster.open`. */
-  readonly nodes?: number | undefined
+  readonly nodes: number
   /** The conflict mode. The default is 'last-write-wins'. */
   readonly conflicts?: Conflicts | undefined
-  /** The total measuring time in milliseconds. The default is 12,000. */
-  readonly durationMs?: Millis | undefined
-  /** When to predict staleness after an acknowledgement. The default is 0, 0.1, 0.5, 1, 5 and 10 ms. */
-  readonly staleAfterMs?: readonly Millis[] | undefined
+  /** The total measuring time in milliseconds. */
+  readonly durationMs: Millis
   /** Called with the completed fraction, from 0 to 1. */
   readonly progress?: ((done: number) => void) | undefined
 }
 
-export const staleAfterMsDefault: readonly Millis[] = readAfterMs
-const durationMsDefault: Millis = 12_000
 /** Measurements per setting. The settings alternate, because other programs may load the machine. */
 export const rounds = 3
 
-/**
- * Opens a cluster, measures it and closes it.
- * @example const { rows } = await quorumMatrix({ dir, nodes: 5 })
- */
+/** Opens a cluster, measures it and closes it. */
 export async function quorumMatrix(options: MatrixOptions): Promise<QuorumMatrix> {
-  const warnings: string[] = []
   const { dir, nodes, conflicts = 'last-write-wins' } = options
-  const log = (text: string) => warnings.push(text)
-  const cluster = await MeasuredCluster.open(dir, nodes, conflicts, log)
+  const cluster = await MeasuredCluster.open(dir, nodes, conflicts)
   try {
-    return await measureMatrix(cluster, options, warnings)
+    return await measureMatrix(cluster, options, readAfterMs)
   } finally {
     await cluster.close()
   }
 }
 
+/** `staleAfterMs` has the times after an acknowledgement for which staleness is predicted. */
 export async function measureMatrix(
   cluster: MeasuredCluster,
-  options: Pick<MatrixOptions, 'durationMs' | 'staleAfterMs' | 'progress'>,
-  warnings: readonly string[],
+  { durationMs, progress }: Pick<MatrixOptions, 'durationMs' | 'progress'>,
+  staleAfterMs: readonly Millis[],
 ): Promise<QuorumMatrix> {
-  const { durationMs = durationMsDefault, staleAfterMs = staleAfterMsDefault, progress } = options
-  const { nodes, conflicts } = cluster
+  const { nodes, conflicts, warnings } = cluster
   const copies = copiesOf(nodes)
   for (const n of copies) await cluster.prepare(n)
   const chosen = settingsToMeasure(copies, conflicts)

@@ -49,6 +49,7 @@ export class MeasuredCluster {
   private constructor(
     readonly cluster: LocalCluster,
     readonly conflicts: Conflicts,
+    readonly warnings: readonly string[],
   ) {
     this.readers = startThreads(new URL('./stale-reads.js', import.meta.url), 'countStaleReads', 1)
     this.ring = cluster.dispatcher.gateway.ring as Ring
@@ -56,20 +57,17 @@ export class MeasuredCluster {
   }
 
   /** `dir` must be an empty directory, or one that does not exist. */
-  static async open(
-    dir: string,
-    nodes: number | undefined,
-    conflicts: Conflicts,
-    log: (text: string) => void,
-  ): Promise<MeasuredCluster> {
-    const options = { dir, memory: memoryBytes, ...(nodes !== undefined && { nodes }) }
+  static async open(dir: string, nodes: number, conflicts: Conflicts): Promise<MeasuredCluster> {
+    const warnings: string[] = []
     const cluster = (await Cluster.open({
-      ...options,
+      dir,
+      nodes,
+      memory: memoryBytes,
       log: (level, text) => {
-        if (level !== 'info') log(text)
+        if (level !== 'info') warnings.push(text)
       },
     })) as LocalCluster
-    const measured = new MeasuredCluster(cluster, conflicts)
+    const measured = new MeasuredCluster(cluster, conflicts, warnings)
     for (const node of measured.ring.nodes) {
       const times = createPutTimes(keys)
       measured.times.set(node, times)

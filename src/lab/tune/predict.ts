@@ -12,12 +12,9 @@
 import { firstWhere } from '../../base/binary-search.js'
 import type { Millis } from '../../base/units.js'
 import type { Conflicts } from '../../core/versions/object.js'
+import type { Setting } from './settings.js'
 
-interface WriteSetting {
-  readonly n: number
-  readonly w: number
-  readonly dw: number
-}
+type WriteSetting = Omit<Setting, 'r'>
 
 /** The timing of one put, in milliseconds since its start. */
 export interface PutTiming {

@@ -4,17 +4,11 @@
 import type { Millis } from '../../base/units.js'
 import { type Choice, checkOf, choose, type StalenessCheck, type Targets } from './check.js'
 import { type ForecastCheck, withForecast } from './forecast.js'
-import {
-  type MatrixOptions,
-  measureMatrix,
-  type QuorumMatrix,
-  rounds,
-  staleAfterMsDefault,
-} from './matrix.js'
-import { type Measured, MeasuredCluster } from './measured-cluster.js'
+import { type MatrixOptions, measureMatrix, type QuorumMatrix, rounds } from './matrix.js'
+import { type Measured, MeasuredCluster, readAfterMs } from './measured-cluster.js'
 import { isSameSetting, isStrict, type Setting } from './settings.js'
 
-interface TuneOptions extends Omit<MatrixOptions, 'staleAfterMs'> {
+interface TuneOptions extends MatrixOptions {
   /** The targets. `ringspun tune --json` prints them under the same name. */
   readonly wishes: Targets
 }
@@ -28,7 +22,6 @@ export interface TuneReport {
 
 /** The fraction of the time that is spent on the matrix. The checks get the rest. */
 const matrixShare = 0.6
-const durationMsDefault: Millis = 20_000
 
 const partialQuorums: readonly Setting[] = [
   { n: 3, r: 1, w: 1, dw: 0 },
@@ -37,21 +30,14 @@ const partialQuorums: readonly Setting[] = [
 ]
 
 export async function tune(options: TuneOptions): Promise<TuneReport> {
-  const { dir, nodes, conflicts = 'last-write-wins', wishes: targets, progress } = options
-  const { durationMs = durationMsDefault } = options
-  const staleAfterMs = withTime(staleAfterMsDefault, targets.stale?.afterMs)
-  const warnings: string[] = []
-  const log = (text: string) => warnings.push(text)
-  const cluster = await MeasuredCluster.open(dir, nodes, conflicts, log)
+  const { dir, nodes, conflicts = 'last-write-wins', wishes: targets, durationMs, progress } = options
+  const staleAfterMs = withTime(readAfterMs, targets.stale?.afterMs)
+  const cluster = await MeasuredCluster.open(dir, nodes, conflicts)
   try {
     const matrix = await measureMatrix(
       cluster,
-      {
-        durationMs: durationMs * matrixShare,
-        staleAfterMs,
-        progress: (done) => progress?.(done * matrixShare),
-      },
-      warnings,
+      { durationMs: durationMs * matrixShare, progress: (done) => progress?.(done * matrixShare) },
+      staleAfterMs,
     )
     const choice = choose(matrix, targets)
     const settings = settingsToCheck(matrix.nodes, choice)

@@ -10,6 +10,7 @@ import { measureMatrix } from '../../../dist/lab/tune/matrix.js'
 const cluster = {
   nodes: 3,
   conflicts: 'last-write-wins',
+  warnings: [],
   prepare: async () => {},
   async measure({ n, w }) {
     const puts = [3, 9, 1, 1, 1, 1, 1, 1, 1, 1].map((first) => {
@@ -20,7 +21,7 @@ const cluster = {
   },
 }
 const disk = { dir: '/data', isInMemory: false }
-const matrix = await measureMatrix(cluster, { staleAfterMs: [0, 5, 10] }, [])
+const matrix = await measureMatrix(cluster, { durationMs: 1_000 }, [0, 5, 10])
 
 it.each([
   [1, 2, [0.2, 0.1, 0]],

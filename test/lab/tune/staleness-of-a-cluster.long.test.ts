@@ -24,7 +24,7 @@ function staleIn(runs: readonly Runs[]): number {
 }
 
 test('the predicted share of stale reads is within 5 percentage points of the observed share', async () => {
-  const cluster = await MeasuredCluster.open(temporary(), 5, 'last-write-wins', () => {})
+  const cluster = await MeasuredCluster.open(temporary(), 5, 'last-write-wins')
   for (const n of [3, 5]) await cluster.prepare(n)
   const runs = settings.map((): Runs => [])
   // The number of stale reads depends on the machine, so run more rounds if there are few.
