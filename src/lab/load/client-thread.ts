@@ -4,19 +4,14 @@ import type { MessagePort } from 'node:worker_threads'
 import { type Endpoint, expose } from 'comlink'
 import '../../runtime/threads/control.js'
 import type { Millis } from '../../base/units.js'
-import { Client, type ClientControl } from './client.js'
-import type { LedgerMemory } from './ledger/key-table.js'
-import type { ClientSettings } from './options.js'
+import { Client, type ClientControl, type ClientParts } from './client.js'
 import type { Address } from './targets/connection.js'
 import { connectTo } from './targets/open.js'
 import { makeWorkload } from './workload-source.js'
 
-export interface ClientTask {
-  readonly client: number
-  readonly settings: ClientSettings
+export interface ClientTask extends Omit<ClientParts, 'makeWorkload' | 'connect'> {
   readonly workload: string
   readonly address: Address
-  readonly memory: LedgerMemory | undefined
   /** The port on which the calling thread controls this client. */
   readonly port: MessagePort
   /** The port on which the metronome wakes the client of an open loop. */
@@ -24,20 +19,10 @@ export interface ClientTask {
 }
 
 /** Runs a client, and resolves when it is closed. */
-export function runClient({
-  client,
-  settings,
-  workload,
-  address,
-  memory,
-  port,
-  metronome,
-}: ClientTask): Promise<void> {
+export function runClient({ workload, address, port, metronome, ...parts }: ClientTask): Promise<void> {
   const own = new Client({
-    client,
-    settings,
-    memory,
-    makeWorkload: (made) => makeWorkload(workload, settings.templates, made),
+    ...parts,
+    makeWorkload: (made) => makeWorkload(workload, parts.settings.templates, made),
     connect: (bucket) => connectTo(address, bucket),
   })
   metronome?.on('message', (sentAt: Millis) => own.tick(sentAt))

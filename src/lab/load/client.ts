@@ -29,13 +29,11 @@ import {
 import { OutageMeter } from './outages.js'
 import type { Session } from './perform.js'
 import { Steps } from './steps.js'
-import type { Connection, Guarantees } from './targets/connection.js'
+import type { Connection } from './targets/connection.js'
 import { type AnyWorkload, asWorkloadError, type WorkloadSettings, workloadError } from './workload.js'
 
 /** The properties of the target that the client found during preparation. */
-export interface Prepared {
-  readonly stores: boolean
-  readonly guarantees: Guarantees
+export interface Prepared extends Pick<Connection, 'stores' | 'guarantees'> {
   readonly isCache: boolean
   /** The actual properties of the bucket, if the target reports them. */
   readonly properties: BucketProperties | undefined
@@ -68,7 +66,7 @@ export interface ClientControl {
   close(cleaning: CleanupScope): Promise<void>
 }
 
-interface ClientParts {
+export interface ClientParts {
   readonly client: number
   readonly settings: ClientSettings
   readonly makeWorkload: (settings: WorkloadSettings) => AnyWorkload | Promise<AnyWorkload>

@@ -219,7 +219,7 @@ function checkWorkload(
   )
 }
 
-export interface RunSettings {
+export interface RunSettings extends Required<Pick<LoadOptions, 'onPhase' | 'onRow' | 'onWarning'>> {
   readonly client: ClientSettings
   readonly target: TargetSettings
   readonly workload: string | Workload | WorkloadKind
@@ -227,9 +227,6 @@ export interface RunSettings {
   readonly awaitsSteadyRate: boolean
   readonly events: readonly LoadEvent[]
   readonly sla: readonly ServiceLevel[]
-  readonly onPhase: (phase: Phase) => void
-  readonly onRow: OnRow
-  readonly onWarning: (warning: string) => unknown
 }
 
 /** Fills in the options that a YCSB workload file sets and the caller does not. */

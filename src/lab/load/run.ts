@@ -38,7 +38,7 @@ import { openTarget } from './targets/open.js'
 import { Totals } from './totals.js'
 import { judgeRun } from './verdict.js'
 import { needsMoreWarmUp, warmUpWarnings } from './warm-up.js'
-import { findWorkload, makeWorkload, workloadNameOf } from './workload-source.js'
+import { findWorkload, makeWorkload } from './workload-source.js'
 
 /** A part starts after this delay, so that all clients can start at the same moment. */
 const leadMs: Millis = 20
@@ -222,7 +222,7 @@ export class LoadRun {
       targetDescription: this.target.description,
       warmUpSeconds: client.warmUpMs / 1000 + this.extraWarmUpSeconds,
       servers: observed.servers ?? [],
-      workload: workloadNameOf(workload),
+      workload: typeof workload === 'string' ? workload : 'an object',
       parameters: client.parameters,
       note: prepared.note,
       seed,

@@ -56,11 +56,6 @@ export async function findWorkload(source: string, parameters: Parameters): Prom
   return kind
 }
 
-/** Returns the workload's name for reports. */
-export function workloadNameOf(workload: string | object): string {
-  return typeof workload === 'string' ? workload : 'an object'
-}
-
 async function load(source: string): Promise<WorkloadKind> {
   const found = await import(pathToFileURL(source).href).catch((cause: unknown) => {
     throw optionError('workload', `cannot load the workload ${source}: ${(cause as Error).message}`, cause)

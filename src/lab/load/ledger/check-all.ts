@@ -7,7 +7,7 @@ import type { Check } from '../report.js'
 import type { Guarantees, Observations } from '../targets/connection.js'
 import type { Fault, Findings } from './check.js'
 import { matchEvictions } from './evictions.js'
-import { describeAnomaly, type LedgerCounts } from './ledger.js'
+import { anomalyReasons, type LedgerCounts } from './ledger.js'
 
 interface Circumstances extends Observations {
   /** How far the wall clock was adjusted during the run. */
@@ -102,5 +102,5 @@ function judgeMissing(
 }
 
 function describeFault(fault: Fault): string {
-  return 'reason' in fault ? `${fault.key} ${fault.reason}` : describeAnomaly(fault.key, fault.kind)
+  return `${fault.key} ${'reason' in fault ? fault.reason : anomalyReasons[fault.kind]}`
 }

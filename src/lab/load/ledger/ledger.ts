@@ -20,7 +20,7 @@ import { Disappearances } from './evictions.js'
 import { type KeyTable, keyTime, keyWord, none, writeTime, writeWord } from './key-table.js'
 import type { Marker } from './marks.js'
 
-const reasons = {
+export const anomalyReasons = {
   corrupt: 'has a value that was never written to it: truncated, torn, altered or from another key',
   older: 'has a value older than the last acknowledged write, or from a refused write',
   unexpected: 'has a value that is older than the last acknowledged write, or corrupt',
@@ -30,11 +30,7 @@ const reasons = {
 } as const
 
 /** What is wrong with a read. Without a mark, an old value and a corrupt one are both 'unexpected'. */
-export type Anomaly = keyof typeof reasons
-
-export function describeAnomaly(key: string, anomaly: Anomaly): string {
-  return `${key} ${reasons[anomaly]}`
-}
+export type Anomaly = keyof typeof anomalyReasons
 
 /** `crowded` means that a write to the key could not be recorded, so that any value may be correct. */
 const flag = {
@@ -49,7 +45,7 @@ const flag = {
   inherited: 256,
 } as const
 /** The anomalies, most serious first. */
-const anomalies = Object.keys(reasons) as Anomaly[]
+const anomalies = Object.keys(anomalyReasons) as Anomaly[]
 
 const never = Number.POSITIVE_INFINITY
 /** The `goneFrom` of a delete. For a put, `goneFrom` is the earliest time at which its value may expire. */

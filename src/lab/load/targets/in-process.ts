@@ -90,7 +90,7 @@ class ClusterConnection implements Connection {
   constructor(
     private readonly bucket: Bucket<Uint8Array>,
     private readonly prefix: string,
-    private readonly end: () => Promise<void>,
+    readonly close: () => Promise<void>,
   ) {
     this.properties = bucket.properties
     this.guarantees = guaranteesOf(bucket.properties)
@@ -142,10 +142,6 @@ class ClusterConnection implements Connection {
 
   async cleanUp(scans: boolean): Promise<number> {
     return scans ? this.bucket.clear({ prefix: this.prefix }) : 0
-  }
-
-  close(): Promise<void> {
-    return this.end()
   }
 }
 
