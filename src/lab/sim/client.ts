@@ -11,9 +11,10 @@ import type { Key, Millis, NodeId, RequestId } from '../../base/units.js'
 import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
 import type { ClientMessage, Envelope, GatewayMessage } from '../../core/protocol/envelope.js'
 import type { Scan } from '../../core/protocol/pages.js'
+import type { Get } from '../../core/protocol/read.js'
 import { isDecided, outcomeWaitMs, type Put } from '../../core/protocol/write.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
-import type { Conflicts, Context, StoredObject } from '../../core/versions/object.js'
+import type { StoredObject } from '../../core/versions/object.js'
 import type { ClientDispatcher } from '../../runtime/client-dispatcher.js'
 
 export interface SimRequest {
@@ -30,39 +31,21 @@ export interface SimRequest {
   onResponse: ((response: ClientMessage) => void) | undefined
 }
 
-export interface SimWrite {
-  readonly conflicts?: Conflicts
-  readonly context?: Context
-  readonly n?: number
-  readonly w?: number
-  readonly dw?: number
-  readonly pw?: number
-  readonly clockEntries?: number
-  readonly level?: Put['level']
-  readonly change?: Put['change']
-  readonly condition?: Put['condition']
-  readonly expires?: Millis
-  readonly keepExpiry?: boolean
-  readonly returnPrevious?: boolean
-  readonly exact?: boolean
-  readonly coordinator?: NodeId
-  /** The value's encoding (client/values/codec.ts). The default is a string. */
-  readonly encoding?: number
+interface Sending {
   readonly timeoutMs?: Millis
   /** The gateway's thread, or 'turn' to rotate through the nodes. The default is the client's own thread. */
   readonly via?: NodeId | 'turn'
 }
 
-export interface SimRead {
-  readonly conflicts?: Conflicts
-  readonly n?: number
-  readonly r?: number
-  readonly pr?: number
-  /** The write quorum. It is set only for an exact bucket. */
-  readonly w?: number
-  readonly timeoutMs?: Millis
-  readonly via?: NodeId | 'turn'
+/** The fields of a put that its caller does not choose. */
+type Derived = 'type' | 'key' | 'hash' | 'value' | 'checksum' | 'fallbackFor' | 'attempt' | 'priorRead' | 'r'
+
+/** By default, the value is encoded as a string (client/values/codec.ts). */
+export interface SimWrite extends Sending, Partial<Omit<Put, Derived | 'clockEntriesMax'>> {
+  readonly clockEntries?: number
 }
+
+export type SimRead = Sending & Partial<Omit<Get, 'type' | 'key' | 'hash'>>
 
 const hurryEveryMs: Millis = 100
 

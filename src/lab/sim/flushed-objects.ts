@@ -3,17 +3,13 @@
 //
 // Invariant: a flushed object equals its row.
 
-import type { Key } from '../../base/units.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import { entryState } from '../../storage/buffer/layout.js'
 import { objectRow } from '../../storage/row-keys.js'
 import type { SimNode } from './node.js'
+import type { Held } from './recount.js'
 
-interface FlushedObject {
-  readonly key: Key
-  readonly hash: number
-  readonly object: Uint8Array
-}
+type FlushedObject = Omit<Held, 'ends'>
 
 function flushedObjectsOf({ dispatcher, storage }: SimNode): FlushedObject[] {
   if (dispatcher === undefined || storage === undefined) return []

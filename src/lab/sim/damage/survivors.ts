@@ -8,24 +8,21 @@ import { hashOf, partitionOf } from '../../../core/ring/ring.js'
 import { decodeObject } from '../../../core/versions/object-codec.js'
 import { LostKeys } from '../../../runtime/repair/lost-keys.js'
 import { objectKeyOf } from '../../../runtime/repair/survey.js'
+import type { Violation } from '../checks.js'
 import { internalKey, keyOf, textsOf } from '../client.js'
 import type { World } from '../world.js'
 import type { AgedData } from './aged-data.js'
 import { readableRows } from './repairs.js'
 
-export interface DamageViolation {
-  readonly check:
-    | 'a loss is silent'
-    | 'an intact copy was not recovered'
-    | 'a deleted key is back'
-    | 'a loss is stated although a replica is intact'
-    | 'the repair does not finish'
-  readonly at: number
-  readonly text: string
-}
+type DamageCheck =
+  | 'a loss is silent'
+  | 'an intact copy was not recovered'
+  | 'a deleted key is back'
+  | 'a loss is stated although a replica is intact'
+  | 'the repair does not finish'
 
 export class Survivors {
-  readonly violations: DamageViolation[] = []
+  readonly violations: Violation<DamageCheck>[] = []
   readonly damagedNodes = new Set<NodeId>()
   /** The values that have an intact copy. Every value is written only once. */
   private values = new Set<string>()
@@ -47,7 +44,7 @@ export class Survivors {
     )
   }
 
-  report(check: DamageViolation['check'], text: string): void {
+  report(check: DamageCheck, text: string): void {
     this.violations.push({ check, at: this.world.now(), text })
   }
 

@@ -5,17 +5,11 @@ import { type Random, randomBelow, seededRandom } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
 import { contextOf } from '../../../core/versions/read.js'
 import { conflictsOf, fateOf, foundOf, type Oracle, type SimWritten } from '../oracle.js'
-import { type KeyKnowledge, nothingSeen } from '../sessions.js'
+import { type KeyKnowledge, nothingSeen, type Writing } from '../sessions.js'
 import { clockEntries, type SimHost } from './host.js'
 import type { HostFaults } from './host-faults.js'
 import type { HostJudge } from './host-judge.js'
 import type { HostOperation } from './plan.js'
-
-interface Writing {
-  readonly isDelete?: boolean
-  readonly expires?: Millis
-  readonly seen: KeyKnowledge
-}
 
 const timeoutMs: Millis = 5_000
 const lifetimeMsMax = 6_000
@@ -66,7 +60,7 @@ export class HostClients {
   private write(
     host: SimHost,
     operation: HostOperation,
-    { seen, isDelete = false, expires = 0 }: Writing,
+    { seen, isDelete = false, expires = 0 }: Pick<Writing, 'seen' | 'isDelete' | 'expires'>,
   ): void {
     const { oracle, outcomes, open } = this
     const { key, client, dw, level, isHomed } = operation

@@ -4,9 +4,9 @@
 
 import { type Random, randomBelow, seededRandom } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
-import type { Level } from '../../../core/protocol/write.js'
+import type { SimFault } from '../faults.js'
 import { drawHomeFaults, type HomeFaults, noHomeFaults } from '../home/simulated-home.js'
-import type { PlanOptions } from '../plan.js'
+import type { PlanOptions, SimOperation, SimPlan } from '../plan.js'
 
 export const hostFaultKinds = [
   'node-dies',
@@ -24,15 +24,10 @@ export const hostFaultKinds = [
 
 export type HostFaultKind = (typeof hostFaultKinds)[number]
 
-export interface HostFault {
-  readonly index: number
-  readonly at: Millis
+export interface HostFault extends Pick<SimFault, 'index' | 'at' | 'ms' | 'amount'> {
   readonly kind: HostFaultKind
   /** The index of the host, from 0. */
   readonly host: number
-  readonly ms: Millis
-  /** Severity, in [0, 1). */
-  readonly amount: number
 }
 
 /**
@@ -41,30 +36,19 @@ export interface HostFault {
  */
 export type HostStyle = 'register' | 'cart' | 'latest' | 'expiry'
 
-export interface HostOperation {
-  readonly index: number
-  readonly at: Millis
+export interface HostOperation extends Pick<SimOperation, 'index' | 'at' | 'key' | 'dw' | 'level'> {
   readonly host: number
   /** The client. Clients move between hosts and keep their contexts. */
   readonly client: number
   readonly style: HostStyle
-  readonly key: string
-  readonly dw: number
-  readonly level: Level
   /** Whether a write waits until the home has it, and a read checks the home first. */
   readonly isHomed: boolean
 }
 
-export interface HostsPlan {
-  readonly seed: number
+export interface HostsPlan extends Pick<SimPlan, 'seed' | 'nodes' | 'reapAfterMs' | 'seconds' | 'rare'> {
   readonly hosts: number
-  readonly nodes: number
-  readonly reapAfterMs: Millis
   readonly forgetAfterMs: Millis
   readonly hostAwayMs: Millis
-  readonly seconds: number
-  /** The probability of taking a rare branch (`Turn.rarely`). */
-  readonly rare: number
   readonly homeFaults: HomeFaults
   readonly faults: readonly HostFault[]
   readonly operations: readonly HostOperation[]
