@@ -18,7 +18,6 @@ import type { Millis, NodeId } from '../../base/units.js'
 import type { ClientMessage, Envelope } from '../../core/protocol/envelope.js'
 import { partitionOf } from '../../core/ring/ring.js'
 import type { StoredObject } from '../../core/versions/object.js'
-import { decodeObject } from '../../core/versions/object-codec.js'
 import type { CheckName, Fail } from './check-name.js'
 import type { SimRequest } from './client.js'
 import { wrongFlushedObject } from './flushed-objects.js'
@@ -35,6 +34,7 @@ import { ReadQuorumChecker } from './promises/read-quorums.js'
 import { RelayChecker } from './promises/relays.js'
 import { ReplicaReadChecker } from './promises/replica-reads.js'
 import { heldBy, wrongKeyStats } from './recount.js'
+import { corrupt, decodeReplica } from './replicas.js'
 import type { World } from './world.js'
 
 export interface Violation<Check = CheckName> {
@@ -180,12 +180,8 @@ export class Checks {
   }
 
   private dotsOf(key: string, hash: number, bytes: Uint8Array): void {
-    let object: StoredObject
-    try {
-      object = decodeObject(bytes, hash)
-    } catch {
-      return
-    }
+    const object = decodeReplica(bytes, hash)
+    if (object === undefined || object === corrupt) return
     const partition = partitionOf(this.world.ring, hash)
     for (const { dot, deleted, stamp, value, type } of object.siblings) {
       // A merged CRDT value keeps the latest dot, so one dot may have several values.
@@ -244,6 +240,11 @@ export class Checks {
 
 /** The limit on queued messages per node, which is far more than the clients of a run can cause. */
 const queuedMax = 20_000
+
+/** Returns the text of the violation for an exception that a run has thrown. */
+export function describeThrown(error: unknown): string {
+  return error instanceof Error ? (error.stack ?? error.message) : String(error)
+}
 
 function printable(text: string): string {
   return text.replaceAll('\0', '/')

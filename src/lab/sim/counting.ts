@@ -12,7 +12,6 @@ import type { ClientMessage } from '../../core/protocol/envelope.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import type { Checks } from './checks.js'
-import { keyIn, simBucket } from './client.js'
 import type { Nemesis } from './nemesis.js'
 import { fateOf, type WriteAttempt } from './oracle.js'
 import type { ExactPlan, SimOperation } from './plan.js'
@@ -46,10 +45,9 @@ export class Counting {
   ) {}
 
   act(planned: SimOperation, random: Random): void {
-    const { world } = this.sessions
     if (this.exact !== undefined && random() < 0.7) return this.addExactly(planned, random, this.exact)
     const name = `t.${random() < 0.7 ? 'count' : 'set'}${randomBelow(random, 2)}`
-    const key = keyIn(world.generations.of(simBucket), name)
+    const key = this.sessions.present(name)
     this.keys.add(key)
     if (name.startsWith('t.set')) return this.changeSet(planned, key)
     const amount = 1 + randomBelow(random, 5)
@@ -60,8 +58,7 @@ export class Counting {
   }
 
   private addExactly(planned: SimOperation, random: Random, { w, level }: ExactPlan): void {
-    const { world } = this.sessions
-    const key = keyIn(world.generations.of(simBucket), `${exactName}${randomBelow(random, 2)}`)
+    const key = this.sessions.present(`${exactName}${randomBelow(random, 2)}`)
     this.keys.add(key)
     const amount = 1 + randomBelow(random, 5)
     const change = { key, amount, member: '', isRemoval: false, tries: [] }

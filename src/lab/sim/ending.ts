@@ -12,7 +12,7 @@ import { liveSiblings, sameObject } from '../../core/versions/read.js'
 import { ClearedKeys } from '../../runtime/shared/generations.js'
 import type { ApplicationWorkload } from './application.js'
 import type { Checks } from './checks.js'
-import { internalKey, keyIn, keyOf, simBucket } from './client.js'
+import { internalKey, keyOf } from './client.js'
 import type { Counting } from './counting.js'
 import { describe } from './judge.js'
 import type { Nemesis } from './nemesis.js'
@@ -82,7 +82,7 @@ export class Ending {
   /** Checks the key count. Once equal, replicas must know the number of live keys without reading them. */
   private compareCount(): void {
     const { world, checks } = this
-    const prefix = internalKey(keyIn(world.generations.of(simBucket), ''))
+    const prefix = internalKey(this.sessions.present(''))
     const isExpiring = () =>
       this.countLive(prefix, [], -countLagMs) !== this.countLive(prefix, [], countLagMs)
     while (isExpiring()) world.pass(countLagMs)

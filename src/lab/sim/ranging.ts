@@ -8,7 +8,7 @@ import { keyAt, termsOf } from '../../core/indexing/terms.js'
 import { textsIn } from '../../core/protocol/key-list.js'
 import type { Range } from '../../core/protocol/range.js'
 import type { Checks } from './checks.js'
-import { internalKey, keyIn, keyOf, simBucket } from './client.js'
+import { internalKey, keyOf } from './client.js'
 import { placeField, type SimWritten } from './oracle.js'
 import type { SimOperation } from './plan.js'
 import { nothingSeen, type Sessions } from './sessions.js'
@@ -42,7 +42,7 @@ export class Ranging {
   private ask(operation: SimOperation, random: Random): void {
     const { sessions, checks } = this
     const { world, oracle } = sessions
-    const present = keyIn(world.generations.of(simBucket), name)
+    const present = sessions.present(name)
     const due = new Map<string, readonly SimWritten[]>()
     for (const key of oracle.keys)
       if (key.startsWith(name) && !oracle.isCleared(key)) due.set(key, checks.mustSee(operation, key))

@@ -17,7 +17,7 @@ import type { RareBranch } from '../../actors/actor.js'
 import { randomBelow, seededRandom } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
 import { type Application, ApplicationWorkload } from './application.js'
-import { Checks, type Violation } from './checks.js'
+import { Checks, describeThrown, type Violation } from './checks.js'
 import { simBucket } from './client.js'
 import { checkRepliesUnderPauses } from './contention.js'
 import { Counting } from './counting.js'
@@ -114,21 +114,15 @@ export function runPlan(plan: SimPlan, options: RunOptions = {}): RunOutcome {
     if (!isOver()) new Ending(world, sessions, checks, nemesis, applying, counting).run()
     if (plan.checksReplies && checks.violations.length === 0) checkRepliesUnderPauses(world, checks)
   } catch (error) {
-    checks.fail(
-      'an invariant is broken',
-      error instanceof Error ? (error.stack ?? error.message) : String(error),
-    )
+    checks.fail('an invariant is broken', describeThrown(error))
   }
   return {
     seed: plan.seed,
     violations: checks.violations,
-    digest: world.transcript.digest,
-    virtualMs: world.now(),
-    events: world.happened,
+    ...world.summary,
     faults: nemesis.counts,
     rare,
     outcomes: sessions.outcomes,
-    lines: world.transcript.lines,
   }
 }
 

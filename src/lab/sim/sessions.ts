@@ -100,7 +100,7 @@ export class Sessions {
   }
 
   /** Returns the key in the bucket's current generation, which every new request uses. */
-  private present(key: string): string {
+  present(key: string): string {
     return keyIn(this.world.generations.of(simBucket), key)
   }
 

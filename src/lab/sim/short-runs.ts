@@ -36,8 +36,7 @@ export function runShortRuns(seed: number, options: DamageOptions = {}) {
   runs.runUndisturbed()
   runs.runWithWrongClock()
   const { world, violations, outcomes, faults } = runs
-  const { lines, digest } = world.transcript
-  return { violations, outcomes, faults, lines, digest, virtualMs: world.now(), events: world.happened }
+  return { violations, outcomes, faults, ...world.summary }
 }
 
 class ShortRuns {

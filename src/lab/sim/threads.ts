@@ -80,9 +80,9 @@ export class Threads {
     })
   }
 
-  /** Stalls a thread mid-turn while `others` runs. Returns false if the thread is already stalled. */
-  holdTurn(thread: NodeId, others: () => void): boolean {
-    if (this.midTurn.has(thread)) return false
+  /** Stalls a thread mid-turn while `others` runs. It does nothing if the thread is already stalled. */
+  holdTurn(thread: NodeId, others: () => void): void {
+    if (this.midTurn.has(thread)) return
     const waiting: (() => void)[] = []
     this.midTurn.set(thread, waiting)
     others()
@@ -90,7 +90,6 @@ export class Threads {
     this.timeline.schedule(0, () => {
       for (const run of waiting) this.betweenTurns(thread, run)
     })
-    return true
   }
 
   /** Runs a thread's disk callback immediately, or after the current turn if the thread is stalled in one. */

@@ -229,9 +229,10 @@ export class World implements SimNodeWorld {
     this.schedule(delay, () => this.threads.betweenTurns(node, run))
   }
 
-  /** The number of events that have run. */
-  get happened(): number {
-    return this.timeline.happened
+  /** The fields that the outcome of every kind of run has. */
+  get summary(): { lines: readonly string[]; digest: string; virtualMs: Millis; events: number } {
+    const { lines, digest } = this.transcript
+    return { lines, digest, virtualMs: this.now(), events: this.timeline.happened }
   }
 
   // -- time ---------------------------------------------------------------------------------------------

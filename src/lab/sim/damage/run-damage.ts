@@ -37,8 +37,7 @@ export function runDamage(seed: number, options: DamageOptions = {}) {
     'silent loss': Number(violations.some(({ check }) => check === 'a loss is silent')),
     'several stores corrupted': Number(oracle.damagedNodes.size > 1),
   }
-  const { lines, digest } = world.transcript
-  return { violations, outcomes, faults, lines, digest, virtualMs: world.now(), events: world.happened }
+  return { violations, outcomes, faults, ...world.summary }
 }
 
 class DamageRun {

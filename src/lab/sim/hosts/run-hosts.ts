@@ -12,6 +12,7 @@
 import type { RareBranch } from '../../../actors/actor.js'
 import { type Random, seededRandom } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
+import { describeThrown } from '../checks.js'
 import { SimulatedHome } from '../home/simulated-home.js'
 import { Oracle } from '../oracle.js'
 import type { RunOutcome } from '../run.js'
@@ -77,10 +78,7 @@ export async function runHosts(
     isOver = true
     await endHosts({ hosts, home, timeline, oracle, judge, clients, faults })
   } catch (error) {
-    judge.fail(
-      'an invariant is broken',
-      error instanceof Error ? (error.stack ?? error.message) : String(error),
-    )
+    judge.fail('an invariant is broken', describeThrown(error))
   }
   return {
     seed,

@@ -15,7 +15,7 @@ import { LockSearch } from '../../../transactions/lock-search.js'
 import { receiptsBucket, recordsBucket, snapshotsBucket } from '../../../transactions/ports.js'
 import { imageTag, markerTag } from '../../../transactions/snapshot-keys.js'
 import { Sweeper } from '../../../transactions/sweeper.js'
-import type { Violation } from '../checks.js'
+import { describeThrown, type Violation } from '../checks.js'
 import { WaitingTimeline } from '../hosts/waiting-timeline.js'
 import { type ExactPlan, type PlanOptions, planOf, type SimPlan } from '../plan.js'
 import { type RunOutcome, worldWithFaults } from '../run.js'
@@ -150,10 +150,7 @@ class TransactionsRun {
   }
 
   broken(error: unknown): void {
-    this.fail(
-      'an invariant is broken',
-      error instanceof Error ? (error.stack ?? error.message) : String(error),
-    )
+    this.fail('an invariant is broken', describeThrown(error))
   }
 
   private start(work: () => Promise<unknown>): void {
@@ -242,12 +239,9 @@ class TransactionsRun {
     return {
       seed: this.plan.seed,
       violations: this.violations,
-      digest: world.transcript.digest,
-      virtualMs: world.now(),
-      events: world.happened,
+      ...world.summary,
       faults: this.nemesis.counts,
       outcomes: { ...this.workload.outcomes, ...events },
-      lines: world.transcript.lines,
     }
   }
 }
