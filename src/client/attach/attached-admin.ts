@@ -13,7 +13,7 @@ import { checkBucketName } from '../arguments/keys.js'
 import { checkInteger } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
 import type { BackupSource } from '../operator/backup-thread.js'
-import { type CompareOptions, repairReplicas } from '../operator/compare.js'
+import { type CompareOptions, compareReplicas } from '../operator/compare.js'
 import { writeBackup } from '../operator/write-backup.js'
 import { paceMethods } from '../requests/pace.js'
 import type { Attachment } from './attachment.js'
@@ -56,7 +56,8 @@ export class ForwardingAdmin implements AttachedAdmin {
   repair(options: CompareOptions = {}): Promise<Comparison> {
     const attachment = this.ports.attachment()
     const finishCopies = () => attachment.askOwningThread({ type: 'finish-copies' })
-    return repairReplicas(this.ports.core, attachment.currentBuckets().replicasMax(), options, finishCopies)
+    const replicaCount = attachment.currentBuckets().replicasMax()
+    return compareReplicas(this.ports.core, replicaCount, 'repair', options, finishCopies)
   }
 
   async makeExact(bucket: string): Promise<void> {

@@ -6,18 +6,16 @@ import type { Ring } from '../../core/ring/ring.js'
 import { countersEveryMs } from '../../runtime/relay/holder-relay.js'
 import { portRouterOver } from '../../runtime/threads/port-router.js'
 import { call, ownThreadId } from '../../runtime/threads/rendezvous.js'
-import type { AnyCluster, BucketProperties, RequestOptions } from '../api/api.js'
+import type { AnyCluster, BucketProperties } from '../api/api.js'
 import type { AttachedAdmin } from '../api/operator.js'
-import type { ClusterStatus, Comparison, StatusOptions } from '../api/reports.js'
+import type { ClusterStatus, StatusOptions } from '../api/reports.js'
 import { checkBucketOptions, logToStandardError } from '../arguments/options.js'
 import type { Buckets } from '../catalog/buckets.js'
 import type { ClientThread } from '../cluster/client-thread.js'
 import { ClusterBase } from '../cluster/cluster-base.js'
 import type { ClusterCore } from '../cluster/core.js'
 import type { BackupSource } from '../operator/backup-thread.js'
-import { verifyReplicas } from '../operator/compare.js'
 import { statusOf } from '../operator/status.js'
-import { pace } from '../requests/pace.js'
 import { ForwardingAdmin } from './attached-admin.js'
 import { type Attachment, attachOver } from './attachment.js'
 import { checkHandle } from './handle.js'
@@ -72,10 +70,6 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
     this.leftovers?.noteOptions(name, checked)
     await this.attachment.setProperties(name, checked)
     return this.catalog.get(name)
-  }
-
-  verify(options: RequestOptions & { readonly deep?: boolean } = {}): Promise<Comparison> {
-    return pace.follow(verifyReplicas(this.core, this.catalog.replicasMax(), options))
   }
 
   status(options?: StatusOptions): ClusterStatus {

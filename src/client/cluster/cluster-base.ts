@@ -21,6 +21,7 @@ import type { LeftoverOptions } from '../catalog/leftover-options.js'
 import { untilReady } from '../home/catching-up.js'
 import type { HeldLock, LockOptions } from '../lock/api.js'
 import { Locks } from '../lock/lock.js'
+import { type CompareOptions, compareReplicas } from '../operator/compare.js'
 import type { WithCounters } from '../operator/status.js'
 import { pace } from '../requests/pace.js'
 import type { TransactionOptions } from '../transactions/api.js'
@@ -146,7 +147,9 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
     return this.client.status.counters
   }
 
-  abstract verify(options?: RequestOptions & { readonly deep?: boolean }): Promise<Comparison>
+  verify(options: CompareOptions = {}): Promise<Comparison> {
+    return pace.follow(compareReplicas(this.core, this.catalog.replicasMax(), 'verify', options))
+  }
 
   abstract close(): Promise<void>
 

@@ -16,9 +16,9 @@ import { PoolBypass } from '../../runtime/threads/pool-bypass.js'
 import { within } from '../../runtime/threads/within.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
-import type { BucketProperties, Cluster as ClusterApi, ClusterHandle, RequestOptions } from '../api/api.js'
+import type { BucketProperties, Cluster as ClusterApi, ClusterHandle } from '../api/api.js'
 import type { Faults } from '../api/operator.js'
-import type { ClusterStatus, Comparison, StatusOptions } from '../api/reports.js'
+import type { ClusterStatus, StatusOptions } from '../api/reports.js'
 import { type ClusterSettings, checkBucketOptions, publicOptions } from '../arguments/options.js'
 import { AttachedThreads } from '../attach/attached-threads.js'
 import type { AttachPort, Route } from '../attach/handle.js'
@@ -330,10 +330,6 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     const checked = checkBucketOptions(properties)
     this.leftovers?.noteOptions(name, checked)
     return this.local.set(name, checked)
-  }
-
-  verify(options: RequestOptions & { readonly deep?: boolean } = {}): Promise<Comparison> {
-    return this.admin.verify(options)
   }
 
   status(options?: StatusOptions): ClusterStatus {

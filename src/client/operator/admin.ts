@@ -18,7 +18,7 @@ import type { QuorumChanges } from '../catalog/quorum-changes.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { paceMethods } from '../requests/pace.js'
 import type { BucketChanges } from './bucket-changes.js'
-import { type CompareOptions, repairReplicas, verifyReplicas } from './compare.js'
+import { type CompareOptions, compareReplicas } from './compare.js'
 import type { Membership } from './membership.js'
 import { movedPartitions, primaryPartitions } from './status.js'
 import { writeBackup } from './write-backup.js'
@@ -107,13 +107,8 @@ export class LocalAdmin implements Admin {
   }
 
   repair(options: CompareOptions = {}): Promise<Comparison> {
-    return repairReplicas(this.cluster.core, this.catalog.replicasMax(), options, () =>
-      this.cluster.quorums.finish(),
-    )
-  }
-
-  verify(options: CompareOptions = {}): Promise<Comparison> {
-    return verifyReplicas(this.cluster.core, this.catalog.replicasMax(), options)
+    const { core, quorums } = this.cluster
+    return compareReplicas(core, this.catalog.replicasMax(), 'repair', options, () => quorums.finish())
   }
 
   makeExact(bucket: string): Promise<void> {
@@ -238,7 +233,6 @@ export class LocalAdmin implements Admin {
 
 paceMethods(LocalAdmin.prototype, [
   'commit',
-  'verify',
   'backup',
   'repair',
   'makeExact',

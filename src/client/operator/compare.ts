@@ -18,25 +18,8 @@ export const comparisonMsDefault: Millis = 600_000
 
 export type CompareOptions = RequestOptions & { readonly deep?: boolean }
 
-/** Finishes changes of quorums, and repairs all replicas. `replicaCount` is the largest n of any bucket. */
-export function repairReplicas(
-  core: ClusterCore,
-  replicaCount: number,
-  options: CompareOptions,
-  finishCopies: () => Promise<unknown>,
-): Promise<Comparison> {
-  return compare(core, replicaCount, 'repair', options, finishCopies)
-}
-
-export function verifyReplicas(
-  core: ClusterCore,
-  replicaCount: number,
-  options: CompareOptions,
-): Promise<Comparison> {
-  return compare(core, replicaCount, 'verify', options)
-}
-
-async function compare(
+/** `replicaCount` is the largest n of any bucket. A repair passes `prepare` to finish changes of quorums. */
+export async function compareReplicas(
   core: ClusterCore,
   replicaCount: number,
   method: 'repair' | 'verify',
