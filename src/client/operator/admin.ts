@@ -202,25 +202,18 @@ export class LocalAdmin implements Admin {
 
   /** Reapplies the pauses, because a restarted node does not know which hints are paused. */
   nodeStarted(node: NodeId): void {
-    for (const owner of this.paused) void this.operateHintsOn(node, owner, 'pause')
+    for (const owner of this.paused) void this.operateHints(owner, 'pause', [node])
   }
 
-  private async operateHints(owner: NodeId, operation: 'pause' | 'resume' | 'drop'): Promise<void> {
-    await Promise.all(this.nodes.map((keeper) => this.operateHintsOn(keeper, owner, operation)))
-  }
-
-  private async operateHintsOn(
-    keeper: NodeId,
+  /** Skips a node that is down. A pause is reapplied when it restarts, but a drop must be repeated. */
+  private operateHints(
     owner: NodeId,
     operation: 'pause' | 'resume' | 'drop',
-  ): Promise<void> {
-    try {
-      await this.machine
-        .control(keeper)
-        ?.call((control) => control.operateHints(owner, operation), controlMsMax)
-    } catch {
-      // The node is down. A pause is reapplied when it restarts, but the operator must repeat a drop.
-    }
+    keepers: readonly NodeId[] = this.nodes,
+  ): Promise<unknown> {
+    const operateOn = async (keeper: NodeId) =>
+      this.machine.control(keeper)?.call((control) => control.operateHints(owner, operation), controlMsMax)
+    return Promise.allSettled(keepers.map(operateOn))
   }
 
   /** Accepts a member, or a node that has left the cluster while other nodes still have hints for it. */
