@@ -4,7 +4,7 @@
 import type { AttachedCluster } from '../client/api/api.js'
 import type { HomeStatus, NodeStatus } from '../client/api/reports.js'
 import type { ClusterBase } from '../client/cluster/cluster-base.js'
-import { movedPartitions, type WithCounters } from '../client/operator/status.js'
+import { movedPartitions } from '../client/operator/status.js'
 import { preferenceList } from '../core/ring/preference.js'
 import type { Ring } from '../core/ring/ring.js'
 import {
@@ -46,7 +46,7 @@ type Totals = ReturnType<typeof totalsOf>
 export class ClusterSource implements MonitorSource {
   readonly panels = panels
   readonly keys: KeyBrowser | undefined
-  private readonly cluster: ClusterBase & WithCounters
+  private readonly cluster: ClusterBase
   private readonly reader: ClusterReader
   private before: PreviousSample | undefined
   private readonly latencies: Record<'get' | 'put', (readonly number[])[]> = { get: [], put: [] }
@@ -59,7 +59,7 @@ export class ClusterSource implements MonitorSource {
     showsKeys = false,
   ) {
     this.keys = showsKeys ? new ClusterKeys(cluster) : undefined
-    this.cluster = cluster as ClusterBase & WithCounters
+    this.cluster = cluster as ClusterBase
     this.reader = new ClusterReader(cluster, server)
   }
 

@@ -6,7 +6,7 @@ import { limits } from '../base/limits.js'
 import type { AttachedCluster } from '../client/api/api.js'
 import type { ClusterStatus } from '../client/api/reports.js'
 import { cacheBucket, isCacheBucket } from '../client/arguments/keys.js'
-import type { WithCounters } from '../client/operator/status.js'
+import type { ClusterBase } from '../client/cluster/cluster-base.js'
 import { sliceReasons } from '../runtime/background/admission.js'
 import { type Counters, fieldsOf, type Group, type GroupKind } from '../runtime/shared/counters.js'
 import type { PoolUse } from '../storage/buffer/pools.js'
@@ -47,7 +47,7 @@ export interface Reading {
 }
 
 export class ClusterReader {
-  private readonly cluster: AttachedCluster & WithCounters
+  private readonly cluster: ClusterBase
   private readonly server: (() => ServerCounts) | undefined
   private disk: Disk | undefined
   private isRefreshingDisk = false
@@ -55,7 +55,7 @@ export class ClusterReader {
   private readonly named = { bucket: new Set<string>(), cache: new Set<string>() }
 
   constructor(cluster: AttachedCluster, server?: () => ServerCounts) {
-    this.cluster = cluster as AttachedCluster & WithCounters
+    this.cluster = cluster as ClusterBase
     this.server = server
   }
 

@@ -9,14 +9,8 @@ import { chmodSync, existsSync, renameSync, unlinkSync, writeFileSync } from 'no
 import { createServer, type Server, type Socket } from 'node:net'
 import { join } from 'node:path'
 import type { Millis } from '../base/units.js'
-import type { Cluster } from '../client/api/api.js'
-import {
-  type AttachPort,
-  decideVersion,
-  type LogLevel,
-  type Route,
-  type ToAttached,
-} from '../client/attach/handle.js'
+import { decideVersion, type LogLevel, type Route, type ToAttached } from '../client/attach/handle.js'
+import type { LocalCluster } from '../client/cluster/cluster.js'
 import { now } from '../runtime/threads/clock.js'
 import { removeChangeFiles } from '../storage/change-file.js'
 import { isDiskFull } from '../storage/store.js'
@@ -52,13 +46,6 @@ export interface HolderEvents {
   readonly stop: () => void
 }
 
-/** The part of a cluster that the listener uses. */
-export interface HeldCluster extends Cluster {
-  attachProcess(port: AttachPort, route: Route): void
-  skipCleanup(): void
-  markApplication(): void
-}
-
 /** The maximum number of log lines that are buffered until a process attaches. */
 const linesMax = 200
 
@@ -71,7 +58,7 @@ export class HolderListener {
   private readonly earlier = new Set<Socket>()
   private folder = ''
   private memory: OfferedMemory | undefined
-  private cluster: HeldCluster | undefined
+  private cluster: LocalCluster | undefined
   private operator: Operator | undefined
   /** The operator connections that arrived while the cluster was opening. */
   private readonly operators: Socket[] = []
@@ -140,7 +127,7 @@ export class HolderListener {
   readonly mayRollBack = (): boolean => this.cluster !== undefined && this.earlier.size > 0
 
   /** Attaches the waiting processes, and all that connect later. */
-  open(cluster: HeldCluster, log: (level: LogLevel, text: string) => void): void {
+  open(cluster: LocalCluster, log: (level: LogLevel, text: string) => void): void {
     this.cluster = cluster
     this.recordOptions()
     this.operator = new Operator(cluster, log)

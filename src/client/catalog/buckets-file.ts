@@ -47,13 +47,6 @@ export type CatalogWrite =
   | { readonly type: 'clear'; readonly isRoutine: boolean }
   | { readonly type: 'drop'; readonly isRoutine: boolean; readonly hadIndexes: boolean }
 
-export interface CatalogStore {
-  readonly queue: DiskQueue
-  load(): StoredCatalog
-  /** Ends once the catalog is on disk. After an error, the disk may have either version. */
-  save(catalog: StoredCatalog, write: CatalogWrite): DiskSteps
-}
-
 interface FileSummary {
   /** The file has the mode of every bucket with objects. */
   readonly named?: true
@@ -136,7 +129,7 @@ export class CatalogReader {
   }
 }
 
-export class CatalogFiles extends CatalogReader implements CatalogStore {
+export class CatalogFiles extends CatalogReader {
   constructor(
     protected override readonly directory: DataDirectory,
     settings: ClusterSettings,
@@ -156,6 +149,7 @@ export class CatalogFiles extends CatalogReader implements CatalogStore {
     throw new RingspunError('option-invalid', reason, { option: 'home' })
   }
 
+  /** Ends once the catalog is on disk. After an error, the disk may have either version. */
   *save(catalog: StoredCatalog, write: CatalogWrite): DiskSteps {
     const { directory } = this
     if (write.type !== 'properties') yield* this.prepareGenerations(write.isRoutine)

@@ -23,7 +23,7 @@ import {
 import type { ClusterSettings } from '../arguments/options.js'
 import { BucketGenerations, type GenerationPorts } from './bucket-generations.js'
 import { checkMemories, nodeLimits } from './bucket-memory.js'
-import type { CatalogStore, CatalogWrite, Coverage } from './buckets-file.js'
+import type { CatalogFiles, CatalogReader, CatalogWrite, Coverage } from './buckets-file.js'
 import {
   checkExact,
   checkHome,
@@ -109,7 +109,7 @@ export class Buckets {
   /** An attached thread has no store and no owner. A cluster without a directory has no store. */
   constructor(
     readonly settings: ClusterSettings,
-    private readonly store?: CatalogStore,
+    private readonly store?: CatalogFiles,
     private readonly owner?: CatalogOwner,
   ) {
     this.queue = store?.queue ?? new DiskQueue()
@@ -117,7 +117,7 @@ export class Buckets {
   }
 
   /** Fills an empty catalog. */
-  load(source: Pick<CatalogStore, 'load'>): void {
+  load(source: CatalogReader): void {
     const { coverage, given, generations, creations, dropped } = source.load()
     this.coverage = coverage
     for (const [name, creation] of creations) this.creations.set(name, creation)

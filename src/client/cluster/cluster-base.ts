@@ -22,7 +22,6 @@ import { untilReady } from '../home/catching-up.js'
 import type { HeldLock, LockOptions } from '../lock/api.js'
 import { Locks } from '../lock/lock.js'
 import { type CompareOptions, compareReplicas } from '../operator/compare.js'
-import type { WithCounters } from '../operator/status.js'
 import { pace } from '../requests/pace.js'
 import type { TransactionOptions } from '../transactions/api.js'
 import { type TransactionBody, updateKeys } from '../transactions/update.js'
@@ -30,10 +29,11 @@ import { publish, subscribe } from '../watch/messaging.js'
 import type { ClientThread } from './client-thread.js'
 import type { ClusterCore } from './core.js'
 
-export abstract class ClusterBase implements AttachedCluster, WithCounters {
+export abstract class ClusterBase implements AttachedCluster {
   abstract readonly options: AttachedCluster['options']
   abstract readonly admin: Pick<Admin, 'flush'>
   abstract readonly core: ClusterCore
+  /** The ring, including the change in progress if partitions are moving. */
   abstract readonly ring: Ring
   protected abstract readonly catalog: Buckets
   protected abstract readonly client: ClientThread
@@ -107,6 +107,7 @@ export abstract class ClusterBase implements AttachedCluster, WithCounters {
     return this.catalog.list()
   }
 
+  /** Returns the explicitly set properties of each bucket. */
   givenProperties(): ReturnType<Buckets['allGiven']> {
     return this.catalog.allGiven()
   }

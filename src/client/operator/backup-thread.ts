@@ -6,7 +6,8 @@ import { sendChunks } from '../../runtime/threads/background-thread.js'
 import type { MessagePort } from '../../runtime/threads/rendezvous.js'
 import type { Summary } from '../../storage/backup/frames.js'
 import type { ClusterHandle, ClusterOptions } from '../api/api.js'
-import { type BackedUp, backupOf } from './backup.js'
+import type { ClusterBase } from '../cluster/cluster-base.js'
+import { backupOf } from './backup.js'
 
 /** A handle to attach to, or the options with which to open a shared cluster. */
 export type BackupSource = ClusterHandle | ClusterOptions
@@ -17,7 +18,7 @@ export interface BackupTask {
   readonly skipsCorrupt?: boolean
 }
 
-type Open = (source: BackupSource) => Promise<BackedUp & { close(): Promise<void> }>
+type Open = (source: BackupSource) => Promise<ClusterBase>
 
 export function giveBackup(task: BackupTask & { readonly port: MessagePort }, open: Open): Promise<void> {
   return sendChunks(task.port, framesOf(task, task.port, open))

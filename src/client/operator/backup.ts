@@ -13,7 +13,6 @@ import { limits } from '../../base/limits.js'
 import type { Key, Partition } from '../../base/units.js'
 import { version } from '../../base/version.js'
 import type { Scan, ScanResponse } from '../../core/protocol/pages.js'
-import type { Ring } from '../../core/ring/ring.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { now, wall } from '../../runtime/threads/clock.js'
@@ -21,30 +20,19 @@ import { Rows } from '../../storage/backup/contents.js'
 import { FrameWriter, type Summary } from '../../storage/backup/frames.js'
 import { receiptsBucket } from '../../transactions/ports.js'
 import type { Snapshot, SnapshotObject } from '../../transactions/snapshot.js'
-import type { BucketProperties, Cluster, ClusterOptions } from '../api/api.js'
+import type { BucketProperties, ClusterOptions } from '../api/api.js'
 import { isBucketName, isDatabaseBucket } from '../arguments/keys.js'
 import { noOptions } from '../arguments/option-checks.js'
 import { defaultNames } from '../arguments/options.js'
 import { countPartitions, partitionsFrom } from '../bucket/partition-counts.js'
 import { pagesWithRetries, readPageWithRetries } from '../bucket/scan.js'
 import { isBackedUp } from '../catalog/internal-buckets.js'
+import type { ClusterBase } from '../cluster/cluster-base.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { checkDisk } from '../cluster/diskless.js'
 import { visibleRows } from '../transactions/locked-keys.js'
 import { openSnapshot } from '../transactions/reads.js'
 import { threadTiming } from '../watch/event-clock.js'
-
-/** The parts of a cluster that a backup uses, in the owning thread or another one. */
-export interface BackedUp {
-  readonly core: ClusterCore
-  readonly ring: Ring
-  readonly options: Cluster['options']
-  hasBucket(name: string): boolean
-  creationOf(name: string): number | undefined
-  inspectBucket(name: string): BucketProperties
-  /** Returns the explicitly set properties of each bucket. */
-  givenProperties(): readonly (readonly [string, Partial<BucketProperties>])[]
-}
 
 /** The maximum number of attempts to read one bucket. */
 const attemptsMax = 20
@@ -61,7 +49,7 @@ const deflateOptions = { level: constants.Z_BEST_SPEED, chunkSize: 64 * 1024 }
  * just that bucket, even if it is memory-only. `skipsCorrupt` leaves out the ranges that would fail it.
  */
 export async function* backupOf(
-  cluster: BackedUp,
+  cluster: ClusterBase,
   only?: string,
   skipsCorrupt = false,
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
@@ -93,13 +81,13 @@ export async function* backupOf(
 }
 
 /** Leaves out an empty bucket of transaction IDs, which versions without transactions could not restore. */
-async function backedUp(cluster: BackedUp, stored: readonly string[]): Promise<string[]> {
+async function backedUp(cluster: ClusterBase, stored: readonly string[]): Promise<string[]> {
   const hasIds =
     stored.includes(receiptsBucket) && (await livePartitions(cluster, receiptsBucket)).partitions.length > 0
   return stored.filter((name) => isBackedUp(name) && (hasIds || name !== receiptsBucket))
 }
 
-function knownBucket(name: string, cluster: BackedUp, stored: readonly string[]): string {
+function knownBucket(name: string, cluster: ClusterBase, stored: readonly string[]): string {
   if (cluster.hasBucket(name) || stored.includes(name)) return name
   const own = stored.filter((each) => isBucketName(each) || isDatabaseBucket(each))
   const others = own.length === 0 ? 'none' : own.slice(0, 20).join(', ')
@@ -125,7 +113,7 @@ interface Reading {
 }
 
 async function* bucketFrames(
-  cluster: BackedUp,
+  cluster: ClusterBase,
   name: string,
   isRead: (name: string) => boolean,
   seed: string,
@@ -198,18 +186,18 @@ function addPage(rows: Rows, page: readonly SnapshotObject[], core: ClusterCore)
  * Returns the bucket's properties with r raised so that every read overlaps every acknowledged write, even if
  * its gets use a smaller quorum.
  */
-function quorumOf(cluster: BackedUp, name: string): BucketProperties {
+function quorumOf(cluster: ClusterBase, name: string): BucketProperties {
   const properties = cluster.inspectBucket(name)
   const { n, r, w } = properties
   return { ...properties, r: Math.max(r, n - w + 1) }
 }
 
 /** Whether a bucket is persistent. Memory-only buckets are skipped, as a restart would empty them anyway. */
-function isPersistent(cluster: BackedUp, name: string): boolean {
+function isPersistent(cluster: ClusterBase, name: string): boolean {
   return quorumOf(cluster, name).durability !== 'memory'
 }
 
-async function livePartitions(cluster: BackedUp, name: string) {
+async function livePartitions(cluster: ClusterBase, name: string) {
   const { core } = cluster
   const prefix = bucketPrefix(name, core.current.generations.of(name))
   const bucket = { prefix, properties: quorumOf(cluster, name) }
@@ -223,7 +211,7 @@ async function livePartitions(cluster: BackedUp, name: string) {
 }
 
 async function* pagesOf(
-  cluster: BackedUp,
+  cluster: ClusterBase,
   name: string,
   generation: number,
   { snapshot, skipped }: Reading,
@@ -278,7 +266,7 @@ async function* readablePages(
 }
 
 /** Returns the fields that all page requests for this bucket share. */
-function strictRead(cluster: BackedUp, name: string) {
+function strictRead(cluster: ClusterBase, name: string) {
   const { n, r, conflicts } = quorumOf(cluster, name)
   return { form: 'objects', conflicts, n, r, isStrict: true } as const
 }
@@ -288,7 +276,7 @@ function strictRead(cluster: BackedUp, name: string) {
  * partition is also searched for the first key of every bucket. An unlisted bucket has the cluster's
  * defaults.
  */
-export async function storedBuckets(cluster: BackedUp): Promise<string[]> {
+export async function storedBuckets(cluster: ClusterBase): Promise<string[]> {
   const { core } = cluster
   const names = new Set(cluster.givenProperties().map(([name]) => name))
   const partitions = partitionsFrom(0, core.current.partitions)
@@ -301,7 +289,7 @@ export async function storedBuckets(cluster: BackedUp): Promise<string[]> {
   return [...names].filter((name) => cluster.creationOf(name) !== undefined).sort()
 }
 
-async function* bucketsIn(cluster: BackedUp, partition: Partition): AsyncGenerator<string> {
+async function* bucketsIn(cluster: ClusterBase, partition: Partition): AsyncGenerator<string> {
   const request = {
     type: 'scan',
     ...strictRead(cluster, noBucket),

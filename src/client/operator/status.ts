@@ -6,7 +6,6 @@ import { version } from '../../base/version.js'
 import { supervisorThread } from '../../core/protocol/address.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import type { Ring } from '../../core/ring/ring.js'
-import type { Counters } from '../../runtime/shared/counters.js'
 import type { StatusTable } from '../../runtime/shared/status-table.js'
 import { now } from '../../runtime/threads/clock.js'
 import { silenceMax } from '../../runtime/threads/heartbeat-timer.js'
@@ -14,16 +13,6 @@ import type { ClusterStatus, NodeStatus, StatusOptions } from '../api/reports.js
 import { checkFlag, checkOptions, noOptions, onUse } from '../arguments/option-checks.js'
 import type { ClusterSettings } from '../arguments/options.js'
 import type { ClientThread } from '../cluster/client-thread.js'
-import type { ClusterCore } from '../cluster/core.js'
-
-/** The private properties that a cluster provides for the monitor. */
-export interface WithCounters {
-  readonly counters: Counters
-  /** Provides the memory use of buckets. */
-  readonly core: ClusterCore
-  /** The ring, including the change in progress if partitions are moving. */
-  readonly ring: Ring
-}
 
 /** Returns how many partitions have reached their new owners, which is all of them if none are moving. */
 export function movedPartitions({ change, partitions }: Ring): number {
