@@ -80,9 +80,9 @@ export const ownRelease: PeerInfo = {
   ...(runtime !== 'node' && { runtime }),
 }
 
-export function lineOf(
-  what: Omit<Greeting, keyof PeerInfo> | Omit<GreetingResponse, keyof PeerInfo>,
-): string {
+export type Wants = Omit<Greeting, keyof PeerInfo>
+
+export function lineOf(what: Wants | Omit<GreetingResponse, keyof PeerInfo>): string {
   return `${JSON.stringify({ ...ownRelease, ...what })}\n`
 }
 

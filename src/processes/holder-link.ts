@@ -46,18 +46,9 @@ const reattaching: RetryPolicy = {
 const closeMsMax: Millis = 10_000
 
 /** The checked options of one `Cluster.open` call. */
-export interface Opening {
+export interface Opening extends Omit<HolderTarget, 'dir' | 'holderOptions'> {
   readonly given: SharedClusterOptions
   readonly settings: ClusterSettings
-  /** DIR/processes. */
-  readonly folder: string
-  readonly lingerMs: Millis
-  /** Set if this process does not want to map the holder's memory. */
-  readonly memory: 'socket' | undefined
-  /** The port of the dashboard. */
-  readonly http: number | undefined
-  /** Whether this process would replace a holder of another release. */
-  readonly mayHold: boolean
   readonly command: HolderOptions['command']
 }
 
@@ -142,15 +133,10 @@ export class HolderLink implements HandleOwner {
   }
 
   private target(): HolderTarget {
-    const { given, folder, lingerMs, memory, http } = this.opening
-    const mayHold = this.opening.mayHold && !this.hasFailedToHold
     return {
-      dir: given.dir,
-      folder,
-      lingerMs,
-      memory,
-      http,
-      mayHold,
+      ...this.opening,
+      dir: this.opening.given.dir,
+      mayHold: this.opening.mayHold && !this.hasFailedToHold,
       holderOptions: () => ({ ...this.holderOptions(), command: this.opening.command }),
     }
   }

@@ -18,7 +18,7 @@ import { checkStreams } from '../client/cluster/stream-check.js'
 import type { OpenedCluster, OpenOptions, SharedClusterOptions } from './api.js'
 import { checkOpening, openAloneFolder, openHolderFolder, removeAloneFolder } from './holder-folder.js'
 import { HolderListener } from './holder-listener.js'
-import { endUnusedHolder } from './reach-holder.js'
+import { endUnusedHolder, type Sharing } from './reach-holder.js'
 import type { SharedCluster } from './shared-cluster.js'
 import { openHandle } from './thread-links.js'
 
@@ -161,12 +161,6 @@ function moduleOfHome({ home }: ClusterOptions): string | undefined {
   if (home === undefined) return undefined
   const reason = `in a shared cluster, home must be the path of a module that exports the home, got ${describe(home)}`
   throw new RingspunError('option-invalid', reason, { option: 'home' })
-}
-
-interface Sharing {
-  readonly lingerMs: Millis
-  readonly memory: 'socket' | undefined
-  readonly http: number | undefined
 }
 
 const sharingShape: Shape<Sharing> = {

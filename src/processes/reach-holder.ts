@@ -19,7 +19,7 @@ import { ownThreadId } from '../runtime/threads/rendezvous.js'
 import { isDataDirectoryFree, processesDirectory } from '../storage/data-directory.js'
 import { lockFile, unlockFile } from '../storage/file-lock.js'
 import { checkClients } from './client-marks.js'
-import { type Greeting, type GreetingResponse, lineOf, readLine, refusedBy } from './greeting.js'
+import { type GreetingResponse, lineOf, readLine, refusedBy, type Wants } from './greeting.js'
 import {
   aloneFolderOf,
   checkOwner,
@@ -61,15 +61,19 @@ const refusalsMax = 5
 /** How often this process tries to map the holder's memory before it falls back to messages. */
 const memoryTriesMax = 2
 
-export interface HolderTarget {
-  readonly dir: string
-  /** DIR/processes. */
-  readonly folder: string
+/** The checked `shared` option of `Cluster.open`. */
+export interface Sharing {
   readonly lingerMs: Millis
   /** Set if this process does not want to map the holder's memory. */
   readonly memory: 'socket' | undefined
   /** The port of the dashboard. */
   readonly http: number | undefined
+}
+
+export interface HolderTarget extends Sharing {
+  readonly dir: string
+  /** DIR/processes. */
+  readonly folder: string
   /** Whether this process would replace a holder of another release. */
   readonly mayHold: boolean
   /** Returns the options to use if this process spawns the holder. */
@@ -336,11 +340,6 @@ function closed(socket: Socket): Promise<void> {
 const roundMs: Millis = 1_000
 /** A holder responds immediately, even while it is opening or closing the cluster. */
 const silentRoundsMax = 10
-
-export type Wants = Pick<
-  Greeting,
-  'wants' | 'lingerMs' | 'memory' | 'http' | 'mayHold' | 'deployment' | 'installedAt' | 'isWorker'
->
 
 /** Greets the holder and returns its response, or undefined if it has exited. Fails if it is unresponsive. */
 async function greet(folder: string, socket: Socket, wants: Wants): Promise<GreetingResponse | undefined> {
