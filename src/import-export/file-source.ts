@@ -6,6 +6,7 @@
 import { statSync } from 'node:fs'
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
+import { attempt } from '../base/system/attempt.js'
 import { describe } from '../client/arguments/keys.js'
 import { encodeValue } from '../client/values/codec.js'
 import { type CsvRow, peekSample, sampleOf, utf8Of } from '../tables/rows.js'
@@ -141,12 +142,8 @@ export class FileSource implements ImportSource {
 
 /** A path that cannot be examined is not a pipe; reading it reports the problem. */
 function isPipe(path: string): boolean {
-  try {
-    const found = statSync(path)
-    return !found.isFile() && !found.isDirectory()
-  } catch {
-    return false
-  }
+  const found = attempt(() => statSync(path))
+  return found !== undefined && !found.isFile() && !found.isDirectory()
 }
 
 /** A bracket alone does not make an array: SQL Server writes headers such as `[id],[name]`. */

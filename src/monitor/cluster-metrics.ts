@@ -1,5 +1,6 @@
 // The metrics of a cluster: their names, their meaning, and where each value comes from.
 
+import { attempt } from '../base/system/attempt.js'
 import type { NodeStatus } from '../client/api/reports.js'
 import { sliceReasons } from '../runtime/background/admission.js'
 import {
@@ -291,7 +292,10 @@ const machine: readonly Metric[] = [
     const { user, system } = process.cpuUsage()
     return (user + system) / 1e6
   }),
-  single('process_resident_memory_bytes', 'Resident memory of the process.', residentBytes),
+  // Node.js cannot measure the memory if the process is out of file descriptors.
+  single('process_resident_memory_bytes', 'Resident memory of the process.', () =>
+    attempt(() => process.memoryUsage.rss()),
+  ),
   single(
     'process_start_time_seconds',
     'When the process started, in seconds since 1970.',
@@ -308,15 +312,6 @@ export const clusterMetrics: readonly Metric[] = [
   ...homeMetrics,
   ...machine,
 ]
-
-/** Returns undefined if the process is out of file descriptors, as Node.js then cannot measure the memory. */
-function residentBytes(): number | undefined {
-  try {
-    return process.memoryUsage.rss()
-  } catch {
-    return undefined
-  }
-}
 
 export function familiesOf(reading: Reading): Family[] {
   return clusterMetrics.flatMap((metric) => {

@@ -7,6 +7,7 @@
 // 2. `ringspun stop` applies the passed options, but puts writes at risk only if all processes ask for it.
 // 3. A process that passes a durability gets no weaker one, unless the bucket has its own setting.
 
+import { attempt } from '../base/system/attempt.js'
 import type { ClusterOptions } from '../client/api/api.js'
 import { nodesMin } from '../client/arguments/default-sizes.js'
 import { checkClusterOptions, defaultNames } from '../client/arguments/options.js'
@@ -48,12 +49,9 @@ export function commonOf(
 
 /** Fills in the defaults. Returns undefined if the options contradict each other or the number of nodes. */
 function resolve(options: CommonOptions, nodes: number | undefined): CommonOptions | undefined {
-  try {
-    const settings = checkClusterOptions({ ...options, dir: '.', ...(nodes !== undefined && { nodes }) })
-    return commonOf({ ...settings, ...settings.defaults, home: options.home } as ClusterOptions)
-  } catch {
-    return undefined
-  }
+  const given = { ...options, dir: '.', ...(nodes !== undefined && { nodes }) }
+  const settings = attempt(() => checkClusterOptions(given))
+  return settings && commonOf({ ...settings, ...settings.defaults, home: options.home } as ClusterOptions)
 }
 
 /** Earlier sets take precedence. A set is left out if it does not fit, such as a large w after a small n. */

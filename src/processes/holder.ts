@@ -10,6 +10,7 @@ import { writeSync } from 'node:fs'
 import { RingspunError } from '../base/errors.js'
 import { areProgramsInstalled, deploymentId, installedAt } from '../base/installation/installation.js'
 import { limits } from '../base/limits.js'
+import { attempt } from '../base/system/attempt.js'
 import type { Millis } from '../base/units.js'
 import { version } from '../base/version.js'
 import type { ClusterOptions } from '../client/api/api.js'
@@ -113,12 +114,7 @@ function failureOf(error: unknown): StartupReport {
 
 /** Reports to the process that spawned this one. Returns false if that process has exited. */
 function report(what: StartupReport): boolean {
-  try {
-    writeSync(standardOutput, `${JSON.stringify(what)}\n`)
-    return true
-  } catch {
-    return false
-  }
+  return attempt(() => writeSync(standardOutput, `${JSON.stringify(what)}\n`)) !== undefined
 }
 
 /** Decides when the holder shuts down, and records the reason. */

@@ -17,10 +17,6 @@ export function recordForSuccessor(folder: string, options: RunningOptions): voi
 }
 
 export function recordedOptions(folder: string): RunningOptions | undefined {
-  try {
-    const { holder, options } = JSON.parse(readFileSync(join(folder, 'options'), 'utf8'))
-    return holder === holderPid(folder) ? (options as RunningOptions) : undefined
-  } catch {
-    return undefined
-  }
+  const record = attempt(() => JSON.parse(readFileSync(join(folder, 'options'), 'utf8')))
+  return record?.holder === holderPid(folder) ? (record.options as RunningOptions) : undefined
 }

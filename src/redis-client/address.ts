@@ -11,6 +11,7 @@
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { RingspunError } from '../base/errors.js'
+import { attempt } from '../base/system/attempt.js'
 import type { ClientTls, Destination } from './dial.js'
 
 export interface RedisAddress extends Destination {
@@ -63,11 +64,7 @@ export function withoutCredentials(text: string): string {
 
 /** Users paste passwords without encoding them, so a `%` that starts no valid escape stands for itself. */
 function percentDecoded(text: string): string {
-  try {
-    return decodeURIComponent(text)
-  } catch {
-    return text
-  }
+  return attempt(() => decodeURIComponent(text)) ?? text
 }
 
 /** Extracts the credentials before `URL` parses the rest, because they may contain `/`, `?`, `#` or `@`. */

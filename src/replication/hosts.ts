@@ -5,6 +5,7 @@
 // All times are on the home's clock, so that the hosts agree on them. Invariant: a host's recorded position
 // never exceeds what it has actually received.
 
+import { attempt } from '../base/system/attempt.js'
 import type { Millis } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
 import { clockTimestamp } from '../core/versions/timestamp.js'
@@ -38,21 +39,16 @@ export interface Heartbeat {
 }
 
 export function parseHeartbeat(text: string): Heartbeat | undefined {
-  try {
-    const found = JSON.parse(text) as Partial<Record<keyof Heartbeat, unknown>>
-    const { directory, life, sent, isAfterLoss } = found
-    if (typeof directory !== 'string' || typeof life !== 'string' || typeof sent !== 'number')
-      return undefined
-    const position = countOf(found.position)
-    const through = countOf(found.through)
-    const awayMs = countOf(found.awayMs) || undefined
-    return {
-      ...{ directory, life, sent, position, through, isAfterLoss: isAfterLoss === true, awayMs },
-      startedAt: found.startedAt === undefined ? undefined : countOf(found.startedAt),
-      purgesExpired: found.purgesExpired === true || undefined,
-    }
-  } catch {
-    return undefined
+  const found: Partial<Record<keyof Heartbeat, unknown>> = attempt(() => JSON.parse(text)) ?? {}
+  const { directory, life, sent, isAfterLoss } = found
+  if (typeof directory !== 'string' || typeof life !== 'string' || typeof sent !== 'number') return undefined
+  const position = countOf(found.position)
+  const through = countOf(found.through)
+  const awayMs = countOf(found.awayMs) || undefined
+  return {
+    ...{ directory, life, sent, position, through, isAfterLoss: isAfterLoss === true, awayMs },
+    startedAt: found.startedAt === undefined ? undefined : countOf(found.startedAt),
+    purgesExpired: found.purgesExpired === true || undefined,
   }
 }
 

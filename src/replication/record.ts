@@ -4,6 +4,7 @@
 
 import { crc32 } from '../base/crc.js'
 import { RingspunError } from '../base/errors.js'
+import { attempt } from '../base/system/attempt.js'
 import type { Millis } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
 import type { Revision } from './home.js'
@@ -129,12 +130,8 @@ function sumOf(record: HostRecord): number {
 }
 
 function objectOf(text: string): Found {
-  try {
-    const found: unknown = JSON.parse(text)
-    return typeof found === 'object' && found !== null ? (found as Found) : {}
-  } catch {
-    return {}
-  }
+  const found: unknown = attempt(() => JSON.parse(text))
+  return typeof found === 'object' && found !== null ? (found as Found) : {}
 }
 
 const isName = (value: unknown): value is string => typeof value === 'string' && /^[\w-]{1,64}$/.test(value)

@@ -6,6 +6,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
+import { attempt } from '../../base/system/attempt.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Buckets } from '../catalog/buckets.js'
 import type { Given } from '../catalog/given-properties.js'
@@ -228,11 +229,7 @@ export class UnstoredBuckets implements UnstoredProperties {
   }
 
   private reapply(name: string, { properties, isWritten }: PropertyChange): void {
-    if (isWritten) return
-    try {
-      this.apply(name, properties)
-    } catch {
-      // The owning thread rejects the change for the same reason, and that reaches the caller.
-    }
+    // The owning thread rejects an invalid change for the same reason, and that reaches the caller.
+    if (!isWritten) attempt(() => this.apply(name, properties))
   }
 }

@@ -6,6 +6,7 @@
 
 import type { RingspunError } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
+import { attempt } from '../../base/system/attempt.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
 import type { BucketProperties } from '../api/api.js'
@@ -68,15 +69,10 @@ export class LocalCatalog implements GatePorts {
   private previewOf(name: string, change: Given): Preview | undefined {
     const earlier = this.previews.get(name)
     const asked = { ...earlier?.asked, ...definedOf(change) }
-    try {
-      const properties = this.buckets.preview(name, asked)
-      return earlier === undefined && properties === this.buckets.find(name)
-        ? undefined
-        : { asked, properties }
-    } catch {
-      // The catalog validates the change again when its turn comes, and that error reaches the caller.
-      return undefined
-    }
+    // The catalog validates the change again when its turn comes, and that error reaches the caller.
+    const properties = attempt(() => this.buckets.preview(name, asked))
+    if (earlier === undefined && properties === this.buckets.find(name)) return undefined
+    return properties && { asked, properties }
   }
 
   private *store(name: string, asked: Given, preview: Preview | undefined): DiskSteps<BucketProperties> {

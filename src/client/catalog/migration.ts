@@ -1,6 +1,7 @@
 // Completes a catalog that does not cover every bucket with objects, as in a directory of an earlier release.
 // The nodes find those buckets while they start, before any bucket is used.
 
+import { attempt } from '../../base/system/attempt.js'
 import { type BucketMode, latestModes } from '../../runtime/background/bucket-modes.js'
 import { isBucketName, isCacheBucket, isStoredName } from '../arguments/keys.js'
 import { keptModesText } from '../operator/logged-events.js'
@@ -26,11 +27,8 @@ export function migrate(catalog: Buckets, reported: readonly BucketMode[]): void
   }
   catalog.coverage = missing
   if (missing === 'modes') return saveModes(catalog)
-  try {
-    if (found.length > 0) catalog.queue.runNow(catalog.save())
-  } catch {
-    // The cluster must open on a full disk too. The next open repeats the search.
-  }
+  // The cluster must open on a full disk too. The next open repeats the search.
+  if (found.length > 0) attempt(() => catalog.queue.runNow(catalog.save()))
 }
 
 function saveModes(catalog: Buckets): void {

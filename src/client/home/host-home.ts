@@ -6,6 +6,7 @@
 import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
 import { findProgram } from '../../base/installation/installation.js'
+import { attempt } from '../../base/system/attempt.js'
 import { importModule } from '../../base/system/import-module.js'
 import type { Millis } from '../../base/units.js'
 import { replicatorModule } from '../../program.js'
@@ -313,11 +314,8 @@ export class HostHome implements HomeLink {
   /** Called before another process attaches, whose writes make the checkpoint of a sign-off untrue. */
   signOn(): void {
     if (!this.replicator?.signOn()) return
-    try {
-      this.directory.queue.runNow(this.files.write(this.record as HostRecord))
-    } catch {
-      // The replicator logs the disk's error, and retries every second.
-    }
+    // If the disk fails, the replicator logs the error, and retries every second.
+    attempt(() => this.directory.queue.runNow(this.files.write(this.record as HostRecord)))
   }
 
   /** Uploads the backlog, and stops. In a handover, the next holder process continues with this directory. */
