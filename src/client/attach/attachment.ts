@@ -402,7 +402,8 @@ export class Attachment {
    */
   async leave(): Promise<void> {
     const hasNoClear = () => ![...this.calls.values()].some(isUnrepeatable)
-    await Promise.all([this.client.finishSent(closeMsMax), pollUntil(hasNoClear, closeMsMax)])
+    const hasResponses = () => this.client.core.current.requests.outstanding === 0
+    await Promise.all([pollUntil(hasResponses, closeMsMax), pollUntil(hasNoClear, closeMsMax)])
     this.port.close()
   }
 

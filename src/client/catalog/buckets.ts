@@ -8,7 +8,6 @@
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import type { Conflicts } from '../../core/versions/object.js'
 import { DiskQueue, type DiskSteps } from '../../storage/disk-steps.js'
 import type { BucketProperties } from '../api/api.js'
 import { memoryForLimits } from '../arguments/default-sizes.js'
@@ -52,7 +51,6 @@ export interface CatalogOwner extends Pick<GenerationPorts, 'confirm'> {
   joinHome(name: string, store: DiskSteps): DiskSteps
   /** Called after given properties have been stored. */
   changed(name: string, given: Given): void
-  modeChanged(name: string, from: Conflicts, to: Conflicts): void
   promotedChanged(): void
   dropped(name: string): void
 }
@@ -391,8 +389,10 @@ export class Buckets {
       else this.promoted.delete(name)
       this.owner?.promotedChanged()
     }
-    if (!startsOver && mode !== undefined && mode !== effective.conflicts)
-      this.owner?.modeChanged(name, mode, effective.conflicts)
+    if (this.owner && !startsOver && mode !== undefined && mode !== effective.conflicts) {
+      const change = `from '${mode}' to '${effective.conflicts}'`
+      this.settings.log('warn', `bucket ${name} changes conflicts ${change}; existing values are kept`)
+    }
     this.reopened.delete(name)
     this.owner?.changed(name, wanted)
     return this.get(name)

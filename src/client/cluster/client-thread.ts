@@ -262,11 +262,6 @@ export class ClientThread {
     requests.close()
   }
 
-  /** Waits up to `msMax` for the responses to requests that were already sent. */
-  finishSent(msMax: number): Promise<boolean> {
-    return pollUntil(() => this.core.current.requests.outstanding === 0, msMax)
-  }
-
   stop(): void {
     this.isStopped = true
     this.endLog()

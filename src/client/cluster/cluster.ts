@@ -12,13 +12,14 @@ import { now } from '../../runtime/threads/clock.js'
 import { isPoolShared } from '../../runtime/threads/libuv-pool.js'
 import { Links } from '../../runtime/threads/links.js'
 import type { Experiment } from '../../runtime/threads/node-task.js'
+import { pollUntil } from '../../runtime/threads/poll-until.js'
 import { PoolBypass } from '../../runtime/threads/pool-bypass.js'
 import { within } from '../../runtime/threads/within.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
 import type { BucketProperties, Cluster as ClusterApi, ClusterHandle } from '../api/api.js'
 import type { Faults } from '../api/operator.js'
-import type { ClusterStatus, StatusOptions } from '../api/reports.js'
+import type { ClusterStatus, NodeStatus, StatusOptions } from '../api/reports.js'
 import { type ClusterSettings, checkBucketOptions, publicOptions } from '../arguments/options.js'
 import { AttachedThreads } from '../attach/attached-threads.js'
 import type { AttachPort, Route } from '../attach/handle.js'
@@ -36,7 +37,7 @@ import { QuorumChanges } from '../catalog/quorum-changes.js'
 import { quorumsFile } from '../catalog/quorums-file.js'
 import type { HostHome } from '../home/host-home.js'
 import { LocalAdmin } from '../operator/admin.js'
-import { BucketChanges, untilSettled } from '../operator/bucket-changes.js'
+import { BucketChanges, settleMsMax } from '../operator/bucket-changes.js'
 import { LocalFaults } from '../operator/faults.js'
 import type { RingState } from '../operator/membership.js'
 import { statusOf } from '../operator/status.js'
@@ -151,10 +152,6 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
         this.nodes.nodeSettings.sendChange(name, given)
         home?.bucketChanged(name)
       },
-      modeChanged: (name, from, to) => {
-        const text = `bucket ${name} changes conflicts from '${from}' to '${to}'; existing values are kept`
-        settings.log('warn', text)
-      },
       promotedChanged: () => this.nodes.nodeSettings.sendPromoted(),
       dropped: (name) => {
         this.attached.broadcastDrop(name)
@@ -186,12 +183,14 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     })
   }
 
+  /** Resolves to whether all nodes have become writable and complete in time, and have their hints. */
   private untilSettled(): Promise<boolean> {
-    return untilSettled(
-      this.core,
-      () => this.status().nodes,
-      (owner) => this.nodes.serving.hasHintsBeside(owner, []),
-    )
+    const isSettled = ({ node, state, complete }: NodeStatus) =>
+      (state === 'up' || state === 'slow') && complete && !this.nodes.serving.hasHintsBeside(node, [])
+    return pollUntil(() => {
+      this.core.current.requests.check(undefined)
+      return this.status().nodes.every(isSettled)
+    }, settleMsMax)
   }
 
   private createAdmin(): LocalAdmin {

@@ -80,12 +80,8 @@ export class LocalNodes {
     this.membership = new Membership(stored, {
       machine: this.machine,
       directory: ports.directory,
-      queue: catalog.queue,
-      replicaCount: () => catalog.replicasMax(),
-      nodesMin: () => catalog.nodesMin(),
+      buckets: catalog,
       shrinks: ports.resized,
-      bytes: () =>
-        this.ring.nodes.reduce((sum, node) => sum + this.machine.status.counter(node, 'bufferBytes'), 0),
       beginChange: (owners) => this.beginChange(owners),
       issue: (changes) => this.issueChanges(changes),
       stored: (ring, before) => this.ringStored(ring, before),

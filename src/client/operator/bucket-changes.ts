@@ -6,12 +6,11 @@
 // exists only in memory, so after a crash the bucket is either unchanged or completely changed.
 
 import { RingspunError, withRemedy } from '../../base/errors.js'
-import type { Millis, NodeId } from '../../base/units.js'
+import type { Millis } from '../../base/units.js'
 import { transitMsOf } from '../../core/protocol/reap.js'
 import { pollUntil } from '../../runtime/threads/poll-until.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
 import { KeyedMutex } from '../../transactions/keyed-mutex.js'
-import type { NodeStatus } from '../api/reports.js'
 import { checkBucketName } from '../arguments/keys.js'
 import type { Buckets } from '../catalog/buckets.js'
 import { copyBucket } from '../catalog/copy-bucket.js'
@@ -104,21 +103,6 @@ export class BucketChanges {
       await announce(name, false)
     }
   }
-}
-
-/** Resolves to whether all nodes have become writable and complete in time, and have received their hints. */
-export function untilSettled(
-  core: ClusterCore,
-  nodes: () => readonly NodeStatus[],
-  hasHints: (owner: NodeId) => boolean,
-): Promise<boolean> {
-  const isSettled = () => {
-    core.current.requests.check(undefined)
-    return nodes().every(
-      ({ node, state, complete }) => (state === 'up' || state === 'slow') && complete && !hasHints(node),
-    )
-  }
-  return pollUntil(isSettled, settleMsMax)
 }
 
 /** Resolves to whether this thread's writes to a frozen bucket have ended in time. */

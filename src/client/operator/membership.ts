@@ -30,10 +30,11 @@ import {
   type DirectoryFiles,
   ringFile,
 } from '../../storage/data-directory.js'
-import type { DiskQueue, DiskSteps } from '../../storage/disk-steps.js'
+import type { DiskSteps } from '../../storage/disk-steps.js'
 import type { JoinOptions, PlanOptions } from '../api/operator.js'
 import type { Plan } from '../api/reports.js'
 import { checkInteger, checkOptions, invalidOption, onUse } from '../arguments/option-checks.js'
+import type { Buckets } from '../catalog/buckets.js'
 
 /** The delay from adopting a ring without a node to stopping the node. By then, all threads use that ring. */
 const leaveMs: Millis = 10_000
@@ -86,19 +87,13 @@ function issuerOf(nodes: readonly NodeId[]): NodeId {
 interface MembershipPorts {
   readonly machine: Machine
   readonly directory: DataDirectory | undefined
-  readonly queue: DiskQueue
-  /** The largest n of any bucket. */
-  readonly replicaCount: () => number
-  /** Returns the estimated total bytes on all nodes. */
-  readonly bytes: () => number
+  readonly buckets: Buckets
   /** Tells the claimant to move partitions to these owners. */
   readonly beginChange: (owners: Uint16Array) => void
   /** Asks a node to issue changes. Resolves when the node has stored them. */
   readonly issue: (changes: readonly MemberChange[]) => Promise<unknown>
   /** Called when a ring from the claimant is on disk. */
   readonly stored: (ring: Ring, before: Ring) => void
-  /** The fewest nodes that the application's buckets need. */
-  readonly nodesMin: () => number
   /** Asks the managed buckets to fit `replicasMax`. They call `beginNextChange` when they do. */
   readonly shrinks: () => void
   /** Stops and removes a node. */
@@ -163,7 +158,7 @@ export class Membership {
   }
 
   private storeUpdate(): void {
-    void this.ports.queue.run(this.updateSteps())
+    void this.ports.buckets.queue.run(this.updateSteps())
   }
 
   /** While the disk fails, requests keep using the stored ring, and the write is retried. */
@@ -213,9 +208,9 @@ export class Membership {
     if (this.closed || this.startsNodes || this.isChanging) return
     const { history, ports } = this
     const members = membersOf(history).length
-    if (members < ports.replicaCount() && members >= ports.nodesMin()) return ports.shrinks()
+    if (members < ports.buckets.replicasMax() && members >= ports.buckets.nodesMin()) return ports.shrinks()
     const now = { history: this.settled, ring: this.ring }
-    const owners = nextOwners(now, history, rebalance, ports.replicaCount())
+    const owners = nextOwners(now, history, rebalance, ports.buckets.replicasMax())
     if (owners === undefined) {
       this.settled = history
       return this.checkWaiting()
@@ -271,20 +266,19 @@ export class Membership {
     }
     const changes = this.changesOf(options)
     const history = appendChange(this.history, issuerOf(this.ring.nodes), wall(), changes)
-    const target = ringOf(history, { ...this.ring, copies: this.ring.copies }, rebalance, {
-      history: this.history,
-      ring: this.ring,
-    })
+    const { ring } = this
+    const target = ringOf(history, ring, rebalance, { history: this.history, ring })
     if (target === undefined) throw new RingspunError('membership-invalid', 'no node would be left')
-    const nodesMin = this.ports.nodesMin()
+    const nodesMin = this.ports.buckets.nodesMin()
     const members = membersOf(history)
     if (members.length < nodesMin) {
       const reason = `${nodesMin} replicas need as many nodes, but only ${members.length} would be left`
       throw new RingspunError('membership-invalid', reason, { nodes: members.length, copies: nodesMin })
     }
-    const { ring } = this
     const report = describePlan(ring.owners, target.owners, membersOf(this.history), members, ring.copies)
-    const bytes = Math.round((report.replicaMoves * this.ports.bytes()) / (ring.partitions * ring.copies))
+    const { status } = this.ports.machine
+    const totalBytes = ring.nodes.reduce((sum, node) => sum + status.counter(node, 'bufferBytes'), 0)
+    const bytes = Math.round((report.replicaMoves * totalBytes) / (ring.partitions * ring.copies))
     const { violations } = report
     const plan: Plan = {
       changes: changes.map((change) => ({ ...change })),
