@@ -7,7 +7,7 @@
 
 import type { Millis } from '../base/units.js'
 import type { BucketProperties } from '../client/api/api.js'
-import { checkBucketName, isCacheBucket } from '../client/arguments/keys.js'
+import { isCacheBucket } from '../client/arguments/keys.js'
 import { checkBucketOptions } from '../client/arguments/options.js'
 import { AttachedCluster } from '../client/attach/attached-cluster.js'
 import type { Attachment } from '../client/attach/attachment.js'
@@ -73,12 +73,11 @@ export class SharedCluster extends AttachedCluster {
     if (!this.isClosed) this.owner.cacheOpened(cache, this)
   }
 
-  protected override useBucket(name: string, properties: Partial<BucketProperties>): void {
+  protected override useBucket(name: string, properties: Given): void {
     if (!this.isClosed) super.useBucket(name, this.withDurability(name, properties))
   }
 
   protected override async changeBucket(name: string, properties: Given): Promise<BucketProperties> {
-    checkBucketName(name)
     return super.changeBucket(name, this.withDurability(name, checkBucketOptions(properties)))
   }
 

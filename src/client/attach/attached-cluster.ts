@@ -11,6 +11,7 @@ import type { AttachedAdmin } from '../api/operator.js'
 import type { ClusterStatus, StatusOptions } from '../api/reports.js'
 import { checkBucketOptions, logToStandardError } from '../arguments/options.js'
 import type { Buckets } from '../catalog/buckets.js'
+import type { Given } from '../catalog/given-properties.js'
 import type { ClientThread } from '../cluster/client-thread.js'
 import { ClusterBase } from '../cluster/cluster-base.js'
 import type { ClusterCore } from '../cluster/core.js'
@@ -57,14 +58,11 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
     return this.attachment.client
   }
 
-  protected useBucket(name: string, properties: Partial<BucketProperties>): void {
+  protected useBucket(name: string, properties: Given): void {
     this.attachment.useProperties(name, properties)
   }
 
-  protected async changeBucket(
-    name: string,
-    properties: Partial<BucketProperties>,
-  ): Promise<BucketProperties> {
+  protected async changeBucket(name: string, properties: Given): Promise<BucketProperties> {
     this.core.current.requests.check(undefined)
     const checked = checkBucketOptions(properties)
     this.leftovers?.noteOptions(name, checked)

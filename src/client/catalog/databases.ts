@@ -57,11 +57,7 @@ export function countDatabase(cluster: Cluster, index: number): Promise<KeyCount
  * Opens a database from 1 to 15 as a last-write-wins bucket, as in Redis. The first call for a database
  * stores its properties, which takes a few milliseconds.
  */
-export function openDatabase<T>(
-  cluster: Cluster,
-  index: number,
-  options: Pick<BucketOptions<T>, 'codec'> = {},
-): Bucket<T> {
+export function openDatabase<T>(cluster: Cluster, index: number, options: BucketOptions<T> = {}): Bucket<T> {
   const name = databaseBucket(index)
   const known = cluster as Cluster & WithDatabases
   return known.storedBucket(name, { ...options, conflicts: 'last-write-wins' })
@@ -73,9 +69,7 @@ export function setDatabase(
   index: number,
   properties: Partial<Omit<BucketProperties, 'conflicts'>>,
 ): BucketProperties {
-  const known = cluster as Cluster & WithDatabases
-  const options = { ...properties, conflicts: 'last-write-wins' } as const
-  return known.storedBucket(databaseBucket(index), options).properties
+  return openDatabase(cluster, index, properties).properties
 }
 
 /** Returns the databases other than 0 that have ever been opened, in ascending order. The rest are empty. */

@@ -16,6 +16,7 @@ import type { CacheOptions } from '../cache/api.js'
 import { type OpenedCache, openCache } from '../cache/open-cache.js'
 import { awaitPromotion } from '../catalog/await-promotion.js'
 import type { Buckets } from '../catalog/buckets.js'
+import type { Given } from '../catalog/given-properties.js'
 import { locksBucket } from '../catalog/internal-buckets.js'
 import type { LeftoverOptions } from '../catalog/leftover-options.js'
 import { untilReady } from '../home/catching-up.js'
@@ -61,7 +62,7 @@ export abstract class ClusterBase implements AttachedCluster {
   }
 
   /** Applies a bucket's properties, which take effect in this thread immediately. */
-  protected abstract useBucket(name: string, properties: Partial<BucketProperties>): void
+  protected abstract useBucket(name: string, properties: Given): void
 
   /** Opens an internal exact bucket without waiting for the disk. */
   protected useManaged(name: string): void {
@@ -112,7 +113,7 @@ export abstract class ClusterBase implements AttachedCluster {
     return this.catalog.allGiven()
   }
 
-  setBucket(name: string, properties: Partial<BucketProperties>): Promise<BucketProperties> {
+  setBucket(name: string, properties: Given): Promise<BucketProperties> {
     const change = async () => {
       checkBucketName(name)
       const before = this.inspectBucket(name)
@@ -121,10 +122,7 @@ export abstract class ClusterBase implements AttachedCluster {
     return pace.follow(change())
   }
 
-  protected abstract changeBucket(
-    name: string,
-    properties: Partial<BucketProperties>,
-  ): Promise<BucketProperties>
+  protected abstract changeBucket(name: string, properties: Given): Promise<BucketProperties>
 
   publish(channel: string, message: string | Uint8Array, options: PublishOptions = {}): Promise<number> {
     return pace.follow(publish(this.core, channel, message, options))

@@ -30,6 +30,7 @@ import { Buckets } from '../catalog/buckets.js'
 import { CatalogFiles } from '../catalog/buckets-file.js'
 import { copyBucket } from '../catalog/copy-bucket.js'
 import type { WithDatabases } from '../catalog/databases.js'
+import type { Given } from '../catalog/given-properties.js'
 import { LeftoverOptions } from '../catalog/leftover-options.js'
 import { LocalCatalog } from '../catalog/local-catalog.js'
 import { ManagedQuorums } from '../catalog/managed-quorums.js'
@@ -302,7 +303,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     }
   }
 
-  protected useBucket(name: string, properties: Partial<BucketProperties>): void {
+  protected useBucket(name: string, properties: Given): void {
     this.catalog.set(name, properties)
   }
 
@@ -322,10 +323,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     return countExpiring(new ClusterBucket(this.core, name, {}), this.core, {})
   }
 
-  protected async changeBucket(
-    name: string,
-    properties: Partial<BucketProperties>,
-  ): Promise<BucketProperties> {
+  protected async changeBucket(name: string, properties: Given): Promise<BucketProperties> {
     const checked = checkBucketOptions(properties)
     this.leftovers?.noteOptions(name, checked)
     return this.local.set(name, checked)
