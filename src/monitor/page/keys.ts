@@ -3,20 +3,13 @@
 // Invariant: stored data becomes text nodes, never markup.
 
 import type { KeyLabel, KeyPage, StoredValue } from '../source.js'
-
-const byId = <E extends HTMLElement>(id: string) => document.getElementById(id) as E
+import { byId, element } from './dom.js'
 
 async function fetchJson<A>(path: string, query: Readonly<Record<string, string>>): Promise<A> {
   // A URL that contains a password cannot be the base of a relative one.
   const response = await fetch(`${location.origin}${path}?${new URLSearchParams(query)}`)
   if (!response.ok) throw new Error(await response.text())
   return (await response.json()) as A
-}
-
-function element(tag: string, text: string): HTMLElement {
-  const created = document.createElement(tag)
-  created.textContent = text
-  return created
 }
 
 function labelled(tag: string, { text, isCut, detail }: KeyLabel): HTMLElement {
@@ -39,7 +32,7 @@ async function fill(pane: HTMLElement, isMore: boolean, content: Promise<HTMLEle
 }
 
 function listItem(button: HTMLElement, onClick: () => void): HTMLElement {
-  const item = document.createElement('li')
+  const item = element('li')
   button.addEventListener('click', onClick)
   item.append(button)
   return item
@@ -63,8 +56,7 @@ async function keyItems(bucket: string, prefix: string, cursor: string): Promise
   }
   const next = page.cursor
   if (next !== undefined) {
-    const more = element('button', 'More keys')
-    more.className = 'more'
+    const more = element('button', 'More keys', 'more')
     items.push(listItem(more, () => void fill(byId('keys-list'), true, keyItems(bucket, prefix, next))))
   }
   return items.length === 0 && cursor === '' ? [element('li', 'No keys match.')] : items

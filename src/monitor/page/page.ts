@@ -4,6 +4,7 @@
 
 import { type LiveChart, openChart } from '../charts/charts.js'
 import type { Panel, Sample, Table } from '../source.js'
+import { byId, element } from './dom.js'
 import { openKeys } from './keys.js'
 import { dot, drawReplicaChart } from './replica-chart.js'
 
@@ -29,15 +30,6 @@ interface Plot {
 const historyMsMax = 300_000
 const silentMsMax = 5_000
 const retryMs = 3_000
-
-const byId = (id: string) => document.getElementById(id) as HTMLElement
-
-function element(tag: string, text = '', className = ''): HTMLElement {
-  const created = document.createElement(tag)
-  created.textContent = text
-  if (className !== '') created.className = className
-  return created
-}
 
 let plots: Plot[] = []
 let history: At<Sample['values']>[] = []

@@ -2,6 +2,7 @@
 // the centre shows how many replicas of each key are reachable.
 
 import type { ReplicaChart } from '../source.js'
+import { byId, element } from './dom.js'
 
 const colours = 8
 const outer = 50
@@ -13,8 +14,7 @@ const colourOf = (node: number) => `var(--node-${((node - 1) % colours) + 1})`
 
 /** Returns a dot in the node's colour. */
 export function dot(node: number): HTMLElement {
-  const created = document.createElement('span')
-  created.className = 'dot'
+  const created = element('span', '', 'dot')
   created.style.background = colourOf(node)
   return created
 }
@@ -39,18 +39,17 @@ export function drawReplicaChart(replicas: ReplicaChart): void {
   const text = svg('text')
   text.textContent = `${fewest} of ${wanted}`
   if (fewest < wanted) text.classList.add('alarm')
-  const place = document.getElementById('copies') as Element
+  const place = byId('copies')
   place.replaceChildren(...arcs, text)
   place.setAttribute('aria-label', about)
-  ;(document.getElementById('copies-text') as Element).textContent = about
-  ;(document.getElementById('legend') as Element).replaceChildren(
+  byId('copies-text').textContent = about
+  byId('legend').replaceChildren(
     ...nodes.map(({ node, share, isAway }) => {
-      const line = document.createElement('li')
+      const line = element('li', '', isAway ? 'alarm' : '')
       line.append(
         dot(node),
         `Node ${node}: ${isAway ? 'unreachable' : `${Math.round(share * 100)} % of all replicas`}`,
       )
-      if (isAway) line.className = 'alarm'
       return line
     }),
   )
