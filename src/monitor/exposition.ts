@@ -14,19 +14,10 @@ export interface HistogramSample {
   readonly sum: number
 }
 
-export type Family =
-  | {
-      readonly name: string
-      readonly type: 'counter' | 'gauge'
-      readonly help: string
-      readonly samples: readonly Sample[]
-    }
-  | {
-      readonly name: string
-      readonly type: 'histogram'
-      readonly help: string
-      readonly samples: readonly HistogramSample[]
-    }
+export type Family = { readonly name: string; readonly help: string } & (
+  | { readonly type: 'counter' | 'gauge'; readonly samples: readonly Sample[] }
+  | { readonly type: 'histogram'; readonly samples: readonly HistogramSample[] }
+)
 
 export const expositionType = 'text/plain; version=0.0.4; charset=utf-8'
 

@@ -9,14 +9,12 @@ import type { RingspunError } from '../base/errors.js'
 import { findProgram } from '../base/installation/installation.js'
 import type { Millis } from '../base/units.js'
 import type { Cluster } from '../client/api/api.js'
-import type { OperatorService } from '../processes/operator.js'
+import type { Log, OperatorService } from '../processes/operator.js'
 import { dashboardModule } from '../program.js'
 import { operatorTable } from '../server/commands/table.js'
 import { takeConnections } from '../server/redis-server.js'
 import { ClusterSource } from './cluster-source.js'
 import type { Monitor } from './http-server.js'
-
-type Log = (level: 'info' | 'warn' | 'error', text: string) => void
 
 /** How often to retry a port in use. The previous holder process or another program may still release it. */
 const retryMs: Millis = 2_000

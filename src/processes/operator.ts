@@ -11,7 +11,7 @@ import type { Cluster } from '../client/api/api.js'
 import type { LogLevel } from '../client/attach/handle.js'
 import { operatorProgram } from '../program.js'
 
-type Log = (level: LogLevel, text: string) => void
+export type Log = (level: LogLevel, text: string) => void
 
 /** The operator services of one cluster. */
 export interface OperatorService {
