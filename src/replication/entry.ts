@@ -7,7 +7,7 @@
 // one replica, on disk. The receiving host applies its own mode.
 
 import { hash } from 'node:crypto'
-import { Malformed, onlyMalformed, Reader, Writer } from '../base/bytes.js'
+import { onlyMalformed, Reader, Writer } from '../base/bytes.js'
 import { crc32 } from '../base/crc.js'
 import type { Millis } from '../base/units.js'
 import { withPlace } from '../core/versions/mode.js'
@@ -45,7 +45,14 @@ export function encodeEntry(key: HomedKey, object: StoredObject): Uint8Array {
 /** Decodes an entry. Returns undefined if it is corrupt. */
 export function readEntry(bytes: Uint8Array): KeyedObject | undefined {
   try {
-    return decodeEntry(bytes)
+    const reader = new Reader(bytes)
+    if (reader.u8() !== format) return undefined
+    const name = reader.raw(reader.varint())
+    const key = name.toString('latin1')
+    if (key.indexOf('\0') <= 0) return undefined
+    const { clock, siblings } = decodeObject(reader.raw(reader.rest), crc32(name))
+    // Drop the encoded form, because its checksum uses the home's seed.
+    return { key, object: { clock, siblings } }
   } catch (error) {
     onlyMalformed(error)
     return undefined
@@ -61,17 +68,6 @@ export function keyOfEntry(bytes: Uint8Array): HomedKey | undefined {
     onlyMalformed(error)
     return undefined
   }
-}
-
-function decodeEntry(bytes: Uint8Array): KeyedObject {
-  const reader = new Reader(bytes)
-  if (reader.u8() !== format) throw new Malformed('unknown entry format')
-  const name = reader.raw(reader.varint())
-  const key = name.toString('latin1')
-  if (key.indexOf('\0') <= 0) throw new Malformed('the entry has no bucket name')
-  const { clock, siblings } = decodeObject(reader.raw(reader.rest), crc32(name))
-  // Drop the encoded form, because its checksum uses the home's seed.
-  return { key, object: { clock, siblings } }
 }
 
 /**
