@@ -119,21 +119,13 @@ function report(what: StartupReport): boolean {
 
 /** Decides when the holder shuts down, and records the reason. */
 class Shutdown {
-  readonly reason: Promise<string>
-  private resolve: (reason: string) => void = () => {}
+  now: (reason: string) => void = () => {}
+  readonly reason = new Promise<string>((resolve) => {
+    this.now = resolve
+  })
   private timer: NodeJS.Timeout | undefined
   private isStopping = false
   private isEmpty = true
-
-  constructor() {
-    this.reason = new Promise((resolve) => {
-      this.resolve = resolve
-    })
-  }
-
-  now(reason: string): void {
-    this.resolve(reason)
-  }
 
   after(ms: Millis, reason: string): void {
     this.isEmpty = true

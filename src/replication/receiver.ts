@@ -39,7 +39,8 @@ export class Receiver {
   /** The number of entries that were delivered, but are not merged yet. */
   merging = 0
   private mergingBytes = 0
-  private room: { readonly made: Promise<void>; readonly make: () => void } | undefined
+  private room: Promise<void> | undefined
+  private makeRoom: (() => void) | undefined
 
   constructor(
     private readonly parts: ReceiverParts,
@@ -90,8 +91,10 @@ export class Receiver {
   /** Returns a promise that resolves when there is room for the next entry, or undefined if it fits now. */
   untilRoom(): Promise<void> | undefined {
     if (!this.isFull) return undefined
-    this.room ??= promised()
-    return this.room.made
+    this.room ??= new Promise((resolve) => {
+      this.makeRoom = resolve
+    })
+    return this.room
   }
 
   /** Merges an entry, retrying after transient errors. Never rejects. */
@@ -127,16 +130,8 @@ export class Receiver {
     }
     this.merging--
     this.mergingBytes -= entry.bytes.length
-    if (this.isFull) return
-    this.room?.make()
+    if (this.isFull || this.room === undefined) return
+    this.makeRoom?.()
     this.room = undefined
   }
-}
-
-function promised(): { made: Promise<void>; make: () => void } {
-  let make = () => {}
-  const made = new Promise<void>((resolve) => {
-    make = resolve
-  })
-  return { made, make }
 }
