@@ -49,11 +49,6 @@ export class Purger {
     this.needsSweep = parts.record?.hasExpiring === true
   }
 
-  /** True if the home has more dead or expiring entries than this host can track. */
-  get isOverfull(): boolean {
-    return Math.min(this.expiring.horizon, this.retained.horizon) < never
-  }
-
   /** True if the next run must search the home for expiring entries. */
   get hasExpiring(): boolean {
     return this.needsSweep || this.expiring.entries.size > 0 || this.expiring.horizon < never

@@ -97,9 +97,10 @@ it("a bucket that gets a home resets the purger's overflow flag", async () => {
   const scene = new Scenario()
   const [one] = (await scene.begin('one')) as [Host]
   const { purger } = (one.replicator as unknown as { parts: { purger: Purger } }).parts
+  const isOverfull = () => Number.isFinite(Math.min(purger['expiring'].horizon, purger['retained'].horizon))
   for (let count = 0; count <= 131_072; count++) purger.track(`${count}`, 1, epoch)
-  expect(purger.isOverfull).toBe(true)
+  expect(isOverfull()).toBe(true)
   one.replicator?.bucketJoined()
   await scene.time.pass(3_000)
-  expect(purger.isOverfull).toBe(false)
+  expect(isOverfull()).toBe(false)
 })
