@@ -5,7 +5,7 @@ import { limits } from '../../base/limits.js'
 import type { NodeId, Partition } from '../../base/units.js'
 
 /**
- * The kinds of addresses.
+ * The kinds of addresses. An envelope encodes a kind as its index in this list (codec.ts).
  * - `vnode` holds one partition on one node.
  * - `gateway` serves client requests, on a node or in a client thread.
  * - `hinted-handoff` stores one node's hints and delivers them.
@@ -18,18 +18,21 @@ import type { NodeId, Partition } from '../../base/units.js'
  * - `client` is the requester, and receives only responses.
  * - `host` is the dispatcher, which runs a thread's actors (runtime/dispatcher).
  */
-export type Kind =
-  | 'vnode'
-  | 'gateway'
-  | 'supervisor'
-  | 'machine'
-  | 'client'
-  | 'host'
-  | 'hinted-handoff'
-  | 'anti-entropy'
-  | 'gossip'
-  | 'claimant'
-  | 'reaper'
+export const kinds = [
+  'vnode',
+  'gateway',
+  'supervisor',
+  'machine',
+  'client',
+  'host',
+  'hinted-handoff',
+  'anti-entropy',
+  'gossip',
+  'claimant',
+  'reaper',
+] as const
+
+export type Kind = (typeof kinds)[number]
 
 export interface Address<K extends Kind = Kind> {
   readonly kind: K
