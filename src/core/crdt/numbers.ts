@@ -33,28 +33,15 @@ function packedInteger(bytes: Uint8Array): bigint | undefined {
   if (type === undefined) return undefined
   if (length === 1 && (type < 0x80 || type >= 0xe0)) return BigInt((type << 24) >> 24)
   const view = new DataView(bytes.buffer, bytes.byteOffset, length)
-  const bits = widths[type]
-  if (bits === undefined || length !== 1 + bits / 8) return undefined
+  // Floats and integers have the types 0xca to 0xd3, whose two lowest bits give the width.
+  const bits = 8 << (type & 3)
+  if (type < 0xca || type > 0xd3 || length !== 1 + bits / 8) return undefined
   if (type === 0xcb) return ofFloat(view.getFloat64(1))
   if (type === 0xca) return ofFloat(view.getFloat32(1))
   let value = 0n
   for (let at = 1; at < length; at++) value = (value << 8n) | BigInt(bytes[at] as number)
   const signed = type >= 0xd0 ? BigInt.asIntN(bits, value) : value
   return fits(signed) ? signed : undefined
-}
-
-/** The width in bits of a MessagePack number, by its type byte. */
-const widths: Readonly<Record<number, number>> = {
-  202: 32,
-  203: 64,
-  204: 8,
-  205: 16,
-  206: 32,
-  207: 64,
-  208: 8,
-  209: 16,
-  210: 32,
-  211: 64,
 }
 
 function ofFloat(value: number): bigint | undefined {
