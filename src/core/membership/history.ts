@@ -136,21 +136,11 @@ function fieldsOf(change: MemberChange): readonly (string | number)[] {
 /** Returns the union (commutative, associative and idempotent), or `a` itself if `b` adds nothing. */
 export function mergeHistories(a: History, b: History): History {
   if (a === b) return a
-  const entries: HistoryEntry[] = []
-  let next = 0
-  for (const entry of b.entries) {
-    let order = -1
-    while (next < a.entries.length) {
-      const own = a.entries[next] as HistoryEntry
-      order = compareEntries(own, entry)
-      if (order > 0) break
-      entries.push(own)
-      next++
-      if (order === 0) break
-    }
-    if (order !== 0) entries.push(entry)
-  }
-  while (next < a.entries.length) entries.push(a.entries[next++] as HistoryEntry)
+  // The sort is stable, so of two equal entries, the one from `a` is kept.
+  const all = [...a.entries, ...b.entries].sort(compareEntries)
+  const entries = all.filter(
+    (entry, at) => at === 0 || compareEntries(all[at - 1] as HistoryEntry, entry) !== 0,
+  )
   return entries.length === a.entries.length ? a : { entries }
 }
 
@@ -222,10 +212,7 @@ function refusal(reason: string, details: { readonly node?: NodeId; readonly lim
 //     u32 crc32 of all the above     (a string is a varint length followed by its bytes)
 
 const format = 1
-const joinCode = 0
-const leaveCode = 1
-const replaceCode = 2
-const weightCode = 3
+const kindCodes = { join: 0, leave: 1, replace: 2, weight: 3 } as const
 
 export function encodeHistory(history: History): Uint8Array {
   const writer = new Writer(64 + history.entries.length * 32)
@@ -272,48 +259,31 @@ function readEntry(reader: Reader): HistoryEntry {
 }
 
 function writeChange(writer: Writer, change: MemberChange): void {
-  switch (change.kind) {
-    case 'join':
-      writer.u8(joinCode)
-      writer.u8(change.node)
-      return writeMember(writer, change)
-    case 'leave':
-      writer.u8(leaveCode)
-      return writer.u8(change.node)
-    case 'replace':
-      writer.u8(replaceCode)
-      writer.u8(change.node)
-      writer.u8(change.successor)
-      return writeMember(writer, change)
-    case 'weight':
-      writer.u8(weightCode)
-      writer.u8(change.node)
-      return writer.f64(change.weight)
-  }
+  writer.u8(kindCodes[change.kind])
+  writer.u8(change.node)
+  if (change.kind === 'replace') writer.u8(change.successor)
+  if (change.kind === 'weight') writer.f64(change.weight)
+  else if (change.kind !== 'leave') writeMember(writer, change)
 }
 
 function readChange(reader: Reader): MemberChange {
   const kind = reader.u8()
   const node = reader.u8()
   switch (kind) {
-    case joinCode:
+    case kindCodes.join:
       return { kind: 'join', node, ...readMember(reader) }
-    case leaveCode:
+    case kindCodes.leave:
       return { kind: 'leave', node }
-    case replaceCode:
+    case kindCodes.replace:
       return { kind: 'replace', node, successor: reader.u8(), ...readMember(reader) }
-    case weightCode:
+    case kindCodes.weight:
       return { kind: 'weight', node, weight: reader.f64() }
     default:
       throw new Malformed('unknown change')
   }
 }
 
-interface Placed {
-  readonly weight: number
-  readonly host: string
-  readonly zone: string
-}
+type Placed = Omit<Member, 'node'>
 
 function writeMember(writer: Writer, { weight, host, zone }: Placed): void {
   writer.f64(weight)
