@@ -14,6 +14,7 @@ import type { NodeId } from '../../base/units.js'
 import { Arrangement } from './planning/arrangement.js'
 import {
   chooseShares,
+  compareRanks,
   type MemberSet,
   memberSetOf,
   noMember,
@@ -89,10 +90,7 @@ export function bestOf(drafts: readonly Arrangement[]): Arrangement {
     draft,
     rank: rankOf(violatingGroups(draft.memberSet, draft.owners), draft.moved().length),
   }))
-  ranked.sort((a, b) => {
-    const at = a.rank.findIndex((value, i) => value !== b.rank[i])
-    return at < 0 ? 0 : (a.rank[at] as number) - (b.rank[at] as number)
-  })
+  ranked.sort((a, b) => compareRanks(a.rank, b.rank))
   const best = ranked[0]
   assert(best !== undefined, 'there is a plan')
   return best.draft

@@ -125,9 +125,6 @@ export function ringFromJson(json: unknown): Ring {
   for (let i = 1; i < ring.nodes.length; i++) {
     if ((ring.nodes[i - 1] as NodeId) > (ring.nodes[i] as NodeId)) throw notARing('nodes are not sorted')
   }
-  if (!Array.isArray(ring.owners) || ring.owners.length !== ring.partitions) {
-    throw notARing('owners are not one per partition')
-  }
   checkOwners(ring, ring.owners)
   const { change } = ring
   if (change === undefined) return freeze(ring, ring.nodes, Uint16Array.from(ring.owners), undefined)

@@ -148,7 +148,7 @@ export function chooseShares(memberSet: MemberSet, partitions: number, counts: I
     for (let member = 0; member < memberSet.count; member++) {
       if ((shares[member] as number) >= Math.ceil(exact[member] as number)) continue
       const found = rank(member)
-      if (chosen >= 0 && !isBefore(found, best)) continue
+      if (chosen >= 0 && compareRanks(found, best) >= 0) continue
       chosen = member
       best = found
     }
@@ -170,11 +170,9 @@ export function totalsOf(label: Int32Array, shares: Int32Array): Int32Array {
   return totals
 }
 
-function isBefore(a: readonly number[], b: readonly number[]): boolean {
-  for (let i = 0; i < a.length; i++) {
-    if (a[i] !== b[i]) return (a[i] as number) < (b[i] as number)
-  }
-  return false
+export function compareRanks(a: readonly number[], b: readonly number[]): number {
+  const at = a.findIndex((value, i) => value !== b[i])
+  return at < 0 ? 0 : (a[at] as number) - (b[at] as number)
 }
 
 function sumOf(values: Int32Array): number {

@@ -143,7 +143,7 @@ export function describePlan(
       before: violationsOf(before, membersBefore, n),
       after: violationsOf(after, membersAfter, n),
     },
-    replicaMoves: replicaMoves(before, after, membersBefore, membersAfter, n),
+    replicaMoves: replicaMoves(replicasOf(before, membersBefore, n), replicasOf(after, membersAfter, n)),
   }
 }
 
@@ -187,16 +187,9 @@ function violationsOf(owners: Uint16Array, members: readonly Member[], n: number
   return groups
 }
 
-function replicaMoves(
-  before: Uint16Array,
-  after: Uint16Array,
-  membersBefore: readonly Member[],
-  membersAfter: readonly Member[],
-  n: number,
-): number {
-  const had = replicasOf(before, membersBefore, n)
+function replicaMoves(had: (readonly NodeId[])[], has: (readonly NodeId[])[]): number {
   let moves = 0
-  for (const [at, nodes] of replicasOf(after, membersAfter, n).entries()) {
+  for (const [at, nodes] of has.entries()) {
     const kept = had[at] as readonly NodeId[]
     for (const node of nodes) if (!kept.includes(node)) moves++
   }
