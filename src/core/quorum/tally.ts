@@ -64,7 +64,7 @@ export interface ReadTally {
   readonly r: number
   /** How many primaries must respond themselves. */
   readonly pr: number
-  /** Slots with a complete response, which is missing no writes. */
+  /** Slots with a complete response, which is missing no writes. Only a primary can give one. */
   complete: number
   /** Slots whose response may be missing writes. It is merged, but counts only after all n slots respond. */
   incomplete: number
@@ -74,9 +74,8 @@ export interface ReadTally {
    * if no other slot can respond, or none does in time.
    */
   mayLackHints: number
-  /** Slots whose primary has responded, and the subset whose response was complete. */
+  /** Slots whose primary has responded. */
   primariesResponded: number
-  primariesComplete: number
   /** Slots whose primary will not respond. */
   primariesLost: number
   /** Slots for which a fallback has a hint. */
@@ -100,7 +99,6 @@ export function readTally(n: number, r: number, pr = 0, mayLackHints = 0): ReadT
     failed: 0,
     mayLackHints,
     primariesResponded: 0,
-    primariesComplete: 0,
     primariesLost: 0,
     hintsFound: 0,
     fallbacksCounted: 0,
@@ -112,7 +110,6 @@ export function noteRead(tally: ReadTally, index: number, complete: boolean): vo
   if (complete) tally.complete |= bit
   else tally.incomplete |= bit
   tally.primariesResponded |= bit
-  if (complete) tally.primariesComplete |= bit
 }
 
 export function noteReadFailed(tally: ReadTally, index: number): void {
@@ -146,16 +143,14 @@ export function readVerdict(tally: ReadTally): ReadVerdict {
   const { n, r, pr, complete, incomplete, failed, primariesResponded, primariesLost } = tally
   const all = (1 << n) - 1
   const sure = complete & ~tally.mayLackHints
-  const surePrimaries = tally.primariesComplete & ~tally.mayLackHints
-  const isStrictEnough = pr === 0 || countBits(surePrimaries) >= pr || primariesResponded === all
+  const isStrictEnough = pr === 0 || countBits(sure) >= pr || primariesResponded === all
   const responded = complete | incomplete
   // Without a primary's response or a hint, nothing is known about the key.
   const isKnown = primariesResponded !== 0 || tally.hintsFound !== 0
   if (isStrictEnough && (countBits(sure) >= r || (responded === all && isKnown))) return 'enough'
   if (!isStrictEnough) {
     const openPrimaries = all & ~primariesResponded & ~primariesLost
-    if (countBits(surePrimaries | openPrimaries) < pr && (primariesResponded | openPrimaries) !== all)
-      return 'lost'
+    if (countBits(sure | openPrimaries) < pr && (primariesResponded | openPrimaries) !== all) return 'lost'
   }
   const open = all & ~responded & ~failed
   // Hints hold only the writes since their primary failed, so they count only once no slot can give a
