@@ -101,16 +101,7 @@ export interface WantedLayout {
 }
 
 /** The writes to a directory, as parts of a change in its `queue`. */
-interface DirectorySteps {
-  need(feature: string): DiskSteps
-  writeJson(file: string, value: unknown): DiskSteps
-  /** Records a new number of nodes. */
-  setNodes(count: number): DiskSteps
-  /** Moves the file to names that file watchers ignore (json-files.ts). It is read and written as before. */
-  unwatch(file: string): DiskSteps
-  /** Deletes a node's directory. With `renews`, an empty one takes its place. */
-  removeNode(node: NodeId, renews: boolean): DiskSteps
-}
+type DirectorySteps = Pick<DirectoryWriter, 'need' | 'writeJson' | 'setNodes' | 'unwatch' | 'removeNode'>
 
 export interface DataDirectory {
   /** Orders all writes. The synchronous methods below complete the queued ones first. */
@@ -238,7 +229,7 @@ interface Reader {
   readonly features: readonly string[]
 }
 
-class DirectoryWriter implements DirectorySteps {
+class DirectoryWriter {
   /** The number of writes to each file that have started. */
   readonly writes = new Map<string, number>()
 
@@ -286,6 +277,7 @@ class DirectoryWriter implements DirectorySteps {
     yield* this.change({ needs: this.identity.needs.filter((name) => name !== feature) })
   }
 
+  /** Records a new number of nodes. */
   *setNodes(count: number): DiskSteps {
     yield* this.change({ nodes: count, nodesAtFirst: this.identity.nodesAtFirst ?? this.identity.nodes })
   }
@@ -295,10 +287,12 @@ class DirectoryWriter implements DirectorySteps {
     yield* this.write(file, value)
   }
 
+  /** Moves the file to names that file watchers ignore (json-files.ts). It is read and written as before. */
   *unwatch(file: string): DiskSteps {
     if (this.place.isOurs()) yield* unwatchJson(join(this.dir, file))
   }
 
+  /** Deletes a node's directory. With `renews`, an empty one takes its place. */
   *removeNode(node: NodeId, renews: boolean): DiskSteps {
     const { dir } = this
     this.place.check()

@@ -9,29 +9,9 @@ import { RingspunError } from '../base/errors.js'
 import { OrderedRows } from './ordered-rows.js'
 import type { CommitLevel, Done, ReadDone, Row, RowKey, Store, WalkDone, Write } from './store.js'
 
-export interface MemoryStore extends Store {
-  /**
-   * Crashes the store, so that pending callbacks get an error, and returns the surviving rows as a new store.
-   * A process crash loses no commit. A power failure loses everything that was not fsynced, except for the
-   * oldest batches that happened to reach the disk anyway. `keep` (0 <= keep < 1) chooses how many of those
-   * survive, with a uniform distribution.
-   */
-  crash(kind: 'process' | 'power', keep?: number): MemoryStore
-  /** Returns a backup: an independent store with the same rows, all fsynced. */
-  copy(): MemoryStore
-  /** The number of rows. */
-  readonly size: number
-  /** Returns a row's current value synchronously. For tests and checkers. */
-  peek(row: RowKey): Uint8Array | undefined
-  /** Returns all rows between the two bounds, in order. */
-  rowsWithin(after: RowKey, before: RowKey): readonly Row[]
-  /** The rows that would survive any power failure. For checkers. */
-  readonly synced: Pick<MemoryStore, 'peek' | 'rowsWithin'>
-}
-
 /** `schedule` must run tasks in order, and never synchronously. */
 export function createMemoryStore(schedule: (task: () => void) => void): MemoryStore {
-  return new SortedStore(schedule)
+  return new MemoryStore(schedule)
 }
 
 /** A kernel writes dirty pages back within seconds. This store limits the size of unsynced data instead. */
@@ -39,7 +19,7 @@ const unsyncedBytesMax = 16 * 1024 * 1024
 /** The overhead charged per row. */
 const rowOverheadBytes = 64
 
-class SortedStore implements MemoryStore {
+export class MemoryStore implements Store {
   /** All rows that were committed. */
   private readonly rows = new Map<RowKey, Uint8Array>()
   private readonly order = new OrderedRows()
@@ -53,15 +33,18 @@ class SortedStore implements MemoryStore {
 
   constructor(private readonly schedule: (task: () => void) => void) {}
 
+  /** The number of rows. */
   get size(): number {
     return this.rows.size
   }
 
+  /** Returns a row's current value synchronously. For tests and checkers. */
   peek(row: RowKey): Uint8Array | undefined {
     return this.rows.get(row)
   }
 
-  get synced(): MemoryStore['synced'] {
+  /** The rows that would survive any power failure. For checkers. */
+  get synced(): Pick<MemoryStore, 'peek'> & { rowsWithin(after: RowKey, before: RowKey): Row[] } {
     return {
       peek: (row) => (this.before.has(row) ? this.before : this.rows).get(row),
       rowsWithin: (after, before) => {
@@ -117,6 +100,7 @@ class SortedStore implements MemoryStore {
     this.respond(this.closed, (error) => done(error, error === undefined ? found : []))
   }
 
+  /** Returns the rows between the two bounds, in order. */
   rowsWithin(after: RowKey, before: RowKey, limit = Number.POSITIVE_INFINITY, backwards = false): Row[] {
     // The first name after `after`.
     const from = `${after}\0`
@@ -140,8 +124,14 @@ class SortedStore implements MemoryStore {
     this.respond(refused, done)
   }
 
+  /**
+   * Crashes the store, so that pending callbacks get an error, and returns the surviving rows as a new store.
+   * A process crash loses no commit. A power failure loses everything that was not fsynced, except for the
+   * oldest batches that happened to reach the disk anyway. `keep` (0 <= keep < 1) chooses how many of those
+   * survive, with a uniform distribution.
+   */
   crash(kind: 'process' | 'power', keep = 0): MemoryStore {
-    const next = new SortedStore(this.schedule)
+    const next = new MemoryStore(this.schedule)
     for (const [row, value] of this.rows) {
       if (!this.before.has(row)) next.apply(row, value)
     }
@@ -155,8 +145,9 @@ class SortedStore implements MemoryStore {
     return next
   }
 
+  /** Returns a backup: an independent store with the same rows, all fsynced. */
   copy(): MemoryStore {
-    const copy = new SortedStore(this.schedule)
+    const copy = new MemoryStore(this.schedule)
     for (const [row, value] of this.rows) copy.apply(row, value)
     return copy
   }

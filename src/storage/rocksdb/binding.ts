@@ -17,15 +17,12 @@ export interface WriteBatch {
   tryDelete(key: Uint8Array): void
   tryDeleteRange(start: Uint8Array, end: Uint8Array): void
   flush(): Promise<void>
-  destroy(): void
 }
 
 export interface ReadBatch {
   /** Resolves to null if the row does not exist. */
   get(key: Uint8Array): Promise<Buffer | null>
   tryFlush(): void
-  flush(): Promise<void>
-  destroy(): void
 }
 
 export interface WalFile {
