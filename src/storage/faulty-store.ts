@@ -6,12 +6,9 @@ import { isBytes } from '../base/bytes.js'
 import { RingspunError } from '../base/errors.js'
 import type { Random } from '../base/random.js'
 import type { Millis } from '../base/units.js'
-import type { CommitLevel, Done, ReadDone, RowKey, Store, WalkDone, Write } from './store.js'
+import type { RowKey, Store } from './store.js'
 
 type FaultyCall = 'commit' | 'read' | 'walk'
-
-/** Selects calls of one kind: `first` to `last`, counting from 1, or each with a probability from 0 to 1. */
-export type FaultTime = { readonly first: number; readonly last: number } | { readonly chance: number }
 
 export type Fault =
   /** A read returns an Error for the row, and a walk over the row fails. */
@@ -20,7 +17,8 @@ export type Fault =
   | {
       readonly type: 'delay'
       readonly call: FaultyCall
-      readonly when: FaultTime
+      /** The probability that a call is delayed, from 0 to 1. */
+      readonly when: { readonly chance: number }
       readonly delay: Millis
     }
 
@@ -31,73 +29,45 @@ export interface FaultyPorts {
 }
 
 export function createFaultyStore(inner: Store, plan: readonly Fault[], ports: FaultyPorts): Store {
-  return new PlannedStore(inner, plan, ports)
-}
-
-class PlannedStore implements Store {
-  private readonly calls: Record<FaultyCall, number> = { commit: 0, read: 0, walk: 0 }
-
-  constructor(
-    private readonly inner: Store,
-    private readonly plan: readonly Fault[],
-    private readonly ports: FaultyPorts,
-  ) {}
-
-  commit(writes: readonly Write[], level: CommitLevel, done: Done): void {
-    this.inner.commit(writes, level, this.late('commit', done))
-  }
-
-  deleteRange(from: RowKey, to: RowKey, done: Done): void {
-    this.inner.deleteRange(from, to, done)
-  }
-
-  read(rows: readonly RowKey[], done: ReadDone): void {
-    const respond = this.late('read', done)
-    this.inner.read(rows, (error, values) => {
-      if (error !== undefined) return respond(error, values)
-      const seen = values.map((value, at) =>
-        isBytes(value) && this.isUnreadable(rows[at] as RowKey) ? readError() : value,
-      )
-      respond(undefined, seen)
-    })
-  }
-
-  walk(after: RowKey, before: RowKey, limit: number, done: WalkDone, backwards?: boolean): void {
-    const respond = this.late('walk', done)
-    const walked: typeof done = (error, rows) => {
-      if (rows.some(({ row }) => this.isUnreadable(row))) respond(readError(), [])
-      else respond(error, rows)
-    }
-    this.inner.walk(after, before, limit, walked, backwards)
-  }
-
-  close(done: Done): void {
-    this.inner.close(done)
-  }
-
-  private isUnreadable(row: RowKey): boolean {
-    return this.plan.some(
-      (fault) =>
-        fault.type === 'unreadable' && row.startsWith(fault.rows) && this.ports.random() < fault.chance,
+  const isUnreadable = (row: RowKey) =>
+    plan.some(
+      (fault) => fault.type === 'unreadable' && row.startsWith(fault.rows) && ports.random() < fault.chance,
     )
-  }
 
-  /** Counts a call, and wraps `done` so that it runs after all delays that are due for that call. */
-  private late<A extends unknown[]>(
-    call: FaultyCall,
-    done: (...respond: A) => void,
-  ): (...respond: A) => void {
-    this.calls[call]++
+  /** Wraps `done` so that it runs after all delays that are due for this call. */
+  function late<A extends unknown[]>(call: FaultyCall, done: (...result: A) => void): typeof done {
     let delay = 0
-    for (const fault of this.plan)
-      if (fault.type === 'delay' && fault.call === call && this.isTime(call, fault.when)) delay += fault.delay
+    for (const fault of plan)
+      if (fault.type === 'delay' && fault.call === call && ports.random() < fault.when.chance)
+        delay += fault.delay
     if (delay === 0) return done
-    return (...respond) => this.ports.after(delay, () => done(...respond))
+    return (...result) => ports.after(delay, () => done(...result))
   }
 
-  private isTime(call: FaultyCall, when: FaultTime): boolean {
-    if ('chance' in when) return this.ports.random() < when.chance
-    return this.calls[call] >= when.first && this.calls[call] <= when.last
+  return {
+    commit: (writes, level, done) => inner.commit(writes, level, late('commit', done)),
+    deleteRange: (from, to, done) => inner.deleteRange(from, to, done),
+    close: (done) => inner.close(done),
+
+    read(rows, done) {
+      const respond = late('read', done)
+      inner.read(rows, (error, values) => {
+        if (error !== undefined) return respond(error, values)
+        const seen = values.map((value, at) =>
+          isBytes(value) && isUnreadable(rows[at] as RowKey) ? readError() : value,
+        )
+        respond(undefined, seen)
+      })
+    },
+
+    walk(after, before, limit, done, backwards) {
+      const respond = late('walk', done)
+      const walked: typeof done = (error, rows) => {
+        if (rows.some(({ row }) => isUnreadable(row))) respond(readError(), [])
+        else respond(error, rows)
+      }
+      inner.walk(after, before, limit, walked, backwards)
+    },
   }
 }
 

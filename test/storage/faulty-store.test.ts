@@ -36,12 +36,13 @@ describe('a row that cannot be read', () => {
 describe('a slow disk', () => {
   it('responds after the sum of the planned delays, and applies commits in order', async () => {
     const { store, delays } = open(
-      { type: 'delay', call: 'commit', when: { first: 2, last: 3 }, delay: 200 },
-      { type: 'delay', call: 'commit', when: { first: 3, last: 3 }, delay: 50 },
+      { type: 'delay', call: 'commit', when: { chance: 1 }, delay: 200 },
+      { type: 'delay', call: 'commit', when: { chance: 1 }, delay: 50 },
+      { type: 'delay', call: 'commit', when: { chance: 0 }, delay: 1 },
       { type: 'delay', call: 'read', when: { chance: 1 }, delay: 7 },
     )
     for (const value of ['1', '2', '3']) await commit(store, [put('a', value)])
     expect(await readTexts(store, 'a')).toEqual(['3'])
-    expect(delays).toEqual([200, 250, 7])
+    expect(delays).toEqual([250, 250, 250, 7])
   })
 })
