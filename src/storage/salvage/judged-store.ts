@@ -41,12 +41,12 @@ export async function openRecoverable(
   options: ReaderOptions,
 ): Promise<StoreReader> {
   const whole = await openStoreReader(folder, options)
-  if (!whole.hasBrokenLog) return whole
+  if (!whole.inspection.hasBrokenLog) return whole
   const recovered = await openStoreReader(folder, { ...options, stopsAtBreak: true })
   const { meta } = recovered
   // Version 0.1.0 did not record which batches were fsynced.
   const needed = mark?.synced === 0 ? mark.sequence : syncedBatchOf(mark, meta)
-  if (meta === undefined || meta.sequence < needed || recovered.hasLostBatches)
+  if (meta === undefined || meta.sequence < needed || recovered.inspection.hasLostBatches)
     whole.reject('the write-ahead log has lost batches that were fsynced')
   // Without the high-water file, only a graceful shutdown explains a missing log.
   else if (needed > 0 || (meta.clean && whole.meta?.sequence === meta.sequence)) return recovered

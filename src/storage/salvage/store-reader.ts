@@ -28,8 +28,6 @@ import { inspectSqlite } from './sqlite/contents.js'
 export interface ReaderOptions {
   /** Supplies the hash function and the number of partitions. */
   readonly ring: Ring
-  /** The last batch that the store is known to have had. See `StoreReader.expectBatch`. */
-  readonly acknowledged?: number | undefined
   /** The reason why the whole store is a gap, if that is known. More of its files are then searched. */
   readonly outdated?: string
   /** Ends the write-ahead log at its first break, as the engines do, and reports no fault for that. */
@@ -55,7 +53,6 @@ export async function openStoreReader(dir: string, options: ReaderOptions): Prom
     const engine = await complete(inspectEngine(inspection), options)
     const reader = new StoreReader(inspection, engine, inspectRedoLog(inspection, engine))
     if (options.outdated !== undefined) reader.reject(options.outdated)
-    reader.expectBatch(options.acknowledged ?? 0)
     return reader
   } finally {
     inspection.close()
@@ -89,7 +86,7 @@ export class StoreReader {
   private remnants: SortedChanges | undefined
 
   constructor(
-    private readonly inspection: Inspection,
+    readonly inspection: Inspection,
     private readonly engine: Contents,
     private readonly redo: Contents,
   ) {
@@ -107,24 +104,6 @@ export class StoreReader {
   /** Whether a fault keeps the store from opening, so that every start notices it. */
   get isEvident(): boolean {
     return this.inspection.isEvident
-  }
-
-  get hasBrokenLog(): boolean {
-    return this.inspection.hasBrokenLog
-  }
-
-  get hasLostBatches(): boolean {
-    return this.inspection.hasLostBatches
-  }
-
-  /**
-   * Makes the whole store a gap if it ends before this batch. The files alone cannot reveal that they are an
-   * older copy, or that a log has lost its end. Call it before `rows`.
-   */
-  expectBatch(acknowledged: number): void {
-    const last = this.meta?.sequence ?? 0
-    if (last < acknowledged)
-      this.reject(`the store ends at batch ${last}, but batch ${acknowledged} was acknowledged`)
   }
 
   /** Makes the whole store a gap, for a reason that every start notices. Call it before `rows`. */

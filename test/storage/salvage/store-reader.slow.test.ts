@@ -139,7 +139,11 @@ describe.each(availableStores)('the tolerant reader of a %s store', (kind) => {
   async function readAll(fault = '') {
     const contents = () => Buffer.concat(files().map((path) => readFileSync(path)))
     const before = contents()
-    const reader = await openStoreReader(dir, { ring, acknowledged: model.sequence })
+    const reader = await openStoreReader(dir, { ring })
+    // The files alone cannot reveal that they are an older copy, or that a log has lost its end.
+    const last = reader.meta?.sequence ?? 0
+    if (last < model.sequence)
+      reader.reject(`the store ends at batch ${last}, but batch ${model.sequence} was acknowledged`)
     const rows = [...reader.rows()].filter(({ row }) => row !== metaRow)
     const { after, before: end } = partitionBounds(3)
     const names = rows.map(({ row }) => row)
