@@ -118,12 +118,9 @@ export class ChangeFileReader<Change> {
    * privileges or run out of descriptors. `apply` must ignore the changes that it already has.
    */
   static open<C>(path: string, clock: Clock, apply: (change: C) => void): ChangeFileReader<C> | undefined {
-    try {
-      // A file system that reports no links would make the file look removed.
-      return statSync(path).nlink === 0 ? undefined : new ChangeFileReader(openSync(path, 'r'), clock, apply)
-    } catch {
-      return undefined
-    }
+    // A file system that reports no links would make the file look removed.
+    if (!attempt(() => statSync(path).nlink)) return undefined
+    return attempt(() => new ChangeFileReader(openSync(path, 'r'), clock, apply))
   }
 
   catchUp(): void {

@@ -25,12 +25,13 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs'
-import { type FileHandle, open, rm } from 'node:fs/promises'
+import { open, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { crc32 } from '../base/crc.js'
 import { RingspunError } from '../base/errors.js'
 import { attempt } from '../base/system/attempt.js'
 import { renameWithRetry } from '../base/system/rename.js'
+import { syncDirectoryAsync } from './directories.js'
 import { type DiskSteps, runSteps, syncDirectorySteps } from './disk-steps.js'
 
 /** Eight hexadecimal digits and a space. */
@@ -218,23 +219,19 @@ export function notWritten(path: string, error: unknown): RingspunError {
 export async function replaceJson(path: string, value: unknown, isWanted: () => boolean): Promise<void> {
   const fresh = `${path}.next`
   try {
-    await synced(await open(fresh, 'w', 0o600), (file) => file.writeFile(textOf(value)))
+    const file = await open(fresh, 'w', 0o600)
+    try {
+      await file.writeFile(textOf(value))
+      await file.sync()
+    } finally {
+      await file.close()
+    }
     if (!isWanted()) return await rm(fresh, { force: true })
     // Rename synchronously after the check, so that no other write can come in between.
     renameWithRetry(fresh, path)
-    // Windows cannot fsync a directory. Its file system journal keeps names consistent.
-    if (process.platform !== 'win32') await synced(await open(dirname(path), 'r'))
+    await syncDirectoryAsync(dirname(path))
   } catch (error) {
     await rm(fresh, { force: true }).catch(() => {})
     throw notWritten(path, error)
-  }
-}
-
-async function synced(file: FileHandle, write = async (_file: FileHandle) => {}): Promise<void> {
-  try {
-    await write(file)
-    await file.sync()
-  } finally {
-    await file.close()
   }
 }

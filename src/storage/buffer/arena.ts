@@ -65,7 +65,7 @@ export class Arena {
   readonly state: Uint8Array
   readonly queues: Uint8Array
   /** The number of units up to the end of each segment's last entry. */
-  private readonly used: Int32Array
+  readonly used: Int32Array
   readonly live: Int32Array
   readonly unflushed: Int32Array
   /** The order in which the segments were opened, which is their position in the queue. */

@@ -202,9 +202,7 @@ export class LiveEntries {
   }
 
   set hasUncommittedDeletes(value: boolean) {
-    const word = value ? 1 : 0
-    if (this.words[headerWord.hasUncommittedDeletes] !== word)
-      Atomics.store(this.words, headerWord.hasUncommittedDeletes, word)
+    this.setFlag(headerWord.hasUncommittedDeletes, value)
   }
 
   /** True once everything in the store's redo log is in memory or in rows. */

@@ -51,7 +51,7 @@ export function sparsest(arena: Arena): number {
   let best = -1
   let most = segmentUnits >>> 2
   for (let segment = 0; segment < touched; segment++) {
-    const dead = arena.endUnit(segment) - arena.firstUnit(segment) - arena.liveIn(segment)
+    const dead = (arena.used[segment] as number) - arena.liveIn(segment)
     if (state[segment] !== sealed || dead < most) continue
     best = segment
     most = dead
@@ -179,12 +179,7 @@ export function mostRoom(arena: Arena): number {
   let best = -1
   for (let segment = 0; segment < arena.touched; segment++) {
     if (arena.state[segment] !== sealed) continue
-    if (
-      best < 0 ||
-      arena.endUnit(segment) - arena.firstUnit(segment) < arena.endUnit(best) - arena.firstUnit(best)
-    ) {
-      best = segment
-    }
+    if (best < 0 || (arena.used[segment] as number) < (arena.used[best] as number)) best = segment
   }
   return best
 }

@@ -11,7 +11,7 @@
 // Invariant: a key's last change in the log is at least as new as the key's row.
 
 import { crc32 } from 'node:zlib'
-import { Malformed, Reader, type Writer } from '../../base/bytes.js'
+import { Malformed, onlyMalformed, Reader, type Writer } from '../../base/bytes.js'
 import type { Key } from '../../base/units.js'
 import { sequenceName } from '../row-keys.js'
 import type { Row, RowKey, Store } from '../store.js'
@@ -95,7 +95,7 @@ export function walkRedo(
         try {
           readRedo(value, visitor)
         } catch (failure) {
-          if (!(failure instanceof Malformed)) throw failure
+          onlyMalformed(failure)
           corruption ??= failure
         }
       }

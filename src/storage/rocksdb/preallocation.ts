@@ -6,6 +6,7 @@
 
 import { closeSync, fstatSync, ftruncateSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { attempt } from '../../base/system/attempt.js'
 import { freeDiskBytes } from '../free-space.js'
 import type { Database } from './binding.js'
 
@@ -36,11 +37,8 @@ export async function fitWriteBuffer(bytes: number, dir: string, stores: number)
 
 /** Call it between two batches. RocksDB reserves the space when it writes the first one. */
 export function trimWal(file: number): void {
-  try {
-    if (preallocates) ftruncateSync(file, fstatSync(file).size)
-  } catch {
-    // The space stays reserved until the store is closed.
-  }
+  // After a failure, the space stays reserved until the store is closed.
+  if (preallocates) attempt(() => ftruncateSync(file, fstatSync(file).size))
 }
 
 /** Call it before the first batch, so that no new background work can become necessary. */

@@ -9,6 +9,7 @@
 import { closeSync, existsSync, fstatSync, openSync, statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { RingspunError } from '../../base/errors.js'
+import { attempt } from '../../base/system/attempt.js'
 import { setImmediate } from '../../base/system/real-time.js'
 import { makeDirectory, syncDirectoryAsync } from '../directories.js'
 import { type FileIo, poolIo, syncFile } from '../file-io.js'
@@ -240,21 +241,13 @@ class SqliteRows implements Rows {
       this.execute(`PRAGMA incremental_vacuum(${vacuumPages}); COMMIT`)
     } catch (error) {
       // After most errors, SQLite has already rolled the transaction back.
-      this.tryToExecute('ROLLBACK')
+      attempt(() => this.execute('ROLLBACK'))
       // The WAL may hold the very space that the node is going to wait for.
-      if (isDiskFull(classify(error as Error))) this.tryToExecute(checkpoint)
+      if (isDiskFull(classify(error as Error))) attempt(() => this.execute(checkpoint))
       throw error
     } finally {
       this.delayedReads = undefined
       for (const read of delayed) this.scheduleRead(read)
-    }
-  }
-
-  private tryToExecute(sql: string): void {
-    try {
-      this.execute(sql)
-    } catch {
-      // The caller reports the error that it is cleaning up after.
     }
   }
 
