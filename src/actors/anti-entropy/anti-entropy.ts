@@ -13,7 +13,7 @@ import type { AntiEntropyMessage, Envelope } from '../../core/protocol/envelope.
 import type { NodesChanged, NodeView, RingChanged } from '../../core/protocol/nodes.js'
 import { addReports, emptyReport, type Synced, type WritesMissed } from '../../core/protocol/sync.js'
 import { preferenceList } from '../../core/ring/preference.js'
-import { type Actor, type AntiEntropyTurn, firstRequest, nextRequest } from '../actor.js'
+import { type Actor, type AntiEntropyTurn, firstRequest, nextRequest, nodesById } from '../actor.js'
 import {
   newReplicaCountScan,
   replicaCountsChanged,
@@ -92,10 +92,8 @@ function writesMissed(state: AntiEntropyState, message: WritesMissed, turn: Anti
 }
 
 function nodesChanged(state: AntiEntropyState, message: NodesChanged, turn: AntiEntropyTurn): void {
-  const nodes = []
-  for (const view of message.nodes) nodes[view.node] = view
   for (const view of message.nodes) noteView(state, view, turn.now)
-  state.nodes = nodes
+  state.nodes = nodesById(message)
   state.equalRounds = -1
   syncLaggingNodes(state, turn)
   if (state.timer?.isIdlePause) arm(state, turn)

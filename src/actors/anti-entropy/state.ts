@@ -2,10 +2,8 @@
 // counts. All of it can safely be lost, because a new incarnation starts again at the first partition.
 
 import type { Millis, NodeId, Partition, RequestId } from '../../base/units.js'
-import type { Address } from '../../core/protocol/address.js'
-import type { NodeView } from '../../core/protocol/nodes.js'
 import type { SyncReport } from '../../core/protocol/sync.js'
-import type { Ring } from '../../core/ring/ring.js'
+import type { ActorState } from '../actor.js'
 import type { PageWalk } from '../page-walk.js'
 
 /** A comparison of this node's replica of a partition with the peer's replica. */
@@ -14,10 +12,7 @@ export interface Pair {
   readonly peer: NodeId
 }
 
-export interface AntiEntropyState {
-  readonly self: Address<'anti-entropy'>
-  ring: Ring | undefined
-  nodes: readonly (NodeView | undefined)[]
+export interface AntiEntropyState extends ActorState<'anti-entropy'> {
   /** The pairs that remain in this round. */
   pairs: Pair[]
   /** Pairs to compare before all others, because the peer is known to have missed writes. */
@@ -26,7 +21,6 @@ export interface AntiEntropyState {
   readonly lacking: Set<NodeId>
   /** When each node that is slow now became slow. */
   readonly slowSince: Map<NodeId, Millis>
-  lastRequest: RequestId
   /** The request ID of the sync in progress, or 0 for none. */
   syncRequest: RequestId
   /** The timer for the next sync. Any other `anti-entropy-due` is from an abandoned idle pause. */

@@ -19,7 +19,7 @@ import type { NodesChanged, NodeView, RingChanged } from '../../core/protocol/no
 import { type Ring, startChange, withMoved } from '../../core/ring/ring.js'
 import { type Transfer, transfersOf } from '../../core/ring/transfers.js'
 import { isAlive } from '../active-preference.js'
-import { type Actor, startCountOf, type Turn } from '../actor.js'
+import { type Actor, nodesById, startCountOf, type Turn } from '../actor.js'
 
 // The progress of one transfer in the current ring change.
 
@@ -135,9 +135,7 @@ function ringChanged(state: ClaimantState, message: RingChanged, turn: Turn): vo
 }
 
 function nodesChanged(state: ClaimantState, message: NodesChanged, turn: Turn): void {
-  const nodes = []
-  for (const view of message.nodes) nodes[view.node] = view
-  state.nodes = nodes
+  state.nodes = nodesById(message)
   arm(state, turn)
 }
 

@@ -16,7 +16,7 @@ import type { RowsRead, WalkedRow } from '../../core/protocol/pages.js'
 import type { ReplicateFailed } from '../../core/protocol/write.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
-import { nextRequest, type StorageTurn, startCountOf } from '../actor.js'
+import { nextRequest, nodesById, type StorageTurn, startCountOf } from '../actor.js'
 import { awaitsPage, isWalkDone, newWalk, type PageWalk, requestPage, takePage } from '../page-walk.js'
 import {
   type Delivery,
@@ -248,9 +248,7 @@ export function ringChanged(state: HintedHandoffState, message: RingChanged, tur
 }
 
 export function nodesChanged(state: HintedHandoffState, message: NodesChanged, turn: StorageTurn): void {
-  const nodes = []
-  for (const view of message.nodes) nodes[view.node] = view
-  state.nodes = nodes
+  state.nodes = nodesById(message)
   // Deliver immediately: until a recovered owner has these writes, they are missing from its responses to
   // reads.
   armDelivery(state, turn, 1)

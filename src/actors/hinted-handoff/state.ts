@@ -2,13 +2,12 @@
 // hints themselves are objects in the node's buffer and store, under special keys (core/protocol/hint.ts).
 
 import type { Key, Millis, NodeId, Partition, RequestId } from '../../base/units.js'
-import { type Address, singleAddress } from '../../core/protocol/address.js'
+import { singleAddress } from '../../core/protocol/address.js'
 import { keyOfHint } from '../../core/protocol/hint.js'
-import type { NodeView } from '../../core/protocol/nodes.js'
 import type { WalkedRow } from '../../core/protocol/pages.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { isHealthy } from '../active-preference.js'
-import type { StorageTurn } from '../actor.js'
+import type { ActorState, StorageTurn } from '../actor.js'
 import type { PageWalk } from '../page-walk.js'
 
 /**
@@ -65,11 +64,7 @@ export interface Drop {
   left: number
 }
 
-export interface HintedHandoffState {
-  readonly self: Address<'hinted-handoff'>
-  ring: Ring | undefined
-  nodes: readonly (NodeView | undefined)[]
-  lastRequest: RequestId
+export interface HintedHandoffState extends ActorState<'hinted-handoff'> {
   /** The owners for which the node stores hints, or may have inherited some from an earlier incarnation. */
   readonly owners: Map<NodeId, OwnerHints>
   readonly deliveries: Map<RequestId, Delivery>

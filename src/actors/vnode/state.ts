@@ -6,11 +6,9 @@
 
 import type { NumberMap } from '../../base/number-map.js'
 import type { Incarnation, Key, Millis, NodeId, RequestId } from '../../base/units.js'
-import type { Address } from '../../core/protocol/address.js'
-import type { NodeView } from '../../core/protocol/nodes.js'
-import type { Ring } from '../../core/ring/ring.js'
 import type { LineEnds } from '../../core/versions/lines.js'
 import type { Context, Dot, Timestamp } from '../../core/versions/object.js'
+import type { ActorState } from '../actor.js'
 import type { DeciderWord } from '../deciders.js'
 import type { AdaptiveTimeout } from './adaptive-timeout.js'
 import type { Handback, Receiving, Transfer } from './handoff/state.js'
@@ -18,8 +16,7 @@ import type { PeerWalk } from './peer-walk-state.js'
 import type { Pending, PendingPut } from './pending.js'
 import type { ActiveSync, SyncRequest } from './sync/state.js'
 
-export interface VnodeState {
-  readonly self: Address<'vnode'>
+export interface VnodeState extends ActorState<'vnode'> {
   /**
    * This vnode's actor ID in dots: the node's incarnation number, or an ID derived from it after a corrupt
    * object was overwritten.
@@ -28,11 +25,8 @@ export interface VnodeState {
   /** The last counter issued. */
   counter: number
   lastStamp: Timestamp
-  ring: Ring | undefined
   /** The preference list of the partition. */
   preference: readonly NodeId[]
-  /** Indexed by node ID. */
-  nodes: readonly (NodeView | undefined)[]
   /**
    * False while this node may be missing acknowledged writes: until it has caught up or received the
    * partition, and after it has dropped the partition. Its responses report this, and do not count toward r.
@@ -49,7 +43,6 @@ export interface VnodeState {
   unsyncedPeers: readonly NodeId[]
   /** Set while this replica fetches its missing writes from its peers (catch-up.ts). */
   catchingUp: PeerWalk | undefined
-  lastRequest: RequestId
   readonly pending: NumberMap<Pending>
   /** Whether the timer that expires overdue puts is set. */
   sweepsPuts: boolean
