@@ -7,7 +7,7 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import { type Audit, addReports, emptyReport, type Synced } from '../../core/protocol/sync.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { acceptsWrites, hasDiedOrRestarted } from '../active-preference.js'
-import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
+import { type GatewayTurn, startCountOf } from '../actor.js'
 import { addPending, fail, type RequestKind } from './pending-requests.js'
 import type { GatewayState, PendingAudit } from './state.js'
 
@@ -37,8 +37,7 @@ function askNext(state: GatewayState, pending: PendingAudit, turn: GatewayTurn):
   const [leader] = pending.replicas
   const [peer] = pending.peers
   if (leader === undefined || peer === undefined) return respond(pending, turn)
-  const request = nextRequest(state)
-  addPending(state, request, pending, turn)
+  const request = addPending(state, pending, turn)
   turn.send(
     vnodeAddress(leader, partition),
     { type: 'sync', peer, repairs, deep, isRoutine: false, replicasMin: 0 },

@@ -30,7 +30,7 @@ import type { Context, Timestamp } from '../../core/versions/object.js'
 import { join } from '../../core/versions/vector.js'
 import { nextWriteTimestamp } from '../../core/versions/write.js'
 import { coordinatorOf, hasDiedOrRestarted, isHealthy, primariesReached } from '../active-preference.js'
-import { fullAmong, type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
+import { fullAmong, type GatewayTurn, startCountOf } from '../actor.js'
 import { addPending, fail, isPastDeadline, type RequestKind, sweepMs } from './pending-requests.js'
 import type { CoordinatedPut, GatewayState, Pending, PendingAttempt } from './state.js'
 
@@ -134,9 +134,6 @@ function attempt(state: GatewayState, put: CoordinatedPut, coordinator: NodeId, 
       ? undefined
       : { number: nextAttempt(state, put), begunAt: put.begunAt, stamp: put.stamp },
   })
-  const request = nextRequest(state)
-  requests.push(request)
-  turn.send(vnodeAddress(coordinator, partition), sent, request, envelope.deadline)
   const pending: PendingAttempt = {
     type: 'attempt',
     envelope,
@@ -147,7 +144,9 @@ function attempt(state: GatewayState, put: CoordinatedPut, coordinator: NodeId, 
     silentAt: turn.now + coordinatorSilentMs,
     hasSecondCoordinator: false,
   }
-  addPending(state, request, pending, turn)
+  const request = addPending(state, pending, turn)
+  requests.push(request)
+  turn.send(vnodeAddress(coordinator, partition), sent, request, envelope.deadline)
 }
 
 function nextAttempt(state: GatewayState, put: CoordinatedPut): Incarnation {
@@ -355,7 +354,7 @@ function mayReadAgain(
 /** Lets the next sweep start the put over. */
 function restart(state: GatewayState, { envelope }: CoordinatedPut, turn: GatewayTurn): void {
   const waiting = { type: 'catch-up', envelope, resumesAt: turn.now, tries: undefined, details: {} } as const
-  addPending(state, nextRequest(state), waiting, turn)
+  addPending(state, waiting, turn)
 }
 
 /**

@@ -19,7 +19,7 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { isReadable } from '../active-preference.js'
-import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
+import { type GatewayTurn, startCountOf } from '../actor.js'
 import { addPending, fail, type RequestKind } from './pending-requests.js'
 import type { GatewayState, PendingCount, ReportedStats } from './state.js'
 
@@ -35,14 +35,13 @@ export function countRequest(state: GatewayState, envelope: Envelope<CountReques
     return fail({ envelope }, 'unavailable', {}, turn)
   const hinted = hintedReplicas(ring, envelope.message, turn)
   const pending: PendingCount = { type: 'count', envelope, ring, hinted, waiting: new Map(), responses: [] }
-  const request = nextRequest(state)
+  const request = addPending(state, pending, turn)
   rangesByNode(ring, partitions, n).forEach((runs, node) => {
     if (!isReadable(state, node)) return
     pending.waiting.set(node, startCountOf(state, node))
     const query = { type: 'fetch-accounts', prefix, runs, conflicts, n, asOf: turn.wall } as const
     turn.send(singleAddress('host', node), query, request, envelope.deadline)
   })
-  addPending(state, request, pending, turn)
   settleCount(state, request, pending, turn)
 }
 

@@ -7,7 +7,7 @@ import type { NodeId, RequestId } from '../../base/units.js'
 import { singleAddress } from '../../core/protocol/address.js'
 import { hasSlot } from '../../core/quorum/tally.js'
 import { acceptsWrites, nextFallback } from '../active-preference.js'
-import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
+import { type GatewayTurn, startCountOf } from '../actor.js'
 import { addPending, type RequestKind } from './pending-requests.js'
 import type { GatewayState, PendingDirectPut, PendingHint } from './state.js'
 
@@ -24,9 +24,8 @@ export function sendHint(
   const owner = list[slot] as NodeId
   const keeper = turn.now > transitDeadline ? undefined : keeperFor(state, pending, slot, tried)
   if (keeper === undefined) return requestSync(state, pending, owner, turn)
-  const request = nextRequest(state)
   const startCount = startCountOf(state, keeper)
-  addPending(state, request, { type: 'hint', envelope, put: pending, slot, keeper, startCount, tried }, turn)
+  const request = addPending(state, { type: 'hint', envelope, put: pending, slot, keeper, startCount, tried }, turn)
   const hint = {
     type: 'store-hint',
     owner,

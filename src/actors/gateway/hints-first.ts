@@ -10,7 +10,7 @@ import { singleAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { isAlive, isReadable } from '../active-preference.js'
-import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
+import { type GatewayTurn, startCountOf } from '../actor.js'
 import { addPending, isPastDeadline, type RequestKind } from './pending-requests.js'
 import type { GatewayState, HintQuery, HintResponse, HintSource, PendingHints } from './state.js'
 
@@ -75,11 +75,10 @@ function askNext(state: GatewayState, pending: PendingHints, turn: GatewayTurn):
       responses.push(undefined)
       continue
     }
-    const request = nextRequest(state)
+    const request = addPending(state, { ...pending, startCount: startCountOf(state, keeper) }, turn)
     const message = query.messageFor(owner)
     const kind = message.type === 'fetch-hint' ? 'hinted-handoff' : 'host'
-    turn.send(singleAddress(kind, keeper), message, request, envelope.deadline)
-    return addPending(state, request, { ...pending, startCount: startCountOf(state, keeper) }, turn)
+    return turn.send(singleAddress(kind, keeper), message, request, envelope.deadline)
   }
   query.proceed(responses, turn)
 }

@@ -14,7 +14,7 @@ import { preferenceList } from '../../core/ring/preference.js'
 import { partitionOf } from '../../core/ring/ring.js'
 import { outcomeOf } from '../../core/versions/lineage.js'
 import { isAlive, isHealthy } from '../active-preference.js'
-import { type GatewayTurn, nextRequest } from '../actor.js'
+import type { GatewayTurn } from '../actor.js'
 import { putForRead } from './ask-decider.js'
 import { deciderResponded, retry } from './decided.js'
 import { addPending, fail, isPastDeadline, type RequestKind } from './pending-requests.js'
@@ -31,8 +31,7 @@ export function inquire(
   const { envelope } = decision
   const put = envelope.message as Put
   const { exact, dw, pw, level } = put
-  const inquiry = nextRequest(state)
-  addPending(state, inquiry, { type: 'inquiry', envelope, decision, write, silent: undefined }, turn)
+  const inquiry = addPending(state, { type: 'inquiry', envelope, decision, write, silent: undefined }, turn)
   const message = { ...putForRead(put), returnPrevious: true, exact, dw, pw, level }
   turn.send(state.self, message, inquiry, envelope.deadline)
 }

@@ -19,7 +19,7 @@ import type { StoredObject } from '../../core/versions/object.js'
 import { tryDecodeObject } from '../../core/versions/object-codec.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { hasDiedOrRestarted, isAlive } from '../active-preference.js'
-import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
+import { type GatewayTurn, startCountOf } from '../actor.js'
 import { slotsWithHints } from './hint-reads.js'
 import { collectHints, hasFullDisk, hintSources } from './hints-first.js'
 import { addPending, awaitCatchUp, fail, type RequestKind } from './pending-requests.js'
@@ -73,7 +73,7 @@ function readPages(
     hintsDue: turn.now + hintedWaitMs,
     hintsCome: !hasAllHints && slotsWithHints(replicas, turn, [...replicas, ...down]) !== 0,
   }
-  const request = nextRequest(state)
+  const request = addPending(state, pending, turn)
   const { prefix, after, limit, begunAt, n, since = 0 } = message
   const query = {
     type: 'fetch-page',
@@ -93,7 +93,6 @@ function readPages(
       turn.send(vnodeAddress(node, message.partition), query, request, envelope.deadline)
     else noteReadFailed(pending.tally, index)
   }
-  addPending(state, request, pending, turn)
   settleScan(state, request, pending, turn)
 }
 

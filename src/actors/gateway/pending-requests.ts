@@ -34,16 +34,14 @@ export function isPastDeadline(
   return deadline !== 0 && now >= deadline
 }
 
-export function addPending(
-  state: GatewayState,
-  request: RequestId,
-  pending: Pending,
-  turn: GatewayTurn,
-): void {
+/** Registers a request under a new ID, and returns that ID. */
+export function addPending(state: GatewayState, pending: Pending, turn: GatewayTurn): RequestId {
+  const request = nextRequest(state)
   state.pending.set(request, pending)
-  if (state.sweeping) return
+  if (state.sweeping) return request
   state.sweeping = true
   turn.after(sweepMs, state.self, { type: 'request-sweep-due' })
+  return request
 }
 
 /** The pause between attempts while replicas catch up. More frequent attempts would slow them down. */
@@ -62,7 +60,7 @@ export function awaitCatchUp(
   const resumesAt = turn.now + catchUpPauseMs
   if (deadline !== 0 && resumesAt + 2 * sweepMs >= deadline)
     fail(waiting, 'unavailable', waiting.details, turn)
-  else addPending(state, nextRequest(state), { type: 'catch-up', ...waiting, resumesAt }, turn)
+  else addPending(state, { type: 'catch-up', ...waiting, resumesAt }, turn)
 }
 
 /** Sends the client an error, using the failure message that matches its request. */

@@ -19,7 +19,7 @@ import type { EntriesFailed, EntriesFetched, Range } from '../../core/protocol/r
 import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { isAlive, isReadable } from '../active-preference.js'
-import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
+import { type GatewayTurn, startCountOf } from '../actor.js'
 import { hintedReplicas } from './count.js'
 import { collectHints, hasFullDisk, sourcesAmong } from './hints-first.js'
 import { addPending, fail, isPastDeadline, type RequestKind } from './pending-requests.js'
@@ -58,8 +58,7 @@ export function range(
         waiting: new Map(),
         responses: new Map(),
       }
-      const request = nextRequest(state)
-      addPending(state, request, pending, later)
+      const request = addPending(state, pending, later)
       settleRange(state, request, pending, later)
     },
   }

@@ -13,7 +13,7 @@ import type { PageFetched, Scan } from '../../core/protocol/pages.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { merge } from '../../core/versions/merge.js'
 import { hasDiedOrRestarted, isReadable } from '../active-preference.js'
-import { type GatewayTurn, nextRequest, startCountOf } from '../actor.js'
+import { type GatewayTurn, startCountOf } from '../actor.js'
 import {
   mergedPageFailed,
   mergedPageFetched,
@@ -51,7 +51,6 @@ function readPage(state: GatewayState, envelope: Envelope<Scan>, attempt: number
   )
   if (attempt > attemptsMax || readable.length < r) return readAllReplicas(state, ring, envelope, turn)
   const replicas = attempt === 1 ? readable.slice(0, r) : readable
-  const request = nextRequest(state)
   const pending: PendingVouchedScan = {
     type: 'vouched-scan',
     envelope,
@@ -62,6 +61,7 @@ function readPage(state: GatewayState, envelope: Envelope<Scan>, attempt: number
     attempt,
     silentAt: turn.now + silentMs,
   }
+  const request = addPending(state, pending, turn)
   // Only objects that arrived after `begunAt` can make a sum unknown.
   const begunAt = attempt === 1 ? envelope.message.begunAt : turn.now
   const query = {
@@ -80,7 +80,6 @@ function readPage(state: GatewayState, envelope: Envelope<Scan>, attempt: number
     const message = { ...query, form: place === 0 ? form : 'sum' } as const
     turn.send(vnodeAddress(node, partition), message, request, envelope.deadline)
   })
-  addPending(state, request, pending, turn)
 }
 
 export function pageFetched(
