@@ -14,10 +14,7 @@ import type { GatewayState, PendingAudit } from './state.js'
 export function audit(state: GatewayState, envelope: Envelope<Audit>, turn: GatewayTurn): void {
   const { ring } = state
   const { partition, n } = envelope.message
-  if (ring === undefined || partition >= ring.partitions) {
-    const requester = envelope.from as Address<'client'>
-    return turn.send(requester, { type: 'audit-failed', code: 'unavailable' }, envelope.request)
-  }
+  if (ring === undefined || partition >= ring.partitions) return fail({ envelope }, 'unavailable', {}, turn)
   const replicas = preferenceList(ring, partition).slice(0, n)
   const up = replicas.filter((node) => acceptsWrites(state, node))
   const pending: PendingAudit = {

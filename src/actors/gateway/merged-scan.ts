@@ -96,32 +96,24 @@ function readPages(
   settleScan(state, request, pending, turn)
 }
 
-export function mergedPageFetched(
+/** Counts a replica's response. `message` is undefined if the replica has failed. */
+export function mergedPageEnded(
   state: GatewayState,
   envelope: Envelope,
-  message: PageFetched,
+  message: PageFetched | undefined,
   turn: GatewayTurn,
 ): void {
   const pending = state.pending.get(envelope.request)
   if (pending?.type !== 'scan') return
   const index = pending.replicas.indexOf(envelope.from.node)
   if (index < 0) return
-  const page = state.ring && readablePage(state.ring, message)
-  if (page === undefined) {
+  const page = message && state.ring && readablePage(state.ring, message)
+  if (message === undefined || page === undefined) {
     noteReadFailed(pending.tally, index)
   } else {
     pending.pages.push(page)
     noteRead(pending.tally, index, message.complete)
   }
-  settleScan(state, envelope.request, pending, turn)
-}
-
-export function mergedPageFailed(state: GatewayState, envelope: Envelope, turn: GatewayTurn): void {
-  const pending = state.pending.get(envelope.request)
-  if (pending?.type !== 'scan') return
-  const index = pending.replicas.indexOf(envelope.from.node)
-  if (index < 0) return
-  noteReadFailed(pending.tally, index)
   settleScan(state, envelope.request, pending, turn)
 }
 

@@ -14,14 +14,8 @@ import { preferenceList } from '../../core/ring/preference.js'
 import { merge } from '../../core/versions/merge.js'
 import { hasDiedOrRestarted, isReadable } from '../active-preference.js'
 import { type GatewayTurn, startCountOf } from '../actor.js'
-import {
-  mergedPageFailed,
-  mergedPageFetched,
-  readAllReplicas,
-  readablePage,
-  respondWithPage,
-} from './merged-scan.js'
-import { addPending, type RequestKind } from './pending-requests.js'
+import { mergedPageEnded, readAllReplicas, readablePage, respondWithPage } from './merged-scan.js'
+import { addPending, fail, type RequestKind } from './pending-requests.js'
 import type { GatewayState, PendingVouchedScan } from './state.js'
 
 const attemptsMax = 2
@@ -33,10 +27,8 @@ const silentMs: Millis = 2_000
 
 export function scan(state: GatewayState, envelope: Envelope<Scan>, turn: GatewayTurn): void {
   const { ring } = state
-  if (ring === undefined) {
-    const client = envelope.from as Address<'client'>
-    turn.send(client, { type: 'scan-failed', code: 'unavailable', details: {} }, envelope.request)
-  } else if (envelope.message.since === undefined) readPage(state, envelope, 1, turn)
+  if (ring === undefined) return fail({ envelope }, 'unavailable', {}, turn)
+  if (envelope.message.since === undefined) readPage(state, envelope, 1, turn)
   // Sums do not cover dead objects, which this scan must include.
   else readAllReplicas(state, ring, envelope, turn)
 }
@@ -90,7 +82,7 @@ export function pageFetched(
 ): void {
   const { from, request } = envelope
   const pending = state.pending.get(request)
-  if (pending?.type !== 'vouched-scan') return mergedPageFetched(state, envelope, message, turn)
+  if (pending?.type !== 'vouched-scan') return mergedPageEnded(state, envelope, message, turn)
   const { replicas, sums } = pending
   const place = replicas.indexOf(from.node)
   if (place < 0) return
@@ -106,7 +98,7 @@ export function pageFetched(
 export function pageFailed(state: GatewayState, envelope: Envelope, turn: GatewayTurn): void {
   const pending = state.pending.get(envelope.request)
   if (pending?.type === 'vouched-scan') readAgain(state, envelope.request, pending, turn)
-  else mergedPageFailed(state, envelope, turn)
+  else mergedPageEnded(state, envelope, undefined, turn)
 }
 
 /** Counts the replicas that hold the same objects as the one that read the page, including that replica. */
