@@ -5,6 +5,7 @@
 
 import type { NodeId, RequestId } from '../../base/units.js'
 import { singleAddress } from '../../core/protocol/address.js'
+import { backgroundHint } from '../../core/protocol/hint.js'
 import { hasSlot } from '../../core/quorum/tally.js'
 import { acceptsWrites, nextFallback } from '../active-preference.js'
 import { type GatewayTurn, startCountOf } from '../actor.js'
@@ -19,22 +20,14 @@ export function sendHint(
   tried: readonly NodeId[] = [],
 ): void {
   const { list, tally, object, transitDeadline, envelope } = pending
-  const { key, hash } = envelope.message
   if (hasSlot(tally.stored, slot)) return
   const owner = list[slot] as NodeId
   const keeper = turn.now > transitDeadline ? undefined : keeperFor(state, pending, slot, tried)
   if (keeper === undefined) return requestSync(state, pending, owner, turn)
   const startCount = startCountOf(state, keeper)
-  const request = addPending(state, { type: 'hint', envelope, put: pending, slot, keeper, startCount, tried }, turn)
-  const hint = {
-    type: 'store-hint',
-    owner,
-    key,
-    hash,
-    object,
-    level: 'memory',
-    neededForQuorum: false,
-  } as const
+  const sent: PendingHint = { type: 'hint', envelope, put: pending, slot, keeper, startCount, tried }
+  const request = addPending(state, sent, turn)
+  const hint = backgroundHint(owner, envelope.message, object)
   turn.send(singleAddress('hinted-handoff', keeper), hint, request, transitDeadline)
 }
 

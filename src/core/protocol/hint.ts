@@ -15,7 +15,7 @@ import { bucketOf } from '../../base/internal-key.js'
 import type { Key, NodeId } from '../../base/units.js'
 import type { Scan } from './pages.js'
 import type { EntriesQuery } from './range.js'
-import type { Level } from './write.js'
+import type { Level, Put } from './write.js'
 
 /**
  * Coordinator or gateway to hinted handoff: store this write for `owner`, merging it with any earlier hint
@@ -34,6 +34,11 @@ export interface StoreHint {
    * size and age limits.
    */
   readonly neededForQuorum: boolean
+}
+
+/** Creates a hint that no quorum waits for. */
+export function backgroundHint(owner: NodeId, { key, hash }: Put, object: Uint8Array): StoreHint {
+  return { type: 'store-hint', owner, key, hash, object, level: 'memory', neededForQuorum: false }
 }
 
 /** Gateway to hinted handoff, during a read. The response is `hint-fetched` or `fetch-failed`. */
