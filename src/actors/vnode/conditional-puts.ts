@@ -157,16 +157,19 @@ export function respondFromStored(
     if (message.exact) publishIfSettled(state, turn)
     return turn.send(envelope.from as Address<'gateway'>, response, envelope.request)
   }
-  if (local === undefined) return respondAbsent(state, envelope, message, list, response, turn)
-  const isFromEarlier = message.exact && isOfEarlierTerm(state, local)
+  const needsRenewal = local === undefined || (message.exact && isOfEarlierTerm(state, local))
   const open = state.term.open.get(message.key)
-  if (!isFromEarlier && open !== undefined) {
+  if (!needsRenewal && open !== undefined) {
     open.followers.push({ envelope, response })
     return
   }
-  const object = isFromEarlier ? renewed(state, message, local, turn) : local
-  if (isFromEarlier && !raiseWord(state, envelope, turn)) return refuseAsNonDecider(envelope, turn)
-  coordinate(state, envelope, message, { local, object, context: contextOf(object), list, response }, turn)
+  const object = needsRenewal ? renewed(state, message, local ?? newTombstone(state), turn) : local
+  if (needsRenewal && !raiseWord(state, envelope, turn)) return refuseAsNonDecider(envelope, turn)
+  // An absent key gets a tombstone. A reader receives it, so that its context refers to the stored version.
+  const readsTombstone = local === undefined && isRead(message) && !isInquiry(message)
+  const ofRead = readsTombstone ? responseWithoutWrite(state, message, object, turn) : undefined
+  const context = contextOf(object)
+  coordinate(state, envelope, message, { local, object, context, list, response: ofRead ?? response }, turn)
 }
 
 /**
@@ -193,32 +196,6 @@ export function needsNoWrite(
 export function staysAbsent({ term }: VnodeState, { key, priorRead }: Put, turn: VnodeTurn): boolean {
   if (turn.objects.isCleared(key)) return true
   return priorRead?.isAgreed === true && priorRead.travelEnd - turn.transitMsMax >= term.strayUntil
-}
-
-/**
- * Writes a tombstone to w primaries before responding. A reader receives the tombstone too, so that its
- * context refers to the stored version.
- */
-function respondAbsent(
-  state: VnodeState,
-  envelope: Envelope,
-  message: Put,
-  list: readonly NodeId[],
-  response: PutResponse | PutFailed,
-  turn: VnodeTurn,
-): void {
-  const object = renewed(state, message, newTombstone(state), turn)
-  if (!raiseWord(state, envelope, turn)) return refuseAsNonDecider(envelope, turn)
-  const ofRead =
-    isRead(message) && !isInquiry(message) ? responseWithoutWrite(state, message, object, turn) : undefined
-  const context = contextOf(object)
-  coordinate(
-    state,
-    envelope,
-    message,
-    { local: undefined, object, context, list, response: ofRead ?? response },
-    turn,
-  )
 }
 
 /** Returns a tombstone that still needs its timestamp and mode from `renewed`. */
