@@ -81,15 +81,11 @@ export interface GossipState extends GossipOptions {
 }
 
 function startGossip(self: Address<'gossip'>, options: GossipOptions, turn: Turn): GossipState {
-  const { history, everyMs, fanout, seedShare } = options
+  const { history, everyMs } = options
   const state: GossipState = {
+    ...options,
     self,
-    everyMs,
-    fanout,
-    seedShare,
-    observers: options.observers,
     seeds: options.seeds.filter((node) => node !== self.node),
-    history,
     digest: digestOf(history),
     otherMembers: membersWithout(history, self.node),
     ring: undefined,

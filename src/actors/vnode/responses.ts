@@ -15,7 +15,7 @@ import { leftoverEnded, returnPage } from './handoff/leftovers.js'
 import { clearPage, reportProgress } from './handoff/receiver.js'
 import { forwardEnded, relayResponse } from './handoff/source.js'
 import { peerSynced, retryPeer, rowRefused, rowStored, storePage } from './peer-walk.js'
-import type { Pending, RelayedRequest } from './pending.js'
+import type { Pending } from './pending.js'
 import type { VnodeState } from './state.js'
 import {
   objectFetched,
@@ -43,10 +43,6 @@ type Handler<P, A> = (state: VnodeState, envelope: Envelope, pending: P, respons
 
 /** The handlers for the responses that one kind of request accepts. */
 type Kind<P> = { readonly [A in VnodeResponse as A['type']]?: Handler<P, A> }
-
-/** Passes the response back to the original requester unchanged. */
-const relay: Handler<RelayedRequest, VnodeResponse> = (state, envelope, pending, _response, turn) =>
-  relayResponse(state, pending, envelope, turn)
 
 const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
   put: { replicated: versionStored, 'replicate-failed': versionRefused },
@@ -78,8 +74,7 @@ const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
   },
   'sync-object': {
     fetched: objectFetched,
-    'fetch-failed': (state, { request }, own, response, turn) =>
-      objectNotFetched(state, request, own, response, turn),
+    'fetch-failed': objectNotFetched,
     replicated: (state, { request }, own, _response, turn) => objectStored(state, request, own, turn),
     'replicate-failed': (state, { request }, _own, { code }, turn) =>
       objectRefused(state, request, code, turn),
@@ -87,12 +82,12 @@ const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
   leftover: { replicated: leftoverEnded, 'replicate-failed': leftoverEnded },
   'forwarded-write': { replicated: forwardEnded, 'replicate-failed': forwardEnded },
   relayed: {
-    replicated: relay,
-    'replicate-failed': relay,
-    fetched: relay,
-    'fetch-failed': relay,
-    'page-fetched': relay,
-    'page-failed': relay,
+    replicated: relayResponse,
+    'replicate-failed': relayResponse,
+    fetched: relayResponse,
+    'fetch-failed': relayResponse,
+    'page-fetched': relayResponse,
+    'page-failed': relayResponse,
   },
   page: {
     'rows-read': (state, _envelope, page, rows, turn) => respondWithPage(state, page, rows, turn),

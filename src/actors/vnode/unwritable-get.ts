@@ -104,8 +104,8 @@ export function loggedFetched(
   turn: VnodeTurn,
 ): void {
   const { message, responses, primaries, waiting } = pending
-  const copy = logged && decoded(copyBytes(logged), message.hash)
-  if (copy === unreadable) return abandonUnwritableGet(state, request, pending, turn)
+  const copy = logged && tryDecodeObject(copyBytes(logged), message.hash)
+  if (logged !== undefined && copy === undefined) return abandonUnwritableGet(state, request, pending, turn)
   responses.set(from.node, { logged: copy, latest, intact })
   if (responses.size < primaries.length) return
   const all = [...responses.values()]
@@ -196,15 +196,11 @@ export function pin(
   turn: VnodeTurn,
 ): void {
   const local = turn.objects.get(key, hash)
-  const pinned = decoded(object, hash)
-  if (turn.now > deadline || local === unreadable || pinned === unreadable) return
+  const pinned = tryDecodeObject(object, hash)
+  if (turn.now > deadline || local === unreadable || pinned === undefined) return
   if (stampOf(pinned) > stampOf(local)) turn.objects.pin(state.self.partition, key, hash, pinned)
 }
 
 function stampOf(object: StoredObject | undefined): Timestamp {
   return object === undefined ? 0 : latestOf(object).stamp
-}
-
-function decoded(bytes: Uint8Array, hash: number): StoredObject | typeof unreadable {
-  return tryDecodeObject(bytes, hash) ?? unreadable
 }

@@ -36,12 +36,7 @@ const retryMsMax: Millis = 1_600
  */
 const giveUpMs: Millis = 20_000
 
-export function startTransfer(
-  state: VnodeState,
-  _envelope: Envelope,
-  message: StartTransfer,
-  turn: VnodeTurn,
-): void {
+export function startTransfer(state: VnodeState, message: StartTransfer, turn: VnodeTurn): void {
   const { ring } = state
   const { place, giver: source } = message
   // A partition that is being cleared would lose the new objects along with the old ones.

@@ -159,14 +159,16 @@ export function relay(state: VnodeState, envelope: Envelope, successor: NodeId, 
   turn.after(relaySweepMs, state.self, { type: 'relay-sweep-due' })
 }
 
+/** Passes the response back to the original requester unchanged. */
 export function relayResponse(
   state: VnodeState,
+  { deadline, request }: Envelope,
   { envelope: asked }: RelayedRequest,
-  { message, deadline, request }: Envelope,
+  response: Message,
   turn: VnodeTurn,
 ): void {
   state.pending.delete(request)
-  turn.send(asked.from as Address<'gateway'>, message as never as Message as never, asked.request, deadline)
+  turn.send(asked.from as Address<'gateway'>, response as never, asked.request, deadline)
 }
 
 /** Drops relayed requests to which the successor never responded. Their requesters have already given up. */
