@@ -8,19 +8,18 @@ import { AsyncResource } from 'node:async_hooks'
 import { types } from 'node:util'
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import { clearTimeout, now, setImmediate, setTimeout } from '../../runtime/threads/clock.js'
+import { now, setImmediate } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
 import { isPlainObject } from '../arguments/call-arguments.js'
 import { describe } from '../arguments/keys.js'
-import { checkOptions } from '../arguments/option-checks.js'
 import { pace } from '../requests/pace.js'
 import { type EncodedValue, encodeValue } from '../values/codec.js'
 import { isPrimitive } from '../values/master.js'
-import type { KeepOptions, LoadedMany, ManyLoader } from './api.js'
+import type { Load, LoadedMany, ManyLoader } from './api.js'
 import { BatchStores } from './batch-stores.js'
 import type { Loaded } from './loaded-entry.js'
 import { loaderTimeout } from './loader-error.js'
-import { keepShape } from './options.js'
+import { LoaderRun } from './loader-run.js'
 import type { LoadContext } from './outcome.js'
 
 /** The number of keys that a batch looks up, stores or waits for at the same time. */
@@ -41,10 +40,8 @@ export interface SuspendedLoad<T> {
 interface LoaderCall<T> {
   /** The loads that have not been cancelled. */
   readonly loads: Set<SuspendedLoad<T>>
-  readonly controller: AbortController
+  readonly run: LoaderRun<T>
   readonly startedAt: Millis
-  /** Stops waiting for the loader. */
-  reject?: (error: RingspunError) => void
 }
 
 export class LoadBatch<T> {
@@ -106,12 +103,12 @@ export class LoadBatch<T> {
     if (!(call?.loads ?? this.waiting).delete(load)) return
     this.cancelled.set(load, { error, kept: {}, ms: call === undefined ? 0 : now() - call.startedAt })
     if (this.cancelled.size === 1) void resumeAll(drain(this.cancelled), this.stores)
-    if (call?.loads.size === 0) cancelCall(call, error)
+    if (call?.loads.size === 0) call.run.cancel(error)
   }
 
   /** Aborts the signals of the running loaders, but still accepts their results. */
   abortSignals(reason: RingspunError): void {
-    for (const { controller } of this.calls) controller.abort(reason)
+    for (const { run } of this.calls) run.abortSignal(reason)
   }
 
   /**
@@ -128,7 +125,7 @@ export class LoadBatch<T> {
   }
 
   private async load(): Promise<void> {
-    const call = { loads: this.waiting, controller: new AbortController(), startedAt: now() }
+    const call = { loads: this.waiting, run: new LoaderRun<T>('', undefined), startedAt: now() }
     this.waiting = new Set()
     const ordered = [...call.loads].sort((a, b) => a.request.position - b.request.position)
     const resultAt = await this.callLoader(call, ordered)
@@ -142,35 +139,25 @@ export class LoadBatch<T> {
     call: LoaderCall<T>,
     ordered: readonly SuspendedLoad<T>[],
   ): Promise<(at: number) => Loaded<T>> {
-    const { controller, startedAt } = call
-    const { signal } = controller
+    const { run, startedAt } = call
     const keys = ordered.map(({ request }) => request.loaderKey)
     const [first = ''] = keys
     const { name, settings, tables } = this.context
     const { timeout } = settings
-    const timer = setTimeout(() => cancelCall(call, loaderTimeout(name, first, timeout)), timeout)
-    if (tables.calls.closing !== undefined) controller.abort(tables.calls.closing)
-    let given: KeepOptions = {}
-    const keep = (options: KeepOptions) => {
-      checkOptions(options, keepShape, 'keep')
-      given = { ...given, ...options }
-    }
+    const load = ({ signal, keep }: Load<T>) => this.loadMany(keys.slice(), { signal, keep })
+    if (tables.calls.closing !== undefined) run.abortSignal(tables.calls.closing)
     this.calls.add(call)
     try {
-      const returned = await new Promise<LoadedMany<T>>((resolve, reject) => {
-        call.reject = reject
-        Promise.resolve(this.loadMany(keys.slice(), { signal, keep })).then(resolve, reject)
-      })
-      const [ms, kept] = [now() - startedAt, given]
+      const returned = await run.call(load, timeout, () => run.cancel(loaderTimeout(name, first, timeout)))
+      const [ms, kept] = [now() - startedAt, run.kept]
       const values = inOrder(returned, keys, name)
       // The loads are resumed over several turns, during which the application may change its objects.
       const snapshots = kept.store === false ? [] : values.map((value) => this.snapshotOf(value))
       return (at) => ({ value: values[at], snapshot: snapshots[at], kept, ms })
     } catch (error) {
-      const failure = { error, kept: given, ms: now() - startedAt }
+      const failure = { error, kept: run.kept, ms: now() - startedAt }
       return () => failure
     } finally {
-      clearTimeout(timer)
       this.calls.delete(call)
     }
   }
@@ -184,11 +171,6 @@ export class LoadBatch<T> {
       return undefined
     }
   }
-}
-
-function cancelCall<T>({ reject, controller }: LoaderCall<T>, error: RingspunError): void {
-  reject?.(error)
-  controller.abort(error)
 }
 
 type Results<T> = Iterable<readonly [SuspendedLoad<T>, Loaded<T>]>

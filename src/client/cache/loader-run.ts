@@ -1,5 +1,5 @@
-// One attempt to get a key's value from the tier or the loader. It provides the loader's argument, and
-// records what the loader has done with it.
+// One attempt to get the value of a key, or those of a batch, from the tier or the loader. It provides the
+// loader's argument, and records what the loader has done with it.
 
 import type { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
