@@ -5,7 +5,7 @@ import { cacheWall } from '../../runtime/threads/clock.js'
 import { pace } from '../requests/pace.js'
 import { type EncodedValue, encodeTransient } from '../values/codec.js'
 import type { CacheGetOptions, KeepOptions } from './api.js'
-import { CacheEntry, headBytes, kinds } from './entry.js'
+import { CacheEntry, headBytes, kinds, zeroTimes } from './entry.js'
 import { tagNames } from './key-space.js'
 import { loaderEmpty, withCacheKey, withCacheRemedy } from './loader-error.js'
 import { checkTags } from './options.js'
@@ -89,8 +89,7 @@ function encode<T>(
 
 /** Returns an entry without a value, which only tells whether a failure has been invalidated. */
 export function failureHeader(startNumber: number, slots: readonly number[]): CacheEntry {
-  const times = { createdAt: 0, loadMs: 0, ttl: 0, stale: 0, grace: 0 }
-  return CacheEntry.of({ kind: kinds.failure, ...times, number: startNumber, slots }, noValue)
+  return CacheEntry.of({ kind: kinds.failure, ...zeroTimes, number: startNumber, slots }, noValue)
 }
 
 function withJitter(ttl: Millis, jitter: number): Millis {

@@ -11,7 +11,7 @@ import { encodeValue } from '../values/codec.js'
 import type { CacheCounts } from './cache-counts.js'
 import type { DecodedValues } from './decoded-values.js'
 import { type Entries, writeMsMax } from './entries.js'
-import { CacheEntry, headBytes, kinds } from './entry.js'
+import { CacheEntry, headBytes, kinds, zeroTimes } from './entry.js'
 import type { KeySpace, StoredKey } from './key-space.js'
 import { decodeFailure, encodeFailure, isUncacheable, withCacheKey, withCacheRemedy } from './loader-error.js'
 import { keepOriginal } from './original-errors.js'
@@ -144,7 +144,7 @@ async function storeInTier<T>(
 function sharedValue<T>(context: LoadContext<T>, key: string, value: T, header: CacheEntry): CacheEntry {
   const { number } = header
   const { settings, valueBytesMax } = context
-  const times = { createdAt: cacheWall(), loadMs: 0, ttl: outcomeMs, stale: 0, grace: 0 }
+  const times = { ...zeroTimes, createdAt: cacheWall(), ttl: outcomeMs }
   try {
     const encoded = encodeValue(value, settings.loaderCodec, valueBytesMax - headBytes(0))
     return CacheEntry.of({ kind: kinds.value, ...times, number, slots: [] }, encoded)
@@ -159,15 +159,7 @@ function failureOf<T>(
   { number, slots }: CacheEntry,
 ): CacheEntry {
   const ttl = settings.retryAfter
-  const head = {
-    kind: kinds.failure,
-    createdAt: cacheWall(),
-    loadMs: 0,
-    ttl,
-    stale: 0,
-    grace: outcomeMs,
-    number,
-    slots,
-  }
+  const times = { ...zeroTimes, createdAt: cacheWall(), ttl, grace: outcomeMs }
+  const head = { kind: kinds.failure, ...times, number, slots }
   return CacheEntry.of(head, encodeFailure(error, keepOriginal(error, ttl + outcomeMs)))
 }
