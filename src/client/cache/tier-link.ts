@@ -173,11 +173,7 @@ export class TierLink<T> {
 
   /** Removes a value invalidated while being written to the tier. Reports a failure instead of throwing. */
   async removeVoid(key: string): Promise<void> {
-    try {
-      await this.remove(key)
-    } catch (error) {
-      tierFailed(this.cache, 'delete', error)
-    }
+    await this.remove(key).catch((error: unknown) => tierFailed(this.cache, 'delete', error))
   }
 
   /** Invalidates the entries with these tags, or all entries if `tags` is undefined. */

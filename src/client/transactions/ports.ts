@@ -39,6 +39,8 @@ const awaitedMsMax: Millis = 1_000
 const counterBytes = 6
 
 class ClientPorts implements TransactionPorts {
+  readonly now = now
+  readonly wall = wall
   readonly activity: Activity
   private readonly keys = new Map<string, BucketKeys>()
   /** A random prefix, followed by a counter. */
@@ -47,14 +49,6 @@ class ClientPorts implements TransactionPorts {
 
   constructor(private readonly core: ClusterCore) {
     this.activity = core.activity
-  }
-
-  now(): Millis {
-    return now()
-  }
-
-  wall(): Millis {
-    return wall()
   }
 
   after(ms: Millis, run: () => void): () => void {
