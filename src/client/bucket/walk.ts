@@ -5,7 +5,7 @@
 
 import { type ErrorCode, RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import type { Key, Millis, Partition } from '../../base/units.js'
+import type { Millis, Partition } from '../../base/units.js'
 import { keysIn } from '../../core/protocol/key-list.js'
 import type { PageForm, ScanResponse } from '../../core/protocol/pages.js'
 import type { StoredObject } from '../../core/versions/object.js'
@@ -87,40 +87,43 @@ export function walkEntries<T, K extends keyof KeyTypes>(
   options: ScanOptions<K>,
   valuesOf: (object: StoredObject) => readonly T[],
 ): AsyncGenerator<ListedEntry<T, K>> {
-  return entriesOf(
-    settled(() => {
-      checkOptions(options, pageShape, 'scan')
-      const walk: Walk = {
-        bucket,
-        core,
-        prefix: internalPrefix(bucket, options.prefix),
-        from: readCursor(options.cursor, bucket.prefix, core.current.partitions),
-        limit: checkInteger('limit', options.limit ?? limits.walkRowsMax, 1, limits.walkRowsMax),
-        form: 'objects',
-        waits: copyWaitOptions(options, 'scan'),
-      }
-      return { walk, entryOf: entryMaker(options, valuesOf) }
-    }),
-  )
+  return entriesOf(beginWalk(bucket, core, options, 'objects'), valuesOf)
 }
 
-/**
- * Runs the function immediately, because the caller may change its options later, and captures its result or
- * error in a promise.
- */
-function settled<R>(run: () => R): Promise<R> {
-  const result = pace.follow(new Promise<R>((resolve) => resolve(run())))
-  result.catch(() => {})
-  return result
+type KeyedWalk<K extends keyof KeyTypes> = Walk & Pick<ScanOptions<K>, 'keyType'>
+
+/** Validates the options immediately, because the caller may change them before the first iteration. */
+function beginWalk<K extends keyof KeyTypes>(
+  bucket: Scanned,
+  core: ClusterCore,
+  options: ScanOptions<K>,
+  form: PageForm,
+): Promise<KeyedWalk<K>> {
+  const validate = async () => {
+    checkOptions(options, pageShape, 'scan')
+    const limit = form === 'keys' ? options.limit : (options.limit ?? limits.walkRowsMax)
+    return {
+      bucket,
+      core,
+      prefix: internalPrefix(bucket, options.prefix),
+      from: readCursor(options.cursor, bucket.prefix, core.current.partitions),
+      limit: limit === undefined ? limits.listedKeysMax : checkInteger('limit', limit, 1, limits.walkRowsMax),
+      form,
+      waits: copyWaitOptions(options, 'scan'),
+      keyType: options.keyType,
+    }
+  }
+  const begun = pace.follow(validate())
+  begun.catch(() => {})
+  return begun
 }
 
-async function* entriesOf<E>(
-  begun: Promise<{
-    readonly walk: Walk
-    readonly entryOf: (key: Key, object: StoredObject) => E | undefined
-  }>,
-): AsyncGenerator<E> {
-  const { walk, entryOf } = await begun
+async function* entriesOf<T, K extends keyof KeyTypes>(
+  begun: Promise<KeyedWalk<K>>,
+  valuesOf: (object: StoredObject) => readonly T[],
+): AsyncGenerator<ListedEntry<T, K>> {
+  const walk = await begun
+  const entryOf = entryMaker(walk, valuesOf)
   for await (const { rows } of isolatedPages(walk)) {
     for (const { key, object } of rows) {
       const entry = entryOf(key, object)
@@ -136,29 +139,12 @@ export function walkKeys<K extends keyof KeyTypes>(
   core: ClusterCore,
   options: ScanOptions<K>,
 ): AsyncGenerator<KeyTypes[K]> {
-  return keysOf(
-    settled(() => {
-      checkOptions(options, pageShape, 'scan')
-      const { limit, keyType } = options
-      const walk: Walk = {
-        bucket,
-        core,
-        prefix: internalPrefix(bucket, options.prefix),
-        from: readCursor(options.cursor, bucket.prefix, core.current.partitions),
-        limit:
-          limit === undefined ? limits.listedKeysMax : checkInteger('limit', limit, 1, limits.walkRowsMax),
-        form: 'keys',
-        waits: copyWaitOptions(options, 'scan'),
-      }
-      return { walk, isText: keyType === 'text' }
-    }),
-  )
+  return keysOf(beginWalk(bucket, core, options, 'keys'))
 }
 
-async function* keysOf<K>(
-  begun: Promise<{ readonly walk: Walk; readonly isText: boolean }>,
-): AsyncGenerator<K> {
-  const { walk, isText } = await begun
+async function* keysOf<K>(begun: Promise<KeyedWalk<keyof KeyTypes>>): AsyncGenerator<K> {
+  const walk = await begun
+  const isText = walk.keyType === 'text'
   for await (const page of isolatedPages(walk)) {
     for (const key of keysIn(page.keys)) {
       yield (isText ? key.toString() : key) as K
