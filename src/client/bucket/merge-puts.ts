@@ -6,11 +6,10 @@
 
 import { refusalCodes } from '../../actors/vnode/operations.js'
 import { decodeOutcomes, encodeSequence, mayBeStep, sequenceLengthMax } from '../../core/crdt/sequence.js'
-import type { Put, PutFailed, PutResponse } from '../../core/protocol/write.js'
+import type { Put, PutResponse } from '../../core/protocol/write.js'
 import { wall } from '../../runtime/threads/clock.js'
+import type { PutOutcome } from '../requests/queued-write.js'
 import { withValue } from './make-put.js'
-
-type PutOutcome = PutResponse | PutFailed
 
 export interface Merger {
   /** Appends the next put. Returns false if it cannot join. */

@@ -10,7 +10,7 @@ import type { ClusterCore } from '../cluster/core.js'
 import { verbOf } from '../requests/failure.js'
 import { countedBytes } from '../requests/flow.js'
 import { markUnsent, QueuedWrite, sendForAll, timeLeftOf, withRoom } from '../requests/queued-write.js'
-import type { SuccessResponse, WriteReader } from '../requests/requests.js'
+import type { WriteReader } from '../requests/requests.js'
 import type { KeyQueue } from '../requests/write-queue.js'
 import { type Merger, mergerFor } from './merge-puts.js'
 
@@ -38,11 +38,6 @@ export function sendPut<R>(
   const queue = isOrdered ? writes.create(key, hash).occupy() : undefined
   const sent = requests.sendWrite(put, timeoutMs, signal, reader, queue)
   return isLarge ? flow.track(length, sent) : sent
-}
-
-const outcomeReader: WriteReader<PutResponse | PutFailed> = {
-  onResponse: (response: SuccessResponse) => response as PutResponse,
-  onRefusal: (failure) => failure,
 }
 
 const ignore = () => {}
@@ -102,7 +97,7 @@ export class QueuedPut<R> extends QueuedWrite<R> {
     queue: KeyQueue,
   ): Promise<void> {
     try {
-      const outcome = await sendForAll(group, merger.merged(), outcomeReader)
+      const outcome = await sendForAll(group, merger.merged())
       if (outcome === undefined) return queue.putBack(group)
       const outcomes = merger.split(outcome)
       if (outcomes !== undefined) {

@@ -6,7 +6,7 @@
 // succeeded. Otherwise the function runs again.
 
 import type { Millis } from '../../base/units.js'
-import { ClientPut, type Put, type PutFailed, type PutResponse } from '../../core/protocol/write.js'
+import { ClientPut, type Put, type PutFailed } from '../../core/protocol/write.js'
 import type { Context } from '../../core/versions/object.js'
 import { contextOf } from '../../core/versions/read.js'
 import { now, wall } from '../../runtime/threads/clock.js'
@@ -16,8 +16,7 @@ import { traced } from '../cluster/diagnostics.js'
 import { isCatchingUp } from '../home/catching-up.js'
 import { isDecidedByHome } from '../home/exact/route.js'
 import { pace } from '../requests/pace.js'
-import { markUnsent, sendForAll, timeLeftOf } from '../requests/queued-write.js'
-import type { WriteReader } from '../requests/requests.js'
+import { markUnsent, type PutOutcome, sendForAll, timeLeftOf } from '../requests/queued-write.js'
 import type { KeyQueue } from '../requests/write-queue.js'
 import { withIntent } from './make-put.js'
 import { type FoundObject, readObject, readUnconfirmed, valuesIn } from './read-object.js'
@@ -45,11 +44,6 @@ interface Step {
   /** The state of the key after this update. */
   readonly version: Version
   readonly isWrite: boolean
-}
-
-const conditionalReader: WriteReader<PutResponse | PutFailed> = {
-  onResponse: (response) => response as PutResponse,
-  onRefusal: (failure) => failure,
 }
 
 const noContext: Context = { clock: [], stamp: 0 }
@@ -193,7 +187,7 @@ class UpdateBatch {
     const { change, expires, keepExpiry } = last
     const intent = { change, expires, keepExpiry, condition: 'unchanged', returnPrevious: false } as const
     const put = new ClientPut(last, intent, last, { context: base.context, coordinator: base.fastest }, last)
-    let response: PutResponse | PutFailed | undefined
+    let response: PutOutcome | undefined
     try {
       response = await traced('bucket', this, 'put', this.send, this.first.userKey, put, writers)
     } catch (error) {
@@ -211,14 +205,10 @@ class UpdateBatch {
     for (const step of steps) this.deliver(step, step.version === version ? stored : superseded)
   }
 
-  private send(
-    _key: unknown,
-    put: Put,
-    writers: readonly Update[],
-  ): Promise<PutResponse | PutFailed | undefined> {
+  private send(_key: unknown, put: Put, writers: readonly Update[]): Promise<PutOutcome | undefined> {
     // Gets that were called before this write must not see it.
     this.first.writes.core.current.pausedReads.finish()
-    return sendForAll(writers, put, conditionalReader)
+    return sendForAll(writers, put)
   }
 
   private refused(writers: readonly Update[], { code, details }: PutFailed): void {

@@ -7,7 +7,7 @@ import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/err
 import { bucketOf } from '../../base/internal-key.js'
 import { timeLeft } from '../../base/retry.js'
 import type { Key, Millis } from '../../base/units.js'
-import type { Put } from '../../core/protocol/write.js'
+import type { Put, PutFailed, PutResponse } from '../../core/protocol/write.js'
 import { clearTimeout, now, setTimeout, threadClock } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api/api.js'
 import { timeoutOf } from '../arguments/option-checks.js'
@@ -207,22 +207,25 @@ export function withRoom<R>(calls: readonly Caller[], put: Put, send: () => Prom
   return length < countedBytes ? send() : (calls[0] as Caller).flow.pass(length, timeLeftOf(calls), send)
 }
 
+export type PutOutcome = PutResponse | PutFailed
+
+const outcomeReader: WriteReader<PutOutcome> = {
+  onResponse: (response) => response as PutResponse,
+  onRefusal: (failure) => failure,
+}
+
 /**
  * Sends one put on behalf of several calls. Resolves to undefined without sending if any call has timed out
  * or been aborted, because that call's change is part of the put, and its caller was told that it had no
  * effect.
  */
-export function sendForAll<R>(
-  calls: readonly Caller[],
-  put: Put,
-  reader: WriteReader<R>,
-): Promise<R | undefined> {
-  return withRoom<R | undefined>(calls, put, () => {
+export function sendForAll(calls: readonly Caller[], put: Put): Promise<PutOutcome | undefined> {
+  return withRoom<PutOutcome | undefined>(calls, put, () => {
     const at = now()
     if (!calls.every((call) => call.isLiveAt(at))) return Promise.resolve(undefined)
     const timeoutMs = timeLeftOf(calls)
     for (const call of calls) call.sentUntil = at + timeoutMs
-    return (calls[0] as Caller).requests.sendWrite(put, timeoutMs, undefined, reader)
+    return (calls[0] as Caller).requests.sendWrite(put, timeoutMs, undefined, outcomeReader)
   })
 }
 
