@@ -13,6 +13,7 @@ import { readContext } from '../home/homed-contexts.js'
 import { countedBytes } from '../requests/flow.js'
 import type { EncodedValue } from '../values/codec.js'
 import type { BucketKeys } from './bucket-keys.js'
+import { plainChange } from './change.js'
 
 type PutIntent = Pick<Put, 'change' | 'expires' | 'keepExpiry' | 'condition' | 'returnPrevious'>
 
@@ -52,21 +53,11 @@ function encodeFor<W>(internal: Key, intent: W, encode: (intent: W) => EncodedVa
   }
 }
 
-export function withIntent(put: Put, intent: PutIntent): Put {
-  return new ClientPut(put, intent, put, put, put)
-}
-
 export function withValue(put: Put, value: Uint8Array): Put {
   return new ClientPut(put, put, { value, encoding: 0, checksum: crc32(value, put.hash) }, put, put)
 }
 
-const merging = {
-  change: 'merge',
-  expires: 0,
-  keepExpiry: false,
-  condition: 'none',
-  returnPrevious: false,
-} as const
+const merging: PutIntent = { ...plainChange, change: 'merge' }
 
 type MergeNeeds = Pick<Put, 'conflicts' | 'n' | 'r' | 'w' | 'dw' | 'pw' | 'level' | 'clockEntriesMax'>
 

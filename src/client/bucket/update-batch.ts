@@ -18,7 +18,6 @@ import { isDecidedByHome } from '../home/exact/route.js'
 import { pace } from '../requests/pace.js'
 import { markUnsent, type PutOutcome, sendForAll, timeLeftOf } from '../requests/queued-write.js'
 import type { KeyQueue } from '../requests/write-queue.js'
-import { withIntent } from './make-put.js'
 import { type FoundObject, readObject, readUnconfirmed, valuesIn } from './read-object.js'
 import { type Invocation, UpdateCall, type Version } from './update.js'
 import { UpdateWaitlist } from './update-waitlist.js'
@@ -271,5 +270,6 @@ function versionOf({ object, fastest }: FoundObject): Version {
 
 function withExpiryOf(put: Put, { keepExpiry, expires }: Put): Put {
   if (keepExpiry) return put
-  return withIntent(put, { ...put, keepExpiry: false, expires: expires > wall() ? expires : 0 })
+  const intent = { ...put, keepExpiry: false, expires: expires > wall() ? expires : 0 }
+  return new ClientPut(put, intent, put, put, put)
 }
