@@ -1,6 +1,6 @@
 // Reads the children of a parent in the shapes that BullMQ and dashboards expect.
 
-import type { DependenciesOpts, JobJson } from 'bullmq'
+import type { DependenciesOpts, IQueueBackend, JobJson } from 'bullmq'
 import { countLinks, type Family, familyOf, type Link, linksOf, textOf } from './children.js'
 import type { JobQueue } from './queue.js'
 import { type ChildState, jsonOf, keyOf, type StoredJob } from './records.js'
@@ -43,16 +43,7 @@ export async function childValues(
   return valuesOf(await childrenOf(queue, id, state), String)
 }
 
-export interface Dependencies {
-  processed?: Record<string, unknown>
-  nextProcessedCursor?: number
-  unprocessed?: string[]
-  nextUnprocessedCursor?: number
-  ignored?: Record<string, unknown>
-  nextIgnoredCursor?: number
-  failed?: string[]
-  nextFailedCursor?: number
-}
+export type Dependencies = Awaited<ReturnType<IQueueBackend['getDependencies']>>
 
 /** Returns all children, or one page for each state that `options` names. */
 export async function dependenciesOf(

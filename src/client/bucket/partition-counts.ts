@@ -14,16 +14,6 @@ import { isCatchingUp } from '../home/catching-up.js'
 /** Nodes respond immediately. If one does not, it is hung, and the partitions are scanned on the others. */
 const countMsMax: Millis = 1_000
 
-interface PartitionCounts {
-  keys: number
-  expires: number
-  expirySum: number
-  /** The partitions that have keys. */
-  readonly live: Partition[]
-  /** The partitions for which the nodes could not give a count. */
-  readonly unknown: Partition[]
-}
-
 export async function countPartitions(
   {
     prefix,
@@ -32,8 +22,8 @@ export async function countPartitions(
   core: ClusterCore,
   partitions: readonly Partition[],
   options: RequestOptions,
-): Promise<PartitionCounts> {
-  const counts: PartitionCounts = { keys: 0, expires: 0, expirySum: 0, live: [], unknown: [] }
+): Promise<Omit<CountResponse, 'type'>> {
+  const counts = { keys: 0, expires: 0, expirySum: 0, live: [] as Partition[], unknown: [] as Partition[] }
   const givenMs = timeoutOf(options, core.current)
   const timeoutMs = isCatchingUp(core.current, bucketOf(prefix as Key))
     ? givenMs

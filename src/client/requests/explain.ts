@@ -20,7 +20,7 @@ import type { Exchange, Explanation } from '../api/reports.js'
 import { copyKey } from '../arguments/call-arguments.js'
 import { cacheBucket } from '../arguments/keys.js'
 import { BucketKeys } from '../bucket/bucket-keys.js'
-import type { CacheGetOptions, Hit, Loader } from '../cache/api.js'
+import type { Cache, CacheGetOptions, Loader } from '../cache/api.js'
 import type { ClusterCore } from '../cluster/core.js'
 
 /** If a node does not respond within this time, its records are omitted from the explanation. */
@@ -92,15 +92,9 @@ export function explainPage<R extends { readonly entries: readonly unknown[] }>(
   })
 }
 
-interface ExplainedCache<T> {
-  readonly name: string
-  peek(key: KeyInput): Hit<T> | undefined
-  getOrSet(key: KeyInput, load: Loader<T>, options: CacheGetOptions): Promise<T>
-}
-
 /** Explains `getOrSet`. The explanation goes to a callback, because the result may be a primitive. */
 export async function explainLoad<T>(
-  cache: ExplainedCache<T>,
+  cache: Cache<T>,
   core: ClusterCore,
   stored: KeyInput,
   key: KeyInput,
