@@ -4,6 +4,7 @@
 // Invariant: a read or a clear starts only after the earlier writes and clears of its keys have settled. A
 // write waits only for clears, because the bucket itself orders and combines the writes of a key.
 
+import { getOrInsert } from '../base/maps.js'
 import type { ClusterBucket } from '../client/bucket/bucket.js'
 import { resumeCall } from '../client/home/await-home.js'
 
@@ -25,10 +26,8 @@ export class PendingWrites {
   /** Returns the instance that all `Bucket` objects of this name share. */
   static of(bucket: { readonly name: string }): PendingWrites {
     const cluster = (bucket as Partial<ClusterBucket<unknown>>).types?.core ?? bucket
-    const byName = byCluster.get(cluster) ?? new Map<string, PendingWrites>()
-    const pending = byName.get(bucket.name) ?? new PendingWrites(bucket)
-    byCluster.set(cluster, byName.set(bucket.name, pending))
-    return pending
+    const byName = getOrInsert(byCluster, cluster, () => new Map())
+    return getOrInsert(byName, bucket.name, () => new PendingWrites(bucket))
   }
 
   /** Starts the read synchronously if it has nothing to wait for. */

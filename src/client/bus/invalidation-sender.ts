@@ -2,6 +2,7 @@
 //
 // Invariant: a call that changes a cache with `home: 'all'` resolves only once its invalidation is on disk.
 
+import { getOrInsert } from '../../base/maps.js'
 import { retry } from '../../base/retry.js'
 import { wholeSlot } from '../../runtime/shared/invalidations.js'
 import { cacheWall, now, threadClock, wall } from '../../runtime/threads/clock.js'
@@ -24,20 +25,18 @@ const durably = { dw: 1 }
 /** Returns the log of a cache, and creates the bucket of all logs on first use. */
 function invalidationLogOf(cluster: LogCluster, cache: string): InvalidationLog {
   const { core } = cluster
-  const logs = logsOfAll.get(core) ?? new Map<string, InvalidationLog>()
-  const known = logs.get(cache)
-  if (known !== undefined) return known
-  const bucket = cluster.storedBucket<Uint8Array>(invalidationsBucket, invalidationProperties)
-  const log = new InvalidationLog(cache, {
-    now,
-    valueBytesMax: () => valueBytesMaxOf(core, invalidationsBucket),
-    put: (key, segment) =>
-      core.current.requests.continueCall(() =>
-        bucket.putImmutable(key, segment, Math.ceil(wall()) + segmentTtl, durably),
-      ),
+  const logs = getOrInsert(logsOfAll, core, () => new Map())
+  return getOrInsert(logs, cache, () => {
+    const bucket = cluster.storedBucket<Uint8Array>(invalidationsBucket, invalidationProperties)
+    return new InvalidationLog(cache, {
+      now,
+      valueBytesMax: () => valueBytesMaxOf(core, invalidationsBucket),
+      put: (key, segment) =>
+        core.current.requests.continueCall(() =>
+          bucket.putImmutable(key, segment, Math.ceil(wall()) + segmentTtl, durably),
+        ),
+    })
   })
-  logsOfAll.set(core, logs.set(cache, log))
-  return log
 }
 
 /** Called by the first thread that opens a cache with `home: 'all'` on the current nodes. */

@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
+import { getOrInsert } from '../../base/maps.js'
 import { describe } from '../arguments/keys.js'
 import { hasOwnEncoding, pack, pathText } from '../values/pack.js'
 
@@ -121,16 +122,14 @@ const verdicts = new WeakMap<object, boolean>()
 
 /** Whether a prototype has code that keeps state outside the properties of its instances. */
 function mayHideState(prototype: object): boolean {
-  const verdict =
-    verdicts.get(prototype) ??
+  return getOrInsert(verdicts, prototype, () =>
     Reflect.ownKeys(prototype).some((name) => {
       const member = codeOf(prototype, name)
       if (member === undefined) return false
       const source = Function.prototype.toString.call(member).replace(commentLines, '')
       return signsOfHiddenState.some((sign) => sign.test(source))
-    })
-  verdicts.set(prototype, verdict)
-  return verdict
+    }),
+  )
 }
 
 const commentLines = /^[ \t]*(\/\/.*|\/\*[\s\S]*?\*\/)/gm

@@ -6,6 +6,7 @@
 // Requests that use messages are all timed.
 
 import { type ErrorCode, errorTable } from '../../base/errors.js'
+import { getOrInsert } from '../../base/maps.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { Message } from '../../core/protocol/envelope.js'
 import {
@@ -42,12 +43,7 @@ export class Meter {
 
   /** Returns the offset of a bucket's counters, which the counting methods take as `bucket`. */
   bucket(name: string): number {
-    let place = this.buckets.get(name)
-    if (place === undefined) {
-      place = this.counters.group(this.thread, 'bucket', name)
-      this.buckets.set(name, place)
-    }
-    return place
+    return getOrInsert(this.buckets, name, () => this.counters.group(this.thread, 'bucket', name))
   }
 
   /** Counts a get that was served from shared memory, and returned this many values. */

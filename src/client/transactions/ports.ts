@@ -2,6 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
+import { getOrInsert } from '../../base/maps.js'
 import { timeLeft } from '../../base/retry.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import type { Scan, ScanResponse } from '../../core/protocol/pages.js'
@@ -26,12 +27,7 @@ const byCore = new WeakMap<ClusterCore, Transactions>()
 
 /** Creates the protocol's state at its first use. It holds `core`, but never `core.current`. */
 export function transactionsOf(core: ClusterCore): Transactions {
-  let transactions = byCore.get(core)
-  if (transactions === undefined) {
-    transactions = new Transactions(new ClientPorts(core))
-    byCore.set(core, transactions)
-  }
-  return transactions
+  return getOrInsert(byCore, core, () => new Transactions(new ClientPorts(core)))
 }
 
 /** Longer timers are timeouts and cleanups, which must not keep the process alive after a close. */
@@ -104,19 +100,10 @@ class ClientPorts implements TransactionPorts {
 
   peek(key: Key): FoundObject | undefined {
     const bucket = bucketOf(key)
-    const keys = this.keysOf(bucket)
+    const keys = getOrInsert(this.keys, bucket, () => new BucketKeys(this.core, bucket))
     // After a clear, the words are those of another generation.
     if (keys.internal(keys.prepare(userKey(key))) !== key) return undefined
     return readUnconfirmed(this.core, this.core.current.propertiesOf(bucket), keys.words)
-  }
-
-  private keysOf(bucket: string): BucketKeys {
-    let keys = this.keys.get(bucket)
-    if (keys === undefined) {
-      keys = new BucketKeys(this.core, bucket)
-      this.keys.set(bucket, keys)
-    }
-    return keys
   }
 
   hash(key: Key): number {
