@@ -4,6 +4,7 @@
 import { createRequire } from 'node:module'
 import type * as Bullmq from 'bullmq'
 import { RingspunError } from '../base/errors.js'
+import { attempt } from '../base/system/attempt.js'
 
 const remedy =
   'Take the class from withBackend(await bullmq(cluster)), or call ' +
@@ -33,23 +34,13 @@ function namesNoServer(given: unknown): boolean {
   return Object.getPrototypeOf(given) === Object.prototype && Object.keys(given).length === 0
 }
 
-type DefaultBackend = Pick<typeof Bullmq, 'getDefaultBackendFactory' | 'setDefaultBackendFactory'>
-
-/** The adapter needs only BullMQ's types, so it works even if it cannot find BullMQ, as in some bundles. */
-function loadBullmq(): DefaultBackend | undefined {
-  try {
-    return createRequire(import.meta.url)('bullmq')
-  } catch {
-    return undefined
-  }
-}
-
 /**
  * Makes BullMQ's default backend emit a warning when it is given `connection: {}`. It does not throw, because
  * a program may use a Redis on the default port on purpose.
  */
 export function warnOfDefaultRedis(): void {
-  const library = loadBullmq()
+  // The adapter needs only BullMQ's types, so it works even if it cannot find BullMQ, as in some bundles.
+  const library = attempt<typeof Bullmq>(() => createRequire(import.meta.url)('bullmq'))
   if (library === undefined) return
   const original = library.getDefaultBackendFactory()
   if (guarded in original) return

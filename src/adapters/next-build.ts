@@ -8,6 +8,7 @@ import { createHash } from 'node:crypto'
 import { createRequire } from 'node:module'
 import { resolve } from 'node:path'
 import { deserialize, serialize } from 'node:v8'
+import { attempt } from '../base/system/attempt.js'
 import { replaceFile } from '../base/system/replace-file.js'
 import type { Millis } from '../base/units.js'
 import { expiresMax } from '../client/bucket/change.js'
@@ -31,11 +32,8 @@ export class NextBuild {
   }
 
   private parse<R>(name: string, parse: (text: string) => R): R | undefined {
-    try {
-      return parse(this.server.fs.readFileSync(`${this.server.serverDistDir}/../${name}`, 'utf8'))
-    } catch {
-      return undefined
-    }
+    const { fs, serverDistDir } = this.server
+    return attempt(() => parse(fs.readFileSync(`${serverDistDir}/../${name}`, 'utf8')))
   }
 
   private readId(): string {

@@ -4,6 +4,7 @@
 
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { attempt } from '../base/system/attempt.js'
 
 /** The oldest version of each library with which its adapter is tested. */
 export const oldestTested = {
@@ -38,25 +39,18 @@ export function checkPeerVersion(name: Peer): void {
 
 /** Returns undefined if the library cannot be found, as in a bundle. The library itself is not loaded. */
 function installedVersion(name: Peer): string | undefined {
-  for (const path of manifestPaths(name)) {
-    try {
-      const { version } = createRequire(import.meta.url)(path) as { version?: unknown }
-      if (typeof version === 'string') return version
-    } catch {
-      // The library is not installed there, or does not export its manifest.
-    }
+  for (const path of attempt(() => manifestPaths(name)) ?? []) {
+    // The library may not be installed there, or may not export its manifest.
+    const version: unknown = attempt(() => createRequire(import.meta.url)(path).version)
+    if (typeof version === 'string') return version
   }
   return undefined
 }
 
 /** An absolute path reaches a manifest that the library's `exports` hide. */
 function manifestPaths(name: Peer): string[] {
-  try {
-    const folders = createRequire(import.meta.url).resolve.paths(name) ?? []
-    return [`${name}/package.json`, ...folders.map((folder) => join(folder, name, 'package.json'))]
-  } catch {
-    return []
-  }
+  const folders = createRequire(import.meta.url).resolve.paths(name) ?? []
+  return [`${name}/package.json`, ...folders.map((folder) => join(folder, name, 'package.json'))]
 }
 
 function isOlder(version: string, other: string): boolean {

@@ -7,6 +7,7 @@
 import { AsyncResource } from 'node:async_hooks'
 import { types } from 'node:util'
 import { RingspunError } from '../../base/errors.js'
+import { attempt } from '../../base/system/attempt.js'
 import type { Millis } from '../../base/units.js'
 import { now, setImmediate } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
@@ -164,12 +165,8 @@ export class LoadBatch<T> {
 
   private snapshotOf(value: unknown): EncodedValue | undefined {
     if (isPrimitive(value)) return undefined
-    try {
-      return encodeValue(value, this.context.settings.loaderCodec, this.context.valueBytesMax)
-    } catch {
-      // The key's load encodes the value again, and handles the error.
-      return undefined
-    }
+    // After a failure, the key's load encodes the value again, and handles the error.
+    return attempt(() => encodeValue(value, this.context.settings.loaderCodec, this.context.valueBytesMax))
   }
 }
 

@@ -6,6 +6,7 @@ import { randomBytes } from 'node:crypto'
 import { inspect } from 'node:util'
 import { RingspunError } from '../../base/errors.js'
 import { printable } from '../../base/printable.js'
+import { sleep } from '../../base/retry.js'
 import type { Key, Millis, NodeId } from '../../base/units.js'
 import { singleAddress, supervisorThread, threadName } from '../../core/protocol/address.js'
 import type { Explained, Step, Version } from '../../core/protocol/explain.js'
@@ -13,7 +14,7 @@ import type { KeyWords } from '../../core/ring/hash.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { partitionOf } from '../../core/ring/ring.js'
 import { describeDecision } from '../../runtime/shared/decisions.js'
-import { now, setTimeout, wall } from '../../runtime/threads/clock.js'
+import { now, threadClock, wall } from '../../runtime/threads/clock.js'
 import type { KeyInput, KeyTypes } from '../api/api.js'
 import type { RangeOptions } from '../api/listings.js'
 import type { Exchange, Explanation } from '../api/reports.js'
@@ -210,9 +211,7 @@ class Trace {
     const endedAt = now()
     const { unresponsive: unresponsiveAtFirst } = await this.begun
     // Give the responses that the request did not wait for time to arrive.
-    await new Promise((resolve) =>
-      setTimeout(resolve, Math.min(lateResponsesMsMax, 20 + endedAt - this.begunAt)),
-    )
+    await sleep(threadClock, Math.min(lateResponsesMsMax, 20 + endedAt - this.begunAt))
     const { steps, unresponsive } = await this.recordUntil(0)
     const { core, wanted, bucket, operation, text } = this
     const { ring, nodes } = core.current.observed.gateway()
