@@ -284,7 +284,7 @@ async function release(
     const { delay = 0, priority = 0 } = parent.job
     return delay > 0 ? delayed(parent, turn, Date.now() + delay) : waiting(parent, turn, priority === 0)
   })
-  if (stored !== undefined) announceReleased(queue, stored)
+  if (stored !== undefined) queue.announceMove(stored, 'waiting-children')
 }
 
 /** Marks the parent so that the next worker to take it fails it. */
@@ -300,14 +300,7 @@ async function failParent(family: Family, deferredFailure: string): Promise<void
     if (!isReleased) return parent
     return delay > 0 ? delayed(parent, turn, Date.now() + delay) : waiting(parent, turn, !found.job.priority)
   })
-  if (stored !== undefined && isReleased) announceReleased(queue, stored)
-}
-
-function announceReleased(queue: JobQueue, stored: StoredJob): void {
-  const { id: jobId } = stored.job
-  if (stored.list === 'delayed') queue.emit('delayed', { jobId, delay: stored.rank })
-  else queue.emit('waiting', { jobId, prev: 'waiting-children' })
-  queue.announce(stored)
+  if (stored !== undefined && isReleased) queue.announceMove(stored, 'waiting-children')
 }
 
 /** Whether the links contradict the release of a parent, as they can after a restore or a concurrent add. */

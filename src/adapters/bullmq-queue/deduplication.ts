@@ -196,9 +196,7 @@ async function reschedule(
       ? delayed({ ...found, job: { ...found.job, delay } }, turn, timestamp + Math.max(delay, 0))
       : undefined,
   )
-  if (stored === undefined) return
-  queue.emit('delayed', { jobId: stored.job.id, delay: stored.rank })
-  queue.announce(stored)
+  if (stored !== undefined) queue.announceMove(stored, 'delayed')
 }
 
 export async function deduplicationJobId(queue: JobQueue, id: string): Promise<string | null> {

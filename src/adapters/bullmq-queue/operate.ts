@@ -65,8 +65,7 @@ export async function changeDelay(queue: JobQueue, id: string, delay: Millis): P
     if (found.list !== 'delayed') throw new JobError(-3, id, 'changeDelay', 'delayed')
     return delayed({ ...found, job: { ...found.job, delay } }, turn, dueAt)
   })
-  queue.emit('delayed', { jobId: id, delay: dueAt })
-  queue.announce(stored)
+  queue.announceMove(stored, 'delayed')
 }
 
 export async function changePriority(
@@ -94,8 +93,7 @@ export async function promote(queue: JobQueue, id: string): Promise<void> {
     if (found.list !== 'delayed') throw new JobError(-3, id, 'promote', 'delayed')
     return promoted(found, turn)
   })
-  queue.emit('waiting', { jobId: id, prev: 'delayed' })
-  queue.announce(stored)
+  queue.announceMove(stored, 'delayed')
 }
 
 /** Returns 1 if there may be more. */
@@ -128,10 +126,7 @@ export async function retry(
     return retried(queue, found, turn, options)
   })
   if (stored.list === 'adding') await completeAddition(queue, stored)
-  else {
-    queue.emit('waiting', { jobId: id, prev: state })
-    queue.announce(stored)
-  }
+  else queue.announceMove(stored, state)
 }
 
 /** Returns 1 if there may be more. */

@@ -158,9 +158,6 @@ export async function publish(
   )
   if (published === undefined) return undefined
   if (retriedFrom === undefined) show(queue, published)
-  else {
-    queue.emit('waiting', { jobId: published.job.id, prev: retriedFrom })
-    queue.announce(published)
-  }
+  else queue.announceMove(published, retriedFrom)
   return published
 }
