@@ -4,22 +4,11 @@
 
 import type { JobState, JobType } from 'bullmq'
 import type { JobQueue } from './queue.js'
-import type { JobList, ListName, StoredJob } from './records.js'
-
-const lists: Readonly<Record<string, JobList>> = {
-  wait: 'wait',
-  waiting: 'wait',
-  prioritized: 'prioritized',
-  delayed: 'delayed',
-  'waiting-children': 'waiting-children',
-  active: 'active',
-  completed: 'completed',
-  failed: 'failed',
-}
+import { type JobList, jobLists, type ListName, type StoredJob } from './records.js'
 
 /** Undefined for a state without a list, such as `paused`: the jobs of a paused queue stay in `wait`. */
 export function listOf(state: string): JobList | undefined {
-  return Object.hasOwn(lists, state) ? lists[state] : undefined
+  return state === 'waiting' ? 'wait' : jobLists.find((list) => list === state)
 }
 
 const listOfType = (type: JobType): ListName | undefined => (type === 'repeat' ? 'schedulers' : listOf(type))

@@ -15,6 +15,7 @@ import {
   isInTransition,
   type JobFields,
   type JobList,
+  jobLists,
   keyOf,
   type ListName,
   type StoredJob,
@@ -216,16 +217,6 @@ export async function clean(queue: JobQueue, list: JobList, until: Millis, most:
   queue.emit('cleaned', { count: ids.length })
   return ids
 }
-
-const jobLists: readonly JobList[] = [
-  'active',
-  'delayed',
-  'completed',
-  'wait',
-  'prioritized',
-  'failed',
-  'waiting-children',
-]
 
 /** Removes up to `most` jobs of a paused queue and returns 1, or removes everything else and returns 0. */
 export async function obliterate(queue: JobQueue, isForced: boolean, most: number): Promise<number> {

@@ -10,6 +10,16 @@ export type Finished = 'completed' | 'failed'
 
 export type JobList = 'wait' | 'prioritized' | 'delayed' | 'waiting-children' | 'active' | Finished
 
+export const jobLists: readonly JobList[] = [
+  'active',
+  'delayed',
+  'completed',
+  'wait',
+  'prioritized',
+  'failed',
+  'waiting-children',
+]
+
 /**
  * An operation that changes several keys first moves the job to one of these lists, with all that is needed
  * to complete the operation. Any process can therefore complete it.
