@@ -101,20 +101,12 @@ class RedisTier<T> implements Tier<T> {
     const [stored] = await this.load(signal, () =>
       Promise.all([this.redis.send(['GET'], this.keyOf(key)) as Promise<Buffer | null>, this.log.read()]),
     )
-    this.noteFound(key, Buffer.from(stored?.subarray(0, versionBytes) ?? []))
+    this.found.set(key, Buffer.from(stored?.subarray(0, versionBytes) ?? []))
+    if (this.found.size > foundMax) this.found.delete(this.found.keys().next().value as string)
     const record = stored === null ? undefined : decodeRecord(stored)
     if (record === undefined || this.log.isVoid(record)) return undefined
     const { expiresAt, tags } = record
     return { value: record.value as T, expiresAt, tags }
-  }
-
-  private noteFound(key: string, version: Buffer): void {
-    this.found.set(key, version)
-    if (this.found.size <= foundMax) return
-    for (const oldest of this.found.keys()) {
-      this.found.delete(oldest)
-      return
-    }
   }
 
   async set(key: string, value: T, { expiresAt, tags, isLoaded }: TierSetOptions): Promise<void> {

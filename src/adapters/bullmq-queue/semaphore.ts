@@ -3,14 +3,11 @@
 // Invariant: operations start in call order.
 
 export class Semaphore {
-  private free: number
   /** Two stacks form the queue, because `shift` takes linear time on a long array. */
   private arrived: (() => void)[] = []
   private leaving: (() => void)[] = []
 
-  constructor(size: number) {
-    this.free = size
-  }
+  constructor(private free: number) {}
 
   /** Runs `act` as soon as there is room. It must not wait for another operation of this semaphore. */
   async run<T>(act: () => Promise<T>): Promise<T> {

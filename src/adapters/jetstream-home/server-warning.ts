@@ -23,11 +23,7 @@ export function refuseOldServer(version: string): void {
 
 /** Whether the server is older than the first version that ringspun supports. */
 function isOldServer(version: string): boolean {
-  return isBefore(version, good)
-}
-
-function isBefore(version: string, other: readonly number[]): boolean {
-  const parts = version.split(/[.-]/, other.length).map(Number)
-  const at = other.findIndex((part, index) => part !== parts[index])
-  return at >= 0 && (parts[at] as number) < (other[at] as number)
+  const parts = version.split(/[.-]/, good.length).map(Number)
+  const at = good.findIndex((part, index) => part !== parts[index])
+  return at >= 0 && (parts[at] as number) < (good[at] as number)
 }

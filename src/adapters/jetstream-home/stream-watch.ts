@@ -197,7 +197,7 @@ export class StreamWatch {
       this.receiveStatus(consumer, message)
       return
     }
-    const { revision, number, at, pending } = deliveryOf(reply)
+    const [revision, number, nanoseconds, pending] = deliveryOf(reply)
     if (number !== consumer.sent + 1) {
       this.drop()
       return
@@ -208,7 +208,7 @@ export class StreamWatch {
     this.accept({
       subject: message.subject,
       entry: entryOf(revision, message.data, message.headers),
-      at,
+      at: Math.floor(nanoseconds / 1_000_000),
       pending,
     })
   }
@@ -265,13 +265,8 @@ export class StreamWatch {
   }
 }
 
-interface Delivery {
-  readonly revision: number
-  /** The message's sequence number within this consumer. */
-  readonly number: number
-  readonly at: Millis
-  readonly pending: number
-}
+/** `number` is the message's sequence number within this consumer. */
+type Delivery = [revision: number, number: number, nanoseconds: number, pending: number]
 
 /**
  * Parses a reply subject of the form `$JS.ACK.STREAM.CONSUMER.TRIES.REVISION.NUMBER.NANOSECONDS.PENDING`.
@@ -280,11 +275,5 @@ interface Delivery {
 function deliveryOf(reply: string): Delivery {
   const parts = reply.split('.')
   const first = parts.length > 9 ? 7 : 5
-  const [revision, number, nanoseconds, pending] = parts.slice(first, first + 4).map(Number)
-  return {
-    revision: revision as number,
-    number: number as number,
-    at: Math.floor((nanoseconds as number) / 1_000_000),
-    pending: pending as number,
-  }
+  return parts.slice(first, first + 4).map(Number) as Delivery
 }

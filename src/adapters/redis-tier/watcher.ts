@@ -65,10 +65,7 @@ export class Watcher {
     const isFirst = this.listeners.size === 0
     for (const server of servers) {
       if (this.listeners.has(server.address)) continue
-      const events = {
-        changed: (keys: readonly Buffer[] | undefined) => this.onChanged(keys),
-        lost: this.lost,
-      }
+      const events = { changed: (keys: readonly Buffer[]) => void this.checkKeys(keys), lost: this.lost }
       const listener = new Listener(server, prefix.toString(), timeout, events, !isFirst)
       this.listeners.set(server.address, listener)
     }
@@ -78,11 +75,6 @@ export class Watcher {
       this.listeners.delete(address)
       this.lost()
     }
-  }
-
-  private onChanged(keys: readonly Buffer[] | undefined): void {
-    if (keys === undefined) this.lost()
-    else void this.checkKeys(keys)
   }
 
   private async checkKeys(keys: readonly Buffer[]): Promise<void> {
@@ -117,8 +109,8 @@ export class Watcher {
 // which it was not.
 
 export interface ListenerEvents {
-  /** Called with the full names of the changed keys, or with undefined for all keys on the server. */
-  changed(keys: readonly Buffer[] | undefined): void
+  /** Called with the full names of the changed keys. */
+  changed(keys: readonly Buffer[]): void
   lost(): void
 }
 
@@ -190,7 +182,9 @@ class Listener {
       throw new RingspunError('tier-failed', reason, {}, error)
     }
     await connection.subscribe(channel, (message) => {
-      this.events.changed(Array.isArray(message) ? message : undefined)
+      // A message without a list stands for all keys on the server.
+      if (Array.isArray(message)) this.events.changed(message)
+      else this.events.lost()
     })
   }
 
