@@ -116,7 +116,7 @@ class RedisTier<T> implements Tier<T> {
     const keptMs = keptMsOf(expiresAt)
     const redisKey = this.keyOf(key)
     if (!isLoaded) {
-      await this.change(async () => {
+      await this.request(async () => {
         // Update the epoch first, because the value is newer than all invalidations so far.
         await this.log.read()
         await this.redis.send(['SET'], redisKey, [record(), ...(keptMs === '' ? [] : ['PX', keptMs])])
@@ -134,11 +134,11 @@ class RedisTier<T> implements Tier<T> {
   async delete(key: string): Promise<void> {
     const { writer, log } = this
     const record = encodeRecord({ writer, expiresAt: undefined, tags: [], epoch: log.epoch })
-    await this.change(() => this.redis.send(['SET'], this.keyOf(key), [record, 'PX', String(removedMs)]))
+    await this.request(() => this.redis.send(['SET'], this.keyOf(key), [record, 'PX', String(removedMs)]))
   }
 
   async invalidate(tags: readonly string[] | undefined, how: 'stale' | 'gone'): Promise<void> {
-    await this.change(() => this.log.add({ tags, how }))
+    await this.request(() => this.log.add({ tags, how }))
   }
 
   watch(changed: (what: TierChange) => void, lost: () => void, process: string): () => void {
@@ -163,27 +163,18 @@ class RedisTier<T> implements Tier<T> {
   /** Runs a request for a load, which can do without the tier. Fails fast if the server just timed out. */
   private async load<R>(signal: AbortSignal | undefined, work: () => Promise<R>): Promise<R> {
     if (now() < this.pausedUntil) throw new RingspunError('tier-failed', 'Redis timed out a moment ago')
-    return this.request(signal, work, () => {
+    return this.request(work, signal, () => {
       this.pausedUntil = now() + pauseMs
     })
   }
 
-  /** Runs a request for a change by the application, which fails if the tier does. */
-  private change(work: () => Promise<unknown>): Promise<unknown> {
-    return this.request(undefined, work)
-  }
-
   /** Runs `work` once the watcher is receiving changes. The timeout includes that wait. */
-  private request<R>(
-    signal: AbortSignal | undefined,
-    work: () => Promise<R>,
-    onLate?: () => void,
-  ): Promise<R> {
+  private request<R>(work: () => Promise<R>, signal?: AbortSignal, onLate?: () => void): Promise<R> {
     const whenReady = async () => {
       await this.watcher?.ready()
       return work()
     }
-    return withTimeout(this.timeout, signal, whenReady, onLate)
+    return withTimeout(this.timeout, whenReady, signal, onLate)
   }
 }
 

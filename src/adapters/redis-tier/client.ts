@@ -229,7 +229,7 @@ async function connected(
   close: () => void,
 ): Promise<void> {
   try {
-    await withTimeout(timeout, undefined, () => connection.connect())
+    await withTimeout(timeout, () => connection.connect())
   } catch (error) {
     close()
     throw error

@@ -85,15 +85,13 @@ export class Watcher {
   private async checkKey(key: Buffer): Promise<void> {
     const { redis, prefix, timeout, log, logKey, writer } = this.watched
     if (key.equals(logKey)) {
-      await withTimeout(timeout, undefined, () => log.read()).catch(() => this.lost())
+      await withTimeout(timeout, () => log.read()).catch(() => this.lost())
       return
     }
     const text = key.toString('latin1', prefix.length)
     try {
       const range = ['0', String(versionBytes - 1)]
-      const version = (await withTimeout(timeout, undefined, () =>
-        redis.send(['GETRANGE'], key, range),
-      )) as Buffer
+      const version = (await withTimeout(timeout, () => redis.send(['GETRANGE'], key, range))) as Buffer
       if (version.length === 0) this.changed({ missing: [text] })
       else if (!isWrittenBy(writer, version)) this.changed({ keys: [text] })
     } catch {
@@ -154,7 +152,7 @@ class Listener {
       this.ended(connection)
     }
     try {
-      await withTimeout(this.timeout, undefined, async () => {
+      await withTimeout(this.timeout, async () => {
         connection = await this.server.connect(this.timeout, ended)
         if (!isOver) await this.track(connection)
         if (isOver) connection.close()
@@ -218,7 +216,7 @@ class Listener {
   private pingLater(): void {
     const { connection } = this
     this.timer = setTimeout(() => {
-      withTimeout(this.timeout, undefined, () => connection?.ping()).then(
+      withTimeout(this.timeout, () => connection?.ping()).then(
         () => {
           if (connection === this.connection && !this.isClosed) this.pingLater()
         },

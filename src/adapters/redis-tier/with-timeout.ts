@@ -12,8 +12,8 @@ export const tierTimeoutMsDefault: Millis = 1_000
  */
 export async function withTimeout<R>(
   timeout: Millis,
-  signal: AbortSignal | undefined,
   work: () => Promise<R> | undefined,
+  signal?: AbortSignal,
   onLate?: () => void,
 ): Promise<R> {
   signal?.throwIfAborted()
