@@ -35,31 +35,15 @@ import {
 
 const MiB = 1024 * 1024
 
-/** Checks that `min <= value <= max`. `bound` names the option that `max` comes from. */
-function checkQuorum(name: string, value: unknown, min: number, max: number, bound: string): number {
+/** For each quorum, the option that limits it. */
+const bounds = { n: 'nodes', r: 'n', w: 'n', dw: 'w', pr: 'r', pw: 'w' } as const
+
+/** Checks a quorum against `max`, which is the value of the option that limits it. */
+export function checkQuorum(name: keyof typeof bounds, value: unknown, max: number): number {
+  const min = name === 'n' || name === 'r' || name === 'w' ? 1 : 0
   if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value
-  const reason = `${name} must be an integer from ${min} to ${bound} (${max}), got ${describe(value)}`
+  const reason = `${name} must be an integer from ${min} to ${bounds[name]} (${max}), got ${describe(value)}`
   throw new RingspunError('quorum-invalid', reason, { option: name, min, max })
-}
-
-function checkR(value: unknown, n: number): number {
-  return checkQuorum('r', value, 1, n, 'n')
-}
-
-export function checkW(value: unknown, n: number): number {
-  return checkQuorum('w', value, 1, n, 'n')
-}
-
-export function checkDw(value: unknown, w: number): number {
-  return checkQuorum('dw', value, 0, w, 'w')
-}
-
-export function checkPr(value: unknown, r: number): number {
-  return checkQuorum('pr', value, 0, r, 'r')
-}
-
-export function checkPw(value: unknown, w: number): number {
-  return checkQuorum('pw', value, 0, w, 'w')
 }
 
 /** Checks that a write to an exact bucket uses the bucket's w, with all w durable. Returns the write's pw. */
@@ -102,7 +86,7 @@ export function checkProperties(
   nodes: number,
   diskless: Diskless | undefined,
 ): BucketProperties {
-  const n = checkQuorum('n', given.n ?? base.n, 1, Math.min(nodes, limits.replicasMax), 'nodes')
+  const n = checkQuorum('n', given.n ?? base.n, Math.min(nodes, limits.replicasMax))
   const wanted = checkOneOf('durability', given.durability ?? base.durability, ['memory', 'os', 'disk'])
   // An exact bucket must never evict. Without a directory, it uses the nodes' stores, which are then in
   // memory.
@@ -117,9 +101,9 @@ export function checkProperties(
   const checked: BucketProperties = {
     conflicts,
     n,
-    r: checkR(given.r ?? base.r, n),
-    w: checkW(given.w ?? base.w, n),
-    dw: checkDw(given.dw ?? base.dw, given.w ?? base.w),
+    r: checkQuorum('r', given.r ?? base.r, n),
+    w: checkQuorum('w', given.w ?? base.w, n),
+    dw: checkQuorum('dw', given.dw ?? base.dw, given.w ?? base.w),
     durability,
     clockEntries: checkInteger(
       'clockEntries',
@@ -149,8 +133,8 @@ export function readQuorum(
   if (options === noOptions) return defaultR
   checkOptions(options, shape, 'get')
   checkWaitOptions(options)
-  const r = options.r === undefined ? defaultR : checkR(options.r, n)
-  if (options.pr !== undefined) checkPr(options.pr, r)
+  const r = options.r === undefined ? defaultR : checkQuorum('r', options.r, n)
+  if (options.pr !== undefined) checkQuorum('pr', options.pr, r)
   return r
 }
 

@@ -7,7 +7,7 @@ import { ClientPut, type Put } from '../../core/protocol/write.js'
 import type { BucketProperties, KeyInput, WriteOptions } from '../api/api.js'
 import { splitKey } from '../arguments/keys.js'
 import { timeoutMsDefault } from '../arguments/option-checks.js'
-import { checkDw, checkExactWrite, checkPw, checkW } from '../arguments/options.js'
+import { checkExactWrite, checkQuorum } from '../arguments/options.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { readContext } from '../home/homed-contexts.js'
 import { countedBytes } from '../requests/flow.js'
@@ -28,9 +28,9 @@ export function makePut<W extends PutIntent>(
   encode: (intent: W) => EncodedValue,
 ): Put {
   const { n, r, conflicts, durability, clockEntries, exact = false } = properties
-  const w = options.w === undefined ? properties.w : checkW(options.w, n)
-  const dw = options.dw === undefined ? Math.min(properties.dw, w) : checkDw(options.dw, w)
-  const given = options.pw === undefined ? 0 : checkPw(options.pw, w)
+  const w = options.w === undefined ? properties.w : checkQuorum('w', options.w, n)
+  const dw = options.dw === undefined ? Math.min(properties.dw, w) : checkQuorum('dw', options.dw, w)
+  const given = options.pw === undefined ? 0 : checkQuorum('pw', options.pw, w)
   const pw = exact ? checkExactWrite(w, dw, properties) : given
   const internal = internalKeys.internal(internalKeys.prepare(key))
   const { hash } = internalKeys.words
