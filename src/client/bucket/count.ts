@@ -55,7 +55,7 @@ class Sum {
 }
 
 export async function countKeys(bucket: Scanned, core: ClusterCore, options: PrefixOptions): Promise<number> {
-  return (await sumOf(walkOf(bucket, core, options, 'count', 'count'))).keys
+  return (await sumOf(walkOf(bucket, core, options, 'count'))).keys
 }
 
 /** Like `countKeys`, but if too few nodes respond, it returns the number counted so far. */
@@ -65,7 +65,7 @@ export async function countReachable(
   options: PrefixOptions,
 ): Promise<number> {
   const sum = new Sum()
-  await sumOf(walkOf(bucket, core, options, 'count', 'count'), sum).catch((error: unknown) => {
+  await sumOf(walkOf(bucket, core, options, 'count'), sum).catch((error: unknown) => {
     if (!isTemporary(error) && (error as RingspunError).code !== 'data-lost') throw error
   })
   return sum.keys
@@ -76,7 +76,7 @@ export async function countExpiring(
   core: ClusterCore,
   options: PrefixOptions,
 ): Promise<KeyCount> {
-  const { keys, expires, expirySum } = await sumOf(walkOf(bucket, core, options, 'objects', 'count'))
+  const { keys, expires, expirySum } = await sumOf(walkOf(bucket, core, options, 'objects'))
   return { keys, expires, ttlMs: expires === 0 ? 0 : Math.max(0, Math.round(expirySum / expires - wall())) }
 }
 

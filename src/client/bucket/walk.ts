@@ -22,7 +22,6 @@ import {
   liveFrom,
   pageShape,
   parallelMax,
-  prefixShape,
   readCursor,
   readPartition,
   type Scanned,
@@ -154,16 +153,9 @@ async function* keysOf<K>(begun: Promise<KeyedWalk<keyof KeyTypes>>): AsyncGener
 }
 
 /** Returns the walk for `count` or `clear`, whose default timeout is longer than a request's. */
-export function walkOf(
-  bucket: Scanned,
-  core: ClusterCore,
-  options: PrefixOptions,
-  form: PageForm,
-  where: string,
-): Walk {
-  checkOptions(options, prefixShape, where)
+export function walkOf(bucket: Scanned, core: ClusterCore, options: PrefixOptions, form: PageForm): Walk {
   const defaultMs = Math.max(listingMsDefault, core.current.timeoutMs)
-  const { timeout = defaultMs, signal } = copyWaitOptions(options, where)
+  const { timeout = defaultMs, signal } = options
   return {
     bucket,
     core,
@@ -185,7 +177,7 @@ export async function clearBucket(
   core: ClusterCore,
   options: PrefixOptions,
 ): Promise<number> {
-  const walk = walkOf(bucket, core, options, 'keys', 'clear')
+  const walk = walkOf(bucket, core, options, 'keys')
   const { waits } = walk
   let cleared = 0
   let hasBegun = false
