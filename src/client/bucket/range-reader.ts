@@ -34,6 +34,7 @@ export interface Ranged<T> extends Indexed {
   valuesOf(object: StoredObject, owned: boolean): readonly T[]
 }
 
+type EntriesQuery = Query & Pick<Range, 'limit' | 'isReverse' | 'isSkipped'>
 type Proposal = Page & Pick<RangeResponse, 'isCertain'>
 
 export class RangeReader<T, K extends keyof KeyTypes> {
@@ -131,15 +132,7 @@ export class RangeReader<T, K extends keyof KeyTypes> {
   }
 
   private fetch(bounds: Bounds, limit: number, waits: RequestOptions, isSkipped = false): Promise<Proposal> {
-    const { query } = this
-    return fetchEntries(
-      this.bucket,
-      this.core,
-      { ...query, ...bounds, isSkipped },
-      limit,
-      query.isReverse,
-      waits,
-    )
+    return fetchEntries(this.bucket, this.core, { ...this.query, ...bounds, limit, waits, isSkipped })
   }
 }
 
@@ -147,10 +140,7 @@ export class RangeReader<T, K extends keyof KeyTypes> {
 export async function fetchEntries(
   { prefix, properties }: Scanned,
   core: ClusterCore,
-  { names, from, to, isSkipped = false }: Query & Pick<Range, 'isSkipped'>,
-  limit: number,
-  isReverse: boolean,
-  waits: RequestOptions,
+  { names, from, to, limit, isReverse, waits, isSkipped = false }: EntriesQuery,
 ): Promise<Page & { readonly count: number; readonly isCertain: boolean }> {
   const { n, r, conflicts } = properties
   const wanted = { prefix, fields: names, from, to, limit, isReverse }
