@@ -42,14 +42,8 @@ export const putManyShape = { ...putShape, explain: unsupported }
 /** An update supplies its own context and condition. */
 export const updateShape = { ...singleKeyShape, ...expiryShape, tries: integer(1, Number.MAX_SAFE_INTEGER) }
 
-export interface WriteIntent {
-  readonly change: Put['change']
-  readonly value: unknown
-  readonly expires: Millis
-  readonly keepExpiry: boolean
-  readonly condition: Put['condition']
-  readonly returnPrevious: boolean
-}
+export type PutIntent = Pick<Put, 'change' | 'expires' | 'keepExpiry' | 'condition' | 'returnPrevious'>
+export type WriteIntent = PutIntent & { readonly value: unknown }
 
 export const plainChange: WriteIntent = {
   change: 'value',

@@ -13,9 +13,7 @@ import { readContext } from '../home/homed-contexts.js'
 import { countedBytes } from '../requests/flow.js'
 import type { EncodedValue } from '../values/codec.js'
 import type { BucketKeys } from './bucket-keys.js'
-import { plainChange } from './change.js'
-
-type PutIntent = Pick<Put, 'change' | 'expires' | 'keepExpiry' | 'condition' | 'returnPrevious'>
+import { type PutIntent, plainChange } from './change.js'
 
 /** Builds a put. It validates the quorums, the key, the value and the context, in that order. */
 export function makePut<W extends PutIntent>(

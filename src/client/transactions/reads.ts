@@ -11,16 +11,13 @@ import type { Snapshot } from '../../transactions/snapshot.js'
 import { lostSnapshot } from '../../transactions/snapshot-registration.js'
 import type { Versions } from '../../transactions/transaction.js'
 import { currentView, plainView } from '../../transactions/view.js'
-import type { BucketProperties, RequestOptions } from '../api/api.js'
+import type { Bucket, RequestOptions } from '../api/api.js'
 import { timeoutOf } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { pace } from '../requests/pace.js'
 import { transactionsOf } from './ports.js'
 
-interface Isolated {
-  readonly name: string
-  readonly properties: BucketProperties
-}
+type Isolated = Pick<Bucket<unknown>, 'name' | 'properties'>
 
 /** Runs one step of a loop. All steps of the loop see the same transactions. `read` may run twice. */
 export type LoopStep = <R>(read: (view: ReadView) => Promise<R>) => Promise<R>

@@ -7,7 +7,7 @@
 // may have no event. Memory is bounded, so a write whose record was evicted may have two events.
 
 import type { Key, Millis, NodeId } from '../../base/units.js'
-import type { ChangeKind, ReportedChange } from '../../core/protocol/changes-codec.js'
+import type { ReportedChange } from '../../core/protocol/changes-codec.js'
 import type { Timestamp } from '../../core/versions/object.js'
 
 /** The longest time that an event waits for more replicas. */
@@ -16,12 +16,7 @@ const lateMs: Millis = 100
 const keptMs: Millis = 60_000
 const keysMax = 65_536
 
-export interface KeyChange {
-  readonly kind: ChangeKind
-  readonly key: Key
-  /** The timestamp of the write. */
-  readonly stamp: Timestamp
-}
+export type KeyChange = Pick<ReportedChange, 'kind' | 'key' | 'stamp'>
 
 interface Version extends KeyChange {
   readonly high: number
