@@ -8,14 +8,14 @@
 import { isErrorCode, RingspunError, withRemedy } from '../base/errors.js'
 import { backOff } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
-import type { Home, HomeNews, LocalCopies, Revision } from './home.js'
+import type { HomeNews, LocalCopies, Revision } from './home.js'
 import { parseHeartbeat } from './hosts.js'
 import type { ReplicatorParts } from './parts.js'
 import type { Progress } from './progress.js'
 import { homeText, type Identity, newIdentity, parseHomeText } from './record.js'
 import type { HandshakeResult } from './session-observer.js'
-import { type ReplicatorClock, withTimeout } from './timing.js'
-import { openWatch, readUntil, silentMsMax } from './watches.js'
+import { withTimeout } from './timing.js'
+import { readUntil } from './watches.js'
 
 type HeartbeatNews = Extract<HomeNews, { type: 'beat' }>
 type HandshakeParts = ReplicatorParts & { readonly progress: Readonly<Progress> }
@@ -165,14 +165,14 @@ export async function joinAtStartup(parts: ReplicatorParts, known: Identity | un
 }
 
 async function joinFirstTime(parts: ReplicatorParts): Promise<Joined> {
-  const { clock, random, pauses, local, home, join } = parts
+  const { clock, random, pauses, local, join } = parts
   const proposed = newIdentity(random)
   const until = clock.now() + firstMsMax
   for (let failures = 0; ; failures++) {
     try {
       const found = await identityOf(parts, proposed, until - clock.now(), joinWaitMs)
       const isFounder = found.set === proposed.set
-      if (isFounder || join || !(await hasKeys(local)) || !(await hasEntries(home, clock)))
+      if (isFounder || join || !(await hasKeys(local)) || !(await hasEntries(parts)))
         return { identity: found, hasResponded: true, isFounder }
       throw mismatch('both the data directory and the home have data, and they have never been connected')
     } catch (error) {
@@ -203,20 +203,6 @@ export async function hasKeys(local: LocalCopies): Promise<boolean> {
   return false
 }
 
-/** Whether the home has entries. This needs a timeout, as a watch on an empty home may deliver nothing. */
-async function hasEntries(home: Home, clock: ReplicatorClock): Promise<boolean> {
-  let end = (_: boolean) => {}
-  const found = new Promise<boolean>((resolve) => {
-    end = resolve
-  })
-  const cancelTimer = clock.after(silentMsMax, () => end(false))
-  const watch = await openWatch(home, clock, 0, (news) => {
-    if (news.type === 'entry') end(true)
-    else if (news.pending === 0) end(false)
-  })
-  if (watch.isAtEnd) end(false)
-  const has = await found
-  cancelTimer()
-  watch.close()
-  return has
+async function hasEntries(parts: ReplicatorParts): Promise<boolean> {
+  return (await readUntil(parts, 0, (news) => news.type === 'entry')) !== undefined
 }

@@ -7,7 +7,7 @@ import type { Home, HomeNews, HomeWatch, Revision } from './home.js'
 import type { ReplicatorParts } from './parts.js'
 import { type ReplicatorClock, withTimeout } from './timing.js'
 
-export const silentMsMax: Millis = 2_000
+const silentMsMax: Millis = 2_000
 
 /**
  * Returns the first match after the given revision, or undefined if the watch reaches the end or goes quiet.
@@ -19,7 +19,7 @@ export async function readUntil(
   matches: (news: HomeNews) => boolean,
   pace?: () => Promise<void> | undefined,
 ): Promise<HomeNews | undefined> {
-  let receivedAt = clock.now()
+  let receivedAt: Millis
   let found: HomeNews | undefined
   let isOver = false
   let end = () => {}
@@ -42,6 +42,8 @@ export async function readUntil(
     else clock.after(Math.max(1, silentMsMax - silentMs), checkTimeout)
   }
   if (watch.isAtEnd) end()
+  // The time that the watch took to open says nothing about what it will deliver.
+  receivedAt = clock.now()
   checkTimeout()
   await ended
   watch.close()

@@ -262,6 +262,21 @@ describe('clusters with unrelated histories', () => {
     expect(scene.inHome('carts\0bob')).toBeUndefined()
   })
 
+  it('are refused if both sides have data and the home is slow to open a watch', async () => {
+    const { scene, two } = await strangers()
+    const host = scene.add('new', () => {
+      const home = scene.home.connect('new')
+      const watch = home.watch.bind(home)
+      home.watch = async (...all) => {
+        await new Promise<void>((resolve) => scene.time.after(3_000, resolve))
+        return watch(...all)
+      }
+      return home
+    })
+    for (const [each, object] of two.disk) host.disk.set(each, object)
+    await expect(scene.wait(host.begin())).rejects.toMatchObject({ code: 'home-mismatch' })
+  })
+
   it('do not mix their data when the home is slow to reveal that it is a different one', async () => {
     const { scene, two } = await strangers()
     const host = scene.add('moved')
