@@ -211,7 +211,7 @@ function whileAlive(incarnation: SimIncarnation, home: Home): Home {
       return home.entryBytesMax
     },
     join: passed((proposed) => home.join(proposed)),
-    put: passed((key, bytes, expected) => home.put(key, bytes, expected)),
+    put: passed((...all) => home.put(...all)),
     get: passed((key) => home.get(key)),
     watch: passed((after, onUpdate, interrupted) =>
       home.watch(
@@ -221,7 +221,7 @@ function whileAlive(incarnation: SimIncarnation, home: Home): Home {
       ),
     ),
     forget: passed((key, revision) => home.forget(key, revision)),
-    beat: passed((text, expected) => home.beat(text, expected)),
+    beat: passed((...all) => home.beat(...all)),
     close: passed(() => home.close()),
   }
 }
