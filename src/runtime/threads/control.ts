@@ -22,8 +22,8 @@ import type { BucketMode } from '../background/bucket-modes.js'
 import type { KeptHints } from '../node-actors.js'
 import type { Survey } from '../repair/survey.js'
 import type { CleanupStep } from '../shutdown/cleanup.js'
-import { clearTimeout, setTimeout } from './clock.js'
 import type { Wire } from './shared-state.js'
+import { within } from './within.js'
 
 /** The state that a node found when it opened its store (storage/recovery). */
 export interface OpenReport {
@@ -133,37 +133,18 @@ export interface RemoteControl {
 
 export function wrapControl(port: MessagePort): RemoteControl {
   const remote = wrap<NodeControl>(endpointOf(port))
-  let ended: Error | undefined
-  const open = new Set<(reason: Error) => void>()
+  const ending = new AbortController()
   return {
     call(what, deadlineMs) {
-      if (ended !== undefined) return Promise.reject(ended)
-      return new Promise((resolve, reject) => {
-        const late = () =>
-          fail(
-            new RingspunError('deadline', `a node did not respond to a control call within ${deadlineMs} ms`),
-          )
-        const timer = setTimeout(late, deadlineMs)
-        const settle = () => {
-          clearTimeout(timer)
-          open.delete(fail)
-        }
-        const fail = (reason: Error) => {
-          settle()
-          reject(reason)
-        }
-        open.add(fail)
-        what(remote).then((value) => {
-          settle()
-          resolve(value)
-        }, fail)
-      })
+      if (ending.signal.aborted) return Promise.reject(ending.signal.reason)
+      const late = () =>
+        new RingspunError('deadline', `a node did not respond to a control call within ${deadlineMs} ms`)
+      return within(what(remote), { ms: deadlineMs, late, signal: ending.signal })
     },
     end(reason) {
       // A node may exit before its cluster closes. The first reason wins.
-      if (ended !== undefined) return
-      ended = reason
-      for (const fail of [...open]) fail(reason)
+      if (ending.signal.aborted) return
+      ending.abort(reason)
       // Comlink retains a proxy until it is released, and with it the nodes' memory that this closure
       // references.
       remote[releaseProxy]()
