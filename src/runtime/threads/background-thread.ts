@@ -5,13 +5,10 @@
 //
 // Invariant: the thread is at most one chunk ahead of its caller, and exits when the caller stops.
 
-import { createRequire } from 'node:module'
 import { MessageChannel } from 'node:worker_threads'
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
-import { findProgram } from '../../base/installation/installation.js'
-import { destroyPool } from './destroy-pool.js'
 import type { MessagePort } from './rendezvous.js'
-import { threadFlags } from './thread-flags.js'
+import { createPool, destroyPool } from './thread-pool.js'
 
 type Reply<R> =
   | { readonly piece: Uint8Array }
@@ -34,21 +31,9 @@ export async function* receiveChunks<R>(
   work: string,
   input: object,
 ): AsyncGenerator<Buffer, R> {
-  const { href: filename } = findProgram(program)
-  const { Piscina: Pool } = createRequire(filename)('piscina') as typeof import('piscina')
+  // Without a name, Piscina looks for a default export, with an `import()` that needs `eval`.
+  const pool = createPool(program, { name: work, niceIncrement })
   const { port1: port, port2 } = new MessageChannel()
-  const pool = new Pool({
-    filename,
-    // Without a name, Piscina looks for a default export, with an `import()` that needs `eval`.
-    name: work,
-    minThreads: 1,
-    maxThreads: 1,
-    atomics: 'disabled',
-    niceIncrement,
-    ...threadFlags(),
-  })
-  // The task fails with the same error.
-  pool.on('error', () => {})
   const running = pool.run({ ...input, port: port2 }, { transferList: [port2] })
   const isLost = running.then(() => new Promise<never>(() => {}))
   isLost.catch(() => {})

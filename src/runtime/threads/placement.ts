@@ -9,12 +9,12 @@ import type { MessagePort } from 'node:worker_threads'
 import type { Millis, NodeId } from '../../base/units.js'
 import { clearTimeout, setTimeout } from './clock.js'
 import type { ErrorWire } from './control.js'
-import { destroyPool } from './destroy-pool.js'
 import { createNativeGate, NativeGate } from './native-gate.js'
 import type { NodeTask } from './node-task.js'
 import { live } from './node-thread.js'
 import { type ReadyThread, takeThread } from './ready-threads.js'
 import { RetainedRows } from './retained-rows.js'
+import { destroyPool } from './thread-pool.js'
 
 /** If a guest has not stopped after this time, its thread hangs and is terminated with all its nodes. */
 const stopMsMax: Millis = 10_000
