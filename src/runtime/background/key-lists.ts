@@ -107,14 +107,11 @@ export class KeyLists {
     const { form, limit, prefix } = wanted
     const { memory, located, writer } = this
     const keys = this.sortedKeys(wanted, hashes)
-    const bucketLength = prefix.indexOf('\0') + 1
-    const rows: WalkedRow[] = []
-    let bytes = 0
-    let count = 0
+    const list = new PageList(form, prefix.indexOf('\0') + 1, writer)
     let at = placeAfter(keys, wanted.after)
     writer.reset()
-    for (; at < keys.length && count < limit; at++) {
-      if (bytes >= limits.walkBytesMax || writer.length >= keyBytesMax) break
+    for (; at < keys.length && list.count < limit; at++) {
+      if (list.bytes >= limits.walkBytesMax || writer.length >= keyBytesMax) break
       const key = keys[at] as Key
       const hash = this.hashOf(key)
       if (!memory.locate(key, hash, located, false)) continue
@@ -124,18 +121,11 @@ export class KeyLists {
         // When whole objects are listed, the gateway detects corruption itself.
         if (liveness === 'corrupt' && form !== 'objects') return failedPage
       }
-      count++
-      if (form === 'keys') {
-        writer.varint(key.length - bucketLength)
-        writer.latin1(key.slice(bucketLength))
-      } else if (form !== 'count') {
-        rows.push({ key, object: copyBytes(viewOf(located.bytes, located.start, located.end)) })
-        bytes += located.end - located.start + key.length
-      }
+      list.add(key, located)
     }
     const next = at < keys.length ? keys[at - 1] : undefined
     if (next === undefined) this.forget(wanted)
-    return { type: 'rows-read', rows, keys: writer.copy(), count, next, failed: false }
+    return list.page(next)
   }
 
   private sortedKeys({ partition, prefix }: KeysWanted, hashes: PartitionHashes): Key[] {
@@ -207,6 +197,37 @@ export class KeyLists {
     if (!this.hashes.releaseIdle(now) || this.sorted.size === 0) return
     this.sorted.clear()
     this.sortedCount = 0
+  }
+}
+
+/** The keys or objects of a page. */
+export class PageList {
+  count = 0
+  bytes = 0
+  private readonly rows: WalkedRow[] = []
+
+  constructor(
+    private readonly form: ListedForm,
+    private readonly bucketLength: number,
+    private readonly keys = new Writer(),
+  ) {}
+
+  add(key: Key, { bytes, start, end }: Located): void {
+    const { form, keys, bucketLength } = this
+    this.count++
+    if (form === 'objects' || form === 'versions') {
+      this.rows.push({ key, object: copyBytes(viewOf(bytes, start, end)) })
+      this.bytes += key.length + end - start
+    } else if (form === 'keys') {
+      keys.varint(key.length - bucketLength)
+      keys.latin1(key.slice(bucketLength))
+      this.bytes = keys.length
+    }
+  }
+
+  page(next: string | undefined): RowsRead {
+    const { rows, keys, count } = this
+    return { type: 'rows-read', rows, keys: keys.copy(), count, next, failed: false }
   }
 }
 

@@ -2,10 +2,10 @@
 // listed, every other row is as recent as memory. A page then looks up only those few objects in memory,
 // instead of every row's key.
 
-import { copyBytes, viewOf, Writer } from '../../base/bytes.js'
+import { viewOf } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
-import type { ListedForm, RowsRead, WalkedRow } from '../../core/protocol/pages.js'
+import type { ListedForm, RowsRead } from '../../core/protocol/pages.js'
 import type { Located } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import type { Timestamp } from '../../core/versions/object.js'
@@ -13,7 +13,7 @@ import { tryDecodeObject } from '../../core/versions/object-codec.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { keyOfRow } from '../../storage/row-keys.js'
 import type { Row } from '../../storage/store.js'
-import { livenessAt } from './key-lists.js'
+import { livenessAt, PageList } from './key-lists.js'
 
 /** The inputs for a page. Rows and keys are sorted. */
 export interface PageSources {
@@ -85,35 +85,4 @@ function newestStamp(bytes: Uint8Array, hash: number): Timestamp {
     if (sibling.stamp > newest) newest = sibling.stamp
   }
   return newest
-}
-
-/** The keys or objects of a page. */
-class PageList {
-  count = 0
-  bytes = 0
-  private readonly keys = new Writer()
-  private readonly rows: WalkedRow[] = []
-
-  constructor(
-    private readonly form: ListedForm,
-    private readonly bucketLength: number,
-  ) {}
-
-  add(key: Key, { bytes, start, end }: Located): void {
-    const { form, keys, bucketLength } = this
-    this.count++
-    if (form === 'objects' || form === 'versions') {
-      this.rows.push({ key, object: copyBytes(viewOf(bytes, start, end)) })
-      this.bytes += key.length + end - start
-    } else if (form === 'keys') {
-      keys.varint(key.length - bucketLength)
-      keys.latin1(key.slice(bucketLength))
-      this.bytes = keys.length
-    }
-  }
-
-  page(next: string | undefined): RowsRead {
-    const { rows, keys, count } = this
-    return { type: 'rows-read', rows, keys: keys.copy(), count, next, failed: false }
-  }
 }
