@@ -12,7 +12,7 @@ import { conflictsOf } from '../../core/versions/mode.js'
 import type { Conflicts, Timestamp } from '../../core/versions/object.js'
 import { tryDecodeObject } from '../../core/versions/object-codec.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
-import { keyOfRow, objectRow, partitionBounds, partitionOfRow } from '../../storage/row-keys.js'
+import { allObjectBounds, keyOfRow, objectRow, partitionOfRow } from '../../storage/row-keys.js'
 import type { RowKey, Store } from '../../storage/store.js'
 
 export interface BucketMode {
@@ -28,9 +28,6 @@ export interface ModeSources {
   readonly ring: Ring
 }
 
-/** The upper bound of the object rows of all partitions. */
-const end = partitionBounds(0xffff).before
-
 export function findModes(
   { store, memory, ring }: ModeSources,
   done: (error: Error | undefined, modes: readonly BucketMode[]) => void,
@@ -41,14 +38,14 @@ export function findModes(
   }
   memory.eachUnflushed((key, _hash, value) => note(key, value))
   const next = (after: RowKey) => {
-    store.walk(after, end, 1, (error, [first]) => {
+    store.walk(after, allObjectBounds.before, 1, (error, [first]) => {
       if (error !== undefined || first === undefined) return done(error, [...found.values()])
       const key = keyOfRow(first.row)
       note(key, first.value)
       next(objectRow(partitionOfRow(first.row), `${key.slice(0, key.indexOf('\0'))}\x01` as Key))
     })
   }
-  next(partitionBounds(0).after)
+  next(allObjectBounds.after)
 }
 
 /**

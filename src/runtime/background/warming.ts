@@ -13,7 +13,13 @@
 import type { Key, Millis } from '../../base/units.js'
 import { keyOfHint } from '../../core/protocol/hint.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
-import { type Bounds, hintKeyOfRow, isObjectRow, keyOfRow } from '../../storage/row-keys.js'
+import {
+  allHintBounds,
+  allObjectBounds,
+  hintKeyOfRow,
+  isObjectRow,
+  keyOfRow,
+} from '../../storage/row-keys.js'
 import type { Row, RowKey } from '../../storage/store.js'
 import type { Journal } from '../commit/journal.js'
 import type { NodeStorage, StoragePorts } from '../ports.js'
@@ -21,10 +27,7 @@ import type { Admission } from './admission.js'
 import { RowScan } from './row-scan.js'
 
 /** The row ranges to read: all objects, then all hints. */
-const ranges: readonly Bounds[] = [
-  { after: 'o', before: 'p' },
-  { after: 'h', before: 'i' },
-]
+const ranges = [allObjectBounds, allHintBounds] as const
 const pageRowsMax = 256
 /** The most rows per page while there are no requests, which is about three milliseconds of work. */
 const pageRowsMaxIdle = 1024
@@ -89,18 +92,14 @@ export class Warming {
     const { deletionCount: forgets } = this.journal
     const isForgetting = memory.hasUncommittedDeletes
     const limitedDrops = memory.limits.rowDrops
-    this.scan.read(
-      ranges[this.range] as Bounds,
-      this.isIdle ? pageRowsMaxIdle : pageRowsMax,
-      (error, rows) => {
-        this.reading = false
-        this.due = this.nextPage(this.ports.now())
-        if (error !== undefined) this.isOver = true
-        else if (!isForgetting && memory.rowDrops === this.drops && this.journal.deletionCount === forgets)
-          this.loadPage(rows, limitedDrops)
-        this.ports.wake()
-      },
-    )
+    this.scan.read(ranges[this.range]!, this.isIdle ? pageRowsMaxIdle : pageRowsMax, (error, rows) => {
+      this.reading = false
+      this.due = this.nextPage(this.ports.now())
+      if (error !== undefined) this.isOver = true
+      else if (!isForgetting && memory.rowDrops === this.drops && this.journal.deletionCount === forgets)
+        this.loadPage(rows, limitedDrops)
+      this.ports.wake()
+    })
   }
 
   private get isIdle(): boolean {

@@ -8,7 +8,7 @@ import { hintByte } from '../../core/protocol/hint.js'
 import { modeAt } from '../../core/versions/encoded-object.js'
 import type { VisitEntry } from '../../storage/buffer/live-entries.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
-import { type Bounds, keyOfRow, objectRow, partitionBounds } from '../../storage/row-keys.js'
+import { allObjectBounds, type Bounds, keyOfRow, objectRow, partitionBounds } from '../../storage/row-keys.js'
 import type { Done, Row, RowKey, Store } from '../../storage/store.js'
 import {
   decodeChanges,
@@ -42,7 +42,6 @@ export interface TreeSources {
 }
 
 const pageRows = 1024
-const maxPartition: Partition = 0xffff
 
 /** Fills new trees. Calls back when they are complete, or with the store's error. */
 export function restoreTrees(trees: Trees, sources: TreeSources, done: Done): void {
@@ -56,8 +55,7 @@ export function restoreTrees(trees: Trees, sources: TreeSources, done: Done): vo
       const again = sources.rescan === 'all' ? 'all' : loadTrees(trees, rows, sources.rescan === 'none')
       if (again === 'all' && sources.rescan === 'none')
         return done(new Malformed('no rows of the hash trees'))
-      const all: Bounds = { after: objectRow(0, '' as Key), before: partitionBounds(maxPartition).before }
-      const bounds = again === 'all' ? [all] : again.map(partitionBounds)
+      const bounds = again === 'all' ? [allObjectBounds] : again.map(partitionBounds)
       if (bounds.length > 0) trees.rewrite(rows.map(({ row }) => row).filter((row) => row !== treeMarkerRow))
       rescan(trees, sources, bounds, (failure) => {
         if (failure !== undefined) return done(failure)
