@@ -50,7 +50,7 @@ export function restoreRedo(sources: RedoSources, done: RedoRestored): void {
   })
 }
 
-interface LoggedObject {
+export interface KeyedObject {
   readonly key: Key
   readonly hash: number
   readonly value: Uint8Array
@@ -67,7 +67,7 @@ class RestoredRecords implements RedoVisitor {
   private readonly settledKeys = new Set<Key>()
   private readonly unsound = new Set<Partition>()
   /** The objects that exceed `room`, newest first. */
-  private readonly excess: LoggedObject[] = []
+  private readonly excess: KeyedObject[] = []
 
   constructor({ memory, partitionOf }: RedoSources) {
     this.memory = memory
@@ -83,7 +83,7 @@ class RestoredRecords implements RedoVisitor {
   }
 
   /** Returns false for a corrupt object. It is written to its row instead, where a read detects it. */
-  private putInMemory({ key, hash, value }: LoggedObject, room: number): boolean {
+  private putInMemory({ key, hash, value }: KeyedObject, room: number): boolean {
     const { memory } = this
     return (
       memory.unflushedBytes < room &&
@@ -93,7 +93,7 @@ class RestoredRecords implements RedoVisitor {
   }
 
   /** Drops the excess objects that equal their rows, and finds a place for the others. */
-  placeExcess(store: Store, done: () => void, newer: LoggedObject[] = []): void {
+  placeExcess(store: Store, done: () => void, newer: KeyedObject[] = []): void {
     const objects = this.excess.splice(0, batchRows)
     if (objects.length === 0) {
       this.place(newer)
@@ -110,14 +110,14 @@ class RestoredRecords implements RedoVisitor {
   }
 
   /** If some objects must go to their rows anyway, all of them do, which leaves room for new writes. */
-  private place(objects: readonly LoggedObject[]): void {
+  private place(objects: readonly KeyedObject[]): void {
     const { capacityBytes, unflushedBytes } = this.memory
     const room = capacityBytes * roomShareMax
     const bytes = objects.reduce((sum, { key, value }) => sum + key.length + value.length, unflushedBytes)
     for (const object of objects) if (bytes > room || !this.putInMemory(object, room)) this.putInRow(object)
   }
 
-  private putInRow({ key, hash, value }: LoggedObject): void {
+  private putInRow({ key, hash, value }: KeyedObject): void {
     const { unsound, writes } = this
     const partition = this.partitionOf(hash)
     if (!unsound.has(partition)) writes.push({ row: unsoundRow(partition), value: new Uint8Array(1) })

@@ -6,12 +6,10 @@
 // after an earlier release has used the store, after the store has lost data, and if a partition is marked
 // unsound, which means that its rows were written outside the journal or could not be read.
 
-import { latin1Slice, onlyMalformed, viewOf } from '../../base/bytes.js'
+import { onlyMalformed } from '../../base/bytes.js'
 import type { Incarnation, Key } from '../../base/units.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
-import { modeAt } from '../../core/versions/encoded-object.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
-import type { VisitEntry } from '../../storage/buffer/live-entries.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import {
   allListRows,
@@ -29,6 +27,7 @@ import { objectRow } from '../../storage/row-keys.js'
 import type { Row, Store } from '../../storage/store.js'
 import { unsoundBounds } from '../../storage/tree-rows.js'
 import { Index, locate } from '../indexes/sorted-index.js'
+import { unflushedPage } from './restore-trees.js'
 
 export interface IndexSources {
   readonly store: Store
@@ -42,8 +41,6 @@ export interface IndexSources {
   /** Set if the disk is full, so that nothing may be written. */
   readonly full: Error | undefined
 }
-
-const pageRows = 1024
 
 /** Receives undefined if the indexes cannot be trusted. */
 type Found = (indexes: readonly Index[] | undefined) => void
@@ -130,35 +127,20 @@ function resumeDeletions(
   else store.deleteRange(listRow(lastUsed + 1), allListRows.to, done)
 }
 
-interface Unflushed {
-  readonly key: Key
-  readonly hash: number
-  readonly value: Uint8Array
-  readonly indexes: readonly Index[]
-}
-
 function restoreChanges({ store, memory, ring }: IndexSources, all: readonly Index[], done: Found): void {
   const byPrefix = new Map<string, Index[]>()
   for (const index of all) byPrefix.set(index.prefix, [...(byPrefix.get(index.prefix) ?? []), index])
+  const indexesOf = (key: Key) => byPrefix.get(key.slice(0, key.indexOf('\0') + 1)) ?? []
   const readPage = (from: number): void => {
-    const page: Unflushed[] = []
-    const visit: VisitEntry = ({ bytes, hash, keyAt, valueAt, end }, isUnflushed) => {
-      if (!isUnflushed && !modeAt(bytes, valueAt, end).volatile) return
-      const key = latin1Slice(bytes, keyAt, valueAt) as Key
-      const indexes = byPrefix.get(key.slice(0, key.indexOf('\0') + 1))
-      if (indexes !== undefined) page.push({ key, hash, value: viewOf(bytes, valueAt, end), indexes })
-    }
-    let cursor = from
-    do cursor = memory.eachEntry(visit, cursor, pageRows)
-    while (cursor !== 0 && page.length < pageRows)
+    const { page, cursor } = unflushedPage(memory, from, (key) => indexesOf(key).length > 0)
     const names = page.map(({ key, hash }) => objectRow(partitionOf(ring, hash), key))
     store.read(names, (error, rows) => {
       if (error !== undefined) return done(undefined)
-      for (const [at, { key, hash, value, indexes }] of page.entries()) {
+      for (const [at, { key, hash, value }] of page.entries()) {
         const row = rows[at]
         if (row instanceof Error || (row !== undefined && !hasValidChecksum(row, hash)))
           return done(undefined)
-        for (const index of indexes) index.change(key, row && locate(row), locate(value))
+        for (const index of indexesOf(key)) index.change(key, row && locate(row), locate(value))
       }
       if (cursor === 0) done(all)
       else readPage(cursor)

@@ -4,7 +4,7 @@
 
 import { latin1Slice, Malformed, viewOf } from '../../base/bytes.js'
 import type { Key, Partition } from '../../base/units.js'
-import { hintByte } from '../../core/protocol/hint.js'
+import { isHintKey } from '../../core/protocol/hint.js'
 import { modeAt } from '../../core/versions/encoded-object.js'
 import type { VisitEntry } from '../../storage/buffer/live-entries.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
@@ -20,6 +20,7 @@ import {
   treeMarkerRow,
 } from '../../storage/tree-rows.js'
 import type { Trees } from '../commit/trees.js'
+import type { KeyedObject } from './replay-log.js'
 
 export interface TreeSources {
   readonly store: Store
@@ -109,38 +110,45 @@ function rescan(trees: Trees, sources: TreeSources, ranges: readonly Bounds[], d
   next()
 }
 
-/** Adds the unflushed and volatile objects in memory, possibly many millions, a few index slots at a time. */
-function restoreMemory(trees: Trees, sources: TreeSources, done: Done): void {
-  const { memory, store } = sources
-  let cursor = 0
-  const next = (): void => {
-    const page: { key: Key; hash: number; value: Uint8Array }[] = []
-    const visit: VisitEntry = ({ bytes, hash, keyAt, valueAt, end }, isUnflushed) => {
-      if (bytes[keyAt] === hintByte) return
-      if (!isUnflushed && !modeAt(bytes, valueAt, end).volatile) return
-      page.push({ key: latin1Slice(bytes, keyAt, valueAt) as Key, hash, value: viewOf(bytes, valueAt, end) })
-    }
-    do cursor = memory.eachEntry(visit, cursor, pageRows)
-    while (cursor !== 0 && page.length < pageRows)
-    // The trees rule out most keys that the store does not hold, which saves most of the time of these reads.
-    const asked = page.filter(({ hash }) => trees.mayStore(hash))
-    const rows = asked.map(({ key, hash }) => objectRow(trees.partitionOf(hash), key))
-    store.read(rows, (error, values) => {
-      if (error !== undefined) return done(error)
-      let index = 0
-      page.forEach((object) => {
-        const { key, hash, value } = object
-        const row = object === asked[index] ? values[index++] : undefined
-        if (row instanceof Error) trees.markUnsound(trees.partitionOf(hash))
-        else if (row !== undefined) sources.onReplaced?.(trees.partitionOf(hash), key, hash, row)
-        const stored = trees.restoreMemory(hash, value, row instanceof Error ? undefined : row)
-        memory.correctStaleRow(key, hash, stored)
-      })
-      if (cursor === 0) done(undefined)
-      else next()
-    })
+/** Returns the next page of the unflushed and volatile objects in memory. The last page has the cursor 0. */
+export function unflushedPage(
+  memory: Pick<ObjectBuffer, 'eachEntry'>,
+  from: number,
+  isWanted: (key: Key) => boolean,
+): { page: KeyedObject[]; cursor: number } {
+  const page: KeyedObject[] = []
+  const visit: VisitEntry = ({ bytes, hash, keyAt, valueAt, end }, isUnflushed) => {
+    if (!isUnflushed && !modeAt(bytes, valueAt, end).volatile) return
+    const key = latin1Slice(bytes, keyAt, valueAt) as Key
+    if (isWanted(key)) page.push({ key, hash, value: viewOf(bytes, valueAt, end) })
   }
-  next()
+  let cursor = from
+  do cursor = memory.eachEntry(visit, cursor, pageRows)
+  while (cursor !== 0 && page.length < pageRows)
+  return { page, cursor }
+}
+
+/** Adds the unflushed and volatile objects in memory, possibly many millions, a few index slots at a time. */
+function restoreMemory(trees: Trees, sources: TreeSources, done: Done, from = 0): void {
+  const { memory, store } = sources
+  const { page, cursor } = unflushedPage(memory, from, (key) => !isHintKey(key))
+  // The trees rule out most keys that the store does not hold, which saves most of the time of these reads.
+  const asked = page.filter(({ hash }) => trees.mayStore(hash))
+  const rows = asked.map(({ key, hash }) => objectRow(trees.partitionOf(hash), key))
+  store.read(rows, (error, values) => {
+    if (error !== undefined) return done(error)
+    let index = 0
+    page.forEach((object) => {
+      const { key, hash, value } = object
+      const row = object === asked[index] ? values[index++] : undefined
+      if (row instanceof Error) trees.markUnsound(trees.partitionOf(hash))
+      else if (row !== undefined) sources.onReplaced?.(trees.partitionOf(hash), key, hash, row)
+      const stored = trees.restoreMemory(hash, value, row instanceof Error ? undefined : row)
+      memory.correctStaleRow(key, hash, stored)
+    })
+    if (cursor === 0) done(undefined)
+    else restoreMemory(trees, sources, done, cursor)
+  })
 }
 
 export function walkAll(
