@@ -83,7 +83,7 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
     indexes,
     parts.indexBuilder,
     parts.expiries,
-    new IndexMemory(ports, storage, { indexes, journal, reader }),
+    new IndexMemory(ports, storage, indexes, reader, journal),
     new BufferCompaction(storage.memory),
   ]
   return {

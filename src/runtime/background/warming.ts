@@ -41,7 +41,6 @@ const queuedMax = 64
 const roomShare = 1 / 8
 
 export class Warming {
-  private readonly isListing: () => boolean
   private range = 0
   private readonly scan: RowScan
   private due: Millis
@@ -59,10 +58,9 @@ export class Warming {
     private readonly journal: Journal,
     private readonly hashOf: (key: Key) => number,
     private readonly admission: Admission,
-    isListing = () => false,
+    private readonly isListing = () => false,
   ) {
     this.scan = new RowScan(storage.store, pageBytes)
-    this.isListing = isListing
     this.due = ports.now() + pauseMs
     this.drops = storage.memory.rowDrops
     this.limitedDrops = storage.memory.limits.rowDrops

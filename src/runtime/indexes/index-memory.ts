@@ -22,16 +22,7 @@ const pauseMs: Millis = 20
 /** After this many sweeps in a row that freed too little, a sweep also merges pieces with cached counts. */
 const gentleSweeps = 3
 
-export interface IndexMemoryParts {
-  readonly indexes: Indexes
-  readonly reader: IndexReader
-  readonly journal: Journal
-}
-
 export class IndexMemory {
-  private readonly indexes: Indexes
-  private readonly reader: IndexReader
-  private readonly journal: Journal
   private readonly cacheBytesMax: number
   private readonly pinnedBytesMax: number = limits.sortedBytesMax
   /** This many bytes of unsaved changes start a flush. */
@@ -51,12 +42,11 @@ export class IndexMemory {
   constructor(
     private readonly ports: StoragePorts,
     { memory }: NodeStorage,
-    { indexes, reader, journal }: IndexMemoryParts,
+    private readonly indexes: Indexes,
+    private readonly reader: IndexReader,
+    private readonly journal: Journal,
   ) {
-    this.indexes = indexes
-    this.reader = reader
     this.cacheBytesMax = Math.min(limits.listCacheBytesMax, memory.capacityBytes * cacheShare)
-    this.journal = journal
   }
 
   nextDue(): Millis | undefined {

@@ -10,7 +10,6 @@ import type { Lease, LeaseKey } from '../threads/leases.js'
 import { type Ask, idOf, type Reply } from './messages.js'
 
 export class RelayedLeases {
-  private readonly sendRelease: (lease: Lease) => void
   private readonly valid = new Set<number>()
   /** Callbacks that cancel this thread's pending waits. */
   private readonly waits = new Set<() => void>()
@@ -18,10 +17,8 @@ export class RelayedLeases {
   /** `ask` returns undefined once the holder process is gone. Values are then loaded but not cached. */
   constructor(
     private readonly ask: (ask: Ask) => Promise<Reply>,
-    release: (lease: Lease) => void,
-  ) {
-    this.sendRelease = release
-  }
+    private readonly sendRelease: (lease: Lease) => void,
+  ) {}
 
   async take(key: LeaseKey, msMax: Millis, stallMs = msMax): Promise<Lease | undefined> {
     return (await this.ask({ type: 'take', key, msMax, stallMs })) as Lease | undefined
