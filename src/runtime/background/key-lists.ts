@@ -4,6 +4,7 @@
 //
 // Invariant: a page contains exactly the keys that are in memory during the turn that builds it.
 
+import type { RowsRequest } from '../../actors/storage.js'
 import { firstWhere } from '../../base/binary-search.js'
 import { copyBytes, latin1Slice, viewOf, Writer } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
@@ -31,13 +32,7 @@ interface SortedKeys {
 }
 
 /** The parameters of a page, as in `fetch-page`. */
-export interface KeysWanted {
-  readonly partition: Partition
-  readonly prefix: string
-  readonly after: string
-  readonly limit: number
-  readonly form: ListedForm
-}
+export type KeysWanted = Required<Pick<RowsRequest, 'partition' | 'prefix' | 'after' | 'limit' | 'form'>>
 
 export class KeyLists {
   private readonly hashes: KeyHashes

@@ -5,11 +5,12 @@
 // Invariant: the signatures of a partition's totals add up to the roots of its stored hash trees. Every
 // release maintains those trees, so a start detects totals that an earlier release has left behind.
 
-import type { Key, Millis, Partition } from '../../base/units.js'
+import type { Key, Partition } from '../../base/units.js'
 import type { Signature } from '../../core/merkle/signature.js'
 import { prefixOfTotalsRow, totalsRow } from '../../storage/derived-rows.js'
 import { partitionOfRow } from '../../storage/row-keys.js'
 import type { RowKey, Write } from '../../storage/store.js'
+import type { Counted } from '../key-stats/coverage.js'
 import { Totals } from '../key-stats/partition-stats.js'
 import { decodeTotals, encodeTotals } from '../key-stats/stats-codec.js'
 
@@ -45,7 +46,7 @@ export class RowTotals {
   }
 
   /** Adds or removes a row. While a partition is being recounted, `isStored` is false. */
-  change(by: 1 | -1, partition: Partition, key: Key, row: CountedRow, isStored: boolean): void {
+  change(by: 1 | -1, partition: Partition, key: Key, row: Omit<Counted, 'hash'>, isStored: boolean): void {
     const buckets = this.of(partition)
     const prefix = key.slice(0, key.indexOf('\0') + 1)
     let totals = buckets.get(prefix)
@@ -87,9 +88,4 @@ export class RowTotals {
     this.discarded.clear()
     this.changed.clear()
   }
-}
-
-export interface CountedRow extends Signature {
-  /** When its last value expires: never for most rows, and at or before 0 for a tombstone. */
-  readonly ends: Millis
 }

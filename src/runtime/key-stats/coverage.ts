@@ -8,13 +8,13 @@
 // the census.
 
 import type { Key, Millis, Partition } from '../../base/units.js'
+import type { Signature } from '../../core/merkle/signature.js'
 
 /** The properties of an object that the statistics need. */
-export interface Counted {
+export interface Counted extends Readonly<Signature> {
   readonly hash: number
+  /** When its last value expires: never for most objects, and at or before 0 for a tombstone. */
   readonly ends: Millis
-  readonly high: number
-  readonly low: number
 }
 
 export class Coverage {

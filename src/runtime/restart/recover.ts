@@ -21,7 +21,6 @@ import { objectRow } from '../../storage/row-keys.js'
 import type { Done, Store, Write } from '../../storage/store.js'
 import { Trees } from '../commit/trees.js'
 import { DerivedRows } from '../derived/derived-rows.js'
-import type { RowStats } from '../key-stats/partition-stats.js'
 import { ShadowedValues } from '../key-stats/shadowed-values.js'
 import { decodeKeyStats, keyStatsRow, type StoredKeyStats } from '../key-stats/stats-codec.js'
 import type { IncarnationInfo, NodeStorage } from '../ports.js'
@@ -60,21 +59,11 @@ export interface RecoverySources extends IndexSources {
 }
 
 /** The summaries that recovery restores instead of reading the objects. */
-interface Summaries {
-  readonly trees: Trees
-  readonly derived: DerivedRows
-  readonly shadowed: ShadowedValues
-  readonly rowStats: RowStats | undefined
-}
+type Summaries = Pick<NodeStorage, 'trees' | 'derived' | 'shadowed' | 'rowStats'>
 
-export interface Recovered extends Summaries {
+export interface Recovered extends Omit<NodeStorage, 'memory' | 'store' | 'highWater' | 'logged' | 'full'> {
   readonly verdict: Verdict
   readonly incarnationInfo: IncarnationInfo
-  readonly sequence: number
-  readonly purgedUntil: Timestamp
-  readonly confirmedWall: Millis | undefined
-  readonly keyStats: StoredKeyStats | undefined
-  readonly indexes?: NodeStorage['indexes']
 }
 
 /** The store could not be read or written. `corruption` describes the data loss found so far. */

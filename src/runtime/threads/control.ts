@@ -16,25 +16,18 @@ import type { DeclaredIndexes } from '../../core/protocol/range.js'
 import type { ReplicaCountsChanged } from '../../core/protocol/replica-count.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import type { DamageRecord, Loss } from '../../storage/damage-record.js'
-import type { Meta } from '../../storage/meta.js'
 import { isCorruption, StoreCorruption } from '../../storage/store.js'
 import type { BucketMode } from '../background/bucket-modes.js'
 import type { KeptHints } from '../node-actors.js'
 import type { Survey } from '../repair/survey.js'
 import type { CleanupStep } from '../shutdown/cleanup.js'
 import type { Wire } from './shared-state.js'
+import type { FoundStore } from './store-verdict.js'
 import { within } from './within.js'
 
 /** The state that a node found when it opened its store (storage/recovery). */
-export interface OpenReport {
+export interface OpenReport extends Omit<FoundStore, 'node'> {
   readonly threadId: number
-  readonly meta: Meta | undefined
-  /** Set if the store is too corrupt to be opened. */
-  readonly damage: string | undefined
-  /** True if the store is new, and so need not have a meta row. */
-  readonly mayBeEmpty: boolean
-  /** True if the high-water file says that the node has never written to its store. */
-  readonly isUnused: boolean
   /** The highest timestamp in the memory that the node inherited from the previous holder process. */
   readonly latestStamp: Timestamp
   /** True if the previous holder process left unusable memory, so the node needs a new object buffer. */

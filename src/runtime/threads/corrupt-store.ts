@@ -1,9 +1,9 @@
 // Reports the corrupt stores that cannot be repaired for now, because the disk is full or the cluster is
 // closing. store-repairs.ts repairs the others.
 
-import type { NodeId, Partition } from '../../base/units.js'
-import type { RingJson } from '../../core/ring/ring.js'
+import type { NodeId } from '../../base/units.js'
 import { isCorruption } from '../../storage/store.js'
+import type { Trees } from '../commit/trees.js'
 import type { StatusTable } from '../shared/status-table.js'
 
 /** Whether the other nodes are up and complete, and replicate all of this node's objects. */
@@ -49,18 +49,9 @@ export class CorruptionReports {
   }
 }
 
-interface HeldObjects {
-  holds(partition: Partition, replicasMin: number, replicasMax: number): boolean
-}
-
 /** Records in the status table how many partitions have objects that exist on no other node. */
-export function notePartitionsAlone(
-  status: StatusTable,
-  node: NodeId,
-  ring: RingJson,
-  held: HeldObjects,
-): void {
+export function notePartitionsAlone(status: StatusTable, node: NodeId, trees: Trees): void {
   let alone = 0
-  for (let partition = 0; partition < ring.partitions; partition++) if (held.holds(partition, 1, 1)) alone++
+  for (let partition = 0; partition < trees.partitions; partition++) if (trees.holds(partition, 1, 1)) alone++
   status.setCounter(node, 'alone', alone)
 }
