@@ -51,9 +51,8 @@ export const noPortRouter: PortRouter = {
 /** The owning thread's router. */
 export class Switchboard implements PortRouter {
   private readonly channels = new Map<NodeId, MessagePort>()
-  /** Listeners that stand in for threads in other processes. */
+  /** This thread's listener, and those that stand in for threads in other processes. */
   private readonly listeners = new Map<NodeId, (port: MessagePort) => void>()
-  private listener: ((port: MessagePort) => void) | undefined
 
   constructor(private readonly self: NodeId) {}
 
@@ -77,13 +76,13 @@ export class Switchboard implements PortRouter {
 
   pass(to: NodeId, port: MessagePort): void {
     const channel = this.channels.get(to)
-    const listener = to === this.self ? this.listener : this.listeners.get(to)
+    const listener = this.listeners.get(to)
     if (listener !== undefined) listener(port)
     else if (channel !== undefined) send(channel, to, port)
     else port.close()
   }
 
   onPort(listener: (port: MessagePort) => void): void {
-    this.listener = listener
+    this.listeners.set(this.self, listener)
   }
 }
