@@ -8,7 +8,7 @@ import type { ErrorCode } from '../base/errors.js'
 import type { Millis, NodeId } from '../base/units.js'
 import { Suspicion } from '../core/membership/suspicion.js'
 import { singleAddress } from '../core/protocol/address.js'
-import type { Envelope, Message } from '../core/protocol/envelope.js'
+import { type Envelope, type Message, PlainEnvelope } from '../core/protocol/envelope.js'
 import { promptRequests, refusalOf, responseTypes } from '../core/protocol/roles.js'
 import { BatchSender } from './batches/batch-sender.js'
 import { Inbox } from './inbox.js'
@@ -78,13 +78,7 @@ export class Router {
 
   private readonly probe = (node: NodeId): void => {
     const from = singleAddress('host', this.ports.thread)
-    this.release({
-      to: singleAddress('host', node),
-      from,
-      request: 0,
-      deadline: 0,
-      message: { type: 'probe' },
-    })
+    this.release(new PlainEnvelope(singleAddress('host', node), from, 0, 0, { type: 'probe' }))
   }
 
   releaseAll(): void {

@@ -7,7 +7,7 @@ import type { Partitions } from '../actors/storage.js'
 import { latin1Slice } from '../base/bytes.js'
 import type { Key, Millis, NodeId, Partition } from '../base/units.js'
 import { singleAddress, supervisorThread } from '../core/protocol/address.js'
-import type { Envelope } from '../core/protocol/envelope.js'
+import { type Envelope, PlainEnvelope } from '../core/protocol/envelope.js'
 import { hashOf as hashInRing, partitionOf } from '../core/ring/ring.js'
 import { objectRow } from '../storage/row-keys.js'
 import { Admission } from './background/admission.js'
@@ -106,13 +106,7 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
 
 function diskHung(node: NodeId): Envelope {
   const to = singleAddress('supervisor', supervisorThread)
-  return {
-    to,
-    from: singleAddress('host', node),
-    request: 0,
-    deadline: 0,
-    message: { type: 'disk-hung', node },
-  }
+  return new PlainEnvelope(to, singleAddress('host', node), 0, 0, { type: 'disk-hung', node })
 }
 
 /** Builds the journal and every part that a write updates. */

@@ -18,9 +18,8 @@ import { type Located, modeAt } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { entryDeletion, entryOfRow, entryWrite, type ListHeader, listRow } from '../../storage/list-rows.js'
 import type { Row, RowKey, Write } from '../../storage/store.js'
+import { gone } from '../key-stats/partition-stats.js'
 
-/** The expiry time of a deleted or absent object. */
-const gone: Millis = Number.NEGATIVE_INFINITY
 /** Estimated heap bytes of an unsaved change, without its key and entry. */
 const changeBytes = 128
 

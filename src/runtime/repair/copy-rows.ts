@@ -4,7 +4,7 @@
 // Invariant: a stored version is only ever merged with another, so the copy can be repeated after a crash.
 
 import { assert } from '../../base/assert.js'
-import { copyBytes, viewOf } from '../../base/bytes.js'
+import { copyBytes } from '../../base/bytes.js'
 import type { Key } from '../../base/units.js'
 import { hashOf } from '../../core/ring/ring.js'
 import { modeOf } from '../../core/versions/encoded-object.js'
@@ -92,7 +92,8 @@ function mergePage({ store, memory }: Target, page: readonly KeptRow[], done: Do
     for (const [at, { row, key, hash, value, isLastResort }] of page.entries()) {
       const stored = values[at]
       if (stored instanceof Error) return done(stored)
-      const held = heldIn(memory, key, hash)
+      const view = memory.peek(key, hash)
+      const held = view && copyBytes(view)
       if (held !== undefined && modeOf(held).volatile) continue
       const object = mergeEncoded(merged.get(row) ?? held ?? stored, value, hash, isLastResort)
       assert(hasValidChecksum(object, hash), 'a repair writes only intact objects')
@@ -105,12 +106,6 @@ function mergePage({ store, memory }: Target, page: readonly KeptRow[], done: Do
     const writes = [...merged].map(([row, value]) => ({ row, value }))
     store.commit(writes, 'os', done)
   })
-}
-
-function heldIn(memory: ObjectBuffer, key: Key, hash: number): Uint8Array | undefined {
-  const found = { bytes: new Uint8Array(0), start: 0, end: 0 }
-  if (!memory.locate(key, hash, found, false)) return undefined
-  return copyBytes(viewOf(found.bytes, found.start, found.end))
 }
 
 function mergeEncoded(

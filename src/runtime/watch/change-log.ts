@@ -15,9 +15,8 @@ import type { Changes, Follow } from '../../core/protocol/watch.js'
 import { latestTimestamp, modeOf } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { timestampMillis } from '../../core/versions/timestamp.js'
+import { gone } from '../key-stats/partition-stats.js'
 
-/** The expiry time of an object without a value. Passing it to `endOf` makes tombstones count as expired. */
-const gone: Millis = Number.NEGATIVE_INFINITY
 /** The buffer size that an idle client retains. */
 const idleBytes = 1024
 /** A client watching only `copies` is notified at this interval, or at this many bytes of changes. */
