@@ -8,6 +8,7 @@ import { dirname, join, relative } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { nodeRest, programList } from '../../program.js'
 import { packageChanged, RingspunError } from '../errors.js'
+import { attempt } from '../system/attempt.js'
 import { resolvePackagesFrom } from '../system/load-package.js'
 import { setInterval } from '../system/real-time.js'
 import { idOf, isUnchanged, listDependencies, listPrograms, type PackageFile } from './package-files.js'
@@ -42,15 +43,13 @@ export function deploymentId(): string {
 
 /** Returns the folder for the holder's code cache, which is next to the private copy. */
 export function openCodeFolder(): string | undefined {
-  try {
+  return attempt(() => {
     const parent = openCopiesFolder()
     if (parent === undefined) return undefined
     const folder = join(parent, `${idOf(programs)}-code${Number.parseInt(process.versions.node, 10)}`)
     mkdirSync(folder, { recursive: true })
     return folder
-  } catch {
-    return undefined
-  }
+  })
 }
 
 /** Call this when a cluster opens. One without `dir` keeps a copy only if the user has chosen a folder. */

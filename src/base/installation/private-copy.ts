@@ -14,6 +14,7 @@ import { randomUUID } from 'node:crypto'
 import * as fs from 'node:fs'
 import { homedir } from 'node:os'
 import { dirname, isAbsolute, join, resolve } from 'node:path'
+import { attempt } from '../system/attempt.js'
 import { checksumOf, distTarget, idOf, listDependencies, type PackageFile } from './package-files.js'
 
 type Files = readonly PackageFile[]
@@ -78,7 +79,7 @@ export function keepCopy(programs: Files, dependencies: Files): void {
 
 /** Returns the dist/ of an intact copy. A thread that has not read the dependencies gets the fullest one. */
 export function findCopy(programs: Files, dependencies?: Files): string | undefined {
-  try {
+  return attempt(() => {
     const folder = openCopiesFolder(false)
     if (folder === undefined) return undefined
     const intact = fs.readdirSync(folder).flatMap((name) => {
@@ -88,9 +89,7 @@ export function findCopy(programs: Files, dependencies?: Files): string | undefi
       return name.endsWith(idOf(files)) && files.every((file) => hasFile(root, file)) ? { dist, files } : []
     })
     return intact.sort((a, b) => b.files.length - a.files.length)[0]?.dist
-  } catch {
-    return undefined
-  }
+  })
 }
 
 function hasFile(root: string, { target, checksum }: PackageFile): boolean {

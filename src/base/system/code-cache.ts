@@ -21,6 +21,7 @@ import { basename, dirname, join } from 'node:path'
 import { cachedDataVersionTag } from 'node:v8'
 import { Script } from 'node:vm'
 import { crc32 } from 'node:zlib'
+import { attempt } from './attempt.js'
 import { setTimeout } from './real-time.js'
 
 const headBytes = 12
@@ -91,7 +92,7 @@ function compile(path: string, folder: string): Script {
 
 /** Reads the cache file. Returns undefined if there is none that can be trusted. */
 export function readCodeCache(file: string, fingerprint: number): CodeCache | undefined {
-  try {
+  return attempt(() => {
     const descriptor = openSync(file, 'r')
     try {
       const { uid, mode } = fstatSync(descriptor)
@@ -103,9 +104,7 @@ export function readCodeCache(file: string, fingerprint: number): CodeCache | un
     } finally {
       closeSync(descriptor)
     }
-  } catch {
-    return undefined
-  }
+  })
 }
 
 /** Saves the cache. Threads running the same program try to do so at the same time, and only one proceeds. */

@@ -3,40 +3,27 @@
 // stay small.
 
 import { readFileSync } from 'node:fs'
+import { attempt } from './attempt.js'
 import { libc } from './libc.js'
 
 const pageBytes = 2 * 1024 * 1024
 /** MADV_HUGEPAGE from <sys/mman.h>. */
 const hugePage = 14
+const modeFile = '/sys/kernel/mm/transparent_hugepage/enabled'
 
-type Advise = (memory: SharedArrayBuffer) => boolean
-
-/** Loaded once per process. */
-let advise: Advise | undefined
+let takesAdvice: boolean | undefined
 
 /** Returns true if the kernel accepted the advice. It then uses huge pages as far as they are available. */
 export function useLargePages(memory: SharedArrayBuffer): boolean {
   // A smaller buffer may not contain a whole aligned huge page.
   if (memory.byteLength < 2 * pageBytes) return false
-  advise ??= load()
-  return advise(memory)
-}
-
-function load(): Advise {
-  try {
-    const mode = readFileSync('/sys/kernel/mm/transparent_hugepage/enabled', 'utf8')
-    if (!mode.includes('[madvise]')) return () => false
-    const system = libc()
-    if (system === undefined) return () => false
-    return (memory) => {
-      const size = BigInt(pageBytes)
-      const begin = system.addressOf(memory)
-      const from = ((begin + size - 1n) / size) * size
-      const to = ((begin + BigInt(memory.byteLength)) / size) * size
-      return system.madvise(from, Number(to - from), hugePage) === 0
-    }
-  } catch {
-    // This is not Linux, or is a sandbox without /sys.
-    return () => false
-  }
+  // The file is missing on other systems than Linux, and in a sandbox without /sys.
+  takesAdvice ??= attempt(() => readFileSync(modeFile, 'utf8').includes('[madvise]')) ?? false
+  const system = takesAdvice ? libc() : undefined
+  if (system === undefined) return false
+  const size = BigInt(pageBytes)
+  const begin = system.addressOf(memory)
+  const from = ((begin + size - 1n) / size) * size
+  const to = ((begin + BigInt(memory.byteLength)) / size) * size
+  return system.madvise(from, Number(to - from), hugePage) === 0
 }

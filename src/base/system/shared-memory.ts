@@ -394,10 +394,8 @@ function readNotes(directory: string): Map<string, KeptMemory> {
 
 /** Returns undefined if the note's process has exited or runs a different version. */
 function readNote(path: string): KeptMemory | undefined {
-  try {
+  return attempt(() => {
     const note = JSON.parse(readFileSync(path, 'utf8')) as KeptMemory
     return note.version === version && statSync(note.path).ino === note.file ? note : undefined
-  } catch {
-    return undefined
-  }
+  })
 }
