@@ -70,7 +70,7 @@ test('the buckets of an application are shown while it runs, and after it has cl
 test('a cache is shown with its namespaces and invalidations, and counts no hit', async () => {
   const dir = temporary()
   const cluster = await openCluster({ dir })
-  const { json } = commandsFor('--dir', dir)
+  const { run, json } = commandsFor('--dir', dir)
   const users = cluster.cache('users', { ttl: 3_600_000, stale: 3_600_000, keep: 'restart', memory: 2 ** 22 })
   await users.set('ann', 'Oslo', { tags: ['old'] })
   await users.set('bob', 'Rome', { tags: ['removed'] })
@@ -79,6 +79,7 @@ test('a cache is shown with its namespaces and invalidations, and counts no hit'
   await users.invalidate('old', 'stale')
   await users.invalidate('removed', 'gone')
 
+  expect((await run('get', 'users', 'ann')).stderr).toContain('the cache users? Add --cache.')
   expect(await json('keys', 'users', '--cache')).toEqual({
     keys: ['\0', 'ann'],
     namespaces: ['users/eu'],

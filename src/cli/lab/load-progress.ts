@@ -39,8 +39,9 @@ export class LoadProgress {
     const done = { ms: ms + (before?.ms ?? 0), operations: operations + (before?.operations ?? 0) }
     this.done.set(target, done)
     const { hasDuration, durationMs } = this.settings
+    const secondsLeft = Math.max(0, Math.round((durationMs - done.ms) / 1000))
     const position = hasDuration
-      ? `${duration(Math.max(0, durationMs - done.ms))} left`
+      ? `${duration(1000 * secondsLeft)} left`
       : `${perSecond(done.operations)} done`
     const { p50, p99, p999 } = latencies
     const shown = [

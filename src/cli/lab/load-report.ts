@@ -197,7 +197,7 @@ export function notesOf(report: LoadReport): string[] {
   if (reads > 0) {
     const share = (count: number) => percent(count / reads, 3)
     lines.push(
-      `reads with no version ${share(none)}, one ${share(one)}, two ${share(two)}, more ${share(more)}`,
+      `reads: key absent ${share(none)}, one version ${share(one)}, two ${share(two)}, more ${share(more)}`,
     )
   }
   if (processor.clients !== undefined) {
@@ -255,7 +255,7 @@ function checkLine({
   examples,
 }: Check): string {
   const written = `${writes.toLocaleString('en-US')} acknowledged writes (incl. setup and warm-up)`
-  const all = `${written}, ${keys.toLocaleString('en-US')} keys read back`
+  const all = `${written}, ${keys.toLocaleString('en-US')} written keys read back`
   if (lost > 0 || unreadable > 0 || unverifiable > 0) return all
   if (uncertain === 0) return `${all}: none is missing`
   const reason = evictions > 0 ? `the target evicted ${evictions} values` : (examples[0] ?? '')

@@ -17,7 +17,7 @@ export class LocalFaults implements Faults {
   ) {}
 
   kill(node: NodeId): void {
-    this.machine.kill(this.check('node', node))
+    this.machine.kill(this.check('node', node), new Error('it was killed by fault injection'))
   }
 
   async stall(node: NodeId, ms: Millis): Promise<void> {

@@ -112,5 +112,6 @@ function reasonOf(code: ErrorCode, { exists, changed, cleared, refused, number }
   if (code === 'holder-version') return 'the holder process runs an earlier release, which lacks this feature'
   if (code === 'data-lost') return 'data may have been lost, because all of its replicas were corrupt'
   if (code === 'deadline') return 'no response before the deadline'
+  if (code === 'quorum-lost') return 'too few replicas acknowledged the write'
   return code.replaceAll('-', ' ')
 }

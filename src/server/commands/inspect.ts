@@ -80,7 +80,8 @@ function checkExists(name: string, names: readonly string[]): void {
   const wanted = shortName(name).slice(0, 80)
   const near = closest(wanted, names.map(shortName))
   const match = names.find((each) => shortName(each) === near)
-  const hint = match === undefined ? '' : `; did you mean the ${kindOf(match)} ${near}?`
+  const flag = match !== undefined && isCache(match) && !isCache(name) ? ' Add --cache.' : ''
+  const hint = match === undefined ? '' : `; did you mean the ${kindOf(match)} ${near}?${flag}`
   throw new RingspunError('bucket-invalid', `there is no ${kindOf(name)} ${describe(wanted)}${hint}`)
 }
 

@@ -37,6 +37,13 @@ test('an in-memory cluster closes while a killed node is still exiting', async (
   await cluster.close()
 })
 
+test('the log tells an injected crash from a real one', async () => {
+  const lines: string[] = []
+  const cluster = await openCluster({ log: (_level, text) => lines.push(text) })
+  cluster.faults.kill(2)
+  await expect.poll(() => lines).toContain('node 2 ended: it was killed by fault injection')
+})
+
 test('a node that is unresponsive for less than a second is not logged as slow', async () => {
   const lines: string[] = []
   const cluster = await openCluster({ log: (_level, text) => lines.push(text) })
