@@ -26,6 +26,8 @@ function markdown(titles, rows) {
 export const renderers = {
   peers: (results) => ({ reads: readsTable(results) }),
   documents: (results) => ({ documents: documentsTable(results) }),
+  'cache-aside': (results) => ({ 'cache-aside': cacheAsideTable(results) }),
+  socket: (results) => ({ socket: socketTable(results) }),
   sustained: (results) => ({
     durable: sustainedTable(results, 'durable'),
     writes: sustainedTable(results, 'writes'),
@@ -75,6 +77,29 @@ function documentsTable(results) {
       ...[cache, bucket, redis, lmdb, bento].map((one) => number(one?.cpu)),
       ...[cache, bucket].map((own) => ratioText(redis && ratio(redis, own, 'cpu'))),
     ]),
+  )
+}
+
+function cacheAsideTable({ rows, breakEven }) {
+  const rowsOf = (name) => rows.filter(({ store }) => store === name)
+  const redis = rowsOf('redis')
+  const table = markdown(
+    ['Value', 'Hits', 'ringspun, CPU', 'Redis, CPU', 'ringspun, median µs', 'Redis, median µs'],
+    rowsOf('memory').map((own, at) => [
+      own.value,
+      `${Math.round(own['hits %'])}%`,
+      ...['CPU µs', 'median µs'].flatMap((key) => [own[key], redis[at][key]]).map(number),
+    ]),
+  )
+  const ratios = breakEven.map((one) => `${one['break-even']} for a ${one.value}`).join(', and ')
+  return `${table}\n\nBy interpolation, the CPU times are equal at a hit ratio of ${ratios}.`
+}
+
+function socketTable(rows) {
+  const calls = ['hit', 'get', 'Redis GET', 'cache set', 'Redis SET']
+  return markdown(
+    ['Value', 'Callers', 'Cache hit', 'Bucket get', 'Redis `GET`', 'Cache `set`', 'Redis `SET`'],
+    rows.map((row) => [row.value, row.callers, ...calls.map((call) => number(row[call]))]),
   )
 }
 

@@ -1,5 +1,5 @@
 // Measures every figure of docs/reference/performance.md in one run, and rewrites the tables of that page. It
-// takes about twenty minutes, and needs an idle machine with Node.js 22.13 or later (for SQLite),
+// takes about half an hour, and needs an idle machine with Node.js 22.13 or later (for SQLite),
 // redis-server, redis-benchmark, nats-server and etcd. `--traces DIR` adds recorded cache workloads.
 //
 // `--measure NAME,NAME` runs only those benchmarks, and leaves the other tables as they are. Use it only on
@@ -20,6 +20,8 @@ function benchmarks(traces) {
   return {
     peers: ['--only', 'get', '--depths', '64', '--bytes', '100', '--seconds', '1.2'],
     documents: [],
+    'cache-aside': ['--only', 'memory', '--seconds', '6'],
+    socket: [],
     sustained: [],
     server: ['--requests', '200000'],
     cache: ['--requests', '30000', '--threads', '1,4', ...withTraces],
