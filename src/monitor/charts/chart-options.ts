@@ -14,7 +14,9 @@ export interface Size {
 const fontSize = 13
 /** The width of an average letter, in pixels. */
 const letterWidth = 7
-const legendLineHeight = 26
+/** Outside a browser, the legend is laid out for wide letters (charts.ts). */
+const legendLetterWidth = 0.6 * fontSize
+const legendLineHeight = 34
 const font = 'system-ui, sans-serif'
 const text = (name: 'ink' | 'quiet') => ({ color: colour(name), fontSize, fontFamily: font })
 
@@ -80,7 +82,7 @@ function legendLines(series: readonly Series[], width: number): number {
   let lines = 1
   let used = 0
   for (const { name } of series) {
-    const needed = name.length * letterWidth + 52
+    const needed = name.length * legendLetterWidth + 52
     if (used > 0 && used + needed > width) {
       lines++
       used = 0
@@ -96,7 +98,7 @@ const symbols = ['circle', 'rect', 'triangle', 'diamond', 'circle', 'rect'] as c
 const symbolsMax = 16
 
 function seriesOptions({ x, y, right, series, marks = [] }: SeriesPlot, { width }: Size): Options {
-  const top = 8 + legendLines(series, width - 16) * legendLineHeight
+  const top = legendLines(series, width - 16) * legendLineHeight
   return {
     ...common,
     grid: { left: 48, right: right === undefined ? 20 : 48, top: top + 26, bottom: 46 + extraLine(x, width) },
