@@ -121,8 +121,12 @@ step_all_unit_seeds() { RINGSPUN_RUNS=1 suite_on_node_24 short $(seeded_share te
 # Fails if an experiment cannot finish, which the command's exit code does not show. Verdicts are not judged.
 step_lessons() {
   local shares=(quorums,fig-5 fig-4,table-2 fig-6,section-6.3 fig-8,section-6.5)
-  node dist/cli/main.js paper --quick --only "${shares[RINGSPUN_SLICE_INDEX]}" --out "$work/paper.html" &&
-    ! grep 'This experiment failed' "$work/paper.html"
+  node dist/cli/main.js paper --quick --json --only "${shares[RINGSPUN_SLICE_INDEX]}" --out "$work/paper.html" \
+    >"$work/paper.json" || return
+  node -e 'for (const { id, finding, error } of require(process.argv[1]).lessons) {
+    assert(finding, `${id} failed: ${error}`)
+    console.log(`${id}: ${finding.verdict}`)
+  }' "$work/paper.json"
 }
 
 ## The steps of one slice
