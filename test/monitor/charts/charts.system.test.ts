@@ -45,6 +45,14 @@ const grid: GridPlot = {
   steps: [0.1, 0.2, 0.3, 0.4],
 }
 
+/** Returns the vertical center of the lowest text that starts with the prefix. */
+function lowestText(svg: string, prefix: string): number {
+  const texts = [...svg.matchAll(/<text[^>]* y="(\S+)" transform="translate\(\S+ (\S+)\)"[^>]*>([^<]*)/g)]
+  const matching = texts.filter(([, , , text]) => text?.startsWith(prefix))
+  expect(matching).not.toEqual([])
+  return Math.max(...matching.map(([, y, shift]) => Number(y) + Number(shift)))
+}
+
 describe('a plot', () => {
   test('shows its axes, units and series in the colors of the page', () => {
     const svg = drawSvg(lines, size)
@@ -52,6 +60,21 @@ describe('a plot', () => {
       expect(svg).toContain(`>${text}</text>`)
     expect(svg).toMatch(/<path d="M[^"]+" fill="none" stroke="var\(--chart-1\)"/)
     expect(svg).toMatch(/<path d="M[^"]+" fill="none" stroke="var\(--chart-2\)"/)
+  })
+
+  test.each([480, 640, 900])('of width %i keeps a long legend above the title of its axis', (width) => {
+    const fontSize = 13
+    for (const length of [2, 4, 6]) {
+      for (const letters of [8, 16, 24, 32]) {
+        const series = Array.from({ length }, (_, at) => ({
+          ...lines.series[0],
+          name: `series ${at}`.padEnd(letters, 's'),
+        }))
+        const svg = drawSvg({ ...lines, series }, { ...size, width })
+        const gap = lowestText(svg, 'latency') - lowestText(svg, 'series')
+        expect(gap, `${length} names of ${letters} letters`).toBeGreaterThanOrEqual(fontSize)
+      }
+    }
   })
 
   test('has its escaped title as its label', () => {
