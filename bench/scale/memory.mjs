@@ -1,6 +1,5 @@
-// What is the memory overhead of an object on each replica, beyond its key and value? Also measures the
-// resident memory of the process. The bucket is kept in memory, and keys have 20 bytes including the bucket's
-// name.
+// What is the memory overhead of an object on each replica, beyond its key and value? The bucket is kept in
+// memory, and keys have 20 bytes including the bucket's name.
 
 import { Cluster } from '../../dist/index.js'
 import { table } from '../tools.mjs'
@@ -13,35 +12,24 @@ const keyBytes = 'default\0'.length + keyOf(0).length
 export async function run() {
   const results = []
   for (const bytes of [10, 100, 1024]) {
-    const before = process.memoryUsage()
     const cluster = await Cluster.open({ nodes: 3, n: 3, r: 2, w: 3, log: () => {} })
-    const opened = process.memoryUsage()
     await cluster
       .bucket('default')
       .putMany(Array.from({ length: keys }, (_, i) => [keyOf(i), Buffer.alloc(bytes, 'x')]))
     // Nodes publish the counters 20 times a second.
     await new Promise((resolve) => setTimeout(resolve, 200))
     const { nodes } = cluster.status()
-    const after = process.memoryUsage()
     const objects = nodes.reduce((sum, node) => sum + node.objects, 0)
     const held = nodes.reduce((sum, node) => sum + node.bufferBytes, 0)
     // The index takes nine bytes per slot, and has more slots than objects.
-    results.push({
-      bytes,
-      objects,
-      perObject: held / objects - keyBytes - bytes,
-      residentPerObject: (after.rss - opened.rss) / objects - keyBytes - bytes,
-      openedMiB: (opened.rss - before.rss) / 2 ** 20,
-    })
+    results.push({ bytes, objects, perObject: held / objects - keyBytes - bytes })
     await cluster.close()
   }
   table(
-    results.map(({ bytes, objects, perObject, residentPerObject, openedMiB }) => ({
+    results.map(({ bytes, objects, perObject }) => ({
       'value bytes': String(bytes),
       copies: objects.toLocaleString('en'),
       'in the buffer beyond key and value': perObject,
-      'resident beyond key and value': residentPerObject,
-      'MiB of an empty cluster': openedMiB,
     })),
   )
   return results
