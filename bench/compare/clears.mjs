@@ -8,7 +8,7 @@ import { redisDriver } from 'bentocache/drivers/redis'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import unstorageDriver from 'unstorage/drivers/redis'
-import { freePorts, startProgram, until } from '../stores/program.mjs'
+import { freePorts, startProgram, until } from '../../scripts/servers/program.mjs'
 import { diskDirectory, median, table } from '../tools.mjs'
 
 const others = 5_000

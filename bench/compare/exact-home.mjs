@@ -5,8 +5,8 @@
 
 import { jetstream } from '../../dist/adapters/jetstream.js'
 import { Cluster } from '../../dist/index.js'
-import { startNats } from '../stores/nats.mjs'
-import { until } from '../stores/program.mjs'
+import { startNats } from '../../scripts/servers/nats.mjs'
+import { until } from '../../scripts/servers/program.mjs'
 import { alternate, diskDirectory, median, ratio, ratioText, table } from '../tools.mjs'
 
 const rounds = 9

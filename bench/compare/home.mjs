@@ -9,8 +9,9 @@
 import { readFileSync } from 'node:fs'
 import { jetstream } from '../../dist/adapters/jetstream.js'
 import { Cluster } from '../../dist/index.js'
-import { openKv, startNats } from '../stores/nats.mjs'
-import { optional, until } from '../stores/program.mjs'
+import { startNats } from '../../scripts/servers/nats.mjs'
+import { optional, until } from '../../scripts/servers/program.mjs'
+import { openKv } from '../stores/nats.mjs'
 import {
   alternate,
   diskDirectory,

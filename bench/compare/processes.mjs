@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Worker } from 'node:worker_threads'
 import { Cluster } from '../../dist/index.js'
-import { startProgram } from '../stores/program.mjs'
+import { startProgram } from '../../scripts/servers/program.mjs'
 import { alternate, ratio, ratioText, table, temporaryDirectory } from '../tools.mjs'
 
 const options = { nodes: 3, conflicts: 'last-write-wins', durability: 'memory', dw: 0, log: () => {} }

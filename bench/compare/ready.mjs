@@ -7,9 +7,9 @@ import { execFile } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
+import { startNats } from '../../scripts/servers/nats.mjs'
 import { checkOptions, wholeNumber } from '../arguments.mjs'
 import { findBuild } from '../builds.mjs'
-import { startNats } from '../stores/nats.mjs'
 import { diskDirectory, table } from '../tools.mjs'
 
 const batch = 1_000

@@ -11,7 +11,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { freePorts, startProgram, until } from '../stores/program.mjs'
+import { freePorts, startProgram, until } from '../../scripts/servers/program.mjs'
 import { alternate, diskDirectory, priced, ratio, ratioText, table } from '../tools.mjs'
 
 const execute = promisify(execFile)

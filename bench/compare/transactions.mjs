@@ -8,7 +8,7 @@
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import { Cluster } from '../../dist/index.js'
-import { optional } from '../stores/program.mjs'
+import { optional } from '../../scripts/servers/program.mjs'
 import { openRedisDurable } from '../stores/redis.mjs'
 import { alternate, diskDirectory, measure, priced, ratio, ratioText, table } from '../tools.mjs'
 

@@ -8,7 +8,7 @@
 import { spawn } from 'node:child_process'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { Redis } from 'ioredis'
-import { freePorts, startProgram, until } from '../stores/program.mjs'
+import { freePorts, startProgram, until } from '../../scripts/servers/program.mjs'
 import { diskDirectory, flushed, median, table } from '../tools.mjs'
 
 const value = Buffer.alloc(20, 'x')

@@ -7,8 +7,8 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { startNats } from '../../scripts/servers/nats.mjs'
 import { checkOptions, UsageError, wholeNumber } from '../arguments.mjs'
-import { startNats } from '../stores/nats.mjs'
 import { diskDirectory, table } from '../tools.mjs'
 
 const defaults = { rounds: 20, seconds: 60, visitors: 100, pods: 2 }

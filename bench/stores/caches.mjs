@@ -6,7 +6,7 @@
 // values count, which favors them.
 
 import { Cluster } from '../../dist/index.js'
-import { optional, startProgram, until } from './program.mjs'
+import { optional, startProgram, until } from '../../scripts/servers/program.mjs'
 
 const nothing = { handle: undefined, close: async () => {} }
 

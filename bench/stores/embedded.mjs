@@ -2,7 +2,7 @@
 // is replicated, and the last two do not use the disk.
 
 import { openRocksStore } from '../../dist/storage/rocksdb/rocksdb-store.js'
-import { optional } from './program.mjs'
+import { optional } from '../../scripts/servers/program.mjs'
 
 /**
  * lmdb-js. The writes of one event loop iteration share a transaction. With `durable`, a put resolves when

@@ -2,7 +2,7 @@
 // client etcd3. Reads are linearizable, which is the default: a read asks the leader, which confirms with a
 // majority.
 
-import { freePorts, optional, startProgram, until } from './program.mjs'
+import { freePorts, optional, startProgram, until } from '../../scripts/servers/program.mjs'
 
 export async function openEtcd(dir) {
   const etcd3 = await optional('etcd3')

@@ -3,7 +3,7 @@
 
 import { mkdirSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { optional } from './program.mjs'
+import { optional } from '../../scripts/servers/program.mjs'
 
 async function openLmdb(dir) {
   const store = (await optional('lmdb'))?.open({ path: dir, encoding: 'json', noSync: true })

@@ -8,7 +8,7 @@
 // the two.
 
 import { Redis } from 'ioredis'
-import { freePorts, startProgram, until } from './program.mjs'
+import { freePorts, startProgram, until } from '../../scripts/servers/program.mjs'
 
 const host = '127.0.0.1'
 const groupConnections = 4

@@ -9,12 +9,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import { findBuild } from '../../bench/builds.mjs'
-import { startNats } from '../../bench/stores/nats.mjs'
+import { startNats } from '../servers/nats.mjs'
+import { resolveBuild, root } from './releases.mjs'
 
 assert.ok(process.argv[2], 'name the commit or the built folder of the earlier release')
 const scratch = mkdtempSync(join(tmpdir(), 'ringspun-home-'))
-const builds = { earlier: findBuild(process.argv[2], scratch), current: findBuild() }
+const builds = { earlier: resolveBuild(process.argv[2], scratch), current: root }
+assert.ok(builds.earlier, `"${process.argv[2]}" is neither a commit of this clone nor a built checkout`)
 const nats = await startNats(scratch, 1)
 assert.ok(nats, 'nats-server or its client is not installed')
 const kinds = { exact: { exact: true }, latest: { conflicts: 'last-write-wins' }, siblings: {} }

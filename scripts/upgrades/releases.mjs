@@ -1,6 +1,6 @@
 // Creates other releases of ringspun for the tests of upgrades, and installs them in an application's folder.
 
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import {
   cpSync,
   existsSync,
@@ -11,7 +11,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 export const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -122,4 +122,17 @@ export function buildCommit(commit, ownFolder) {
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(config))
   execFileSync(process.execPath, ['scripts/build.mjs'], { cwd: folder, stdio: 'inherit' })
   return folder
+}
+
+/** Returns the folder of a built checkout, or builds a commit in `scratch`. Undefined for any other name. */
+export function resolveBuild(name, scratch) {
+  if (existsSync(join(name, 'dist/ringspun.js'))) return resolve(name)
+  const args = ['rev-parse', '--verify', '--quiet', `${name}^{commit}`]
+  const { status, stdout } = spawnSync('git', args, { cwd: root, encoding: 'utf8' })
+  if (status !== 0) return undefined
+  const commit = stdout.trim()
+  const folder = join(scratch, commit)
+  if (existsSync(folder)) return folder
+  console.log(`building ${name}`)
+  return buildCommit(commit, folder)
 }

@@ -92,6 +92,32 @@ describe('imports', () => {
     expectNone(faults)
   })
 
+  const toolImports = others
+    .filter(({ path }) => /^(bench|scripts)\//.test(path))
+    .flatMap((source) =>
+      importsOf(source)
+        .filter(({ from }) => /^\..*\.mjs$/.test(from))
+        .map(({ from, at }) => ({ where: place(source, at), target: resolveImport(source, from) })),
+    )
+
+  it('scripts do not import from the benchmarks', () => {
+    const wrong = toolImports.filter(
+      ({ where, target }) => where.startsWith('scripts/') && target.startsWith('bench/'),
+    )
+    expectNone(
+      wrong.map(({ where, target }) => `${where} imports ${target}: move the shared code to scripts/`),
+    )
+  })
+
+  it('every module that a benchmark imports exists', () => {
+    const imports = toolImports.filter(({ where }) => where.startsWith('bench/'))
+    expect(imports.length).toBeGreaterThan(50)
+    const missing = imports.filter(({ target }) => !others.some(({ path }) => path === target))
+    expectNone(
+      missing.map(({ where, target }) => `${where} imports ${target}, which does not exist: update the path`),
+    )
+  })
+
   // Biome's noBarrelFile ignores re-exported types.
   it('only the public entry points re-export from other files', () => {
     const faults: string[] = []

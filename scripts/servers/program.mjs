@@ -1,5 +1,5 @@
-// Runs other servers for comparison, on loopback and each in its own directory. They are stopped by process
-// ID, even if the benchmark fails. A program that is not installed is reported once and skipped.
+// Runs external servers on loopback, each in its own directory. They are stopped by process ID, even if the
+// check or benchmark fails. A program that is not installed is reported once and skipped.
 
 import { spawn } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
