@@ -5,10 +5,13 @@ import { accessSync, constants, mkdirSync, mkdtempSync, statfsSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { version } from '../../base/version.js'
+import { amount, paperAmount } from '../../lab/paper/format.js'
 import { withJsonNames } from '../../lab/paper/json-names.js'
-import { amount, type Lesson, paperAmount } from '../../lab/paper/lesson.js'
+import type { Lesson } from '../../lab/paper/lesson.js'
 import { lessons } from '../../lab/paper/lessons.js'
-import { describeRun, type PaperReport, pictures, renderPage, runLessons } from '../../lab/paper/page.js'
+import { describeRun, renderPage } from '../../lab/paper/page.js'
+import { pictures } from '../../lab/paper/pictures.js'
+import { type PaperReport, runLessons } from '../../lab/paper/run-lessons.js'
 import {
   type Arguments,
   integerOption,

@@ -1,8 +1,9 @@
 // Tests how a run of experiments reports failures, particularly on a machine that was busy with other work.
 
 import { expect, test } from 'vitest'
-import type { CpuTime, Finding, Lesson } from '../../../dist/lab/paper/lesson.js'
-import { runLessons } from '../../../dist/lab/paper/page.js'
+import type { CpuTime } from '../../../dist/lab/paper/busy-machine.js'
+import type { Finding, Lesson } from '../../../dist/lab/paper/lesson.js'
+import { runLessons } from '../../../dist/lab/paper/run-lessons.js'
 
 const found: Finding = { compared: [], plots: [], settings: {}, holds: true, verdict: 'It holds.' }
 const late: Finding = { ...found, holds: false, verdict: 'Too few requests were answered.' }

@@ -3,14 +3,14 @@
 import { describe, expect, test } from 'vitest'
 import { latenciesOf, newHistogram, recordMillis } from '../../../dist/lab/load/measured.js'
 import {
-  judged,
   p999Of,
   type Second,
   typicalMean,
   typicalP999,
   windowRequests,
   windowsOf,
-} from '../../../dist/lab/paper/lesson.js'
+} from '../../../dist/lab/paper/statistics.js'
+import { judged } from '../../../dist/lab/paper/trouble.js'
 
 function secondOf(second: number, latencies: readonly number[], failed = 0): Second {
   const histogram = newHistogram()

@@ -4,7 +4,7 @@
 
 import { expect, test } from 'vitest'
 import { seededRandom } from '../../../dist/base/random.js'
-import { diskOf2007 } from '../../../dist/lab/paper/lesson.js'
+import { diskOf2007 } from '../../../dist/lab/paper/setup.js'
 import { World } from '../../../dist/lab/sim/world.js'
 import { createFaultyStore } from '../../../dist/storage/faulty-store.js'
 

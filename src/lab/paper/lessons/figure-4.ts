@@ -5,23 +5,12 @@ import { runLoad } from '../../load/load.js'
 import type { OnRow } from '../../load/options.js'
 import type { LoadReport } from '../../load/report.js'
 import type { WorkloadKind } from '../../load/workload.js'
-import {
-  type Finding,
-  gets,
-  judged,
-  type Lesson,
-  line,
-  loadLine,
-  medianOf,
-  puts,
-  rounded,
-  type Second,
-  typicalMean,
-  type Window,
-  windowRequests,
-  windowsOf,
-  withCluster,
-} from '../lesson.js'
+import { rounded } from '../format.js'
+import type { Finding, Lesson } from '../lesson.js'
+import { line, loadLine } from '../series.js'
+import { gets, puts, withCluster } from '../setup.js'
+import { medianOf, type Second, typicalMean, type Window, windowRequests, windowsOf } from '../statistics.js'
+import { judged } from '../trouble.js'
 
 /** The peak rate of reads, and also of writes. At night, the rate is an eighth of this. */
 const peakPerSecond = 2_000

@@ -4,18 +4,11 @@
 
 import { runByTurns } from '../../load/load.js'
 import type { LoadReport } from '../../load/report.js'
-import {
-  diskOf2007,
-  type Finding,
-  judged,
-  type Laboratory,
-  type Lesson,
-  line,
-  p999Of,
-  puts,
-  typicalP999,
-  withCluster,
-} from '../lesson.js'
+import type { Finding, Laboratory, Lesson } from '../lesson.js'
+import { line } from '../series.js'
+import { diskOf2007, puts, withCluster } from '../setup.js'
+import { p999Of, typicalP999 } from '../statistics.js'
+import { judged } from '../trouble.js'
 
 const putsPerSecond = 1_000
 const keys = 2_000

@@ -7,7 +7,11 @@
 
 import { type Random, seededRandom } from '../../../base/random.js'
 import type { NodeId } from '../../../base/units.js'
-import { amount, type Finding, type Lesson, line, loadLine, meanOf, pause } from '../lesson.js'
+import { amount } from '../format.js'
+import type { Finding, Lesson } from '../lesson.js'
+import { line, loadLine } from '../series.js'
+import { pause } from '../setup.js'
+import { meanOf } from '../statistics.js'
 import { outOfBalance, type Partitioning, partitioning, requestLoads } from '../strategies.js'
 
 const nodes = Array.from({ length: 30 }, (_, index) => index + 1)

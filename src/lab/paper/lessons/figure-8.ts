@@ -3,7 +3,10 @@
 // third strategy and implementations of its two predecessors.
 
 import { seededRandom } from '../../../base/random.js'
-import { type Finding, type Lesson, line, meanOf, pause } from '../lesson.js'
+import type { Finding, Lesson } from '../lesson.js'
+import { line } from '../series.js'
+import { pause } from '../setup.js'
+import { meanOf } from '../statistics.js'
 import { efficiency, ownership, partitioning, type Strategy } from '../strategies.js'
 
 const nodes = Array.from({ length: 30 }, (_, index) => index + 1)

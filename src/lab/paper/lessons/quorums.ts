@@ -7,15 +7,10 @@ import type { SimNode } from '../../sim/node.js'
 import { World } from '../../sim/world.js'
 import { type MatrixRow, quorumMatrix } from '../../tune/matrix.js'
 import { isStrict } from '../../tune/settings.js'
-import {
-  amount,
-  type Finding,
-  type Laboratory,
-  type Lesson,
-  pause,
-  type Table,
-  troubleIn,
-} from '../lesson.js'
+import { amount } from '../format.js'
+import type { Finding, Laboratory, Lesson, Table } from '../lesson.js'
+import { pause } from '../setup.js'
+import { troubleIn } from '../trouble.js'
 
 const nodes = 5
 /** The replication factor of the paper's services. */

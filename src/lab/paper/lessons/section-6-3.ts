@@ -6,15 +6,10 @@ import { runLoad } from '../../load/load.js'
 import type { Versions } from '../../load/measured.js'
 import type { LoadReport } from '../../load/report.js'
 import { cart } from '../../load/workloads/services.js'
-import {
-  amount,
-  type Finding,
-  type Laboratory,
-  type Lesson,
-  rounded,
-  troubleIn,
-  withCluster,
-} from '../lesson.js'
+import { amount, rounded } from '../format.js'
+import type { Finding, Laboratory, Lesson } from '../lesson.js'
+import { withCluster } from '../setup.js'
+import { troubleIn } from '../trouble.js'
 
 /** The fractions of operations that robots perform. The second is the default of the `cart` workload. */
 const robotShares = [0, 0.0003, 0.003, 0.03, 0.3] as const

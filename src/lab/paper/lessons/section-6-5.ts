@@ -9,20 +9,11 @@ import type { LocalCluster } from '../../../client/cluster/cluster.js'
 import { now, threadClock } from '../../../runtime/threads/clock.js'
 import { runLoad } from '../../load/load.js'
 import type { LoadReport, Row } from '../../load/report.js'
-import {
-  type Finding,
-  getsAndPuts,
-  judged,
-  type Laboratory,
-  type Lesson,
-  line,
-  meanOf,
-  medianOf,
-  p999Of,
-  typicalP999,
-  value,
-  withCluster,
-} from '../lesson.js'
+import type { Finding, Laboratory, Lesson } from '../lesson.js'
+import { line } from '../series.js'
+import { getsAndPuts, value, withCluster } from '../setup.js'
+import { meanOf, medianOf, p999Of, typicalP999 } from '../statistics.js'
+import { judged } from '../trouble.js'
 
 const nodes = 4
 const requestsPerSecond = 1_000

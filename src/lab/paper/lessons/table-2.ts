@@ -3,18 +3,12 @@
 
 import { runByTurns } from '../../load/load.js'
 import type { LoadReport } from '../../load/report.js'
-import {
-  drawable,
-  type Finding,
-  gets,
-  judged,
-  type Lesson,
-  puts,
-  rounded,
-  typicalMean,
-  typicalP999,
-  withCluster,
-} from '../lesson.js'
+import { rounded } from '../format.js'
+import type { Finding, Lesson } from '../lesson.js'
+import { drawable } from '../series.js'
+import { gets, puts, withCluster } from '../setup.js'
+import { typicalMean, typicalP999 } from '../statistics.js'
+import { judged } from '../trouble.js'
 
 const requestsPerSecond = 2_000
 const keys = 2_000
