@@ -8,7 +8,8 @@ import { dirname } from 'node:path'
 import { promisify } from 'node:util'
 import { RingspunError } from '../base/errors.js'
 import { renameWithRetry } from '../base/system/rename.js'
-import { hasName, syncDirectoryAsync } from './directories.js'
+import { syncDirectoryAsync } from './directories.js'
+import { hasName } from './name-check.js'
 
 const writeTo = promisify(write)
 const sync = promisify(fsync)

@@ -1,19 +1,8 @@
 // Creates and removes directories durably. A file's name survives a power failure only once its directory has
 // been fsynced.
 
-import {
-  closeSync,
-  existsSync,
-  fstatSync,
-  mkdirSync,
-  openSync,
-  rmSync,
-  type Stats,
-  stat,
-  statSync,
-} from 'node:fs'
+import { closeSync, existsSync, mkdirSync, openSync, rmSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { attempt } from '../base/system/attempt.js'
 import { runSteps, syncDirectorySteps } from './disk-steps.js'
 import { type FileIo, poolIo, syncFile } from './file-io.js'
 import { guarded } from './native-guard.js'
@@ -67,23 +56,4 @@ export async function syncDirectoryAsync(path: string, io: FileIo = poolIo): Pro
 export function removeDirectory(path: string): void {
   rmSync(path, { recursive: true, force: true })
   if (existsSync(dirname(resolve(path)))) syncDirectory(dirname(resolve(path)))
-}
-
-// Checks whether an open file is still at its path. It is not if the file or a parent folder was deleted,
-// renamed or replaced, or if its disk was removed. A process that kept writing would acknowledge writes that
-// no later open can find.
-
-/** On Windows 11 24H2, `stat` and `fstat` of libuv 1.49 and 1.50 report different devices for one file. */
-const isSame = (file: Stats, named: Stats) =>
-  file.ino === named.ino && (process.platform === 'win32' || file.dev === named.dev)
-
-export function hasName(file: number, path: string): boolean {
-  return attempt(() => isSame(fstatSync(file), statSync(path))) ?? false
-}
-
-/** Returns an asynchronous `hasName`, for polling a disk that may not respond. */
-export function nameCheck(file: number, path: string): () => Promise<boolean> {
-  const own = fstatSync(file)
-  return () =>
-    new Promise((resolve) => stat(path, (error, named) => resolve(error === null && isSame(own, named))))
 }

@@ -4,8 +4,8 @@
 import { accessSync, constants, readdirSync, statSync, unlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { RingspunError } from '../base/errors.js'
-import { hasName, nameCheck } from './directories.js'
 import { unlockFile } from './file-lock.js'
+import { hasName, nameCheck } from './name-check.js'
 
 /** `lock` is the descriptor of the lock file at `path`. `sockets` is the folder that `close` cleans up. */
 export function placeOf(dir: string, lock: number, path: string, sockets: string) {

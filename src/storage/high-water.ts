@@ -31,9 +31,9 @@ import {
 import { crc32 } from 'node:zlib'
 import { RingspunError } from '../base/errors.js'
 import type { Incarnation, Millis } from '../base/units.js'
-import { nameCheck } from './directories.js'
 import { poolIo, syncFile } from './file-io.js'
 import type { Meta } from './meta.js'
+import { nameCheck } from './name-check.js'
 import { isDiskFull } from './store.js'
 
 export interface HighWaterFile {

@@ -3,7 +3,8 @@
 
 import { describe, expect, it } from 'vitest'
 import { renderReport } from '../../dist/cli/lab/tune-report.js'
-import { choose, type StalenessCheck, type Targets } from '../../dist/lab/tune/check.js'
+import type { StalenessCheck } from '../../dist/lab/tune/check.js'
+import { choose, type Targets } from '../../dist/lab/tune/choose.js'
 import { matrix } from '../lab/tune/round-matrix.js'
 
 const disk = { dir: '/data', isInMemory: false }

@@ -1,7 +1,7 @@
 // Tests parsing the targets of `ringspun tune`: times and percentages as people type them.
 
 import { describe, expect, it } from 'vitest'
-import { joinValues, staleOption, timeOption } from '../../dist/cli/lab/tune.js'
+import { joinValues, staleOption, timeOption } from '../../dist/cli/lab/tune-targets.js'
 
 describe('a time', () => {
   it.each([

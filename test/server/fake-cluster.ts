@@ -22,7 +22,7 @@ import type { RangeOptions, RangeResult } from '../../dist/client/api/listings.j
 import type { ClusterStatus, Comparison, Plan } from '../../dist/client/api/reports.js'
 import type { KeyCount } from '../../dist/client/bucket/count.js'
 import type { WithDatabases } from '../../dist/client/catalog/databases.js'
-import { plainValue } from '../../dist/client/types/handles.js'
+import { plainValue } from '../../dist/client/types/plain-values.js'
 import type { Held } from '../../dist/client/types/typed-keys.js'
 import { apply, withExpiry } from '../../dist/core/crdt/apply.js'
 import {

@@ -2,14 +2,8 @@
 // predictions and measurements, and the alternative settings.
 
 import type { Millis } from '../../base/units.js'
-import {
-  type Choice,
-  type Nearest,
-  type StalenessCheck,
-  slowest,
-  survivedNodes,
-  type Targets,
-} from '../../lab/tune/check.js'
+import type { StalenessCheck } from '../../lab/tune/check.js'
+import { type Choice, type Nearest, slowest, survivedNodes, type Targets } from '../../lab/tune/choose.js'
 import type { ForecastCheck } from '../../lab/tune/forecast.js'
 import type { MatrixRow, QuorumMatrix } from '../../lab/tune/matrix.js'
 import { isStrict, type Setting } from '../../lab/tune/settings.js'

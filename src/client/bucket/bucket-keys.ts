@@ -6,7 +6,7 @@
 import { bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key } from '../../base/units.js'
-import { KeyWords } from '../../core/ring/hash.js'
+import { KeyWords } from '../../core/ring/key-words.js'
 import type { Generations } from '../../runtime/shared/generations.js'
 import type { KeyInput } from '../api/api.js'
 import { keyText } from '../arguments/keys.js'

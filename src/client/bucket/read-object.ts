@@ -5,7 +5,7 @@
 
 import type { Key } from '../../base/units.js'
 import type { Get, GetResponse } from '../../core/protocol/read.js'
-import type { KeyWords } from '../../core/ring/hash.js'
+import type { KeyWords } from '../../core/ring/key-words.js'
 import { findLatest, type ValuePlace } from '../../core/versions/encoded-object.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { liveSiblings } from '../../core/versions/read.js'

@@ -2,7 +2,7 @@
 // allocates no result object. It only handles last-write-wins values, which nearly all keys of a database
 // have.
 
-import { KeyWords } from '../../core/ring/hash.js'
+import { KeyWords } from '../../core/ring/key-words.js'
 import { expiryOfLatest, findLatest, ValuePlace } from '../../core/versions/encoded-object.js'
 import { wall } from '../../runtime/threads/clock.js'
 import type { ObjectCopy } from '../../storage/buffer/object-copy.js'

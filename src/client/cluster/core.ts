@@ -5,7 +5,7 @@
 
 import type { GatewayState } from '../../actors/gateway/state.js'
 import type { Millis, Partition } from '../../base/units.js'
-import type { KeyWords } from '../../core/ring/hash.js'
+import type { KeyWords } from '../../core/ring/key-words.js'
 import type { Decisions } from '../../runtime/shared/decisions.js'
 import type { Generations } from '../../runtime/shared/generations.js'
 import type { Homes } from '../../runtime/shared/homes.js'

@@ -9,7 +9,8 @@ import { RingspunError } from '../../base/errors.js'
 import { withoutGeneration } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { NodeId, Partition } from '../../base/units.js'
-import { type HashSeed, hashKey, hashWords, type KeyWords, md5Position } from './hash.js'
+import { type HashSeed, hashKey, hashWords, md5Position } from './hash.js'
+import type { KeyWords } from './key-words.js'
 import { placeOwners } from './placement.js'
 
 /**

@@ -5,6 +5,7 @@
 import { availableParallelism } from 'node:os'
 import type { Millis } from '../../base/units.js'
 import type { Conflicts } from '../../core/versions/object.js'
+import { type Latencies, latenciesOf } from './latencies.js'
 import { MeasuredCluster, readAfterMs } from './measured-cluster.js'
 import {
   inOrder,
@@ -15,15 +16,7 @@ import {
   settingsToMeasure,
   shareAbove,
 } from './predict.js'
-import {
-  copiesOf,
-  type Latencies,
-  latenciesOf,
-  type Setting,
-  type Survived,
-  settingsOf,
-  survivedBy,
-} from './settings.js'
+import { copiesOf, type Setting, type Survived, settingsOf, survivedBy } from './settings.js'
 
 export interface MatrixRow extends Setting {
   readonly reads: Latencies

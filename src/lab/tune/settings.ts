@@ -1,7 +1,5 @@
 // The possible quorum settings of a bucket, and how many nodes may be down with each (Dynamo 6).
 
-import type { Millis } from '../../base/units.js'
-
 export interface Setting {
   readonly n: number
   readonly r: number
@@ -45,21 +43,6 @@ export function survivedBy({ n, r, w }: Setting, nodes: number): Survived {
 /** With overlapping quorums, a read sees every write that was acknowledged before it. */
 export function isStrict({ n, r, w }: Setting): boolean {
   return r + w > n
-}
-
-// Latency percentiles.
-
-export interface Latencies {
-  readonly p50: Millis
-  readonly p99: Millis
-  readonly p999: Millis
-}
-
-/** Computes the percentiles by the nearest-rank method. */
-export function latenciesOf(values: readonly Millis[]): Latencies {
-  const sorted = Float64Array.from(values).sort()
-  const at = (share: number) => sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? Number.NaN
-  return { p50: at(0.5), p99: at(0.99), p999: at(0.999) }
 }
 
 export function isSameSetting(a: Setting, b: Setting): boolean {

@@ -6,7 +6,7 @@ import type { Millis } from '../../base/units.js'
 import type { Bucket, ClusterHandle } from '../../client/api/api.js'
 import { Cluster } from '../../processes/open.js'
 import { now, setImmediate, threadClock } from '../../runtime/threads/clock.js'
-import { AcknowledgedWrites } from './put-run.js'
+import { AcknowledgedWrites } from './acknowledged-writes.js'
 
 export interface StaleReadsTask {
   readonly handle: ClusterHandle

@@ -2,7 +2,8 @@
 // of every setting, chooses one, and then measures staleness to check the forecast.
 
 import type { Millis } from '../../base/units.js'
-import { type Choice, checkOf, choose, type StalenessCheck, type Targets } from './check.js'
+import { checkOf, type StalenessCheck } from './check.js'
+import { type Choice, choose, type Targets } from './choose.js'
 import { type ForecastCheck, withForecast } from './forecast.js'
 import { type MatrixOptions, measureMatrix, type QuorumMatrix, rounds } from './matrix.js'
 import { type Measured, MeasuredCluster, readAfterMs } from './measured-cluster.js'

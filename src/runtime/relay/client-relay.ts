@@ -17,6 +17,7 @@ import type { Lease } from '../threads/leases.js'
 import { createTables, type SharedState, type Wire } from '../threads/shared-state.js'
 import { Transport } from '../threads/transport.js'
 import { within } from '../threads/within.js'
+import { changedParts, takeParts } from './counter-parts.js'
 import { beginAt } from './mailbox-ends.js'
 import { MailboxRelay } from './mailbox-relay.js'
 import type {
@@ -32,13 +33,7 @@ import { PortableTransport } from './portable-transport.js'
 import { type RelayedActivity, relayedActivity } from './relayed-activity.js'
 import { RelayedLeases } from './relayed-leases.js'
 import { type ReadPorts, RelayedReads } from './relayed-reads.js'
-import {
-  changedParts,
-  RelayedCacheOptions,
-  RelayedGenerations,
-  RelayedInvalidations,
-  takeParts,
-} from './relayed-tables.js'
+import { RelayedCacheOptions, RelayedGenerations, RelayedInvalidations } from './relayed-tables.js'
 
 const countersEveryMs = 1_000
 /** How long to wait for a holder process that hangs or is being replaced. */

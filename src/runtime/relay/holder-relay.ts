@@ -21,6 +21,7 @@ import { Leases } from '../threads/leases.js'
 import type { Switchboard } from '../threads/port-router.js'
 import { type SharedState, wireBetween } from '../threads/shared-state.js'
 import { Transport } from '../threads/transport.js'
+import { takeParts } from './counter-parts.js'
 import { positionsOf, skipAll } from './mailbox-ends.js'
 import { MailboxRelay } from './mailbox-relay.js'
 import type {
@@ -35,7 +36,6 @@ import type {
 } from './messages.js'
 import { PortableRelay } from './portable-transport.js'
 import { answerReads } from './relayed-reads.js'
-import { takeParts } from './relayed-tables.js'
 import { TableWatch } from './table-watch.js'
 
 interface HolderRelayOptions {

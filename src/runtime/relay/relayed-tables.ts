@@ -1,12 +1,11 @@
 // Copies of the small tables, for a client that cannot map the cluster's memory. A change is sent to the
 // holder process, and comes back with the next response.
 
-import type { Millis, NodeId } from '../../base/units.js'
+import type { Millis } from '../../base/units.js'
 import { type CacheField, CacheOptionsTable } from '../shared/cache-options.js'
-import type { Counters } from '../shared/counters.js'
 import { Generations } from '../shared/generations.js'
 import { type How, Invalidations } from '../shared/invalidations.js'
-import type { CountersPart, RelayToHolder } from './messages.js'
+import type { RelayToHolder } from './messages.js'
 
 type Post = (message: RelayToHolder) => void
 
@@ -78,30 +77,4 @@ export class RelayedCacheOptions extends CacheOptionsTable {
     super.set(row, field, value)
     this.post({ type: 'relay-cache-option', cache: this.hashOf(row), field, value })
   }
-}
-
-// Finds the changed parts of a thread's counters, for processes that have a copy of them. A thread has many
-// counters, and most are 0.
-
-const partLength = 64
-
-/** Returns the parts of the counters that differ from `known`, and updates `known`. */
-export function changedParts(thread: NodeId, row: Float64Array, known: Float64Array): CountersPart[] {
-  const parts: CountersPart[] = []
-  for (let at = 0; at < row.length; at += partLength) {
-    const values = row.slice(at, at + partLength)
-    if (bytesOf(values).equals(bytesOf(known.subarray(at, at + partLength)))) continue
-    known.set(values, at)
-    parts.push({ thread, at, values })
-  }
-  return parts
-}
-
-/** Counters are compared as bytes, because some of the doubles hold names. */
-function bytesOf({ buffer, byteOffset, byteLength }: Float64Array): Buffer {
-  return Buffer.from(buffer, byteOffset, byteLength)
-}
-
-export function takeParts(counters: Counters, parts: readonly CountersPart[]): void {
-  for (const { thread, at, values } of parts) counters.rowOf(thread).set(values, at)
 }

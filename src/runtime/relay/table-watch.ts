@@ -15,8 +15,8 @@ import { SnapshotTable } from '../shared/snapshot-table.js'
 import type { StatusTable } from '../shared/status-table.js'
 import type { Lease, Leases } from '../threads/leases.js'
 import type { SharedState } from '../threads/shared-state.js'
+import { changedParts } from './counter-parts.js'
 import { type CountersPart, idOf, type TableChanges } from './messages.js'
-import { changedParts } from './relayed-tables.js'
 
 export class TableWatch {
   private readonly generations: Generations

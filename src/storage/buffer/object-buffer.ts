@@ -22,6 +22,7 @@ import type { RowSignature } from '../../core/merkle/signature.js'
 import type { Located } from '../../core/versions/encoded-object.js'
 import { type Adoption, adoptMemory, dropFlushed, type IsIntact } from './adopt.js'
 import { mainQueue, poolOf, type Queue, smallQueue } from './arena.js'
+import { BucketLimits } from './bucket-limits.js'
 import {
   entryHeaderBytes,
   entryState,
@@ -32,9 +33,9 @@ import {
   keyLengthShift,
   objectBytesMaxOf,
 } from './layout.js'
-import type { Lifetimes, LiveEntries } from './live-entries.js'
+import type { Lifetimes } from './live-entries.js'
 import { makeExtent, makeRoom, makeSlot } from './reclaim.js'
-import { limitPools, settlePools, trim } from './trim.js'
+import { trim } from './trim.js'
 import { UnflushedEntries, writeStaleRow } from './unflushed-entries.js'
 
 /**
@@ -339,60 +340,5 @@ export class ObjectBuffer extends UnflushedEntries {
       const key = this.key(unit)
       visit(key, this.index.hash(slot) >>> 0, this.value(unit, key.length))
     })
-  }
-}
-
-// The node's interface to the memory limits of individual buckets in an object buffer. Each such bucket has a
-// pool (pools.ts).
-
-export class BucketLimits {
-  constructor(private readonly entries: LiveEntries) {}
-
-  /** Sets these buckets' limits in bytes, and removes all others. Then call `settle` until it returns 0. */
-  set(limits: readonly (readonly [bucket: string, bytes: number])[]): void {
-    limitPools(this.entries, limits)
-  }
-
-  /**
-   * Moves entries to their bucket's pool and evicts whatever exceeds the limits, a limited number of slots at
-   * a time. Start with cursor 0, and continue with the returned cursor until it is 0.
-   */
-  settle(cursor: number, placesMax: number): number {
-    const { entries } = this
-    if (entries.pools.size === 0) return 0
-    return entries.index.walk(cursor, placesMax, (slot) => settlePools(entries, slot))
-  }
-
-  /**
-   * Returns the keys and hashes of the unflushed objects that need their rows before their buckets can meet
-   * their limits. Only those found since the last call are returned.
-   */
-  takeOverdue(): ReadonlyMap<Key, number> {
-    const { entries } = this
-    const { overdue } = entries
-    if (overdue.size > 0) entries.overdue = new Map()
-    return overdue
-  }
-
-  isLimited(key: Key): boolean {
-    return this.entries.poolFor(key) > 0
-  }
-
-  /** Whether another value fits within the limit of the key's bucket. */
-  hasRoomFor(key: Key, valueLength: number): boolean {
-    const { entries } = this
-    const { arena, pools } = entries
-    const pool = entries.poolFor(key)
-    return pool === 0 || !pools.isOver(pool, arena.footprint(entryUnits(key.length, valueLength)))
-  }
-
-  /** The number of dropped objects that have a row, in buckets with a limit. */
-  get rowDrops(): number {
-    return this.entries.limitedRowDrops
-  }
-
-  /** Records that memory holds every object that has a row, except for some in buckets with a limit. */
-  noteOtherRows(): void {
-    this.entries.noteOtherRows()
   }
 }

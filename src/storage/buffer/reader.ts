@@ -17,7 +17,7 @@
 // before an earlier one.
 
 import { createSharedMemory, loadWord, ordersLoads } from '../../base/system/shared-memory.js'
-import type { KeyWords } from '../../core/ring/hash.js'
+import type { KeyWords } from '../../core/ring/key-words.js'
 import { entryHeaderBytes, entryWord, geometryOf, headerWord, keyLengthShift } from './layout.js'
 import { type Geometry, type IndexShape, shapeOf } from './levels.js'
 import type { ObjectCopy } from './object-copy.js'

@@ -28,7 +28,7 @@ function onWindows(scenario: string): unknown {
 
 test('an open file keeps its name although stat reports another device than fstat', () => {
   const found = onWindows(`
-    const { hasName } = await load('storage/directories.js')
+    const { hasName } = await load('storage/name-check.js')
     const [file, other] = [fs.openSync(dir + '/a', 'w'), fs.openSync(dir + '/b', 'w')]
     replace({ statSync: (path) => ({ ...real.statSync(path), dev: 0 }) })
     return [hasName(file, dir + '/a'), hasName(other, dir + '/a')]`)

@@ -4,7 +4,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { bucketPrefix } from '../../../dist/base/internal-key.js'
-import { hashKey, hashWords, KeyWords } from '../../../dist/core/ring/hash.js'
+import { hashKey, hashWords } from '../../../dist/core/ring/hash.js'
+import { KeyWords } from '../../../dist/core/ring/key-words.js'
 import { createRing, hashOf, packAndHash } from '../../../dist/core/ring/ring.js'
 import { runs } from '../../support/runs.js'
 

@@ -13,7 +13,7 @@ import {
 import type { ClientMessage, Envelope, Message } from '../../../dist/core/protocol/envelope.js'
 import type { Fetched, FetchFailed, GetResponse } from '../../../dist/core/protocol/read.js'
 import type { PutFailed, PutResponse } from '../../../dist/core/protocol/write.js'
-import { KeyWords } from '../../../dist/core/ring/hash.js'
+import { KeyWords } from '../../../dist/core/ring/key-words.js'
 import { preferenceList } from '../../../dist/core/ring/preference.js'
 import { hashOf, packAndHash, partitionOf } from '../../../dist/core/ring/ring.js'
 import { merge } from '../../../dist/core/versions/merge.js'

@@ -1,7 +1,7 @@
 // Tests which setting is chosen for which targets, using a matrix with round numbers (round-matrix.ts).
 
 import { describe, expect, it } from 'vitest'
-import { choose, type Targets } from '../../../dist/lab/tune/check.js'
+import { choose, type Targets } from '../../../dist/lab/tune/choose.js'
 import { matrix } from './round-matrix.js'
 
 const chosen = (wishes: Targets) => {

@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest'
 import { renderReport } from '../../../dist/cli/lab/tune-report.js'
-import { choose } from '../../../dist/lab/tune/check.js'
+import { choose } from '../../../dist/lab/tune/choose.js'
 import { withForecast } from '../../../dist/lab/tune/forecast.js'
 import { measureMatrix } from '../../../dist/lab/tune/matrix.js'
 

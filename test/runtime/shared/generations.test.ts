@@ -5,7 +5,7 @@ import { bucketOf, bucketPrefix, withoutGeneration } from '../../../dist/base/in
 import { limits } from '../../../dist/base/limits.js'
 import type { Key } from '../../../dist/base/units.js'
 import { hintKey } from '../../../dist/core/protocol/hint.js'
-import { KeyWords } from '../../../dist/core/ring/hash.js'
+import { KeyWords } from '../../../dist/core/ring/key-words.js'
 import { createRing, hashOf, packAndHash } from '../../../dist/core/ring/ring.js'
 import { ClearedKeys, createGenerations, Generations } from '../../../dist/runtime/shared/generations.js'
 

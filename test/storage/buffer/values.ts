@@ -3,7 +3,8 @@
 
 import { crc32 } from 'node:zlib'
 import type { Key } from '../../../dist/base/units.js'
-import { hashKey, KeyWords } from '../../../dist/core/ring/hash.js'
+import { hashKey } from '../../../dist/core/ring/hash.js'
+import { KeyWords } from '../../../dist/core/ring/key-words.js'
 
 /** The minimum size of a value. */
 export const valueBytesMin = 16
