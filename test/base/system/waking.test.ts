@@ -23,7 +23,11 @@ test('a thread does not wait when the word has changed since its last read', () 
 })
 
 test('a thread that blocks continues after its timeout', () => {
-  blockUntilWoken(word(), 0, 0, 1)
+  const words = word()
+  const startedAt = performance.now()
+  blockUntilWoken(words, 0, 0, 50)
+  // The margin allows for coarse system timers. A busy machine only makes the wait longer.
+  expect(performance.now() - startedAt).toBeGreaterThan(30)
 })
 
 test('the error names the memory that the system cannot allocate', () => {
