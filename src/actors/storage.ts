@@ -133,7 +133,6 @@ export interface ListingRequest {
   readonly limit: number
   /** Whether to verify checksums. */
   readonly deep: boolean
-  readonly begunAt: Millis
   /** When the requester gives up and the dispatcher stops reading, or 0 for never. */
   readonly deadline: Millis
 }
@@ -165,8 +164,8 @@ export interface RowsRequest {
    */
   readonly after: string
   readonly limit: number
-  /** When the first page was requested. It is the same for all pages of a walk. */
-  readonly begunAt: Millis
+  /** A page of hints includes those stored by this time, by default now. A page of objects ignores it. */
+  readonly begunAt?: Millis
   /** Read only objects that have a version at or after this timestamp. With 0, all objects are read. */
   readonly since: Timestamp
   /**

@@ -54,7 +54,7 @@ function readPage(state: GatewayState, envelope: Envelope<Scan>, attempt: number
     silentAt: turn.now + silentMs,
   }
   const request = addPending(state, pending, turn)
-  // Only objects that arrived after `begunAt` can make a sum unknown.
+  // A node of release 0.4 or earlier reports no sum if an object has arrived since `begunAt`.
   const begunAt = attempt === 1 ? envelope.message.begunAt : turn.now
   const query = {
     type: 'fetch-page',

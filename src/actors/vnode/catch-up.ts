@@ -109,7 +109,6 @@ export function endWalk(state: VnodeState, walk: PeerWalk, turn: VnodeTurn): voi
   const { receiving } = state
   if (receiving?.walk === walk) return allCopied(state, receiving, turn)
   state.catchingUp = undefined
-  state.filledAt = turn.now
   turn.note('has caught up', `, partition ${state.self.partition}`)
   noteComplete(state)
 }

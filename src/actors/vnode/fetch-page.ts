@@ -39,8 +39,6 @@ export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchP
     prefix: message.prefix,
     after: message.after,
     limit: turn.rarely('page-of-one') ? 1 : Math.min(Math.max(1, message.limit), most),
-    // Writes that were acknowledged before the listing began may have reached this replica only since.
-    begunAt: Math.max(message.begunAt, state.filledAt),
     since: message.since,
     priority: isListing ? 'client' : 'background',
     form: message.form,

@@ -32,8 +32,6 @@ export interface VnodeState extends ActorState<'vnode'> {
    * partition, and after it has dropped the partition. Its responses report this, and do not count toward r.
    */
   complete: boolean
-  /** When this replica last got writes that it had missed: by catching up, in a transfer or as a hint. */
-  filledAt: Millis
   /**
    * True while this node may be missing writes that it had logged, for example after losing its store. Exact
    * buckets depend on such writes, and do not count the node as a replica in this state. `unsyncedPeers`

@@ -41,12 +41,10 @@ export class Census {
     const partition = this.keyStats.coverage.next
     if (partition === undefined || !this.warming.isOver || this.isReading || now < this.due) return
     this.keyStats.begin(partition)
-    // Use the current time, not the turn's. A walk in this turn may have listed the unflushed objects before
-    // the turn's last writes.
-    this.read(partition, '', this.ports.now())
+    this.read(partition, '')
   }
 
-  private read(partition: Partition, after: string, begunAt: Millis): void {
+  private read(partition: Partition, after: string): void {
     this.isReading = true
     const wanted = {
       asker: vnodeAddress(this.ports.thread, partition),
@@ -56,7 +54,6 @@ export class Census {
       prefix: '',
       after,
       limit: limits.walkRowsMax,
-      begunAt,
       since: 0,
       priority: 'background',
     } as const
@@ -64,17 +61,17 @@ export class Census {
       this.isReading = false
       // The partition may have become unknown again in the meantime.
       if (!this.keyStats.coverage.isAt(partition)) return
-      if (!page.failed) return this.take(partition, page, begunAt)
+      if (!page.failed) return this.take(partition, page)
       this.due = this.ports.now() + retryMs
       this.keyStats.markUnknown(partition)
     })
   }
 
-  private take(partition: Partition, { rows, next }: RowsRead, begunAt: Millis): void {
+  private take(partition: Partition, { rows, next }: RowsRead): void {
     const { keyStats } = this
     for (const { key, object } of rows) keyStats.countObject(key, this.hashOf(key), object)
     if (next === undefined) return keyStats.complete()
     keyStats.coverage.moveTo(next)
-    this.read(partition, next, begunAt)
+    this.read(partition, next)
   }
 }

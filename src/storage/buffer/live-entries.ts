@@ -239,13 +239,17 @@ export class LiveEntries {
     this.arena.release(unit, units)
   }
 
-  /** Returns the keys in memory that have one of these hashes. */
-  keysWithHashes(hashes: Iterable<number>): Key[] {
+  /** Returns the keys in memory that have one of these hashes, optionally only those in one state. */
+  keysWithHashes(hashes: Iterable<number>, only?: 'unflushed' | 'volatile'): Key[] {
     const { index } = this
+    const required = only === undefined ? 0 : entryState[only]
     const found: Key[] = []
     for (const hash of hashes) {
-      for (let slot = index.home(hash); index.unit(slot) !== 0; slot++)
-        if (index.hash(slot) === (hash | 0)) found.push(this.key(index.unit(slot)))
+      for (let slot = index.home(hash); index.unit(slot) !== 0; slot++) {
+        const unit = index.unit(slot)
+        if (index.hash(slot) === (hash | 0) && (this.state(unit) & required) === required)
+          found.push(this.key(unit))
+      }
     }
     return found
   }

@@ -17,6 +17,7 @@
 
 import { assert } from '../../base/assert.js'
 import { latin1Write, setBytes } from '../../base/bytes.js'
+import type { HashList } from '../../base/hash-list.js'
 import type { Key } from '../../base/units.js'
 import type { RowSignature } from '../../core/merkle/signature.js'
 import type { Located } from '../../core/versions/encoded-object.js'
@@ -65,6 +66,8 @@ export class ObjectBuffer extends UnflushedEntries {
   readonly limits = new BucketLimits(this)
   /** The sequence number of the last put, modulo 2^32. */
   puts = 0
+  /** If set, receives the hash of each key that becomes unflushed or volatile. */
+  dirtiedHashes: HashList | undefined = undefined
   private readonly found: Located = { bytes: new Uint8Array(0), start: 0, end: 0 }
   private canWrite: boolean
 
@@ -250,6 +253,7 @@ export class ObjectBuffer extends UnflushedEntries {
       this.countUnflushed(unit, units, old, oldState)
       index.unflushed.add(slot < 0 ? ~slot : slot)
     }
+    if (newState !== oldState) this.dirtiedHashes?.add(hash)
     if (old === 0) {
       index.fill(~slot, hash, unit)
       this.objects++

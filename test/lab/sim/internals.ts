@@ -35,6 +35,16 @@ export function holdsHint(world: World, keeper: NodeId, owner: NodeId, key: stri
   return memoryAt(world, keeper).has(hintKey(owner, internal), hashOf(world.ring, internal))
 }
 
+/** Removes a key from one replica, without a tombstone or a hint, so that only a repair restores it. */
+export function loseObject(world: World, node: NodeId, key: string): void {
+  const internal = internalKey(key)
+  hostOf(world, node).engine.objects.delete(
+    partitionOfKey(world, key),
+    internal,
+    hashOf(world.ring, internal),
+  )
+}
+
 /** Returns how many volatile keys a node tracks for its listings. */
 export function keysListedAt(world: World, node: NodeId): number {
   const lists = hostOf(world, node).engine.walks.volatileKeys['partitions'].values()

@@ -2,7 +2,7 @@
 // includes volatile keys. If the store fails, the page fails; it is never silently truncated.
 
 import fc from 'fast-check'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { limits } from '../../../dist/base/limits.js'
 import type { Key } from '../../../dist/base/units.js'
 import { vnodeAddress } from '../../../dist/core/protocol/address.js'
@@ -222,6 +222,85 @@ describe('a walk', () => {
     })
     disk.walks.shift()?.end(new Error('EIO'))
     expect(answers).toEqual([{ type: 'rows-read', rows: [], next: undefined, failed: true }])
+  })
+})
+
+describe('a walk during writes', () => {
+  const keysOf = ({ rows }: RowsRead) => rows.map(({ key }) => key)
+
+  it.each(['unflushed', 'volatile'] as const)('visits %s keys that arrive between its pages', (state) => {
+    const { store, remember, page } = bench()
+    for (const name of 'ac') store(`a\0${name}`, bytesOf(name))
+    expect(page({ limit: 1 }).next).toBe('a\0a')
+    remember('a\0b', bytesOf('late'), state)
+    expect(keysOf(page({ after: 'a\0a' }))).toEqual(['a\0b', 'a\0c'])
+  })
+
+  it('confirms a page with a sum although a stored key was deleted after the previous page', () => {
+    const { store, remember, page, trees } = bench()
+    for (const name of 'abc') store(`a\0${name}`, bytesOf(name))
+    remember('a\0b', bytesOf('b'))
+    page({ limit: 1, form: 'objects' })
+    remember('a\0b', bytesOf('', 2, true), 'unflushed')
+    trees.update(hash, undefined, bytesOf('', 2, true), 0)
+    const second = page({ after: 'a\0a', form: 'objects' })
+    expect(keysOf(second)).toEqual(['a\0c'])
+    expect(second.sum?.all).toEqual(trees.sum(partition, 1))
+  })
+
+  it('scans memory once for 200 pages, and then looks up only the new keys', () => {
+    const { store, remember, page, memory, clock, walks, trees } = bench()
+    for (let i = 200; i < 400; i++) store(`a\0${i}`, bytesOf('stored'))
+    const scans = vi.spyOn(memory, 'unflushedHashes')
+    const lookups = vi.spyOn(memory, 'keysWithHashes')
+    for (let i = 200; i < 400; i++) {
+      expect(keysOf(page({ after: `a\0${i - 1}`, limit: 1 }))).toEqual([`a\0${i}`])
+      remember(`b\0${i}`, bytesOf('new'), 'unflushed')
+      trees.update(hash, undefined, bytesOf('new', i), 0)
+      walks.pump(++clock.now)
+    }
+    expect(scans).toHaveBeenCalledTimes(1)
+    expect(lookups.mock.calls.flatMap(([hashes]) => [...hashes]).length).toBeLessThanOrEqual(2 * 200)
+  })
+
+  it('makes puts record a key once, and nothing outside a walk', () => {
+    const { remember, page, memory, clock, walks } = bench()
+    walks.unflushedKeys(partition, clock.now)
+    expect(memory.dirtiedHashes).toBeUndefined()
+    page({})
+    for (let i = 0; i < 1_000; i++) remember(`a\0${i % 10}`, bytesOf('v'), 'unflushed')
+    remember('a\0read from the store', bytesOf('v'))
+    expect(memory.dirtiedHashes?.count).toBe(10)
+    walks.pump(clock.now + 10_000)
+    expect(memory.dirtiedHashes).toBeUndefined()
+  })
+
+  it('stops recording after too many keys, and still visits those that arrive afterwards', () => {
+    const { store, remember, page, memory, clock, walks } = bench()
+    const bytes = bytesOf('v')
+    store('a\0a', bytes)
+    page({ limit: 1 })
+    for (let i = 0; i < 70_000; i++) {
+      remember('a\0brief', bytes, 'unflushed')
+      memory.remove('a\0brief' as Key, hash)
+    }
+    walks.pump(clock.now)
+    expect(memory.dirtiedHashes).toBeUndefined()
+    remember('a\0b', bytes, 'unflushed')
+    expect(keysOf(page({ after: 'a\0a' }))).toEqual(['a\0b'])
+  })
+
+  it('completes a page although a key is flushed and evicted during every read', () => {
+    const { store, remember, memory, ask, disk, answers } = bench()
+    remember('a\0k0', bytesOf('v'), 'unflushed')
+    ask({})
+    for (const i of [0, 1]) {
+      store(`a\0k${i}`, bytesOf('v'))
+      memory.remove(`a\0k${i}` as Key, hash)
+      remember(`a\0k${i + 1}`, bytesOf('v'), 'unflushed')
+      disk.walks.shift()?.end()
+    }
+    expect(answers.map(keysOf)).toEqual([['a\0k0', 'a\0k1']])
   })
 })
 

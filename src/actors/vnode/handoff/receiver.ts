@@ -162,7 +162,6 @@ function finish(state: VnodeState, receiving: Receiving, turn: VnodeTurn): void 
   const { place, objects, bytes } = receiving
   state.receiving = undefined
   state.hasReceived = true
-  state.filledAt = turn.now
   noteComplete(state)
   const done = { type: 'transfer-done', partition, place, objects, bytes } as const
   const failed = { type: 'transfer-failed', partition, place, code: 'storage-failed' } as const

@@ -55,7 +55,6 @@ export function listOwn(
     after: sync.after,
     limit: limits.walkRowsMax,
     deep: sync.wanted.message.deep,
-    begunAt: sync.listedSince,
     deadline: deadlineOf(state, sync),
   })
 }
@@ -181,7 +180,6 @@ export function fetchListing(
     after,
     limit: limits.walkRowsMax,
     deep,
-    begunAt: turn.now,
     deadline: envelope.deadline,
   })
 }
