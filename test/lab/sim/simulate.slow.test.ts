@@ -113,6 +113,10 @@ describe('a run', () => {
     expect(runPlan(planOf(2809, { triggers: false })).violations).toEqual([])
   })
 
+  it('finds no violation when a hint is delivered and replaced during a read of it', () => {
+    expect(runPlan(planOf(9127059)).violations).toEqual([])
+  })
+
   it('finds no violation for the first seeds', () => {
     const { failures } = simulate({ seeds: firstSeeds })
     expect(failures.map(({ command, violations }) => `${command}: ${violations[0]?.text}`)).toEqual([])
