@@ -5,7 +5,7 @@ import { accessSync, constants, mkdirSync, mkdtempSync, statfsSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { version } from '../../base/version.js'
-import { amount, paperAmount } from '../../lab/paper/format.js'
+import { comparisonRows } from '../../lab/paper/format.js'
 import { withJsonNames } from '../../lab/paper/json-names.js'
 import type { Lesson } from '../../lab/paper/lesson.js'
 import { lessons } from '../../lab/paper/lessons.js'
@@ -34,13 +34,13 @@ import { checkWritable, describeMachine } from './report-file.js'
 import { exitInterrupted, removeScratch } from './scratch-directory.js'
 
 const options: readonly Option[] = [
-  { name: 'quick', help: 'shorter measurements: 3 minutes in total instead of 15' },
+  { name: 'quick', help: 'shorter measurements: about 4 minutes in total instead of 20' },
   { name: 'only', value: 'LIST', help: `run only some of ${lessons.map(({ id }) => id).join(', ')}` },
   { name: 'out', value: 'FILE', help: 'the HTML page with the plots', default: 'ringspun-paper.html' },
   {
     name: 'figures',
     value: 'DIR',
-    help: 'also write each plot as an SVG file, and a description of the machine as run.txt',
+    help: 'also write each plot as an SVG file, and the printed results as run.txt',
   },
   { name: 'dir', value: 'DIR', help: 'directory on the disk to measure (default: the temporary directory)' },
   { name: 'seed', value: 'S', help: 'random seed for keys, arrivals and rings', default: '1' },
@@ -154,7 +154,7 @@ async function run(args: readonly string[]): Promise<number> {
 
 function writePictures(report: PaperReport, dir: string): void {
   for (const { name, svg } of pictures(report)) writeFileSync(join(dir, `${name}.svg`), svg)
-  writeFileSync(join(dir, 'run.txt'), `${describeRun(report)}\n`)
+  writeFileSync(join(dir, 'run.txt'), `${render(report).join('\n').trimEnd()}\n`)
 }
 
 function render(report: PaperReport): string[] {
@@ -163,7 +163,7 @@ function render(report: PaperReport): string[] {
     lines.push(`${title} (section ${section})`)
     if (finding === undefined) lines.push(`  failed: ${error}`, '')
     else {
-      const cells = finding.compared.map((one) => [one.name, paperAmount(one), amount(one.ours, one.unit)])
+      const cells = comparisonRows(finding.compared)
       lines.push(
         ...table(['', 'paper', 'here'], cells).map((line) => `  ${line}`),
         `  ${finding.verdict}`,

@@ -23,7 +23,7 @@ export function cpuTime(): CpuTime {
   return { idle, busy, own: (user + system) / 1_000 }
 }
 
-/** A smaller share disturbs only single seconds, which the median ignores. */
+/** Below this share, the machine counts as idle. */
 const shareMin = 0.1
 
 /** Returns a sentence to append to a failed lesson, or an empty string if the machine was otherwise idle. */

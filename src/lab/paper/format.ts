@@ -28,9 +28,20 @@ export function rounded(value: number): string {
 }
 
 /** Formats the paper's result. */
-export function paperAmount({ paper, unit }: Compared): string {
+function paperAmount({ paper, unit }: Compared): string {
   if (paper === undefined) return '–'
   if (typeof paper === 'number') return amount(paper, unit)
   const [from, to] = paper.map((end) => amount(end, unit)) as [string, string]
   return `${from.split(' ')[0]} to ${to}`
+}
+
+/** Returns the label, the paper's result and the local result of each row. Qualified results come last. */
+export function comparisonRows(compared: readonly Compared[]): (readonly [string, string, string])[] {
+  const plain = compared.filter(({ qualifier }) => qualifier === undefined)
+  const qualified = compared.filter(({ qualifier }) => qualifier !== undefined)
+  return [...plain, ...qualified].map((one) => [
+    one.qualifier === undefined ? one.name : `${one.name} (${one.qualifier})`,
+    paperAmount(one),
+    amount(one.ours, one.unit),
+  ])
 }

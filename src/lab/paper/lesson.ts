@@ -10,10 +10,16 @@ export type Unit = 'ms' | '%' | 'times' | 'nodes' | 'seconds' | 'ratio'
 /** A result from the paper, paired with the local result. */
 export interface Compared {
   readonly name: string
+  /** Says what the result is if its name alone would mislead. An example is "median second" for a p99.9. */
+  readonly qualifier?: string
   readonly unit: Unit
   /** The paper's result: a range if the paper shows a curve, and undefined if it gives no number. */
   readonly paper?: number | readonly [number, number] | undefined
   readonly ours: number
+}
+
+export function qualified(qualifier: string, results: readonly Compared[]): Compared[] {
+  return results.map((result) => ({ ...result, qualifier }))
 }
 
 export interface Table {
@@ -22,6 +28,7 @@ export interface Table {
 }
 
 export interface Finding {
+  /** Scripts read these results from the JSON output, so add new ones at the end. */
   readonly compared: readonly Compared[]
   readonly plots: readonly Plot[]
   readonly table?: Table

@@ -4,7 +4,7 @@
 // Invariant: every string from the report goes through `escaped`.
 
 import { escaped, htmlPage, htmlTable, picture } from '../../monitor/charts/html.js'
-import { amount, paperAmount } from './format.js'
+import { comparisonRows } from './format.js'
 import type { Compared, Finding } from './lesson.js'
 import type { LessonReport, PaperReport } from './run-lessons.js'
 
@@ -52,9 +52,9 @@ ${table === undefined ? '' : htmlTable(table.titles, table.rows)}
 }
 
 function comparison(compared: readonly Compared[]): string {
-  const rows = compared.map(
-    (one) =>
-      `<tr><td>${escaped(one.name)}</td><td class="number">${escaped(paperAmount(one))}</td><td class="number">${escaped(amount(one.ours, one.unit))}</td></tr>`,
+  const rows = comparisonRows(compared).map(
+    ([label, paper, ours]) =>
+      `<tr><td>${escaped(label)}</td><td class="number">${escaped(paper)}</td><td class="number">${escaped(ours)}</td></tr>`,
   )
   return `<table><thead><tr><th></th><th class="number">paper</th><th class="number">here</th></tr></thead><tbody>${rows.join('')}</tbody></table>`
 }

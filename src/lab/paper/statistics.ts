@@ -1,17 +1,16 @@
 // Summarizes the latencies of load runs.
 //
-// Invariant: a failed request counts as infinitely slow.
+// Invariant: in a percentile, a failed request counts as infinitely slow.
 
 import type { RecordableHistogram } from 'node:perf_hooks'
 import type { Millis } from '../../base/units.js'
-import { millisAt, newHistogram } from '../load/measured.js'
-import type { Row } from '../load/report.js'
+import { latenciesOf, millisAt, newHistogram } from '../load/measured.js'
+import type { LoadReport, Row } from '../load/report.js'
 
 export function meanOf(values: readonly number[]): number {
   return values.reduce((sum, value) => sum + value, 0) / values.length
 }
 
-/** Lessons use the median over seconds or rounds: other programs skew samples but rarely the median. */
 export function medianOf(values: readonly number[]): number {
   return [...values].sort((a, b) => a - b)[values.length >> 1] as number
 }
@@ -30,7 +29,7 @@ interface Rows {
   readonly rows: readonly Requests[]
 }
 
-/** Returns the median of the per-second p99.9 latencies. */
+/** Returns the median of the per-second p99.9 latencies. It hides bursts, so no verdict rests on it. */
 export function typicalP999({ rows }: Rows): Millis {
   return medianOf(rows.map(p999Of))
 }
@@ -77,9 +76,33 @@ export function windowsOf(seconds: readonly Second[]): readonly Window[] {
 }
 
 function mergedWindow(seconds: readonly Second[]): Window {
+  const [first, last] = [seconds[0], seconds[seconds.length - 1]] as [Second, Second]
+  return { second: (first.row.second + last.row.second) / 2, p999: summarizeSeconds(seconds).p999 }
+}
+
+/** The latencies of all requests in a period. */
+export interface Summary {
+  /** The mean of the successful requests. */
+  readonly mean: Millis
+  readonly p999: Millis
+  /** The longest latency of a successful request. A verdict lists the failed requests separately. */
+  readonly slowest: Millis
+}
+
+export function summarizeSeconds(seconds: readonly Second[]): Summary {
   const all = newHistogram()
   for (const { latencies } of seconds) if (latencies.count > 0) all.add(latencies)
   const failed = seconds.reduce((sum, { row }) => sum + row.failed, 0)
-  const [first, last] = [seconds[0], seconds[seconds.length - 1]] as [Second, Second]
-  return { second: (first.row.second + last.row.second) / 2, p999: millisAt(all, failed, 99.9) }
+  const { mean, max } = latenciesOf(all)
+  return { mean, p999: millisAt(all, failed, 99.9), slowest: max }
+}
+
+/** Summarizes a whole run. After failures, p99.9 is rounded up to the next point of the distribution. */
+export function summarizeRun(report: Pick<LoadReport, 'latencies' | 'failed' | 'distribution'>): Summary {
+  const { count, mean, p999, max: slowest } = report.latencies.all
+  const rank = Math.ceil((count + report.failed) * 0.999)
+  if (count === 0 || rank > count) return { mean, p999: Number.POSITIVE_INFINITY, slowest }
+  if (report.failed === 0) return { mean, p999, slowest }
+  const point = report.distribution.find(({ percentile }) => percentile >= (100 * rank) / count)
+  return { mean, p999: point?.ms ?? slowest, slowest }
 }

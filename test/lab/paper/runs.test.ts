@@ -1,10 +1,13 @@
-// Tests what experiments conclude from runs in which requests failed.
+// Tests what experiments conclude from runs with bursts of slow requests, or with failed ones.
 
 import { describe, expect, test } from 'vitest'
-import { latenciesOf, newHistogram, recordMillis } from '../../../dist/lab/load/measured.js'
+import { distributionOf, latenciesOf, newHistogram, recordMillis } from '../../../dist/lab/load/measured.js'
+import { comparisonRows } from '../../../dist/lab/paper/format.js'
 import {
   p999Of,
   type Second,
+  summarizeRun,
+  summarizeSeconds,
   typicalMean,
   typicalP999,
   windowRequests,
@@ -39,6 +42,43 @@ describe('the 99.9th percentile of a second', () => {
     expect(typicalP999({ rows })).toBe(Number.POSITIVE_INFINITY)
     expect(typicalMean({ rows })).toBe(Number.POSITIVE_INFINITY)
   })
+})
+
+describe('the summary of all requests', () => {
+  const runOf = (all: readonly number[], failed = 0) => {
+    const { latencies } = secondOf(0, all)
+    return { latencies: { all: latenciesOf(latencies) }, distribution: distributionOf(latencies), failed }
+  }
+
+  test('shows a burst that the median second hides', () => {
+    const calm: number[] = Array(1_000).fill(1)
+    const seconds = [calm, [...Array(20).fill(80), 90], calm]
+    expect(typicalP999({ rows: seconds.map((each) => rowOf(each)) })).toBeCloseTo(1, 2)
+    const expected = {
+      mean: expect.closeTo(1.83, 1),
+      p999: expect.closeTo(80, 0),
+      slowest: expect.closeTo(90, 0),
+    }
+    expect(summarizeRun(runOf(seconds.flat()))).toEqual(expected)
+    expect(summarizeSeconds(seconds.map((each, at) => secondOf(at, each)))).toEqual(expected)
+  })
+
+  test('counts failures as infinite latencies', () => {
+    const all = [...Array(9_992).fill(1), ...Array(7).fill(50), 90]
+    const p999 = (failed: number) => Math.round(summarizeRun(runOf(all, failed)).p999)
+    expect([0, 5, 10, 11].map(p999)).toEqual([1, 50, 90, Number.POSITIVE_INFINITY])
+  })
+})
+
+test('a report names the statistic of a qualified result, and lists it last', () => {
+  const rows = comparisonRows([
+    { name: 'p99.9', qualifier: 'median second', unit: 'ms', ours: 2 },
+    { name: 'p99.9 of all puts', unit: 'ms', paper: 200, ours: 80 },
+  ])
+  expect(rows).toEqual([
+    ['p99.9 of all puts', '200 ms', '80 ms'],
+    ['p99.9 (median second)', '–', '2 ms'],
+  ])
 })
 
 describe('windows', () => {

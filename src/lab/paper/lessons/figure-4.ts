@@ -6,10 +6,18 @@ import type { OnRow } from '../../load/options.js'
 import type { LoadReport } from '../../load/report.js'
 import type { WorkloadKind } from '../../load/workload.js'
 import { rounded } from '../format.js'
-import type { Finding, Lesson } from '../lesson.js'
+import { type Finding, type Lesson, qualified } from '../lesson.js'
 import { line, loadLine } from '../series.js'
 import { gets, puts, withCluster } from '../setup.js'
-import { medianOf, type Second, typicalMean, type Window, windowRequests, windowsOf } from '../statistics.js'
+import {
+  medianOf,
+  type Second,
+  summarizeRun,
+  typicalMean,
+  type Window,
+  windowRequests,
+  windowsOf,
+} from '../statistics.js'
 import { judged } from '../trouble.js'
 
 /** The peak rate of reads, and also of writes. At night, the rate is an eighth of this. */
@@ -61,7 +69,8 @@ function findingOf(reads: Day, writes: Day, seconds: number): Finding {
     mean: typicalMean(report),
     p999: medianOf(windows.map(({ p999 }) => p999)),
   })
-  const [get, put] = [typical(reads), typical(writes)]
+  const [typicalGet, typicalPut] = [typical(reads), typical(writes)]
+  const [get, put] = [summarizeRun(reads.report), summarizeRun(writes.report)]
   const hour = (second: number) => ((second + 0.5) * 24) / seconds
   const slowest = ({ windows }: Day) => windows.map(({ second, p999 }) => [hour(second), p999] as const)
   const means = ({ report }: Day) =>
@@ -71,10 +80,28 @@ function findingOf(reads: Day, writes: Day, seconds: number): Finding {
   const holds = put.mean > get.mean && put.p999 > 4 * put.mean
   return {
     compared: [
-      { name: 'p99.9 of writes', unit: 'ms', paper: 200, ours: put.p999 },
-      { name: 'p99.9 of reads', unit: 'ms', paper: 200, ours: get.p999 },
-      { name: 'write p99.9 / write mean', unit: 'times', paper: 10, ours: put.p999 / put.mean },
-      { name: 'write mean / read mean', unit: 'times', ours: put.mean / get.mean },
+      ...qualified('median window', [
+        { name: 'p99.9 of writes', unit: 'ms', paper: 200, ours: typicalPut.p999 },
+        { name: 'p99.9 of reads', unit: 'ms', paper: 200, ours: typicalGet.p999 },
+      ]),
+      {
+        name: 'write p99.9 / write mean',
+        qualifier: 'median window / median second',
+        unit: 'times',
+        paper: 10,
+        ours: typicalPut.p999 / typicalPut.mean,
+      },
+      {
+        name: 'write mean / read mean',
+        qualifier: 'median second',
+        unit: 'times',
+        ours: typicalPut.mean / typicalGet.mean,
+      },
+      { name: 'p99.9 of all writes', unit: 'ms', paper: 200, ours: put.p999 },
+      { name: 'p99.9 of all reads', unit: 'ms', paper: 200, ours: get.p999 },
+      { name: 'p99.9 / mean of all writes', unit: 'times', paper: 10, ours: put.p999 / put.mean },
+      { name: 'slowest write', unit: 'ms', ours: put.slowest },
+      { name: 'slowest read', unit: 'ms', ours: get.slowest },
     ],
     plots: [
       {
@@ -96,9 +123,9 @@ function findingOf(reads: Day, writes: Day, seconds: number): Finding {
       'requests per second': `${2 * troughPerSecond} to ${2 * peakPerSecond}, half of them reads`,
       'length of a day': `${seconds} s`,
       '(n, r, w)': '(3, 2, 2), one replica on disk before the acknowledgement',
-      'p99.9': `over windows of at least ${windowRequests.toLocaleString('en')} requests`,
+      'p99.9': `over all requests; in the plot, over windows of at least ${windowRequests.toLocaleString('en')} requests`,
     },
     holds,
-    verdict: `The p99.9 latency of writes is ${rounded(put.p999 / put.mean)} times their mean. On average, a write takes ${rounded(put.mean)} ms, and a read ${rounded(get.mean)} ms.`,
+    verdict: `The p99.9 latency of all writes is ${rounded(put.p999 / put.mean)} times their mean, and the slowest write took ${rounded(put.slowest)} ms. On average, a write takes ${rounded(put.mean)} ms, and a read ${rounded(get.mean)} ms.`,
   }
 }

@@ -1,13 +1,13 @@
-// Figure 5: compares the p99.9 latency over time of buffered puts and of puts that reach the disk before they
-// are acknowledged. It runs on this machine's disk, and on a simulated disk from 2007, on which every batch
-// waits for a seek.
+// Figure 5: compares the p99.9 latency of puts that wait for no disk (dw = 0), for one replica's disk (dw =
+// 1, the default), and for the disks of all w replicas. It runs on this machine's disk, and on a simulated
+// disk from 2007, on which every batch waits for a seek.
 
 import { runByTurns } from '../../load/load.js'
 import type { LoadReport } from '../../load/report.js'
-import type { Finding, Laboratory, Lesson } from '../lesson.js'
+import { type Compared, type Finding, type Laboratory, type Lesson, qualified } from '../lesson.js'
 import { line } from '../series.js'
 import { diskOf2007, puts, withCluster } from '../setup.js'
-import { p999Of, typicalP999 } from '../statistics.js'
+import { p999Of, summarizeRun, typicalP999 } from '../statistics.js'
 import { judged } from '../trouble.js'
 
 const putsPerSecond = 1_000
@@ -16,6 +16,7 @@ const w = 2
 
 interface Disk {
   readonly buffered: LoadReport
+  readonly oneDurable: LoadReport
   readonly through: LoadReport
 }
 
@@ -25,11 +26,15 @@ export const figure5: Lesson = {
   title: 'The object buffer',
   question: 'How much faster are writes that are acknowledged from memory?',
   method: 'measured on this machine',
-  seconds: { quick: 31, whole: 200 },
+  seconds: { quick: 46, whole: 300 },
   run: async (laboratory) => {
     const here = await measure(laboratory, false)
     const slow = await measure(laboratory, true)
-    const reports = [here, slow].flatMap(({ buffered, through }) => [buffered, through])
+    const reports = [here, slow].flatMap(({ buffered, oneDurable, through }) => [
+      buffered,
+      oneDurable,
+      through,
+    ])
     return judged(findingOf(here, slow), reports)
   },
 }
@@ -42,34 +47,74 @@ function measure(laboratory: Laboratory, isSlow: boolean): Promise<Disk> {
     async (target) => {
       const seconds = isQuick ? 5 : 45
       const shared = { target, workload: puts, arrivals: putsPerSecond, seconds, warmUpSeconds: 2 }
-      const [buffered, through] = await runByTurns(
-        [0, w].map((dw) => ({ ...shared, keys, bucket: { w, dw }, seed, signal })),
+      const [buffered, oneDurable, through] = await runByTurns(
+        [0, 1, w].map((dw) => ({ ...shared, keys, bucket: { w, dw }, seed, signal })),
       )
-      return { buffered: buffered as LoadReport, through: through as LoadReport }
+      return { buffered, oneDurable, through } as Disk
     },
     {},
     experiment,
   )
 }
 
-function findingOf(here: Disk, slow: Disk): Finding {
+/** The latencies in milliseconds are read from the paper's figure. */
+const inPaper = { through: [100, 190], buffered: [35, 70], speedup: 5 } as const
+
+/** Returns the factor by which the buffer lowers the p99.9 of all puts, compared with a durable setting. */
+function speedup(disk: Disk, over: 'through' | 'oneDurable'): number {
+  return summarizeRun(disk[over]).p999 / summarizeRun(disk.buffered).p999
+}
+
+function allPuts(disk: Disk, diskName: string, paper?: typeof inPaper): Compared[] {
+  const latencies = (dw: number, report: LoadReport, range?: Compared['paper']): Compared[] => {
+    const { p999, slowest } = summarizeRun(report)
+    return [
+      { name: `p99.9 of all puts, dw = ${dw}, ${diskName}`, unit: 'ms', paper: range, ours: p999 },
+      { name: `slowest put, dw = ${dw}, ${diskName}`, unit: 'ms', ours: slowest },
+    ]
+  }
+  return [
+    ...latencies(w, disk.through, paper?.through),
+    ...latencies(1, disk.oneDurable),
+    ...latencies(0, disk.buffered, paper?.buffered),
+    {
+      name: `p99.9 with dw = ${w} / dw = 0, ${diskName}`,
+      unit: 'times',
+      paper: paper?.speedup,
+      ours: speedup(disk, 'through'),
+    },
+    { name: `p99.9 with dw = 1 / dw = 0, ${diskName}`, unit: 'times', ours: speedup(disk, 'oneDurable') },
+  ]
+}
+
+function medianSeconds(here: Disk, slow: Disk): Compared[] {
   const p999 = typicalP999
   const gain = (disk: Disk) => p999(disk.through) / p999(disk.buffered)
+  return qualified('median second', [
+    {
+      name: 'p99.9, write-through, 2007 disk',
+      unit: 'ms',
+      paper: inPaper.through,
+      ours: p999(slow.through),
+    },
+    { name: 'p99.9, buffered, 2007 disk', unit: 'ms', paper: inPaper.buffered, ours: p999(slow.buffered) },
+    { name: 'speedup, 2007 disk', unit: 'times', paper: inPaper.speedup, ours: gain(slow) },
+    { name: 'p99.9, write-through, this disk', unit: 'ms', ours: p999(here.through) },
+    { name: 'p99.9, buffered, this disk', unit: 'ms', ours: p999(here.buffered) },
+    { name: 'speedup, this disk', unit: 'times', ours: gain(here) },
+  ])
+}
+
+function findingOf(here: Disk, slow: Disk): Finding {
   const bySecond = ({ rows }: LoadReport) => rows.map((row) => [row.second, p999Of(row)] as const)
-  const holds = gain(slow) >= 5
+  const holds = speedup(slow, 'through') >= inPaper.speedup
+  const factors = (over: 'through' | 'oneDurable') =>
+    `${speedup(slow, over).toFixed(1)} on a 2007 disk, and ${speedup(here, over).toFixed(1)} on this disk`
   return {
     compared: [
-      {
-        name: 'p99.9, write-through, 2007 disk',
-        unit: 'ms',
-        paper: [100, 190],
-        ours: p999(slow.through),
-      },
-      { name: 'p99.9, buffered, 2007 disk', unit: 'ms', paper: [35, 70], ours: p999(slow.buffered) },
-      { name: 'speedup, 2007 disk', unit: 'times', paper: 5, ours: gain(slow) },
-      { name: 'p99.9, write-through, this disk', unit: 'ms', ours: p999(here.through) },
-      { name: 'p99.9, buffered, this disk', unit: 'ms', ours: p999(here.buffered) },
-      { name: 'speedup, this disk', unit: 'times', ours: gain(here) },
+      ...medianSeconds(here, slow),
+      ...allPuts(slow, '2007 disk', inPaper),
+      ...allPuts(here, 'this disk'),
     ],
     plots: [
       {
@@ -82,6 +127,8 @@ function findingOf(here: Disk, slow: Disk): Finding {
           line('buffered, 2007 disk', 1, bySecond(slow.buffered)),
           line('write-through, this disk', 4, bySecond(here.through)),
           line('buffered, this disk', 3, bySecond(here.buffered)),
+          line('dw = 1, 2007 disk', 5, bySecond(slow.oneDurable)),
+          line('dw = 1, this disk', 6, bySecond(here.oneDurable)),
         ],
       },
     ],
@@ -92,6 +139,6 @@ function findingOf(here: Disk, slow: Disk): Finding {
       '2007 disk': 'each batch and read takes 10 ms longer on average, and one in ten at least 25 ms longer',
     },
     holds,
-    verdict: `On a 2007 disk, the buffer improves the p99.9 latency of puts by a factor of ${gain(slow).toFixed(1)}, and on this disk by a factor of ${gain(here).toFixed(1)}.`,
+    verdict: `Compared with dw = ${w}, the buffer improves the p99.9 latency of all puts by a factor of ${factors('through')}. Compared with the default, dw = 1, the factor is ${factors('oneDurable')}.`,
   }
 }

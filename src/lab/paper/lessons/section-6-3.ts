@@ -1,5 +1,5 @@
 // Section 6.3: how many versions the reads of shopping carts find. A user writes sequentially and sees one
-// version. Robots write to a cart concurrently and leave several, and node failures also leave some.
+// version. Robots write to a cart concurrently and leave several, whereas node failures rarely do.
 
 import type { LocalCluster } from '../../../client/cluster/cluster.js'
 import { runLoad } from '../../load/load.js'
@@ -7,7 +7,7 @@ import type { Versions } from '../../load/measured.js'
 import type { LoadReport } from '../../load/report.js'
 import { cart } from '../../load/workloads/services.js'
 import { amount, rounded } from '../format.js'
-import type { Finding, Laboratory, Lesson } from '../lesson.js'
+import { type Finding, type Laboratory, type Lesson, qualified } from '../lesson.js'
 import { withCluster } from '../setup.js'
 import { troubleIn } from '../trouble.js'
 
@@ -103,9 +103,11 @@ function findingOf(byRobots: readonly LoadReport[], withFailures: LoadReport, de
   const { lost, text } = troubleIn([...byRobots, withFailures])
   return {
     compared: [
-      { name: 'reads with one version', unit: '%', paper: 99.94, ours: single },
-      { name: 'with two', unit: '%', ours: (100 * usual.two) / all },
-      { name: 'with three or more', unit: '%', ours: (100 * usual.more) / all },
+      ...qualified(`assuming ${amount(100 * defaultShare, '%')} robots`, [
+        { name: 'reads with one version', unit: '%', paper: 99.94, ours: single },
+        { name: 'with two', unit: '%', ours: (100 * usual.two) / all },
+        { name: 'with three or more', unit: '%', ours: (100 * usual.more) / all },
+      ]),
       { name: 'with several, 3 % of operations by robots', unit: '%', ours: robots },
       { name: 'with several, no robots, nodes die', unit: '%', ours: failures },
     ],
@@ -136,6 +138,6 @@ function findingOf(byRobots: readonly LoadReport[], withFailures: LoadReport, de
       'reads at the default share': all,
     },
     holds: isEnough && lost === 0 && single >= 99.94 && robots > failures,
-    verdict: `Reads that find one version: ${describeShare(usual, single)}. Reads that find several: ${describeShare(seenAt(manyRobots), robots)} when concurrent robots perform 3 % of the operations; ${describeShare(withFailures.versions, failures)} without robots, while nodes die (${deaths} in this run).${text}`,
+    verdict: `Reads that find several versions: ${describeShare(seenAt(manyRobots), robots)} when concurrent robots perform 3 % of the operations; ${describeShare(withFailures.versions, failures)} without robots, while nodes die (${deaths} in this run). The share of reads with one version follows from the assumed share of robots, so it cannot confirm the paper's figure. With ${amount(100 * defaultShare, '%')} robots: ${describeShare(usual, single)}.${text}`,
   }
 }

@@ -1,194 +1,249 @@
-// Section 6.5: request latency while a wiped node rebuilds its data from the others, with and without
-// admission control. The rebuilding node and its sources share the cores with the requests. The two clusters
-// take turns, so that other load on the machine affects both alike.
+// Section 6.5: request latency while the cluster does background work on the same cores. First, a wiped node
+// rebuilds its data from the others, with and without admission control. Those two clusters take turns, so
+// that other load on the machine affects both alike. Then a node joins a third cluster, which has admission
+// control, and the former owners delete the replicas that have moved.
 
 import { RingspunError } from '../../../base/errors.js'
 import { sleep } from '../../../base/retry.js'
 import type { Millis, NodeId } from '../../../base/units.js'
 import type { LocalCluster } from '../../../client/cluster/cluster.js'
+import type { Plot, Series } from '../../../monitor/charts/plot.js'
 import { now, threadClock } from '../../../runtime/threads/clock.js'
-import { runLoad } from '../../load/load.js'
-import type { LoadReport, Row } from '../../load/report.js'
-import type { Finding, Laboratory, Lesson } from '../lesson.js'
+import type { Row } from '../../load/report.js'
+import { type Disturbance, measureDisturbance, requestsPerSecond } from '../disturbance.js'
+import { amount } from '../format.js'
+import { type Compared, type Finding, type Laboratory, type Lesson, qualified } from '../lesson.js'
 import { line } from '../series.js'
-import { getsAndPuts, value, withCluster } from '../setup.js'
-import { meanOf, medianOf, p999Of, typicalP999 } from '../statistics.js'
+import { value, withCluster } from '../setup.js'
+import { meanOf, type Summary, summarizeSeconds, typicalP999 } from '../statistics.js'
 import { judged } from '../trouble.js'
 
 const nodes = 4
-const requestsPerSecond = 1_000
-const keys = 2_000
 const batchSize = 5_000
 const rebuildSecondsMax = 90
+/** The limit for the transfers of a join, and again for its cleanup. */
+const joinSecondsMax = 400
+/** Each transfer has a fixed cost, so a quick join needs few partitions as well as few objects. */
+const quickJoinPartitions = 16
+/** Background work may raise p99.9 by this factor. The limit is ringspun's own, as the paper gives none. */
+const slowdownMax = 1.5
 
-interface Rebuild {
-  readonly before: LoadReport
-  /** The rows of this report start when the node loses its data, and end when it is rebuilt. */
-  readonly during: LoadReport
-  readonly ms: Millis
+type Rebuilds = Record<'controlled' | 'free', Disturbance[]>
+
+interface Join extends Disturbance {
+  /** The time until the new node had all its partitions. The rest of the join is its cleanup. */
+  readonly transferMs: Millis
 }
 
 export const section65: Lesson = {
   id: 'section-6.5',
   section: '6.5',
   title: 'Admission control',
-  question: 'Does rebuilding a node slow down requests?',
+  question: 'Does rebuilding or adding a node slow down requests?',
   method: 'measured on this machine',
-  seconds: { quick: 35, whole: 170 },
-  run: (laboratory) =>
-    withRebuilds(laboratory, true, (controlled) =>
-      withRebuilds(laboratory, false, async (free) => {
-        const found: Record<'controlled' | 'free', Rebuild[]> = { controlled: [], free: [] }
-        const rounds = laboratory.isQuick ? 1 : 3
-        for (let round = 0; round < rounds; round++) {
-          found.controlled.push(await controlled(round + 1))
-          found.free.push(await free(round + 1))
-        }
-        const { controlled: on, free: off } = found
-        const reports = [...on, ...off].flatMap(({ before, during }) => [before, during])
-        return judged(findingOf(on, off, objectsOf(laboratory)), reports)
-      }),
-    ),
+  seconds: { quick: 65, whole: 300 },
+  run: async (laboratory) => {
+    const rebuilds = await measureRebuilds(laboratory)
+    const join = await measureJoin(laboratory)
+    const reports = [...rebuilds.controlled, ...rebuilds.free, join].map(({ report }) => report)
+    return judged(findingOf(rebuilds, join, laboratory), reports)
+  },
 }
 
-/** Returns the number of objects. Each is stored on three of the four nodes. */
-function objectsOf({ isQuick }: Laboratory): number {
-  return isQuick ? 80_000 : 200_000
+/** Returns the number of objects in each experiment. Every object has three replicas. */
+function objectsOf({ isQuick }: Laboratory): Record<'rebuild' | 'join', number> {
+  return isQuick ? { rebuild: 80_000, join: 20_000 } : { rebuild: 200_000, join: 200_000 }
 }
 
-/** Fills a cluster, and passes `use` a function to wipe a node and measure requests until it is rebuilt. */
-function withRebuilds<T>(
-  laboratory: Laboratory,
-  yields: boolean,
-  use: (rebuild: (node: NodeId) => Promise<Rebuild>) => Promise<T>,
-): Promise<T> {
-  const fill = async (cluster: LocalCluster) => {
-    const ballast = cluster.bucket('ballast', { conflicts: 'last-write-wins' })
-    for (let first = 0; first < objectsOf(laboratory); first += batchSize) {
-      laboratory.signal.throwIfAborted()
-      await ballast.putMany(
-        Array.from({ length: batchSize }, (_, index) => [`object${first + index}`, value]),
-      )
-    }
-    await cluster.admin.flush()
-    return use((node) => rebuild(laboratory, cluster, node))
-  }
-  return withCluster(laboratory, fill, { nodes, dw: 0 }, { yields })
-}
-
-async function rebuild(
-  { isQuick, seed, signal }: Laboratory,
-  target: LocalCluster,
-  node: NodeId,
-): Promise<Rebuild> {
-  signal.throwIfAborted()
-  const shared = { target, workload: getsAndPuts, arrivals: requestsPerSecond, keys, seed }
-  const before = await runLoad({ ...shared, seconds: isQuick ? 5 : 10, warmUpSeconds: 2, signal })
-  const rebuilt = new AbortController()
-  let begin = () => {}
-  let secondsDone = 0
-  const hasBegun = new Promise<void>((resolve) => {
-    begin = resolve
-  })
-  const running = runLoad({
-    ...shared,
-    seconds: rebuildSecondsMax,
-    warmUpSeconds: 1,
-    // The first row ends the warm-up. The node is wiped only then, because preparing the run needs all nodes.
-    onRow: ({ second }) => {
-      secondsDone = second + 1
-      begin()
-    },
-    signal: AbortSignal.any([signal, rebuilt.signal]),
-  })
-  try {
-    await Promise.race([hasBegun, running])
-    const first = secondsDone
-    const ms = await wipeAndWait(target, node, signal)
-    rebuilt.abort()
-    const during = await running
-    const rows = during.rows.flatMap((row) =>
-      row.second < first ? [] : [{ ...row, second: row.second - first }],
+async function fill(cluster: LocalCluster, objects: number, signal: AbortSignal): Promise<void> {
+  const ballast = cluster.bucket('ballast', { conflicts: 'last-write-wins' })
+  for (let first = 0; first < objects; first += batchSize) {
+    signal.throwIfAborted()
+    await ballast.putMany(
+      Array.from({ length: batchSize }, (_, index) => [`object${first + index}`, value]),
+      { timeout: 60_000 },
     )
-    if (rows.length === 0)
-      throw new RingspunError('load-failed', `no request was measured while node ${node} was rebuilt`)
-    return { before, during: { ...during, rows }, ms }
-  } finally {
-    rebuilt.abort()
-    // The run must finish before the cluster is closed.
-    await running.catch(() => {})
   }
+  await cluster.admin.flush()
 }
 
-/** Wipes the node, waits until it is rebuilt, and returns the time that this took. */
-async function wipeAndWait(cluster: LocalCluster, node: NodeId, signal: AbortSignal): Promise<Millis> {
+function measureRebuilds(laboratory: Laboratory): Promise<Rebuilds> {
+  const { isQuick, signal } = laboratory
+  const open = (yields: boolean, use: (cluster: LocalCluster) => Promise<Rebuilds>) =>
+    withCluster(laboratory, use, { nodes, dw: 0 }, { yields })
+  const rebuild = (cluster: LocalCluster, node: NodeId) =>
+    measureDisturbance(laboratory, cluster, () => wipeAndWait(cluster, node, signal))
+  return open(true, (controlled) =>
+    open(false, async (free) => {
+      for (const cluster of [controlled, free]) await fill(cluster, objectsOf(laboratory).rebuild, signal)
+      const found: Rebuilds = { controlled: [], free: [] }
+      for (let node = 1; node <= (isQuick ? 1 : 3); node++) {
+        found.controlled.push(await rebuild(controlled, node))
+        found.free.push(await rebuild(free, node))
+      }
+      return found
+    }),
+  )
+}
+
+async function wipeAndWait(cluster: LocalCluster, node: NodeId, signal: AbortSignal): Promise<void> {
   const statusOf = () => cluster.status().nodes[node - 1]
   const before = statusOf()?.generation ?? 0
-  const begun = now()
   await cluster.faults.wipe(node)
-  while (now() < begun + rebuildSecondsMax * 1_000) {
-    signal.throwIfAborted()
+  await waitFor(`the rebuild of node ${node}`, rebuildSecondsMax, signal, () => {
     const status = statusOf()
-    if (status?.state === 'up' && status.generation > before && status.complete) return now() - begun
-    await sleep(threadClock, 50)
-  }
-  const reason = `node ${node} was not rebuilt within ${rebuildSecondsMax} s of losing its data`
-  throw new RingspunError('recovering', reason, { node })
+    return status?.state === 'up' && status.generation > before && status.complete
+  })
 }
 
-const rowsOf = (some: readonly Rebuild[], when: 'before' | 'during'): readonly Row[] =>
-  some.flatMap((each) => each[when].rows)
+/**
+ * Adds the fourth node. All objects fit in memory and the load creates no keys, so the cleanup is over when
+ * the nodes together hold no more objects than before the join.
+ */
+function measureJoin(laboratory: Laboratory): Promise<Join> {
+  const { signal } = laboratory
+  const measure = async (cluster: LocalCluster): Promise<Join> => {
+    const { admin } = cluster
+    const replicas = () => cluster.status().nodes.reduce((sum, { objects }) => sum + objects, 0)
+    await fill(cluster, objectsOf(laboratory).join, signal)
+    let transferMs = 0
+    const join = await measureDisturbance(laboratory, cluster, async () => {
+      const [startedAt, replicasBefore] = [now(), replicas()]
+      admin.plan({ join: 1 })
+      await admin.commit()
+      await waitFor('the join', joinSecondsMax, signal, () => !admin.transfers().isChanging)
+      transferMs = now() - startedAt
+      await waitFor('the cleanup after the join', joinSecondsMax, signal, () => replicas() <= replicasBefore)
+    })
+    return { ...join, transferMs }
+  }
+  return withCluster(laboratory, measure, {
+    nodes: nodes - 1,
+    memory: 256 * 1024 * 1024,
+    ...(laboratory.isQuick && { partitions: quickJoinPartitions }),
+  })
+}
 
-function findingOf(controlled: readonly Rebuild[], free: readonly Rebuild[], objects: number): Finding {
-  const all = [...controlled, ...free]
+async function waitFor(
+  task: string,
+  secondsMax: number,
+  signal: AbortSignal,
+  isDone: () => boolean,
+): Promise<void> {
+  const deadline = now() + secondsMax * 1_000
+  while (!isDone()) {
+    signal.throwIfAborted()
+    if (now() > deadline)
+      throw new RingspunError('recovering', `${task} did not finish within ${secondsMax} s`)
+    await sleep(threadClock, 50)
+  }
+}
+
+type Period = 'before' | 'during'
+
+const rowsOf = (some: readonly Disturbance[], when: Period): readonly Row[] =>
+  some.flatMap((each) => each[when].map(({ row }) => row))
+
+const summaryOf = (some: readonly Disturbance[], when: Period): Summary =>
+  summarizeSeconds(some.flatMap((each) => each[when]))
+
+function latencies(period: string, { p999, slowest }: Summary): Compared[] {
+  return [
+    { name: `p99.9 of all requests ${period}`, unit: 'ms', ours: p999 },
+    { name: `slowest request ${period}`, unit: 'ms', ours: slowest },
+  ]
+}
+
+function findingOf({ controlled, free }: Rebuilds, join: Join, laboratory: Laboratory): Finding {
   // The baseline combines both clusters, because they behave alike without a rebuild.
-  const base = typicalP999({ rows: rowsOf(all, 'before') })
-  const ratio = (some: readonly Rebuild[]) => typicalP999({ rows: rowsOf(some, 'during') }) / base
-  const seconds = (some: readonly Rebuild[]) => meanOf(some.map(({ ms }) => ms)) / 1000
-  const [on, off] = [ratio(controlled), ratio(free)]
-  const last = Math.max(...all.map(({ during }) => during.rows.length)) - 1
+  const all = [...controlled, ...free]
+  const base = summaryOf(all, 'before')
+  const [on, off] = [summaryOf(controlled, 'during'), summaryOf(free, 'during')]
+  const [joinBase, joining] = [summarizeSeconds(join.before), summarizeSeconds(join.during)]
+  const typicalRatio = (some: readonly Disturbance[]) =>
+    typicalP999({ rows: rowsOf(some, 'during') }) / typicalP999({ rows: rowsOf(all, 'before') })
+  const seconds = (some: readonly Disturbance[]) => meanOf(some.map(({ ms }) => ms)) / 1000
+  const factor = (during: Summary, before: Summary) => (during.p999 / before.p999).toFixed(1)
   return {
     compared: [
-      { name: 'p99.9 during / before the rebuild, with control', unit: 'times', ours: on },
-      { name: 'p99.9 during / before the rebuild, without control', unit: 'times', ours: off },
+      ...qualified('median second', [
+        {
+          name: 'p99.9 during / before the rebuild, with control',
+          unit: 'times',
+          ours: typicalRatio(controlled),
+        },
+        {
+          name: 'p99.9 during / before the rebuild, without control',
+          unit: 'times',
+          ours: typicalRatio(free),
+        },
+      ]),
       { name: 'time to rebuild with control', unit: 'seconds', ours: seconds(controlled) },
       { name: 'time to rebuild without control', unit: 'seconds', ours: seconds(free) },
+      ...latencies('before the rebuild', base),
+      ...latencies('during the rebuild, with control', on),
+      ...latencies('during the rebuild, without control', off),
+      { name: 'time to join', unit: 'seconds', ours: join.transferMs / 1000 },
+      { name: 'time to join and clean up', unit: 'seconds', ours: join.ms / 1000 },
+      ...latencies('before the join', joinBase),
+      ...latencies('during the join and its cleanup', joining),
     ],
     plots: [
-      {
-        type: 'series',
-        title: 'p99.9 latency of requests while a node is rebuilt',
-        x: { title: 'time since the node lost its data (s)' },
-        y: { title: 'p99.9 of requests (ms)', scale: 'log' },
-        series: [
-          line('without control', 2, bySecond(free)),
-          line('admission control', 1, bySecond(controlled)),
-          {
-            name: 'before',
-            as: 'line',
-            colour: 6,
-            isReference: true,
-            points: [0, last].map((at) => [at, base]),
-          },
-        ],
-      },
+      plotOf('is rebuilt', 'the node lost its data', base, [
+        line('without control', 2, bySecond(free)),
+        line('admission control', 1, bySecond(controlled)),
+      ]),
+      plotOf('joins', 'the join started', joinBase, [
+        line(
+          'transfers',
+          1,
+          bySecond([join]).filter(([second]) => second <= join.transferMs / 1000),
+        ),
+        line(
+          'cleanup',
+          3,
+          bySecond([join]).filter(([second]) => second + 1 > join.transferMs / 1000),
+        ),
+      ]),
     ],
     settings: {
       nodes,
-      objects,
+      objects: objectsOf(laboratory).rebuild,
       'requests per second': `${requestsPerSecond}, half of them reads`,
       rebuilds: controlled.length,
-      'p99.9': 'median over all seconds',
+      'p99.9': 'over all requests; in the plots, over the requests of each second',
+      join: `from ${nodes - 1} to ${nodes} nodes, with admission control`,
+      'objects in the join': objectsOf(laboratory).join,
+      'partitions in the join': laboratory.isQuick ? quickJoinPartitions : 'the default',
+      dw: '0 in the rebuilds, and 1 in the join',
     },
-    holds: on <= 1.5 && off > on,
-    verdict: `While a node is rebuilt, the p99.9 latency is ${on.toFixed(1)} times its previous value with admission control, and ${off.toFixed(1)} times without.`,
+    holds:
+      on.p999 <= slowdownMax * base.p999 && off.p999 > on.p999 && joining.p999 <= slowdownMax * joinBase.p999,
+    verdict: `While a node is rebuilt, the p99.9 latency of all requests is ${factor(on, base)} times its previous value with admission control, and ${factor(off, base)} times without. During a join and its cleanup, the factor is ${factor(joining, joinBase)}. With admission control, the slowest request took ${amount(on.slowest, 'ms')} in a rebuild, and ${amount(joining.slowest, 'ms')} in the join.`,
   }
 }
 
-/** Returns the median p99.9 latency over all rebuilds, for each second. */
-function bySecond(some: readonly Rebuild[]): readonly (readonly [number, number])[] {
-  const seconds = new Map<number, number[]>()
-  for (const row of rowsOf(some, 'during'))
-    seconds.set(row.second, [...(seconds.get(row.second) ?? []), p999Of(row)])
-  return [...seconds].sort(([a], [b]) => a - b).map(([second, values]) => [second, medianOf(values)])
+function plotOf(action: string, start: string, before: Summary, series: readonly Series[]): Plot {
+  const last = Math.max(0, ...series.flatMap(({ points }) => points.map(([second]) => second)))
+  const reference = line(
+    'before',
+    6,
+    [0, last].map((second) => [second, before.p999]),
+  )
+  return {
+    type: 'series',
+    title: `p99.9 latency of requests while a node ${action}`,
+    x: { title: `time since ${start} (s)` },
+    y: { title: 'p99.9 of requests (ms)', scale: 'log' },
+    series: [...series, { ...reference, isReference: true }],
+  }
+}
+
+/** Returns the p99.9 latency of each second, over the requests of all rounds together. */
+function bySecond(some: readonly Disturbance[]): readonly (readonly [number, number])[] {
+  const length = Math.max(...some.map(({ during }) => during.length))
+  return Array.from({ length }, (_, second) => [
+    second,
+    summarizeSeconds(some.flatMap(({ during }) => during[second] ?? [])).p999,
+  ])
 }

@@ -4,10 +4,10 @@
 import { runByTurns } from '../../load/load.js'
 import type { LoadReport } from '../../load/report.js'
 import { rounded } from '../format.js'
-import type { Finding, Lesson } from '../lesson.js'
+import { type Compared, type Finding, type Lesson, qualified } from '../lesson.js'
 import { drawable } from '../series.js'
 import { gets, puts, withCluster } from '../setup.js'
-import { typicalMean, typicalP999 } from '../statistics.js'
+import { summarizeRun, typicalMean, typicalP999 } from '../statistics.js'
 import { judged } from '../trouble.js'
 
 const requestsPerSecond = 2_000
@@ -50,16 +50,43 @@ export const table2: Lesson = {
 }
 
 const metrics = [
-  { name: 'mean of reads', kind: 'reads', of: typicalMean, paper: { client: 1.55, server: 3.9 } },
-  { name: 'mean of writes', kind: 'writes', of: typicalMean, paper: { client: 1.9, server: 4.02 } },
-  { name: 'p99.9 of reads', kind: 'reads', of: typicalP999, paper: { client: 30.4, server: 68.9 } },
-  { name: 'p99.9 of writes', kind: 'writes', of: typicalP999, paper: { client: 30.4, server: 68.5 } },
+  { name: 'mean', kind: 'reads', field: 'mean', paper: { client: 1.55, server: 3.9 } },
+  { name: 'mean', kind: 'writes', field: 'mean', paper: { client: 1.9, server: 4.02 } },
+  { name: 'p99.9', kind: 'reads', field: 'p999', paper: { client: 30.4, server: 68.9 } },
+  { name: 'p99.9', kind: 'writes', field: 'p999', paper: { client: 30.4, server: 68.5 } },
 ] as const
 
 type Routing = 'client' | 'server'
 
+function comparedOf(found: Readonly<Record<Routing, Cluster>>): Compared[] {
+  const pair = (
+    name: string,
+    kind: keyof Cluster,
+    of: (report: LoadReport) => number,
+    paper?: Record<Routing, number>,
+  ): Compared[] =>
+    (['server', 'client'] as const).map((routing) => ({
+      name: `${name}, ${routing}-driven`,
+      unit: 'ms',
+      paper: paper?.[routing],
+      ours: of(found[routing][kind]),
+    }))
+  const typical = { mean: typicalMean, p999: typicalP999 }
+  return [
+    ...metrics.flatMap(({ name, kind, field, paper }) =>
+      qualified('median second', pair(`${name} of ${kind}`, kind, typical[field], paper)),
+    ),
+    ...metrics.flatMap(({ name, kind, field, paper }) =>
+      pair(`${name} of all ${kind}`, kind, (report) => summarizeRun(report)[field], paper),
+    ),
+    ...pair('slowest read', 'reads', (report) => summarizeRun(report).slowest),
+    ...pair('slowest write', 'writes', (report) => summarizeRun(report).slowest),
+  ]
+}
+
 function findingOf(found: Readonly<Record<Routing, Cluster>>): Finding {
-  const ours = (routing: Routing, { kind, of }: (typeof metrics)[number]) => of(found[routing][kind])
+  const ours = (routing: Routing, { kind, field }: (typeof metrics)[number]) =>
+    summarizeRun(found[routing][kind])[field]
   const lower = metrics.filter((metric) => ours('client', metric) < ours('server', metric))
   const bars = (routing: Routing, colour: number) => ({
     name: `${routing}-driven`,
@@ -69,21 +96,14 @@ function findingOf(found: Readonly<Record<Routing, Cluster>>): Finding {
   })
   const holds = lower.length === metrics.length
   const timesAsLong = (kind: 'reads' | 'writes') =>
-    rounded(typicalMean(found.server[kind]) / typicalMean(found.client[kind]))
+    rounded(summarizeRun(found.server[kind]).p999 / summarizeRun(found.client[kind]).p999)
   return {
-    compared: metrics.flatMap((metric) =>
-      (['server', 'client'] as const).map((routing) => ({
-        name: `${metric.name}, ${routing}-driven`,
-        unit: 'ms' as const,
-        paper: metric.paper[routing],
-        ours: ours(routing, metric),
-      })),
-    ),
+    compared: comparedOf(found),
     plots: [
       {
         type: 'series',
         title: 'Latencies of client-driven and server-driven coordination',
-        x: { title: '', scale: 'names', names: metrics.map(({ name }) => name.replace(' of', '')) },
+        x: { title: '', scale: 'names', names: metrics.map(({ name, kind }) => `${name} ${kind}`) },
         y: { title: 'latency (ms)', scale: 'log', min: 0.001 },
         series: [bars('server', 2), bars('client', 1)],
       },
@@ -93,6 +113,6 @@ function findingOf(found: Readonly<Record<Routing, Cluster>>): Finding {
       '(n, r, w)': '(3, 2, 2), one replica on disk before the acknowledgement',
     },
     holds,
-    verdict: `Client-driven requests are faster in ${lower.length} of ${metrics.length} metrics. On average, server-driven reads take ${timesAsLong('reads')} times as long, and writes ${timesAsLong('writes')} times.`,
+    verdict: `Client-driven requests are faster in ${lower.length} of ${metrics.length} metrics. At the p99.9 of all requests, server-driven reads take ${timesAsLong('reads')} times as long, and writes ${timesAsLong('writes')} times.`,
   }
 }
