@@ -1,5 +1,5 @@
 // Installs the packed package on each platform of platforms.mjs, runs consumer-scenarios.mjs there, and
-// checks that the results match the table in docs/reference/support.md. A platform whose tools cannot be
+// checks that the results match the table in scripts/package/platforms.md. A platform whose tools cannot be
 // installed is reported as skipped. Exits with 1 if a scenario fails or the table differs.
 //
 //     npm run build && node scripts/package/check-platforms.mjs [--tarball FILE] [PLATFORM...]
@@ -25,7 +25,7 @@ if (!names.every((name) => Object.hasOwn(choices, name))) {
   process.exit(64)
 }
 
-const page = 'docs/reference/support.md'
+const page = 'scripts/package/platforms.md'
 const columns = ['Store', 'First program', 'Threads', 'Two processes', '`kill -9`', 'Backup', '`stop`']
 const rowOf = (cells) => `| ${cells.join(' | ')} |`
 

@@ -133,7 +133,7 @@ describe('imports', () => {
 })
 
 const documents = [
-  ...filesOf(['docs', 'examples'], ['.md']),
+  ...filesOf(['docs', 'examples', 'scripts'], ['.md']),
   'README.md',
   'ARCHITECTURE.md',
   'CHANGELOG.md',
