@@ -84,6 +84,8 @@ export interface Partitions {
   list(wanted: ListingRequest): void
   /** Reads a page of dead objects. The dispatcher replies with `rows-read` under the ID `wanted.request`. */
   walkDead(wanted: DeadRowsRequest): void
+  /** The number of dead objects that admission control lets the reaper purge per second. */
+  reapsPerSecond(): number
   /** The keys in these leaves of the partition's hash tree that this node has written or deleted recently. */
   recentKeys(partition: Partition, leaves: ReadonlySet<number>): readonly Key[]
   /** Returns a wall clock time before which no durable object of the partition was deleted or expires. */
@@ -173,9 +175,11 @@ export interface RowsRequest {
    * - `client`: a client is waiting. The page is read immediately, and unflushed hints are flushed for it.
    * - `shared-reads`: clients cannot read shared memory until the page shows whether hints exist, or range
    *   queries are waiting for a list. The page is read immediately.
-   * - `background`: everything else. The page is read when requests leave time for it.
+   * - `cleanup`: the rows will be deleted. The node reads one such page at a time, and otherwise treats it
+   *   as `background`.
+   * - `background`: everything else. The page is read when requests leave time for it, and may be shortened.
    */
-  readonly priority: 'client' | 'shared-reads' | 'background'
+  readonly priority: 'client' | 'shared-reads' | 'cleanup' | 'background'
   /** The form of a page for a client. The default is 'versions', without a sum. */
   readonly form?: ListedForm
   readonly conflicts?: Conflicts | undefined

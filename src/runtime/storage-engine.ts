@@ -116,7 +116,7 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
   const { incarnation, catchUp } = ports.incarnationInfo
   const hashOf = (key: Key) => hashInRing(cluster.knownRing, key)
   const deliver = (envelope: Envelope) => router.receive(envelope)
-  const admission = new Admission(ports.now, ports.lateness)
+  const admission = new Admission(ports.now, ports.lateness, () => storage.derived.mortalWrites)
   const changes = new ChangeLog(ports.thread, ports.transitMsMax)
   const journal: Journal = new Journal(ports, storage, {
     release: (envelope) => router.release(envelope),
@@ -181,6 +181,7 @@ function openPartitions(
     walk: (wanted) => parts.walks.sendPage(wanted),
     list: (wanted) => listings.sendListing(wanted),
     walkDead: (wanted) => deadObjects.sendPage(wanted),
+    reapsPerSecond: () => parts.admission.reapsPerSecond,
     recentKeys: (partition, leaves) => listings.recentKeys(partition, leaves),
     earliestDeath: (partition) =>
       trees.isEmpty(partition) ? Number.POSITIVE_INFINITY : derived.expiries.earliest(partition),

@@ -103,6 +103,7 @@ export interface SimNodeWorld {
   readonly antiEntropyEveryMs: Millis
   readonly isIdle: () => boolean
   readonly logShifts: NodePorts['logShifts']
+  readonly lateness?: NodePorts['lateness']
   readonly reapAfterMs: Millis
   readonly rarely: ((branch: RareBranch) => boolean) | undefined
   now(): Millis
@@ -293,6 +294,7 @@ export class SimNode {
       transitMsMax: transitMsOf(world.reapAfterMs),
       reapAfterMs: world.reapAfterMs,
       ...(world.rarely && { rarely: world.rarely }),
+      ...(world.lateness && { lateness: world.lateness }),
       incarnationInfo: begun,
       storage: {
         memory,

@@ -3,6 +3,7 @@
 import type { RareBranch } from '../../actors/actor.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { RingHash } from '../../core/ring/ring.js'
+import type { Lateness } from '../../runtime/background/admission.js'
 import type { Store } from '../../storage/store.js'
 import type { Interruption } from './deciders.js'
 import type { NetworkOptions } from './network.js'
@@ -19,6 +20,8 @@ export interface WorldOptions {
   readonly antiEntropyEveryMs?: Millis
   /** Whether the nodes consider the cluster idle. By default, they never do. */
   readonly isIdle?: () => boolean
+  /** Tells admission control whether requests are late. By default, background work has no limit. */
+  readonly lateness?: Lateness | undefined
   /** The minimum time for which dead objects are kept. By default, they are kept forever. */
   readonly reapAfterMs?: Millis
   /** The interval at which a node gossips. By default, it never does. */

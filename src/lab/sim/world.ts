@@ -61,6 +61,7 @@ export class World implements SimNodeWorld {
   readonly draws: NodeDraws
   readonly antiEntropyEveryMs: Millis
   readonly isIdle: () => boolean
+  readonly lateness: WorldOptions['lateness']
   readonly reapAfterMs: Millis
   readonly gossipEveryMs: Millis
   readonly transcript: Transcript
@@ -114,6 +115,7 @@ export class World implements SimNodeWorld {
     this.draws = seededDraws(options.seed, options.sameIncarnation ?? false)
     this.antiEntropyEveryMs = options.antiEntropyEveryMs ?? 0
     this.isIdle = options.isIdle ?? (() => false)
+    this.lateness = options.lateness
     this.reapAfterMs = options.reapAfterMs ?? 0
     this.gossipEveryMs = options.gossipEveryMs ?? 0
     this.rarely = options.rarely

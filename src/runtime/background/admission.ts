@@ -1,14 +1,15 @@
-// Admission control (Dynamo 6.5). Background tasks that read the store (repair, handoff, comparisons, hints,
-// reaping, warming) read one page at a time, and each page needs a slice. The number of slices per second
-// depends on how long requests wait for their nodes. All nodes of a process share one measurement, because
-// they share its CPU cores:
+// Admission control (Dynamo 6.5). A background task needs a slice for each step, and the slice limits the
+// rows of that step. Slices are small while requests arrive, and as large as the task likes on an idle node.
+// Their number per second depends on how long requests wait for their nodes. All nodes of a process share one
+// measurement, because they share its CPU cores:
 //
 //     more than 1 % of the requests are late:     half as many slices
 //     otherwise, while tasks use them:            a quarter more, and eventually no limit
 //     no task has used any for a while:           few, because the next task may want many
 //
-// There is always a minimum, so that repair never stops.
+// There is always a minimum, so that repair never stops. docs/internals/threads.md lists the tasks.
 
+import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 
 /** A request that waits longer than this is late. */
@@ -20,13 +21,49 @@ const windowMs = 100
 /** How long a declaration of lateness lasts: over one window, because nodes adjust at different times. */
 const lateForMs = 1.5 * windowMs
 /** Slices per second: the minimum, the initial rate, and the highest rate before the limit is lifted. */
-const slicesMin = 20
+export const slicesMin = 40
 const slicesFirst = 50
-const slicesMax = 500
+const slicesMax = 1000
+/**
+ * The highest rate for deletions while requests arrive. Much of their cost falls on the batches that durable
+ * puts wait for, and that wait does not show as lateness.
+ */
+export const deletingSlicesMax = 100
 /** The slices of this much time may be used in one burst, as threads do not wake to the millisecond. */
 const burstMs = 10
 /** A waiting task gives up after ten seconds, so all waiting tasks get a slice within half that time. */
 const waitSecondsMax = 5
+
+/** The rows in a slice while requests arrive, by what the task does with each row. */
+export const sliceRows = { read: 256, write: 64, delete: 32 } as const
+/** A smaller page would cost about as much as one of this size. */
+const sliceRowsMin = 32
+/**
+ * A slice grows up to this factor by the budget that has gone unused since the previous one. Tasks thus keep
+ * their rate when turns or round trips are slow.
+ */
+export const sliceGrowthMax = 2
+/** Every replica deletes what a reaper finds, so a reaper gets fewer rows than other deleting tasks. */
+export const reapsPerSlice = 12
+/** The reaper may work this many times as fast as its future work arrives. */
+const reapHeadroom = 2
+/** The weight of one window in the moving average of mortal writes. */
+const smoothing = 1 / 8
+
+export type Work = keyof typeof sliceRows
+
+/** The limits of one step. */
+export interface Slice {
+  readonly rows: number
+  readonly bytes: number
+}
+
+export const fullSlice: Slice = { rows: Number.POSITIVE_INFINITY, bytes: limits.walkBytesMax }
+
+interface Step {
+  readonly work: Work
+  readonly run: (slice: Slice) => void
+}
 
 /** How nodes notify each other that requests are late. */
 export interface Lateness {
@@ -45,7 +82,10 @@ export class Admission {
   reason: (typeof sliceReasons)[number] = 'no-requests'
   /** The number of slices that tasks have taken in this incarnation. */
   taken = 0
-  private readonly waiting: (() => void)[] = []
+  private readonly waiting: Step[] = []
+  /** Deletions that `deletingSlicesMax` keeps out of the queue, and when the next one may enter it. */
+  private readonly deletions: Step[] = []
+  private deletionAt: Millis = 0
   /** The peak length of the queue since it was last empty. */
   private queuedMost = 0
   /** When the next slice is available. */
@@ -55,11 +95,14 @@ export class Admission {
   private requests = 0
   private late = 0
   private slicesTaken = 0
+  private mortalWritesBefore = 0
+  private mortalWritesPerSecond = 0
 
-  /** Without `lateness` there is no limit. */
+  /** Without `lateness` there is no limit. `mortalWrites` counts written tombstones and expiring values. */
   constructor(
     private readonly now: () => Millis,
     private lateness: Lateness | undefined,
+    private readonly mortalWrites: () => number = () => 0,
   ) {}
 
   /** Counts requests that were just received. `waitedMs` is an upper bound on how long they waited. */
@@ -70,12 +113,23 @@ export class Admission {
 
   /** The number of tasks waiting for a slice. */
   get tasksWaiting(): number {
-    return this.waiting.length
+    return this.waiting.length + this.deletions.length
   }
 
   /** True while background tasks have no limit. */
   get isUnlimited(): boolean {
     return this.slices === Number.POSITIVE_INFINITY
+  }
+
+  private get isIdle(): boolean {
+    return this.reason === 'no-requests'
+  }
+
+  /** How many objects the reaper may purge per second. It grows with the writes that create them. */
+  get reapsPerSecond(): number {
+    if (this.isIdle) return Number.POSITIVE_INFINITY
+    const slices = Math.min(this.slices, deletingSlicesMax)
+    return slices * reapsPerSlice + reapHeadroom * this.mortalWritesPerSecond
   }
 
   /** Removes the limit for good, because the node is shutting down. */
@@ -85,39 +139,66 @@ export class Admission {
     this.reason = 'no-requests'
   }
 
-  /** Runs the task as soon as a slice is available, possibly synchronously. Tasks run in FIFO order. */
-  schedule(task: () => void): void {
-    if (this.waiting.length === 0 && this.takeSlice(this.now())) return task()
-    this.waiting.push(task)
+  /** Runs a step as soon as a slice is available, possibly synchronously. Steps run in FIFO order. */
+  schedule(run: Step['run'], work: Work = 'read'): void {
+    if (work === 'delete' && !this.isIdle) this.deletions.push({ work, run })
+    else this.enqueue({ work, run })
+  }
+
+  private enqueue(step: Step): void {
+    const slice = this.waiting.length === 0 ? this.takeSlice(step.work, this.now()) : undefined
+    if (slice !== undefined) return step.run(slice)
+    this.waiting.push(step)
     this.queuedMost = Math.max(this.queuedMost, this.waiting.length)
   }
 
-  private takeSlice(now: Millis): boolean {
+  private takeSlice(work: Work, now: Millis): Slice | undefined {
+    if (this.sliceAt > now) return undefined
+    // A long queue gets more slices, but smaller ones.
     const sliceMs = 1000 / Math.max(this.slices, this.queuedMost / waitSecondsMax)
-    this.sliceAt = Math.max(this.sliceAt, now - burstMs)
-    if (this.sliceAt > now) return false
-    this.sliceAt += sliceMs
+    const unusedMs = Math.max(0, now - burstMs - this.sliceAt)
+    this.sliceAt += unusedMs + sliceMs
     this.slicesTaken++
     this.taken++
-    return true
+    return this.isIdle ? fullSlice : this.sliceOf(work, unusedMs + sliceMs)
+  }
+
+  /** Returns a slice with the budget of this much time. */
+  private sliceOf(work: Work, ms: Millis): Slice {
+    const scaleMax = work === 'delete' && this.slices > slicesFirst ? 1 : sliceGrowthMax
+    const scale = this.isUnlimited ? scaleMax : Math.min(scaleMax, (ms * this.slices) / 1000)
+    const rows = Math.max(sliceRowsMin, Math.round(sliceRows[work] * scale))
+    return { rows, bytes: (fullSlice.bytes * scale) / sliceGrowthMax }
   }
 
   nextDue(): Millis | undefined {
-    return this.waiting.length === 0 ? undefined : this.sliceAt
+    if (this.waiting.length > 0) return this.sliceAt
+    return this.deletions.length > 0 ? this.deletionAt : undefined
   }
 
   pump(now: Millis): void {
     if (now >= this.adjustAt) this.adjust(now)
-    let count = 0
-    while (count < this.waiting.length && this.takeSlice(now)) count++
-    const begun = this.waiting.splice(0, count)
+    if (this.deletions.length > 0 && now >= this.deletionAt) {
+      this.deletionAt = now + 1000 / deletingSlicesMax
+      this.enqueue(this.deletions.shift() as Step)
+    }
+    if (this.waiting.length === 0) return
+    const granted: Slice[] = []
+    for (const { work } of this.waiting) {
+      const slice = this.takeSlice(work, now)
+      if (slice === undefined) break
+      granted.push(slice)
+    }
+    const begun = this.waiting.splice(0, granted.length)
     if (this.waiting.length === 0) this.queuedMost = 0
-    for (const task of begun) task()
+    for (const [at, { run }] of begun.entries()) run(granted[at] as Slice)
   }
 
   private adjust(now: Millis): void {
+    const elapsedMs = now - this.adjustAt + windowMs
     this.adjustAt = now + windowMs
     if (this.lateness === undefined) return
+    this.measureMortalWrites(elapsedMs)
     // A single late request is noise.
     if (this.late > 1 && this.late * lateShare > this.requests) this.lateness.declareLate(now + lateForMs)
     this.reason = this.reasonAt(now)
@@ -130,6 +211,15 @@ export class Admission {
     this.late = 0
     this.slicesTaken = 0
   }
+
+  private measureMortalWrites(elapsedMs: Millis): void {
+    const total = this.mortalWrites()
+    const perSecond = ((total - this.mortalWritesBefore) * 1000) / elapsedMs
+    const weight = Math.min(1, (smoothing * elapsedMs) / windowMs)
+    this.mortalWritesPerSecond += (perSecond - this.mortalWritesPerSecond) * weight
+    this.mortalWritesBefore = total
+  }
+
   private reasonAt(now: Millis): Admission['reason'] {
     if (this.lateness !== undefined && this.lateness.lateUntil > now) return 'requests-late'
     if (this.requests === 0) return 'no-requests'

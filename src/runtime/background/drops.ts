@@ -1,7 +1,6 @@
 // Deletes the keys of earlier generations after a clear (base/internal-key.ts), a few per turn and only when
 // requests leave time. Each node deletes its own replicas without contacting other nodes. A sweep scans
-// memory, and also the store if some rows are not in memory. Only a shutdown waits for it, so it yields the
-// CPU while there are requests.
+// memory, and also the store if some rows are not in memory. Only a shutdown waits for it.
 //
 // Invariant: when a sweep finishes, this node holds no key that was cleared before the sweep started. No such
 // key can arrive later, because the node does not store cleared keys.
@@ -15,13 +14,11 @@ import type { Journal } from '../commit/journal.js'
 import type { KeyStats } from '../key-stats/key-stats.js'
 import type { NodeStorage, StoragePorts } from '../ports.js'
 import { ClearedKeys, type Generations } from '../shared/generations.js'
-import type { Admission } from './admission.js'
+import type { Admission, Work } from './admission.js'
 import { RowScan } from './row-scan.js'
 
 /** The approximate number of keys that one turn deletes. */
 const keysMax = 64
-/** A sweep waits while the next batch has this many deletions, because durable writes wait for that batch. */
-const deletionsQueuedMax = 1024
 /** The number of slots in the object buffer's index that one turn visits. */
 const placesMax = 2048
 const placesPerStep = 64
@@ -38,8 +35,6 @@ const pageRowsMax = 128
 const fullSpeedScale = 8
 /** The delay while a page's deletions are committed, so that the next page does not return the same rows. */
 const pauseMs: Millis = 5
-/** The delay after each step while requests arrive. Deleting then takes a fifth of a CPU across all nodes. */
-const pauseMsBusy: Millis = 20
 /** The delay before repeating a sweep that could not read some rows. */
 const retryMs: Millis = 60_000
 
@@ -112,7 +107,7 @@ export class Drops {
 
   /** True if cleared keys may be left, unless a failed sweep is waiting for its retry. */
   isPending(now: Millis): boolean {
-    return this.hasWork && this.due <= now + pauseMsBusy
+    return this.hasWork && this.due <= now + pauseMs
   }
 
   /** Sweeps without pauses from now on, because the node is shutting down. */
@@ -121,11 +116,7 @@ export class Drops {
   }
 
   private get mayStep(): boolean {
-    return (
-      !this.isWaiting &&
-      !this.parts.journal.isEnding &&
-      this.parts.journal.deletionsQueued < deletionsQueuedMax
-    )
+    return !this.isWaiting && !this.parts.journal.isEnding && !this.parts.journal.hasDeletionBacklog
   }
 
   /** Deletes the next keys, if there are any and requests leave time. */
@@ -135,24 +126,20 @@ export class Drops {
     const { sweep } = this
     if (sweep === undefined) return
     this.isWaiting = true
-    this.parts.admission.schedule(() => {
+    this.parts.admission.schedule(({ rows }) => {
       this.isWaiting = false
       if (this.holdsNone()) this.endSweep(sweep)
-      else if (sweep.cursor !== undefined) this.sweepMemory(sweep, sweep.cursor)
-      else if (sweep.page.length > 0) this.dropPage(sweep)
+      else if (sweep.cursor !== undefined) this.sweepMemory(sweep, sweep.cursor, rows)
+      else if (sweep.page.length > 0) this.dropPage(sweep, rows)
       else this.sweepStore(sweep)
       if (this.isFullSpeed && !this.isWaiting) this.ports.wake()
-      else if (this.yieldsToRequests()) this.due = Math.max(this.due, this.ports.now() + pauseMsBusy)
-    })
+    }, this.work)
   }
 
-  /**
-   * True if the sweep should yield to requests. It does not yield once memory is half full, since cleared
-   * keys may be filling it.
-   */
-  private yieldsToRequests(): boolean {
+  /** Once memory is half full, cleared keys may be filling it, so the sweep gets the budget of a repair. */
+  private get work(): Work {
     const { freeBytes, capacityBytes } = this.storage.memory
-    return this.parts.admission.reason !== 'no-requests' && freeBytes > capacityBytes / 2
+    return freeBytes > capacityBytes / 2 ? 'delete' : 'write'
   }
 
   /** True if the node definitely holds no cleared key. False is inconclusive. */
@@ -196,22 +183,26 @@ export class Drops {
     this.changes = changes
   }
 
-  private sweepMemory(sweep: Sweep, from: number): void {
+  private sweepMemory(sweep: Sweep, from: number, rowsMax: number): void {
     const { memory, trees } = this.storage
     const found: { readonly key: Key; readonly hash: number }[] = []
     const left = sweep.round < rounds ? placesPerStep * (rounds - 1) : 0
     let cursor = from
+    let stepStart = from
     for (let places = 0; places < placesMax && found.length < keysMax; places += placesPerStep) {
+      stepStart = cursor
       cursor = memory.walk(cursor, placesPerStep, (key, hash) => {
         if (this.cleared.has(key)) found.push({ key, hash })
       })
       if (cursor !== 0 && left > 0) cursor = memory.skip(cursor, left)
-      if (cursor === 0) break
+      if (cursor === 0 || found.length >= rowsMax) break
     }
+    const hasLeftKeys = found.splice(rowsMax).length > 0
     const hashes = Uint32Array.from(found, ({ hash }) => hash)
     trees.touch(hashes, hashes.length)
     for (const { key, hash } of found) this.drop(key, hash)
-    if (cursor !== 0) sweep.cursor = cursor
+    if (hasLeftKeys) sweep.cursor = stepStart
+    else if (cursor !== 0) sweep.cursor = cursor
     else if (sweep.round < rounds) this.beginRound(sweep)
     else if (sweep.isInMemory && memory.hasAllRows) this.endSweep(sweep)
     else sweep.cursor = undefined
@@ -262,12 +253,12 @@ export class Drops {
     })
   }
 
-  private dropPage(sweep: Sweep): void {
-    for (const { row, value } of sweep.page) {
+  private dropPage(sweep: Sweep, rowsMax: number): void {
+    for (const { row, value } of sweep.page.slice(0, rowsMax)) {
       const key = keyOfRow(row)
       if (!this.parts.journal.isDeleted(key)) this.drop(key, this.parts.hashOf(key), value)
     }
-    sweep.page = []
+    sweep.page = sweep.page.slice(rowsMax)
     // The next page starts after this one, so it need not wait for these deletions.
     this.mayReadAhead = this.isFullSpeed
   }

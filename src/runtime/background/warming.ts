@@ -28,12 +28,12 @@ import { RowScan } from './row-scan.js'
 
 /** The row ranges to read: all objects, then all hints. */
 const ranges = [allObjectBounds, allHintBounds] as const
-const pageRowsMax = 256
-/** The most rows per page while there are no requests, which is about three milliseconds of work. */
-const pageRowsMaxIdle = 1024
+/** The most rows per page, which is about three milliseconds of work. */
+const pageRowsMax = 1024
 const pageBytes = 256 * 1024
-/** The delays between pages while requests are arriving, and while clients list keys from the store. */
+/** The delay before trying again while the node is busy. */
 const pauseMs: Millis = 5
+/** The delay between pages while clients list keys from the store, whose waits do not show as lateness. */
 const pauseMsListing: Millis = 25
 /** No page is read while more than this many messages are queued. */
 const queuedMax = 64
@@ -82,15 +82,15 @@ export class Warming {
     this.due = now + pauseMs
     if (queued > queuedMax || memory.hasUncommittedDeletes) return
     this.reading = true
-    this.admission.schedule(() => this.read())
+    this.admission.schedule(({ rows }) => this.read(Math.min(rows, pageRowsMax)))
   }
 
-  private read(): void {
+  private read(rowsMax: number): void {
     const { memory } = this.storage
     const { deletionCount: forgets } = this.journal
     const isForgetting = memory.hasUncommittedDeletes
     const limitedDrops = memory.limits.rowDrops
-    this.scan.read(ranges[this.range]!, this.isIdle ? pageRowsMaxIdle : pageRowsMax, (error, rows) => {
+    this.scan.read(ranges[this.range]!, rowsMax, (error, rows) => {
       this.reading = false
       this.due = this.nextPage(this.ports.now())
       if (error !== undefined) this.isOver = true
@@ -100,13 +100,8 @@ export class Warming {
     })
   }
 
-  private get isIdle(): boolean {
-    return this.admission.reason === 'no-requests'
-  }
-
   private nextPage(now: Millis): Millis {
-    if (this.isIdle) return now
-    return now + (this.isListing() ? pauseMsListing : pauseMs)
+    return this.admission.reason !== 'no-requests' && this.isListing() ? now + pauseMsListing : now
   }
 
   private hasRoom(): boolean {

@@ -52,6 +52,8 @@ export class DerivedRows {
   readonly shrunk: ShrunkRows
   /** The earliest time of death of any object that this incarnation has written. */
   earliestWrittenDeath: Millis = never
+  /** The number of durable tombstones and expiring values that this incarnation has written. */
+  mortalWrites = 0
   /**
    * The lifetimes of mortal (deleted or expiring) rows that an unflushed object will replace. The object
    * buffer remembers only a replaced row's signature, which is enough for all other rows.
@@ -87,6 +89,7 @@ export class DerivedRows {
   /** Called when an object is written to memory, so that the reaper need not wait for its row. */
   written(partition: Partition, object: Uint8Array): void {
     if (!isMortal(object) || modeOf(object).volatile) return
+    this.mortalWrites++
     const diesAt = timeOfDeath(object)
     this.expiries.note(partition, diesAt)
     if (diesAt < this.earliestWrittenDeath) this.earliestWrittenDeath = diesAt

@@ -71,9 +71,10 @@ export class RowCensus {
 
   private read(partition: Partition): void {
     const { admission, derived, mayRun } = this.parts
-    admission.schedule(() => {
+    admission.schedule((slice) => {
       if (!mayRun()) return this.fail(partition)
-      this.scan.read(partitionBounds(partition), limits.walkRowsMax, (error, rows) => {
+      this.scan.pageBytes = slice.bytes
+      this.scan.read(partitionBounds(partition), Math.min(slice.rows, limits.walkRowsMax), (error, rows) => {
         if (error !== undefined || !derived.coverage.isAt(partition)) this.fail(partition)
         else this.count(partition, rows)
         this.ports.wake()

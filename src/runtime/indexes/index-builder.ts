@@ -12,15 +12,15 @@ import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import type { VisitEntry } from '../../storage/buffer/live-entries.js'
 import { bucketBounds, keyOfRow } from '../../storage/row-keys.js'
 import { isCorruption, type Row, type RowKey, type Write } from '../../storage/store.js'
-import type { Admission } from '../background/admission.js'
+import { type Admission, fullSlice, type Slice } from '../background/admission.js'
 import { RowScan } from '../background/row-scan.js'
 import type { Journal, JournalFollower } from '../commit/journal.js'
 import type { NodeStorage, StoragePorts } from '../ports.js'
 import type { Indexes } from './indexes.js'
 import { type Index, locate } from './sorted-index.js'
 
-/** The number of slots in the object buffer's index that one step visits. */
-const placesMax = 4096
+/** The number of slots in the object buffer's index that a step visits instead of reading one row. */
+const placesPerRow = 4
 const pageRowsMax = 1024
 /** The pause after an unreadable object. Meanwhile other nodes serve ranges, and repair the object. */
 const retryMs: Millis = 10_000
@@ -51,8 +51,8 @@ export interface IndexBuilderParts {
 
 export class IndexBuilder implements JournalFollower {
   private pass: Pass | undefined
-  /** Whether admission control has allowed the next step. */
-  private slice: 'none' | 'requested' | 'granted' = 'none'
+  /** The slice that admission control has granted for the next step. */
+  private slice: 'none' | 'requested' | Slice = 'none'
   private due: Millis = 0
 
   constructor(
@@ -102,7 +102,9 @@ export class IndexBuilder implements JournalFollower {
     if (journal.failed === undefined) indexes.commit()
     if (indexes.building.size === 0 || this.isClosing) return
     if (journal.failed !== undefined) this.buildInMemory()
-    if (this.pass?.rewritten === undefined && this.ports.now() >= this.due && this.mayStep()) this.step()
+    if (this.pass?.rewritten !== undefined || this.ports.now() < this.due) return
+    const slice = this.takeSlice()
+    if (slice !== undefined) this.step(slice)
   }
 
   /** A node with a full disk still serves ranges. */
@@ -121,24 +123,27 @@ export class IndexBuilder implements JournalFollower {
     return false
   }
 
-  private mayStep(): boolean {
-    if (this.isAwaited()) return true
+  private takeSlice(): Slice | undefined {
+    if (this.isAwaited()) return fullSlice
     if (this.slice === 'none') {
       this.slice = 'requested'
-      this.parts.admission.schedule(() => {
-        this.slice = 'granted'
+      this.parts.admission.schedule((slice) => {
+        this.slice = slice
       })
     }
-    if (this.slice === 'requested') return false
+    const { slice } = this
+    if (slice === 'requested') return undefined
     this.slice = 'none'
-    return true
+    return slice
   }
 
-  private step(): void {
+  private step(slice: Slice): void {
     const pass = this.choosePass()
     if (pass === undefined) return
-    if (pass.cursor !== undefined) this.visitMemory(pass, pass.cursor)
-    else if (pass.partition < this.storage.trees.partitions) this.readPage(pass)
+    const rowsMax = Math.min(slice.rows, pageRowsMax)
+    pass.scan.pageBytes = slice.bytes
+    if (pass.cursor !== undefined) this.visitMemory(pass, pass.cursor, rowsMax * placesPerRow)
+    else if (pass.partition < this.storage.trees.partitions) this.readPage(pass, rowsMax)
     else this.complete(pass)
     this.ports.wake()
   }
@@ -185,7 +190,7 @@ export class IndexBuilder implements JournalFollower {
     this.due = this.ports.now() + retryMs
   }
 
-  private visitMemory(pass: Pass, from: number): void {
+  private visitMemory(pass: Pass, from: number, placesMax: number): void {
     const { memory, trees } = this.storage
     const wanted = Buffer.from(pass.prefix, 'latin1')
     let isCorrupt = false
@@ -204,11 +209,11 @@ export class IndexBuilder implements JournalFollower {
       pass.partition = trees.partitions
   }
 
-  private readPage(pass: Pass): void {
+  private readPage(pass: Pass, admittedRows: number): void {
     const { trees } = this.storage
     while (pass.partition < trees.partitions && trees.isEmpty(pass.partition)) this.nextPartition(pass)
     if (pass.partition === trees.partitions) return
-    const rowsMax = this.ports.rarely?.('page-of-one') ? 1 : pageRowsMax
+    const rowsMax = this.ports.rarely?.('page-of-one') ? 1 : admittedRows
     pass.rewritten = new Set()
     pass.scan.read(bucketBounds(pass.partition, pass.prefix), rowsMax, (error, rows) => {
       if (this.pass !== pass) return

@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { Millis } from '../../../dist/base/units.js'
-import { Admission, type Lateness } from '../../../dist/runtime/background/admission.js'
+import { Admission, type Lateness, type Work } from '../../../dist/runtime/background/admission.js'
 
 const stepMs = 5
 
@@ -77,8 +77,8 @@ describe('time slices for background work', () => {
     host.taken()
     host.run(5_000, 10, 20)
     for (const taken of host.taken()) {
-      expect(taken).toBeGreaterThanOrEqual(90)
-      expect(taken).toBeLessThanOrEqual(110)
+      expect(taken).toBeGreaterThanOrEqual(190)
+      expect(taken).toBeLessThanOrEqual(210)
     }
     host.run(1_000, 10, 0.1)
     for (const taken of host.taken()) expect(taken).toBeGreaterThan(40)
@@ -119,5 +119,42 @@ describe('time slices for background work', () => {
     for (let at = 0; at < 10; at++) node.schedule(() => void begun++)
     expect(begun).toBe(1)
     expect(node.nextDue()).toBeGreaterThan(host.now)
+  })
+})
+
+describe('the rows that tasks get per second', () => {
+  /** Runs tasks that always want more for 20 seconds, with ten requests in each turn. */
+  function rowsPerSecond(work: Work, { tasks = 1, turnMs = 1, isLate = true } = {}): number {
+    let now = 0
+    let rows = 0
+    const lateness = { lateUntil: isLate ? Number.POSITIVE_INFINITY : 0, declareLate: () => {} }
+    const admission = new Admission(() => now, lateness)
+    for (; now < 21_000; now += turnMs) {
+      admission.noteRequests(10, 0)
+      admission.pump(now)
+      for (let more = tasks - admission.tasksWaiting; more > 0; more--)
+        admission.schedule((slice) => {
+          if (now >= 1_000) rows += slice.rows
+        }, work)
+    }
+    return rows / 20
+  }
+
+  it.each([
+    ['read', 10_240],
+    ['write', 2_560],
+    ['delete', 1_280],
+  ] as const)('to %s are %i while requests are late, even with many tasks or slow turns', (work, budget) => {
+    for (const options of [{}, { tasks: 64 }, { tasks: 200 }, { turnMs: 50 }])
+      expect(rowsPerSecond(work, options) / budget).toBeCloseTo(1, 1)
+  })
+
+  it('stay the same when a long queue needs more slices', () => {
+    expect(rowsPerSecond('write', { tasks: 400 }) / 2_560).toBeCloseTo(1, 1)
+  })
+
+  it('are limited only for deletions while requests are on time', () => {
+    expect(rowsPerSecond('delete', { isLate: false })).toBe(3_200)
+    expect(rowsPerSecond('write', { isLate: false })).toBeGreaterThan(100_000)
   })
 })

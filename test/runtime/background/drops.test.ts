@@ -28,7 +28,7 @@ function begin(memoryBytes = 4 * 1024 * 1024, keys = 5_000) {
   const lateness = { lateUntil: 0, declareLate: () => {} }
   const admission = new Admission(ports.now, lateness)
   const drops = new Drops(ports, storage, {
-    journal: { isEnding: false, deletionsQueued: 0 } as Journal,
+    journal: { isEnding: false, hasDeletionBacklog: false } as Journal,
     objects: { delete: (_partition, key, hash) => memory.remove(key, hash) },
     admission,
     keyStats: { prefixes: () => undefined } as unknown as KeyStats,

@@ -221,7 +221,7 @@ export function clearPartition(
 ): void {
   state.pending.delete(state.clearing)
   state.clearing = addPending(state, { type: 'cleared-page', walk })
-  requestPage(walk, state.self, state.clearing, turn, limits.walkRowsMax)
+  requestPage(walk, state.self, state.clearing, turn, limits.walkRowsMax, 'cleanup')
 }
 
 export function clearPage(state: VnodeState, walk: PageWalk, message: RowsRead, turn: VnodeTurn): void {
