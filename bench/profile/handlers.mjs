@@ -140,7 +140,7 @@ function makeHost(thread, serving, post, outside) {
     incarnationInfo: { incarnation: thread + 10, stampFloor: 0, catchUp: undefined, volatile: [] },
     news: () => {},
     keepers: serving,
-    logShifts: { shiftOrigin: Number.POSITIVE_INFINITY },
+    logShifts: { shiftOrigin: Number.POSITIVE_INFINITY, isRecovering: () => false },
     generations: new Generations(createGenerations()),
     peers: () => [],
     serving: isNode ? new ServingEntries(serving, thread, 1) : undefined,

@@ -17,12 +17,17 @@ const ringOf = (size: number) => {
   return createRing({ epoch: 1, partitions: 64, copies: 3, nodes, hash: 'halfsip', seed: [1, 2] })
 }
 
+const shiftsWith = (recovering: number[] = []) => ({
+  shiftOrigin: Number.POSITIVE_INFINITY,
+  isRecovering: (node: number) => recovering.includes(node),
+})
+
 class Gateway {
   ring = ringOf(3)
   private readonly rotation = startLogRotation()
   private puts = 0
 
-  constructor(readonly logShifts = { shiftOrigin: Number.POSITIVE_INFINITY }) {}
+  constructor(readonly logShifts = shiftsWith()) {}
 
   /** Returns the log writers of a put. Each put is for another partition. */
   ask(now: number, dw = 1): number[] {
@@ -69,7 +74,7 @@ describe('when choosing the log writers of direct puts', () => {
   })
 
   it('all gateways move to the same log after a stall, however many of them have noticed it', () => {
-    const logShifts = { shiftOrigin: Number.POSITIVE_INFINITY }
+    const logShifts = shiftsWith()
     const gateways = times(4, () => new Gateway(logShifts))
     for (const gateway of gateways.slice(1)) gateway.ask(0)
     for (const gateway of gateways.slice(2)) expect(gateway.put(20)).toBe(2)
@@ -114,5 +119,30 @@ describe('when choosing the log writers of direct puts', () => {
     expect(times(5, () => gateway.ask(4 * shiftMs))).toContainEqual([5])
     gateway.ring = ringOf(3)
     expect(gateway.ask(4 * shiftMs + 1)).toEqual([2])
+  })
+})
+
+describe('a node that is recovering from a restart', () => {
+  it('leaves its shifts to the next node on all gateways, until it has recovered', () => {
+    const recovering = [2]
+    const logShifts = shiftsWith(recovering)
+    const gateways = times(2, () => new Gateway(logShifts))
+    const writersOf = (shift: number) => gateways.map((gateway) => gateway.put(shift * shiftMs))
+    expect([0, 1, 2].flatMap(writersOf)).toEqual([1, 1, 3, 3, 3, 3])
+    recovering.pop()
+    expect([3, 4].flatMap(writersOf)).toEqual([1, 1, 2, 2])
+  })
+
+  it('logs a put at once if dw needs it', () => {
+    expect(new Gateway(shiftsWith([2])).ask(0, 2).sort()).toEqual([1, 3])
+    expect(new Gateway(shiftsWith([2])).ask(0, 3)).toContain(2)
+    expect(new Gateway(shiftsWith([1, 2])).ask(0, 2)).toHaveLength(2)
+    expect(new Gateway(shiftsWith([1, 2, 3])).ask(0)).toEqual([1])
+  })
+
+  it('replaces logs that hang, but not logs that stall briefly', () => {
+    const gateway = new Gateway(shiftsWith([2]))
+    expect([0, 20, 40, 110].flatMap((now) => gateway.ask(now))).not.toContain(2)
+    expect(gateway.ask(130)).toEqual([2])
   })
 })

@@ -193,7 +193,7 @@ export function handDriven(
     generations: new Generations(createGenerations()),
     homes: { keeps: () => false },
     keepers: { hasHintsBeside: () => false },
-    logShifts: { shiftOrigin: Number.POSITIVE_INFINITY },
+    logShifts: { shiftOrigin: Number.POSITIVE_INFINITY, isRecovering: () => false },
     serving: new ServingEntries(new ServingTable(createServingTable(16), 16), 1, 1),
     viewReceived: () => {},
     deciders: new DeciderTable(createDeciderTable(16)),

@@ -1,8 +1,17 @@
 // Presents the incarnations of the simulated nodes through the interface of the shared status table.
 
+import type { GatewayTurn } from '../../actors/actor.js'
 import type { NodeId } from '../../base/units.js'
 import type { StatusTable } from '../../runtime/shared/status-table.js'
 import type { SimNode } from './node.js'
+
+/** A simulated node has no code to compile, so it has recovered as soon as it has caught up. */
+export function logShiftsOf(nodes: ReadonlyMap<NodeId, SimNode>): GatewayTurn['logShifts'] {
+  return {
+    shiftOrigin: Number.POSITIVE_INFINITY,
+    isRecovering: (node) => nodes.get(node)?.dispatcher?.catchingUp === true,
+  }
+}
 
 export function statusTableOf(
   nodes: ReadonlyMap<NodeId, Pick<SimNode, 'startCount' | 'alive'>>,

@@ -26,7 +26,7 @@ import type { Store } from '../../storage/store.js'
 import { SimClient, simBucket } from './client.js'
 import { SimRepairs } from './damage/repairs.js'
 import { InterruptedDeciders, type Interruption } from './deciders.js'
-import { statusTableOf } from './incarnations.js'
+import { logShiftsOf, statusTableOf } from './incarnations.js'
 import { SimMembership } from './membership.js'
 import { type Delivery, Network, threadNetwork } from './network.js'
 import {
@@ -74,7 +74,7 @@ export class World implements SimNodeWorld {
   readonly client: SimClient
   /** The table of what clients may read from each node's memory. `shared` is the reader that uses it. */
   readonly serving: ServingTable
-  readonly logShifts = { shiftOrigin: Number.POSITIVE_INFINITY }
+  readonly logShifts = logShiftsOf(this.nodes)
   shared: SharedReads
   private readonly deciderMemory: SharedArrayBuffer
   readonly deciders: DeciderTable

@@ -110,6 +110,8 @@ const counterNames = [
   'purgedUntil',
   'lostPartitions',
   'partitionsToCopy',
+  'recovering',
+  'partitionsToDelete',
 ] as const
 
 export type CounterName = (typeof counterNames)[number]
@@ -176,7 +178,7 @@ const groupNameBytesMax = 64
 const groupsMax = 64
 
 // Offsets within an entry, in doubles.
-const operationsAt = 48
+const operationsAt = 56
 const latenciesAt = operationsAt + operationKinds.length * outcomes.length
 /** The last double of a histogram is the sum of its latencies. */
 const histogramSize = latencyBuckets + 1

@@ -15,6 +15,11 @@ import { HeartbeatTimer } from './heartbeat-timer.js'
 const delayWindowMs = 1000
 /** How often the high-water file is checked and the heap is measured. */
 const syncEveryMs = 1000
+/**
+ * How long a node still counts as recovering after a restart or a catch-up. In that time, it compiles its
+ * code, receives its hints and flushes what it has copied.
+ */
+export const recoveryMs = 10_000
 
 /** Overload is shared through the status table, because the nodes of a process share its CPU cores. */
 export function latenessOf(status: StatusTable, node: NodeId): Lateness {
@@ -54,6 +59,7 @@ export function startReporting(
   let delayMax = 0
   let windowEnds = now() + delayWindowMs
   let syncDue = now()
+  let recoveredAt = status.startCount(node) > 1 ? now() + recoveryMs : 0
   const report = () => {
     const at = now()
     if (at > windowEnds) {
@@ -66,6 +72,8 @@ export function startReporting(
     status.beat(node, at)
     memory.isNodeComplete = !dispatcher.catchingUp
     status.setComplete(node, memory.isNodeComplete)
+    if (!memory.isNodeComplete) recoveredAt = at + recoveryMs
+    status.setCounter(node, 'recovering', at < recoveredAt ? 1 : 0)
     const { counters } = dispatcher
     const { journal, admission, indexes } = dispatcher.engine
     status.setCounter(node, 'loopDelayMs', Math.round(delayMax))

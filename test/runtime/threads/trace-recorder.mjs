@@ -163,6 +163,7 @@ class Trace {
   }
 
   portsOf(ports) {
+    const isRecovering = this.drawn('recovering', (node) => ports.logShifts.isRecovering(node))
     return {
       ...ports,
       // The waiting times of requests cannot be replayed, so admission control must not see them.
@@ -176,7 +177,7 @@ class Trace {
       isIdle: this.drawn('idle', ports.isIdle),
       peers: this.drawn('peers', ports.peers),
       keepers: { hasHintsBeside: this.drawn('hints', (...args) => ports.keepers.hasHintsBeside(...args)) },
-      logShifts: Object.defineProperty({}, 'shiftOrigin', {
+      logShifts: Object.defineProperty({ isRecovering }, 'shiftOrigin', {
         // JSON has no Infinity.
         get: this.drawn('shifts', () => Math.min(ports.logShifts.shiftOrigin, Number.MAX_VALUE)),
         set: (shiftOrigin) => Object.assign(ports.logShifts, { shiftOrigin }),

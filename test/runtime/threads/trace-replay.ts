@@ -67,6 +67,7 @@ type Line =
   | { readonly t: 'idle'; readonly value: boolean }
   | { readonly t: 'hints'; readonly value: boolean }
   | { readonly t: 'shifts'; readonly value: number }
+  | { readonly t: 'recovering'; readonly value: boolean }
   | { readonly t: 'random'; readonly value: number }
   | { readonly t: 'peers'; readonly value: readonly number[] }
   | { readonly t: 'post'; readonly bytes: string; readonly posted: Posted }
@@ -122,10 +123,14 @@ export class Replay implements SimNodeWorld {
   readonly gossipEveryMs: number
   readonly isIdle = () => this.take('idle').value
   /** Other gateways write this value too. */
-  readonly logShifts = Object.defineProperty({ shiftOrigin: 0 }, 'shiftOrigin', {
-    get: () => this.take('shifts').value,
-    set: () => {},
-  })
+  readonly logShifts = Object.defineProperty(
+    { shiftOrigin: 0, isRecovering: () => this.take('recovering').value },
+    'shiftOrigin',
+    {
+      get: () => this.take('shifts').value,
+      set: () => {},
+    },
+  )
   readonly rarely = undefined
   /** The load never changes the n of a bucket. */
   readonly replicaCounts = undefined
