@@ -20,7 +20,7 @@ import {
   membersOf,
   mergeHistories,
 } from '../../core/membership/history.js'
-import { describePlan, rebalance } from '../../core/ring/planning/rebalance.js'
+import { describePlan, memoizedRebalance } from '../../core/ring/planning/rebalance.js'
 import { type Ring, ringFromJson, ringToJson } from '../../core/ring/ring.js'
 import { clearTimeout, setImmediate, setTimeout, wall } from '../../runtime/threads/clock.js'
 import type { Machine } from '../../runtime/threads/machine.js'
@@ -105,6 +105,7 @@ export class Membership {
   ring: Ring
   history: History
   private settled: History
+  private readonly rebalance = memoizedRebalance()
   private staged: Staged | undefined
   /** An update that is not on disk yet, and therefore not in force. */
   private unstored: Partial<Pick<RingState, 'ring' | 'history'>> | undefined
@@ -210,7 +211,7 @@ export class Membership {
     const members = membersOf(history).length
     if (members < ports.buckets.replicasMax() && members >= ports.buckets.nodesMin()) return ports.shrinks()
     const now = { history: this.settled, ring: this.ring }
-    const owners = nextOwners(now, history, rebalance, ports.buckets.replicasMax())
+    const owners = nextOwners(now, history, this.rebalance, ports.buckets.replicasMax())
     if (owners === undefined) {
       this.settled = history
       return this.checkWaiting()
@@ -267,7 +268,7 @@ export class Membership {
     const changes = this.changesOf(options)
     const history = appendChange(this.history, issuerOf(this.ring.nodes), wall(), changes)
     const { ring } = this
-    const target = ringOf(history, ring, rebalance, { history: this.history, ring })
+    const target = ringOf(history, ring, this.rebalance, { history: this.history, ring })
     if (target === undefined) throw new RingspunError('membership-invalid', 'no node would be left')
     const nodesMin = this.ports.buckets.nodesMin()
     const members = membersOf(history)

@@ -5,7 +5,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { placeOwners } from '../../../dist/core/ring/placement.js'
 import type { Member } from '../../../dist/core/ring/planning/members.js'
-import { describePlan, rebalance } from '../../../dist/core/ring/planning/rebalance.js'
+import { describePlan, memoizedRebalance, rebalance } from '../../../dist/core/ring/planning/rebalance.js'
 import { runs } from '../../support/runs.js'
 import { countOf, groupsWithRepeat, movedBetween, replicasOf, violations } from './planning/members.js'
 
@@ -244,4 +244,23 @@ describe('after a single change', () => {
       { numRuns: runs(30) },
     )
   })
+})
+
+test('a memoized plan equals a new one, whichever input changes and whatever its caller does with it', () => {
+  const memoized = memoizedRebalance()
+  const members = [1, 2, 3, 4].map((node) => ({ node, weight: 1, host: '', zone: '' }))
+  const before = placeOwners(16, [1, 2, 3], 2)
+  const inputs: Parameters<typeof rebalance>[] = [
+    [before, members, 2],
+    [before, members, 4],
+    [before.toReversed(), members, 2],
+    [before, members.slice(1), 2],
+    [before, members.map((member) => ({ ...member, weight: member.node })), 2],
+    [before, members.map((member) => ({ ...member, host: `host ${member.node % 2}` })), 2],
+    [before, members.map((member) => ({ ...member, zone: `zone ${member.node % 2}` })), 2],
+  ]
+  for (const input of inputs) {
+    memoized(before, members, 2).fill(0)
+    expect(memoized(...input)).toEqual(rebalance(...input))
+  }
 })

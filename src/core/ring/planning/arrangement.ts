@@ -25,7 +25,7 @@ const movePrice = 2 ** 14
  */
 const adjacencyPrice = 16
 
-/** How many swaps to try for removing clashes, per partition and in total. Each takes 250 ns. */
+/** How many swaps to try for removing clashes, per partition and in total. */
 const clashTries = 1000
 const clashTriesMax = 3_000_000
 /** The number of swap partners to evaluate for a clashing partition before choosing the best. */
@@ -45,6 +45,8 @@ export class Arrangement {
    * directly, which makes it the next coordinator.
    */
   readonly #adjacencies: Int32Array
+  /** No swap lowers the cost of the adjacencies by more than this. */
+  #savingMax = 0
 
   constructor(
     readonly memberSet: MemberSet,
@@ -130,6 +132,45 @@ export class Arrangement {
     return this.give(one, this.owners[other] as number) + this.give(other, owner)
   }
 
+  /**
+   * Returns a lower bound of a swap's change in cost. Most swaps add a clash or a move, and this rules them
+   * out several times faster than making and undoing them.
+   */
+  #growthMin(one: Partition, other: Partition): number {
+    return this.#growthAt(one, other) + this.#growthAt(other, one) - this.#savingMax
+  }
+
+  /** Returns the change in the cost of the clashes and the move of `at`, if it is swapped with `partner`. */
+  #growthAt(at: Partition, partner: Partition): number {
+    const { owners } = this
+    const { length } = owners
+    const { span, count } = this.memberSet
+    const clash = this.#clash
+    const from = owners[at] as number
+    const to = owners[partner] as number
+    const former = this.before[at]
+    let growth = from === former ? movePrice : to === former ? -movePrice : 0
+    for (let offset = 1 - span; offset < span; offset++) {
+      let near = at + offset
+      if (near < 0) near += length
+      else if (near >= length) near -= length
+      if (offset === 0 || near === partner) continue
+      const row = (owners[near] as number) * count
+      growth += ((clash[row + to] as number) - (clash[row + from] as number)) * (span - Math.abs(offset))
+    }
+    return growth
+  }
+
+  /** A swap removes 4 * (span + 1) adjacencies, and each saves at most twice its pair's count and price. */
+  #boundSavings(): void {
+    const { span, count } = this.memberSet
+    const shares = countsOf(this.owners, this.memberSet)
+    for (const [pair, price] of this.#price.entries()) {
+      const countMax = (this.#adjacencies[pair] as number) + span * (shares[pair % count] as number)
+      this.#savingMax = Math.max(this.#savingMax, 8 * (span + 1) * countMax * price)
+    }
+  }
+
   /** Returns the cost of the clashes with all neighbors other than `except` if `member` were to own `at`. */
   clashAt(at: Partition, member: number, except: Partition = -1): number {
     const { span } = this.memberSet
@@ -162,6 +203,7 @@ export class Arrangement {
 
   /** Lowers the plan's cost with swaps, each involving one of the `free` partitions or a clashing one. */
   improve(free: readonly Partition[], random: Random): void {
+    this.#boundSavings()
     const isClean = this.#removeClashes(random)
     const { owners, before, memberSet } = this
     for (let tries = Math.min(evenTriesMax, free.length * evenTries); tries > 0; tries--) {
@@ -178,6 +220,7 @@ export class Arrangement {
       if (a === b) continue
       // Most swaps would clash, and checking that is faster than computing the cost.
       if (isClean && (this.clashAt(one, b, other) > 0 || this.clashAt(other, a, one) > 0)) continue
+      if (!isClean && this.#growthMin(one, other) > 0) continue
       if (this.#swap(one, other) > 0) this.#swap(one, other)
     }
   }
@@ -185,6 +228,32 @@ export class Arrangement {
   /** Whether a swap adds no move: both partitions already moved, or the first returns to its former owner. */
   #addsNoMove(at: Partition, other: Partition): boolean {
     return this.hasMoved(at) && (this.hasMoved(other) || this.owners[other] === this.before[at])
+  }
+
+  /** Returns the cheapest partner from `first` on whose swap costs less than `growthMax`, or else `at`. */
+  #bestPartner(
+    at: Partition,
+    first: Partition,
+    growthMax: number,
+    mayAddMove: boolean,
+    tabuUntil: Int32Array,
+    step: number,
+  ): Partition {
+    const { owners } = this
+    let partner = at
+    let least = growthMax
+    for (let i = 0; i < Math.min(owners.length, partnersMax); i++) {
+      const other = (first + i) % owners.length
+      if (owners[other] === owners[at] || (tabuUntil[other] as number) > step) continue
+      if (!mayAddMove && !this.#addsNoMove(at, other)) continue
+      if (this.#growthMin(at, other) >= least) continue
+      const growth = this.#swap(at, other)
+      this.#swap(at, other)
+      if (growth >= least) continue
+      least = growth
+      partner = other
+    }
+    return partner
   }
 
   /**
@@ -216,20 +285,10 @@ export class Arrangement {
         for (const [one, other] of since.reverse()) this.#swap(one, other)
         return false
       }
-      let partner = at
-      let change = Number.POSITIVE_INFINITY
       const first = randomBelow(random, length)
-      for (let i = 0; i < Math.min(length, partnersMax); i++) {
-        const other = (first + i) % length
-        if (owners[other] === owners[at] || (tabuUntil[other] as number) > step) continue
-        if (step <= phaseSteps && !this.#addsNoMove(at, other)) continue
-        const growth = this.#swap(at, other)
-        this.#swap(at, other)
-        if (growth >= change) continue
-        change = growth
-        partner = other
-      }
-      if (change >= 0 && step <= 2 * phaseSteps) {
+      const growthMax = step <= 2 * phaseSteps ? 0 : Number.POSITIVE_INFINITY
+      const partner = this.#bestPartner(at, first, growthMax, step > phaseSteps, tabuUntil, step)
+      if (partner === at && growthMax === 0) {
         clashing.unshift(at)
         continue
       }

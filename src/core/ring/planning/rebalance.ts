@@ -35,6 +35,17 @@ export function rebalance(before: Uint16Array, members: readonly Member[], n: nu
   return owners.map((member) => memberSet.nodes[member] as NodeId)
 }
 
+/** Returns a `rebalance` that remembers its last plan, so that a commit does not repeat the search. */
+export function memoizedRebalance(): typeof rebalance {
+  let last: { readonly input: string; readonly owners: Uint16Array } | undefined
+  return (before, members, n) => {
+    const described = members.map(({ node, weight, host, zone }) => [node, weight, host, zone])
+    const input = JSON.stringify([before.join(), described, n])
+    if (last?.input !== input) last = { input, owners: rebalance(before, members, n) }
+    return last.owners.slice()
+  }
+}
+
 function planChange(memberSet: MemberSet, was: Uint16Array): Uint16Array {
   const random = seededRandom(was.length, memberSet.count)
   const draft = moveFewest(memberSet, was, random)
