@@ -10,7 +10,7 @@ import type { BucketOptions } from '../api/api.js'
 import type { ClusterBucket } from '../bucket/bucket.js'
 import { invalidationProperties, invalidationsBucket } from '../catalog/internal-buckets.js'
 import type { ClusterCore } from '../cluster/core.js'
-import { valueBytesMaxOf } from '../home/homed-requests.js'
+import { valueBytesMaxOf } from '../home/value-limit.js'
 import { busOf, warnOfHostScope } from './host-scope.js'
 import { type Invalidation, InvalidationLog, segmentTtl } from './invalidation-log.js'
 

@@ -1,7 +1,4 @@
-// The extra work for buckets with a home: their contexts are valid on all hosts, their values must fit into
-// the home, and a request with `home: true` waits for the home.
-//
-// Invariant: a write that fails with `home-pending` has happened on this host and reaches the home later.
+// Limits the size of values, which in a replicated bucket must also fit into one entry of the home.
 
 import { limits } from '../../base/limits.js'
 import type { ClusterCore } from '../cluster/core.js'
