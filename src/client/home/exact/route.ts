@@ -11,6 +11,7 @@ import { type Envelope, PlainEnvelope } from '../../../core/protocol/envelope.js
 import type { Get, GetFailed, GetResponse } from '../../../core/protocol/read.js'
 import { isExact, type Put, type PutFailed, type PutResponse } from '../../../core/protocol/write.js'
 import type { BucketProperties } from '../../api/api.js'
+import { pace } from '../../requests/pace.js'
 
 export type ExactRequest = Get | Put
 export type ExactResponse = GetResponse | GetFailed | PutResponse | PutFailed
@@ -43,7 +44,8 @@ export function routeToHome(
     if (reply === undefined) requests.receive(envelope)
     else reply(envelope)
   }
-  home.decide(message, deadline).then(respond, (error: Error) => {
+  // The decider can refuse without any I/O, so a caller's retry loop would otherwise block the event loop.
+  pace.follow(home.decide(message, deadline)).then(respond, (error: Error) => {
     respond(
       failedResponse(
         message,
