@@ -84,6 +84,17 @@ export class KeySync {
     return 'uploaded'
   }
 
+  /**
+   * Marks a key that the home does not have as unsent, unless it has expired. If another host uploads an
+   * older value later, `receive` replaces that value. Never rejects.
+   */
+  async markMissing(key: HomedKey): Promise<void> {
+    const { local, unsent, clock } = this.parts
+    // The uploader reports a key that cannot be read, and retries it.
+    const object = await local.read(key).catch(() => undefined)
+    if (!this.mayBePurged(key, object)) unsent.markUnsent(key, clock.now(), { stamp: 0, due: clock.now() })
+  }
+
   /** Returns the `lastExpiry` for a put. During a refill, the home does not show what the put replaces. */
   lastExpiryFor(
     key: HomedKey,

@@ -51,6 +51,8 @@ const skewMsMax: Millis = 1_000
 const awayShare = 0.9
 /** A home's count of pending entries can be wrong, so this many returned heartbeats end a catch-up too. */
 const catchUpBeatsMax = 10
+/** How many local keys a reconciliation reads at a time. */
+const scanReadsMax = 64
 const joinedPollMs: Millis = 10
 const never = Number.POSITIVE_INFINITY
 const notJoined = new Error('the handshake with the home has not completed yet')
@@ -445,20 +447,22 @@ export class Session {
 
   /** The second half of a reconciliation: finds local keys that the home did not mention. Never rejects. */
   private async findUnnamed(reconciliation: Reconciliation): Promise<void> {
-    const { clock, pauses, receiver, sync, scans, unsent, known, progress, uploader, local } = this.parts
+    const { pauses, receiver, sync, scans, known, progress, uploader } = this.parts
     reconciliation.stage = 'scanning'
     const { renewSince } = sync
     const { beat } = progress
+    const reads: Promise<void>[] = []
     const visit = async (key: HomedKey) => {
       if (receiver.reconciliation !== reconciliation || reconciliation.named.has(homeKeyOf(key)))
         return undefined
       if (renewSince !== undefined) return sync.drop(key, renewSince)
       // The home had this key before the heartbeat, and has lost it.
       if ((known.get(key)?.revision ?? 0) < beat) known.delete(key)
-      if (reconciliation.since > 0 && sync.mayBePurged(key, await local.read(key))) return undefined
-      return unsent.markUnsent(key, clock.now(), { stamp: 0, due: clock.now() })
+      reads.push(sync.markMissing(key))
+      return reads.length < scanReadsMax ? undefined : reads.shift()
     }
     if (reconciliation.needsScan) await scans.visit(0, visit, renewSince === undefined)
+    await Promise.all(reads)
     if (receiver.reconciliation !== reconciliation || pauses.isOver) return
     receiver.reconciliation = reconciliation.isOutdated ? new Reconciliation(0, true) : undefined
     if (reconciliation.isOutdated) this.restart()
