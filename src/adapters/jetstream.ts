@@ -41,6 +41,7 @@ import {
   type NewStream,
   notEnabled,
   prepareStream,
+  StreamMissing,
 } from './jetstream-home/stream.js'
 import { type StreamMessage, StreamWatch } from './jetstream-home/stream-watch.js'
 import { checkPeerVersion } from './peer-versions.js'
@@ -117,6 +118,8 @@ class JetstreamHome implements Home {
   private readonly prefix: string
   /** The descriptor of the home that this host belongs to. */
   private text: string | undefined
+  /** False while this host is joining with `create: false`, and so has no descriptor to store. */
+  private mayCreate = true
   /** The headers for puts. Undefined until a message has been read, which `join` usually does. */
   private headers: Headers | undefined
   /** When the stream was created, according to its server. */
@@ -138,7 +141,8 @@ class JetstreamHome implements Home {
     this.messages = new NatsMessages(`${name}.messages`)
     this.link = new Link(connect, this.messages, async (session) => {
       const subjects = `${this.prefix}>`
-      const { config, created } = await prepareStream(session.manager, this.stream, subjects, settings)
+      const newStream = this.mayCreate ? settings : undefined
+      const { config, created } = await prepareStream(session.manager, this.stream, subjects, newStream)
       this.learnLimits(session.connection, config)
       if (this.createdAt !== undefined && this.createdAt !== created) this.link.changes++
       this.createdAt = created
@@ -150,6 +154,7 @@ class JetstreamHome implements Home {
 
   async join(proposed: string, patienceMs: Millis = 0): Promise<string> {
     this.link.reopen()
+    this.mayCreate = Number.isFinite(patienceMs)
     const subject = `${this.prefix}m`
     for (let tries = 0; tries < joinTriesMax; tries++) {
       const found = await this.lastWithin(tries === 0 ? patienceMs : 0, subject)
@@ -267,8 +272,13 @@ class JetstreamHome implements Home {
 
   /** Polls for the subject's last message for up to `ms`, counted from the server's first response. */
   private async lastWithin(ms: Millis, subject: string): Promise<HomeEntry | undefined> {
-    let found = await hedge(() => this.last(subject))
-    for (const until = now() + ms; found === undefined && now() < until; found = await this.last(subject))
+    const poll = () =>
+      this.last(subject).catch((error: unknown) => {
+        if (error instanceof StreamMissing) return undefined
+        throw error
+      })
+    let found = await hedge(poll)
+    for (const until = now() + ms; found === undefined && now() < until; found = await poll())
       await sleep(threadClock, joinPollMs)
     return found
   }

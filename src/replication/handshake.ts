@@ -51,6 +51,7 @@ export async function handshake(
     const delivered = last && parseHeartbeat(last.text)
     if (last === undefined || delivered?.directory !== directory) {
       hasPredecessor = last !== undefined
+      if (last !== undefined) parts.progress.observer?.replacing(last.text, last.revision)
       isRenamed = await hasSignOff(parts)
       continue
     }

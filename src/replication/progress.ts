@@ -112,6 +112,7 @@ export class Progress {
     this.proven = 0
     this.awayMs = undefined
     this.isIncomplete = true
+    this.observer?.homeChanged()
   }
 
   /** Records that the directory has no version of its own with a timestamp before this one. */

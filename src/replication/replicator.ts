@@ -349,7 +349,8 @@ export interface HomeSettings {
   /**
    * Whether a new data directory may create the home if that is empty. Use `false` in production, so that a
    * new host cannot take over a home that has lost its data. `Cluster.open` then waits for another host to
-   * restore the home, and otherwise fails with `unavailable`.
+   * restore the home, and otherwise fails with `unavailable`. If the home was restored only in part, the new
+   * host does not become ready until another host has finished that, or has accepted the loss with `true`.
    * @defaultValue true
    */
   readonly create?: boolean | undefined

@@ -46,6 +46,10 @@ export interface SessionObserver {
   pauses(): HomePause[]
   /** Lists the exact buckets that have a home. */
   exactBuckets(): string[]
+  /** Called when the directory joins its first home, or a different one. */
+  homeChanged(): void
+  /** Called before a handshake replaces the heartbeat of another directory that had this host's name. */
+  replacing(heartbeat: string, revision: Revision): void
   /** Called after a handshake, before the session acts on it. */
   handshaken(result: HandshakeResult): void
   /** Called for everything that the session's watch delivers, in order. */

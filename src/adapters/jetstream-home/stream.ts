@@ -48,14 +48,18 @@ export interface NewStream {
 /** The client library's error message when no server responds for a subject. */
 export const notEnabled = 'jetstream is not enabled'
 
-/** Finds or creates the stream, and validates it. */
+/** The stream does not exist, and this host may not create it. */
+export class StreamMissing extends Error {}
+
+/** Finds the stream, or creates it if `settings` are given, and validates it. */
 export async function prepareStream(
   manager: JetStreamManager,
   name: string,
   subject: string,
-  settings: NewStream,
+  settings: NewStream | undefined,
 ): Promise<StreamInfo> {
-  const stream = (await find(manager, name)) ?? (await create(manager, name, subject, settings))
+  const stream = (await find(manager, name)) ?? (settings && (await create(manager, name, subject, settings)))
+  if (stream === undefined) throw new StreamMissing(`the stream ${name} does not exist`)
   check(stream.config, subject)
   return stream
 }

@@ -4,7 +4,19 @@ import type { Millis } from '../../../base/units.js'
 import type { HomeKey, Revision } from '../../../replication/home.js'
 import type { Heartbeat } from '../../../replication/hosts.js'
 
+/** What the heartbeats say about the home's data (completeness.ts). */
+export interface Evidence {
+  /** The revision of the latest heartbeat that vouched for the home. */
+  readonly vouched: Revision
+  /** The revision of the latest heartbeat that announced an unfinished upload. */
+  readonly unfinished: Revision
+}
+
+export const noEvidence: Evidence = { vouched: 0, unfinished: 0 }
+
 export interface Announcement {
+  /** Set if this host has never been ready, and so knows only what other hosts have announced. */
+  readonly evidence?: Evidence | undefined
   /** The home has lost entries, and this host is uploading its copy or waiting for other hosts. */
   readonly isRestoring?: true
   /** The home has lost entries, and this host has yet to upload some keys, of any kind of bucket. */
@@ -28,19 +40,26 @@ export interface Announcement {
 /** Extracts the announcement from a heartbeat. It is empty for a host of an earlier release. */
 export function announcementIn(heartbeat: string): Announcement {
   try {
-    const { exact, isAfterLoss, awayMs, through } = JSON.parse(heartbeat) as Heartbeat & {
+    const { exact, isAfterLoss, awayMs, through, startedAt, purgesExpired } = JSON.parse(
+      heartbeat,
+    ) as Heartbeat & {
       exact?: Announcement
     }
     // The handshake that finds a loss sends its heartbeat before the decider knows of it.
-    const loss: Announcement = isAfterLoss === true ? { isRestoring: true, areLocksPaused: true } : {}
+    const loss: Announcement =
+      isAfterLoss === true ? { isRestoring: true, isRefilling: true, areLocksPaused: true } : {}
     // An earlier release announces no refill, but vouches for none of its versions during one.
     const refill: Announcement = exact?.areLocksPaused && through === 0 ? { isRefilling: true } : {}
     // A host signs off only after it has uploaded everything.
     const uploads = awayMs === undefined ? exact : undefined
+    // An earlier release sends no evidence, but these fields show that its host has never been ready.
+    const isStarting = exact?.isNew || startedAt !== undefined || (awayMs !== undefined && purgesExpired)
+    const evidence = exact?.evidence ?? (isStarting ? noEvidence : undefined)
     return {
       ...exact,
       ...loss,
       ...refill,
+      evidence: evidence && isAfterLoss ? noEvidence : evidence,
       seeding: namesIn(uploads?.seeding),
       joining: namesIn(uploads?.joining),
     }

@@ -193,6 +193,14 @@ export class HomeDecider implements SessionObserver {
     return { ...this.parts.recovery.checkpoint, ...this.kinds.checkpoint }
   }
 
+  homeChanged(): void {
+    this.parts.recovery.homeChanged()
+  }
+
+  replacing(heartbeat: string, revision: Revision): void {
+    this.parts.recovery.gather(announcementIn(heartbeat), revision)
+  }
+
   handshaken(result: HandshakeResult): void {
     const { confirmations, recovery, progress } = this.parts
     const isFirst = progress.beatAt === 0

@@ -10,8 +10,9 @@ import { isExactName } from '../../../replication/exact-names.js'
 import type { HomedKey, Revision } from '../../../replication/home.js'
 import type { AllParts } from '../../../replication/replicator.js'
 import type { HandshakeResult, HomePause } from '../../../replication/session-observer.js'
-import { type Announcement, namesIn } from './announcement.js'
+import { type Announcement, type Evidence, namesIn, noEvidence } from './announcement.js'
 import type { BucketKinds } from './bucket-kinds.js'
+import { founderEvidence, isComplete, withHeartbeat } from './completeness.js'
 import { Seeding } from './seeding.js'
 
 /** The shortest pause after a loss. It lets hosts report back that had joined too recently to be known. */
@@ -24,6 +25,12 @@ export const seedingSilentMsMax: Millis = 600_000
 const activeMs: Millis = 10_000
 /** The time in which the hosts that have recreated a deleted home announce the loss. */
 const newHostMs: Millis = 10_000
+
+const incompleteHome: HomePause = {
+  reason: 'lost-entries',
+  message:
+    'the home is missing data, and no host has finished uploading it: start a host that has the data, or accept the loss by starting one host with `create: true`',
+}
 
 interface Loss {
   /** The time and revision of this host's first heartbeat after the loss. */
@@ -38,6 +45,7 @@ interface Checkpoint {
   readonly loss?: Loss | undefined
   readonly isRefilling?: boolean
   readonly newUntil?: Millis
+  readonly evidence?: Evidence | undefined
 }
 
 export class Recovery {
@@ -52,6 +60,8 @@ export class Recovery {
   /** The end of a new host's wait for the heartbeat of a host that knows the home's history. */
   private newUntil: Millis
   private isRefilling: boolean
+  /** Undefined until this directory has seen a heartbeat or a loss in its current home. */
+  private gathered: Evidence | undefined
   /** When the search for unsent keys ended, on the local clock. */
   private listedAt: Millis | undefined
 
@@ -59,10 +69,11 @@ export class Recovery {
     private readonly parts: AllParts,
     private readonly kinds: BucketKinds,
   ) {
-    const { loss, isRefilling = false, newUntil = 0 } = (parts.record?.exact ?? {}) as Checkpoint
+    const { loss, isRefilling = false, newUntil = 0, evidence } = (parts.record?.exact ?? {}) as Checkpoint
     this.seeding = new Seeding(kinds, parts.record?.exact)
     this.isRefilling = isRefilling
     this.newUntil = newUntil
+    this.gathered = evidence
     if (loss && Number.isFinite(loss.at)) this.loss = { ...loss, missing: namesIn(loss.missing) }
   }
 
@@ -70,13 +81,21 @@ export class Recovery {
     return this.parts.progress.beatAt
   }
 
+  /** Undefined once this directory has been ready. */
+  private get evidence(): Evidence | undefined {
+    const { isIncomplete, isFounder } = this.parts.progress
+    return isIncomplete ? (this.gathered ?? (isFounder ? founderEvidence : noEvidence)) : undefined
+  }
+
   get checkpoint(): Checkpoint {
-    const { loss, isRefilling, newUntil } = this
-    return { loss, isRefilling, newUntil, ...this.seeding.checkpoint }
+    const { loss, isRefilling, newUntil, evidence } = this
+    return { loss, isRefilling, newUntil, evidence, ...this.seeding.checkpoint }
   }
 
   get announcement(): Announcement {
+    const { evidence } = this
     return {
+      ...(evidence !== undefined && { evidence }),
       ...(this.isRefilling && { isRefilling: true }),
       ...(this.isRestoring && { isRestoring: true }),
       ...(this.loss !== undefined && { areLocksPaused: true }),
@@ -103,8 +122,26 @@ export class Recovery {
     const missing = [...new Set([...active, ...(this.loss?.missing ?? [])])].filter((host) => host !== own)
     this.loss = { at, revision, missing, isUploaded: false }
     this.losses++
+    this.gathered = noEvidence
     this.isRefilling = true
     this.listedAt = undefined
+  }
+
+  /** Discards the evidence about the previous home. */
+  homeChanged(): void {
+    this.gathered = undefined
+  }
+
+  /** Records what the heartbeat of another directory says about the home's data. */
+  gather(announcement: Announcement, revision: Revision): void {
+    const { evidence } = this
+    if (evidence !== undefined) this.gathered = withHeartbeat(evidence, announcement, revision)
+  }
+
+  /** True if this directory has never been ready, and no host vouches for the home. */
+  private get isHomeIncomplete(): boolean {
+    const { evidence } = this
+    return evidence !== undefined && !isComplete(evidence)
   }
 
   received(host: string, announcement: Announcement, revision: Revision, at: Millis): void {
@@ -112,7 +149,10 @@ export class Recovery {
     const { loss } = this
     const { progress, session } = this.parts
     if (!isNew) this.newUntil = 0
-    if (progress.isIncomplete && isRecovering(this.others.get(host)) && !isRecovering(announcement))
+    const wasIncomplete = this.isInformed && this.isHomeIncomplete
+    this.gather(announcement, revision)
+    const hasRecovered = isRecovering(this.others.get(host)) && !isRecovering(announcement)
+    if (progress.isIncomplete && (hasRecovered || (wasIncomplete && !this.isHomeIncomplete)))
       session.catchUpAgain()
     const unused = joining.filter((bucket) => this.kinds.of(bucket) !== 'exact')
     const seeding = [...new Set([...(announcement.seeding ?? []), ...unused])]
@@ -136,7 +176,7 @@ export class Recovery {
   }
 
   pauses(): HomePause[] {
-    const { session, sync } = this.parts
+    const { session, sync, create } = this.parts
     const pauses: HomePause[] = []
     const lost = (reason: HomePause['reason'], state: string) =>
       pauses.push({ reason, message: `the home has lost entries, and ${state}` })
@@ -155,6 +195,9 @@ export class Recovery {
         pauses.push({ reason: 'seeding', bucket, message })
       }
     }
+    // The pauses above end after a timeout, which must not release a host that may not accept a loss.
+    const isPaused = pauses.some(({ bucket }) => bucket === undefined)
+    if (create === false && !isPaused && this.isHomeIncomplete) pauses.push(incompleteHome)
     return pauses
   }
 
