@@ -33,7 +33,7 @@ import { hedge } from './jetstream-home/hedge.js'
 import { Link, type Session } from './jetstream-home/link.js'
 import { NatsMessages } from './jetstream-home/messages.js'
 import { entryOf, type Headers, headersFrom } from './jetstream-home/publisher.js'
-import { refuseOldServer, warnOfOldServer } from './jetstream-home/server-warning.js'
+import { recountsOnPurge, refuseOldServer, warnOfOldServer } from './jetstream-home/server-warning.js'
 import {
   isOutOfSpace,
   isRevisionConflict,
@@ -62,6 +62,7 @@ export interface JetstreamOptions extends Omit<HomeSettings, 'home'> {
   readonly connect: () => NatsConnection | Promise<NatsConnection>
   /**
    * The number of NATS servers that store each entry, from 1 to 5. It applies when the stream is created.
+   * Use at least 3 in production.
    * @defaultValue 3, or 1 if the server is not part of a NATS cluster
    */
   readonly replicas?: number | undefined
@@ -112,6 +113,8 @@ const fullMs: Millis = 3_000
 
 class JetstreamHome implements Home {
   entryBytesMax = 0
+  replicas: number | undefined
+  hasSlowPurges = false
   readonly messages: NatsMessages
   private readonly stream: string
   /** The common prefix of all subjects. */
@@ -234,7 +237,8 @@ class JetstreamHome implements Home {
 
   async usage(): Promise<HomeUsage> {
     const { manager } = await this.link.session()
-    const { state, ts } = await manager.streams.info(this.stream)
+    const { config, state, ts } = await manager.streams.info(this.stream)
+    this.replicas = config.num_replicas
     const at = ts === undefined ? undefined : Date.parse(ts)
     return { bytes: state.bytes, entries: state.messages, isFull: now() < this.fullUntil, at }
   }
@@ -244,9 +248,11 @@ class JetstreamHome implements Home {
     await this.link.close()
   }
 
-  private learnLimits({ info }: NatsConnection, { max_msg_size }: StreamConfig): void {
+  private learnLimits({ info }: NatsConnection, { max_msg_size, num_replicas }: StreamConfig): void {
+    this.replicas = num_replicas
     if (info === undefined) return
     warnOfOldServer(info.version)
+    this.hasSlowPurges = recountsOnPurge(info.version)
     const messageBytesMax = max_msg_size > 0 ? Math.min(max_msg_size, info.max_payload) : info.max_payload
     this.entryBytesMax = Math.max(0, messageBytesMax - headerBytesMax)
   }

@@ -73,6 +73,15 @@ export interface Home {
   /** The maximum size of an entry in bytes. It is known after `join`. */
   readonly entryBytesMax: number
 
+  /**
+   * The number of servers that store each entry, once it is known. With 1, a crash may restore the value that
+   * a purged entry had replaced, so the hosts keep that entry until the value has expired.
+   */
+  readonly replicas?: number | undefined
+
+  /** True if `forget` is expensive while a watch is far behind. The hosts then postpone their purges. */
+  readonly hasSlowPurges?: boolean | undefined
+
   /** Without this property, `cluster.publish` refuses `home: 'all'`. */
   readonly messages?: HomeMessages | undefined
 

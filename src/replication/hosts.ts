@@ -36,6 +36,8 @@ export interface Heartbeat {
   readonly startedAt?: Revision | undefined
   /** True if the host takes a share of the expired entries. Earlier releases do not. */
   readonly purgesExpired?: boolean | undefined
+  /** True while one of the host's watches may be far behind (purge-pace.ts). */
+  readonly isDownloading?: boolean | undefined
 }
 
 export function parseHeartbeat(text: string): Heartbeat | undefined {
@@ -49,6 +51,8 @@ export function parseHeartbeat(text: string): Heartbeat | undefined {
     ...{ directory, life, sent, position, through, isAfterLoss: isAfterLoss === true, awayMs },
     startedAt: found.startedAt === undefined ? undefined : countOf(found.startedAt),
     purgesExpired: found.purgesExpired === true || undefined,
+    // Earlier releases announce only their first download.
+    isDownloading: found.isDownloading === true || found.startedAt !== undefined || undefined,
   }
 }
 
@@ -69,6 +73,8 @@ export interface HostSeen {
 const presentMs: Millis = 60_000
 /** The same for expired entries, which must not wait for a host that has crashed. */
 const activeMs: Millis = 5_000
+/** The watch of a host that has crashed stays on the home's server for up to this long. */
+const downloadMs: Millis = 12_000
 /** A host that keeps running must not count as gone between two heartbeats. */
 const awayMsMin: Millis = 10_000
 
@@ -76,6 +82,8 @@ export class Hosts {
   private readonly seen = new Map<string, HostSeen>()
   /** When each host last offered to purge expired entries. */
   private readonly purgers = new Map<string, Millis>()
+  /** The time of each host's last heartbeat, if that announced a download. */
+  private readonly downloads = new Map<string, Millis>()
 
   constructor(known: readonly HostSeen[]) {
     for (const each of known) this.seen.set(each.host, each)
@@ -87,6 +95,14 @@ export class Hosts {
     this.recordHeartbeat(host, Math.max(beat?.position ?? 0, needsNoneUpTo), revision, at, beat?.awayMs)
     if (beat?.purgesExpired) this.purgers.set(host, at)
     else this.purgers.delete(host)
+    if (beat?.isDownloading) this.downloads.set(host, at)
+    else this.downloads.delete(host)
+  }
+
+  /** Whether any host is downloading the home. */
+  hasDownload(at: Millis): boolean {
+    for (const [host, seenAt] of this.downloads) if (at - seenAt >= downloadMs) this.downloads.delete(host)
+    return this.downloads.size > 0
   }
 
   lastSeenAt(host: string): Millis {

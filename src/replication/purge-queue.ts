@@ -16,6 +16,8 @@ const never = Number.POSITIVE_INFINITY
 export interface Queued {
   readonly revision: Revision
   readonly dueAt: Millis
+  /** Set if a full home may purge the entry before `dueAt`, from this time on. */
+  readonly dueIfFullAt?: Millis
   /** When the entry was received, on the monotonic clock. */
   readonly receivedAt: Millis
 }

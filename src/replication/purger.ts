@@ -3,6 +3,7 @@
 //
 // - An expired entry is purged soon after its `lastExpiry` (lifetime.ts), whichever hosts have received it.
 // - Any other dead entry is purged once it has been dead for `forgetAfterMs`, and every host has received it.
+//   A home with one replica also keeps it until its `lastExpiry`, if it has one, unless the home is full.
 //
 // Those times must have passed on both this host's clock and the home's. The hosts divide the work among
 // themselves. The session's watch reports most entries, and a *sweep* reads the home to find the others.
@@ -13,6 +14,7 @@ import type { HomeKey, HomeNews, HomeUsage, Revision } from './home.js'
 import { parseHeartbeat } from './hosts.js'
 import { deathOf, graceOf, hasTombstone } from './lifetime.js'
 import type { ReplicatorParts } from './parts.js'
+import { PurgePace, yieldMsMax } from './purge-pace.js'
 import { PurgeQueue, type Queued } from './purge-queue.js'
 import { withTimeout } from './timing.js'
 import { readUntil } from './watches.js'
@@ -39,6 +41,7 @@ export class Purger {
   /** The purges that may start before the next tick, last first. */
   private due: (readonly [PurgeQueue, HomeKey, Queued])[] = []
   private readonly inFlight = new Set<Queued>()
+  private readonly pace: PurgePace
   /** True until a sweep has found the entries that an earlier run or a full queue has left out. */
   private needsSweep: boolean
   private sweepAt: Millis = 0
@@ -47,6 +50,12 @@ export class Purger {
 
   constructor(private readonly parts: ReplicatorParts) {
     this.needsSweep = parts.record?.hasExpiring === true
+    this.pace = new PurgePace(parts)
+  }
+
+  /** True if a sweep is running, or is about to start. */
+  get isSweeping(): boolean {
+    return this.sweepAt === never || (this.needsSweep && this.parts.clock.now() >= this.sweepAt)
   }
 
   /** True if the next run must search the home for expiring entries. */
@@ -54,14 +63,23 @@ export class Purger {
     return this.needsSweep || this.expiring.entries.size > 0 || this.expiring.horizon < never
   }
 
-  /** Records an entry. `diesAt` is the result of `deathOf`. Pass no `lastExpiry` for a tombstone. */
-  track(key: HomeKey, revision: Revision, diesAt: Millis, lastExpiry: Millis = never): void {
+  /** Records an entry. `diesAt` is the result of `deathOf`. */
+  track(
+    key: HomeKey,
+    revision: Revision,
+    diesAt: Millis,
+    lastExpiry: Millis = never,
+    isDeleted = false,
+  ): void {
     const { parts, expiring, retained } = this
     const receivedAt = parts.clock.now()
     const dueAt = diesAt + parts.forgetAfterMs
     expiring.entries.delete(key)
     retained.entries.delete(key)
-    if (lastExpiry < diesAt || lastExpiry >= dueAt) retained.add(key, { revision, dueAt, receivedAt })
+    if (parts.home.replicas === 1 && dueAt < lastExpiry && lastExpiry < never)
+      retained.add(key, { revision, dueAt: lastExpiry + graceOf(parts), dueIfFullAt: dueAt, receivedAt })
+    else if (isDeleted || lastExpiry < diesAt || lastExpiry >= dueAt)
+      retained.add(key, { revision, dueAt, receivedAt })
     else expiring.add(key, { revision, dueAt: lastExpiry + graceOf(parts), receivedAt })
   }
 
@@ -106,19 +124,26 @@ export class Purger {
   /** Purges this host's share of the entries that are due, or all of them. */
   purgeDue(at: Millis, takesAll = false): void {
     const { hosts, host, clock, hostAwayMs, transitMsMax } = this.parts
-    const { expiring, retained } = this
+    const { expiring, retained, pace } = this
     const [time, now] = [Math.min(at, clock.wall()), clock.now()]
     const [ownsExpired, ownsRetained] = [hosts.expiredShareOf(host, at), hosts.shareOf(host, at)]
     const receivedByAll = hosts.receivedByAll(at, hostAwayMs)
+    const isFull = this.usage?.isFull === true
+    // The owner of an entry has yielded too, and a deployment may replace it before it has caught up.
+    const rememberMs = now - pace.yieldedAt > takeoverMs ? takeoverMs : yieldMsMax + takeoverMs
+    let waitedMs = 0
     this.due = []
     this.heldBackBy = undefined
     expiring.forEachDue(time, (key, entry) => {
       const overdueMs = time - entry.dueAt
       const wasLeftBehind = overdueMs - (now - entry.receivedAt) > takeoverMs
-      if (takesAll || wasLeftBehind || ownsExpired(key)) this.due.push([expiring, key, entry])
-      else if (overdueMs > takeoverMs) expiring.entries.delete(key)
+      if (takesAll || wasLeftBehind || ownsExpired(key)) {
+        this.due.push([expiring, key, entry])
+        waitedMs = Math.max(waitedMs, Math.min(overdueMs, now - entry.receivedAt))
+      } else if (overdueMs > rememberMs) expiring.entries.delete(key)
     })
-    retained.forEachDue(time, (key, entry) => {
+    retained.forEachDue(isFull ? never : time, (key, entry) => {
+      if ((entry.dueIfFullAt ?? entry.dueAt) > time) return
       // A replica from before the deletion may still be in flight for this long.
       if (now - entry.receivedAt < transitMsMax) return
       if (entry.revision > receivedByAll) this.heldBackBy ??= hosts.missing(entry.revision, at, hostAwayMs)
@@ -126,15 +151,20 @@ export class Purger {
       else retained.entries.delete(key)
     })
     this.due.reverse()
+    pace.tick(time, waitedMs, isFull)
     for (let running = this.inFlight.size; running < inFlightMax; running++) void this.purge()
   }
 
   private async purge(): Promise<void> {
     const { home, clock, pauses, failed } = this.parts
-    for (let next = this.due.pop(); next !== undefined; next = this.due.pop()) {
+    const { pace } = this
+    while (this.inFlight.size === 0 || !pace.mustYield) {
+      const next = this.due.pop()
+      if (next === undefined) return
       const [{ entries }, key, entry] = next
-      if (entries.get(key) !== entry || this.inFlight.has(entry)) continue
+      if (entries.get(key) !== entry || this.inFlight.has(entry) || pace.isPostponed(entry.dueAt)) continue
       this.inFlight.add(entry)
+      const startedAt = clock.now()
       try {
         await withTimeout(clock, 'a purge', () => home.forget(key, entry.revision))
         if (entries.get(key) === entry) entries.delete(key)
@@ -143,6 +173,8 @@ export class Purger {
         this.due = []
         if (!pauses.isOver) failed(error)
       }
+      const pauseMs = pace.purged(clock.now() - startedAt)
+      if (pauseMs > 0) await pauses.for(pauseMs)
       this.inFlight.delete(entry)
     }
   }
@@ -193,6 +225,6 @@ export class Purger {
     const queued = this.expiring.entries.get(key) ?? this.retained.entries.get(key)
     const object = entry.revision > (queued?.revision ?? 0) ? readEntry(entry.bytes)?.object : undefined
     if (object !== undefined)
-      this.track(key, entry.revision, deathOf(object), hasTombstone(object) ? undefined : entry.lastExpiry)
+      this.track(key, entry.revision, deathOf(object), entry.lastExpiry, hasTombstone(object))
   }
 }

@@ -72,7 +72,7 @@ export class Receiver {
     // An older revision than the known one means that the home was rolled back and has grown again since.
     if (revision >= (this.undelivered.get(key) ?? 0)) this.undelivered.delete(key)
     this.reconciliation?.record(name, revision)
-    this.parts.purger.track(name, revision, diesAt, isDeleted ? undefined : lastExpiry)
+    this.parts.purger.track(name, revision, diesAt, lastExpiry, isDeleted)
   }
 
   /** Whether this host started empty after the entry was stored, and so has no older version of its key. */

@@ -35,6 +35,7 @@ export interface ReplicatorStatus {
   readonly pauses: readonly HomePause[]
   readonly storedBytes: number | undefined
   readonly storedEntries: number | undefined
+  readonly replicas: number | undefined
   readonly purgeHeldBackBy: string | undefined
   readonly connected: boolean
   readonly ready: boolean
@@ -235,6 +236,7 @@ export class Replicator {
       pauses: purger.usage?.isFull ? [fullHome, ...pauses] : pauses,
       storedBytes: purger.usage?.bytes,
       storedEntries: purger.usage?.entries,
+      replicas: this.parts.home.replicas,
       purgeHeldBackBy: purger.heldBackBy,
       connected: session.phase !== 'closed',
       ready: isReady,

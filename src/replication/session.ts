@@ -51,6 +51,8 @@ const skewMsMax: Millis = 1_000
 const awayShare = 0.9
 /** A home's count of pending entries can be wrong, so this many returned heartbeats end a catch-up too. */
 const catchUpBeatsMax = 10
+/** A watch with more pending entries than this counts as a download. */
+const behindEntriesMin = 10_000
 /** How many local keys a reconciliation reads at a time. */
 const scanReadsMax = 64
 const joinedPollMs: Millis = 10
@@ -307,7 +309,7 @@ export class Session {
   }
 
   private heartbeatText(isAfterLoss = false): string {
-    const { clock, instanceId, progress, receiver } = this.parts
+    const { clock, instanceId, progress, receiver, purger } = this.parts
     const { directory, saved, through } = progress
     const now = clock.now()
     // While two hosts share a name, the heartbeats report the position of the host that is further behind.
@@ -320,10 +322,12 @@ export class Session {
     const isNew = progress.emptyAt !== undefined && !isAfterLoss
     const awayMs = (progress.isSignedOff || isNew) && others === never ? saved.awayMs : undefined
     const download = isNew && others === never ? receiver.reconciliation : undefined
+    const isBehind = this.phase !== 'caught-up' || this.pendingEntries > behindEntriesMin
     const beat: Heartbeat = {
       ...{ directory, life: instanceId, sent: now, position, through, isAfterLoss, awayMs },
       startedAt: download && (download.start?.revision ?? 0),
       purgesExpired: this.phase === 'caught-up' && !progress.isSignedOff,
+      isDownloading: isBehind || (purger.isSweeping && !progress.isSignedOff) || undefined,
     }
     return JSON.stringify({ ...beat, exact: progress.observer?.announcement })
   }

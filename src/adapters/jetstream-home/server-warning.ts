@@ -1,5 +1,5 @@
-// Warns about NATS servers that may accept two puts for one revision. ringspun detects and repairs the
-// difference, but until then a put that waited for the home may be missing from it.
+// Knows the defects of earlier NATS servers. The oldest may accept two puts for one revision. ringspun
+// detects and repairs the difference, but until then a put that waited for the home may be missing from it.
 
 import { RingspunError } from '../../base/errors.js'
 
@@ -8,7 +8,7 @@ const warned = new Set<string>()
 
 /** Warns once per server version. */
 export function warnOfOldServer(version: string): void {
-  if (warned.has(version) || !isOldServer(version)) return
+  if (warned.has(version) || !isBefore(version, good)) return
   warned.add(version)
   const text = `nats-server ${version} may lose an acknowledged write in a cluster, until a ringspun host notices: use ${good.join('.')} or later`
   process.emitWarning(text, { type: 'RingspunWarning', code: 'old-nats-server' })
@@ -16,14 +16,18 @@ export function warnOfOldServer(version: string): void {
 
 /** Exact buckets and locks cannot repair such a loss, so they refuse the server. */
 export function refuseOldServer(version: string): void {
-  if (!isOldServer(version)) return
+  if (!isBefore(version, good)) return
   const reason = `nats-server ${version} may lose an acknowledged write, so it cannot decide exact buckets or locks: use ${good.join('.')} or later`
   throw new RingspunError('home-invalid', reason)
 }
 
-/** Whether the server is older than the first version that ringspun supports. */
-function isOldServer(version: string): boolean {
-  const parts = version.split(/[.-]/, good.length).map(Number)
-  const at = good.findIndex((part, index) => part !== parts[index])
-  return at >= 0 && (parts[at] as number) < (good[at] as number)
+/** Whether the server recounts the pending messages of every consumer for each purge. */
+export function recountsOnPurge(version: string): boolean {
+  return isBefore(version, version.startsWith('2.11.') ? [2, 11, 2] : [2, 10, 28])
+}
+
+function isBefore(version: string, first: readonly number[]): boolean {
+  const parts = version.split(/[.-]/, first.length).map(Number)
+  const at = first.findIndex((part, index) => part !== parts[index])
+  return at >= 0 && (parts[at] as number) < (first[at] as number)
 }

@@ -75,12 +75,16 @@ function queueLines({ queues = [], queuesIncomplete }: Queues): string[] {
   ]
 }
 
+const singleReplica =
+  'home: the stream has one replica, so a server crash can bring back deleted values; use three in production'
+
 /** Describes replication between hosts: the keys not yet uploaded, and how far this host is behind. */
 function homeLines({
   name,
   host,
   pauses = [],
   storedBytes,
+  replicas,
   purgeHeldBackBy,
   connected,
   ready,
@@ -103,6 +107,7 @@ function homeLines({
   return [
     line,
     ...names,
+    ...(replicas === 1 ? [singleReplica] : []),
     ...waiting,
     ...paused,
     ...purge,

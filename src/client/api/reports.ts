@@ -89,6 +89,8 @@ export interface HomeStatus {
   readonly storedBytes?: number | undefined
   /** The number of messages in that stream. */
   readonly storedEntries?: number | undefined
+  /** The number of servers that store the stream. With 1, a server crash can bring back deleted values. */
+  readonly replicas?: number | undefined
   /** A host that has yet to receive a deletion that is due to be purged. */
   readonly purgeHeldBackBy?: string | undefined
   /** Whether the home is responding. */
