@@ -6,8 +6,9 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { keyvStore } from '../../dist/adapters/keyv.js'
 import { pace, stepsPerReading } from '../../dist/client/requests/pace.js'
-import type { Cluster } from '../../dist/index.js'
+import type { Bucket, Cluster } from '../../dist/index.js'
 import { openShared, openSmall } from './helpers.js'
+import { directory, settingsOf, startHome } from './home/hosts.js'
 
 const options = { nodes: 1, conflicts: 'last-write-wins' } as const
 const shared = await openShared(options)
@@ -64,8 +65,8 @@ const argumentLists = [
   [NaN, NaN],
 ]
 
-async function objectsOf(cluster: Cluster): Promise<Record<string, object>> {
-  const [bucket, cache] = [cluster.bucket('b'), cluster.cache('c')]
+async function objectsOf(cluster: Cluster, bucket: Bucket): Promise<Record<string, object>> {
+  const cache = cluster.cache('c')
   await Promise.all([bucket.put('k', 1), cache.set('k', 1)])
   return {
     Bucket: bucket,
@@ -81,11 +82,16 @@ async function objectsOf(cluster: Cluster): Promise<Record<string, object>> {
   }
 }
 
-test.each(['open', 'closed'])(
+test.each(['open', 'closed', 'dropped bucket', 'refusing home'])(
   'every public promise waits for a turn once the budget is spent: %s',
   async (state) => {
-    const cluster = await openSmall(options)
-    const objects = await objectsOf(cluster)
+    const home = state === 'refusing home' ? settingsOf(startHome(), 'one') : undefined
+    const cluster = await openSmall({ ...options, ...(home && { home, dir: directory() }) })
+    const bucket = cluster.bucket('b', home && { exact: true, home: 'all' })
+    await cluster.ready()
+    const objects = await objectsOf(cluster, bucket)
+    if (home !== undefined) Object.assign(home.home, { checkAtomicPuts: undefined })
+    if (state === 'dropped bucket') await cluster.admin.dropBucket('b')
     if (state === 'closed') await cluster.close()
     const starving: string[] = []
     for (const [type, object] of Object.entries(objects)) {
@@ -103,6 +109,18 @@ test.each(['open', 'closed'])(
     expect(starving).toEqual([])
   },
 )
+
+test('a loop that retries a refused write lets the conversion of its bucket finish', async () => {
+  const bucket = shared.bucket('converted')
+  await bucket.put('k', 0)
+  let isConverted = false
+  const conversion = shared.admin.makeExact('converted').then(() => {
+    isConverted = true
+  })
+  for (let tries = 0; tries < 500_000 && !isConverted; tries++) await bucket.put('k', tries).catch(nothing)
+  expect(isConverted).toBe(true)
+  await conversion
+})
 
 test('a loop of stale hits lets its own refresh finish, even under fake timers', async () => {
   const cache = shared.cache('stale', { stale: 600_000 })

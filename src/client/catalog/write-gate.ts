@@ -8,6 +8,7 @@ import { bucketOf } from '../../base/internal-key.js'
 import type { Key } from '../../base/units.js'
 import { type Envelope, PlainEnvelope } from '../../core/protocol/envelope.js'
 import type { Put } from '../../core/protocol/write.js'
+import { pace } from '../requests/pace.js'
 import type { Buckets } from './buckets.js'
 
 export interface GatePorts {
@@ -22,8 +23,8 @@ type Refusal = readonly [code: ErrorCode, because: string]
 /** Returns true if the request was refused. */
 export function refusesWrite(ports: GatePorts, envelope: Envelope): boolean {
   const refusal = envelope.message.type === 'put' ? refusalOf(ports, envelope.message) : undefined
-  // The caller is still sending the request.
-  if (refusal !== undefined) void Promise.resolve(refusedPut(envelope, ...refusal)).then(ports.reply)
+  // The caller is still sending the request, and may retry it without a pause.
+  if (refusal !== undefined) void pace.resolve(refusedPut(envelope, ...refusal)).then(ports.reply)
   return refusal !== undefined
 }
 
