@@ -1,6 +1,6 @@
-// Replaces three hosts by empty ones under traffic, down to none and back, while NATS restarts. The seed
-// decides the faults and the calls. No promised write may be lost, no deleted key may return, and the stream
-// must shrink back.
+// Replaces three hosts by empty ones under traffic, down to none and back, while all three NATS servers crash
+// and restart. The seed decides the faults and the calls. No promised write may be lost, no deleted key may
+// return, and the stream must shrink back.
 //
 // RINGSPUN_SEED changes the seed, and RINGSPUN_BUILD=DIR tests the build in another checkout.
 // RINGSPUN_OTHER_BUILD=DIR adds a test in which that release shares a home and a directory with this one.
@@ -13,7 +13,6 @@ import { hasNats, startNats, type TestNats } from '../adapters/nats-servers.js'
 import { folderOfFile } from '../support/end-of-file.js'
 import { runs } from '../support/runs.js'
 import { Pod } from './churn/pod.js'
-import { recordPurges } from './churn/purges.js'
 
 const build = process.env['RINGSPUN_BUILD'] ?? process.cwd()
 const otherBuild = process.env['RINGSPUN_OTHER_BUILD']
@@ -119,18 +118,28 @@ class Churn {
 
   async run(): Promise<void> {
     const random = seededRandom(seed)
-    const repeatPurges = await recordPurges(this.nats, 'churn-0')
     await Promise.all(slots.map((slot) => this.start(slot)))
     for (let round = 1; round <= replacements; round++) {
       const slot = randomBelow(random, slots.length)
       const chosen = round % 15 === 4 ? slots : [slot]
       const restartsNats = round % 5 === 2
-      if (restartsNats) await this.nats.kill(0)
+      if (restartsNats) await Promise.all(this.nats.servers.map((_, at) => this.nats.kill(at)))
       const stops = chosen.map((each) => this.stop(each, round > 2 && random() < 0.2))
-      await Promise.all([...stops, restartsNats && this.nats.restart(0).then(repeatPurges)])
+      await Promise.all([...stops, restartsNats && this.restartNats()])
       await Promise.all(chosen.map((each) => this.start(each)))
     }
     await Promise.all(slots.map((slot) => this.stop(slot, false)))
+  }
+
+  /** Resolves when the servers have elected their leaders, because a new pod waits only briefly for that. */
+  private async restartNats(): Promise<void> {
+    await Promise.all(this.nats.servers.map((_, at) => this.nats.restart(at)))
+    const connection = await this.nats.connect()
+    const hasLeader = async () => {
+      const { streams } = await jetstreamManager(connection, { timeout: 1_000 })
+      expect((await streams.info('churn-0')).cluster?.leader).toBeTruthy()
+    }
+    await vi.waitFor(hasLeader, patiently).finally(() => connection.close())
   }
 
   /** Starts idle pods, under a new name and under every name that is still signed on. */
@@ -146,7 +155,7 @@ test.skipIf(!hasNats).concurrent.for([false, true])(
   'hosts come and go without losing a write or reviving a key, with shared: %s',
   { timeout: 600_000 },
   async (shared) => {
-    const nats = await startNats()
+    const nats = await startNats(3)
     const churn = new Churn(nats, shared)
     await churn.run()
     const [pod] = (await churn.startIdle()) as [Pod]
@@ -173,8 +182,8 @@ test.skipIf(!hasNats).concurrent.for([false, true])(
   },
 )
 
-// When this test fails, NATS has fixed the defect. Remove `recordPurges`, and the limit in the guide.
-test.skipIf(!hasNats)('NATS restores the predecessor of a purged message after a crash', async () => {
+// When this test fails, NATS has fixed its issue 8505. Name that version in the guide.
+test.skipIf(!hasNats)('one replica restores the predecessor of a purged message after a crash', async () => {
   const nats = await startNats()
   const connect = async () => jetstreamManager(await nats.connect({ reconnect: false }))
   const manager = await connect()
