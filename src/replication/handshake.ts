@@ -48,10 +48,12 @@ export async function handshake(
     // Either the response to a later heartbeat was lost, or the home has an earlier heartbeat.
     const last = (await nextHeartbeat(parts, Math.max(0, expected - 1))) ?? (await nextHeartbeat(parts, 0))
     expected = last?.revision ?? 0
+    const isHomeIncomplete = last && parts.progress.observer?.replacing(last.text, last.revision)
     const delivered = last && parseHeartbeat(last.text)
     if (last === undefined || delivered?.directory !== directory) {
       hasPredecessor = last !== undefined
-      if (last !== undefined) parts.progress.observer?.replacing(last.text, last.revision)
+      // The heartbeats of a host that took this name would otherwise hide the loss of this directory's own.
+      if (isHomeIncomplete && !parts.progress.isIncomplete) isAfterLoss = true
       isRenamed = await hasSignOff(parts)
       continue
     }

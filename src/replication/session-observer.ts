@@ -48,8 +48,11 @@ export interface SessionObserver {
   exactBuckets(): string[]
   /** Called when the directory joins its first home, or a different one. */
   homeChanged(): void
-  /** Called before a handshake replaces the heartbeat of another directory that had this host's name. */
-  replacing(heartbeat: string, revision: Revision): void
+  /**
+   * Called before a handshake replaces an unexpected heartbeat, such as one from another directory. Returns
+   * true if its sender had found the home incomplete.
+   */
+  replacing(heartbeat: string, revision: Revision): boolean
   /** Called after a handshake, before the session acts on it. */
   handshaken(result: HandshakeResult): void
   /** Called for everything that the session's watch delivers, in order. */

@@ -103,6 +103,7 @@ test.skipIf(!hasNats)(
       code: 'unavailable',
       message: expect.stringContaining('create: false'),
     })
+    expect(await streams.names().next()).toEqual([])
 
     const intruder = await open({})
     expect(await invoice(intruder)).toBe(1)
@@ -115,6 +116,7 @@ test.skipIf(!hasNats)(
     expect(await invoice(old)).toBe(3)
     expect(await invoice(await open({ create: false }))).toBe(4)
     await expect.poll(() => metricsOf(old), soon).toMatch(/^ringspun_home_stored_bytes [1-9]/m)
+    expect(old.status().home?.replicas).toBe(1)
     expect(metricsOf(old)).toContain('ringspun_home_info{home="shop"')
   },
   120_000,

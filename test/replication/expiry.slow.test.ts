@@ -74,6 +74,28 @@ it('a restarted host purges the entries of its previous run, and does not refill
   expect([scenario.calls.get('put'), one.replicator?.status().owedKeys]).toEqual([1, 0])
 })
 
+it.each(['a backup', "another host's refill"])(
+  'a refill skips expired keys, but replaces an older value from %s',
+  async (source) => {
+    const scenario = new Scenario()
+    const { home, time, calls } = scenario
+    const [one, two] = (await scenario.begin('one', 'two')) as [Host, Host]
+    put(one, 'limits\0ann', 'permanent', 'last-write-wins')
+    await time.pass(5_000)
+    const backup = home.stored.latest
+    home.cutOff('two')
+    for (const key of ['ann', ...Array(200).keys()]) putExpiring(scenario, one, `limits\0${key}`, 1_000)
+    await time.pass(30_000)
+    calls.clear()
+    home.rollBack(source === 'a backup' ? backup : 0, 1_000)
+    await time.pass(20_000)
+    expect((calls.get('get') ?? 0) + (calls.get('put') ?? 0)).toBeLessThan(5)
+    home.reconnect('two')
+    await time.pass(20_000)
+    expect([at(two, 'limits\0ann'), scenario.inHome('limits\0ann')]).toEqual([['value'], ['value']])
+  },
+)
+
 it('a value that expires during an outage still replaces the older value in the home', async () => {
   const scenario = new Scenario()
   const [one, two] = (await scenario.begin('one', 'two')) as [Host, Host]

@@ -5,6 +5,8 @@ import { expect, it, vi } from 'vitest'
 import { seededRandom } from '../../../dist/base/random.js'
 import { drawHomeFaults } from '../../../dist/lab/sim/home/simulated-home.js'
 import type { LocalCopies } from '../../../dist/replication/home.js'
+import type { ReplicatorOptions } from '../../../dist/replication/parts.js'
+import type { HostRecord } from '../../../dist/replication/record.js'
 import { seeds } from '../../support/runs.js'
 import { copiesAfter, startHome, startHost } from './simulated-host.js'
 
@@ -21,7 +23,8 @@ function scenario(seed = 1) {
     await until(() => settled.mock.calls.length > 0)
     return work
   }
-  const start = (name: string, local?: LocalCopies) => wait(startHost(home, name, random, local))
+  const start = (name: string, local?: LocalCopies, options?: Partial<ReplicatorOptions>) =>
+    wait(startHost(home, name, random, local, options))
   const untilReady = ({ replicator: { readiness } }: Awaited<ReturnType<typeof start>>) =>
     until(() => {
       readiness.update()
@@ -105,6 +108,100 @@ it.each([
     expect(await wait(old.callWithin(timeout, 'add', 'k'))).toHaveProperty('result')
     await untilReady(await start('new'))
   }
+})
+
+type SimulatedHost = Awaited<ReturnType<typeof startHost>>
+const guarded = { create: false }
+
+async function keysOn({ local }: SimulatedHost): Promise<number> {
+  const found = await Promise.all(puts(100).map(([, key]) => local.read(`ordinary-registers\0${key}`)))
+  return found.filter(Boolean).length
+}
+
+/** Lets only this many of the host's further puts succeed. */
+function limitPuts({ home }: SimulatedHost, count: number): void {
+  const { put } = home
+  let left = count
+  home.put = (...given) => (left-- > 0 ? put(...given) : Promise.reject(new Error('busy')))
+}
+
+it.each(seeds(1, 60))(
+  'no timeout lets `create: false` serve an abandoned refill, with seed %i',
+  async (seed) => {
+    const { random, time, home, wait, start, untilReady } = scenario(seed)
+    const records = new Map<string, HostRecord>()
+    const run = (directory: string, name: string, local?: LocalCopies) =>
+      start(name, local, {
+        create: directory === 'old',
+        record: records.get(directory),
+        keep: (record) => void records.set(directory, record),
+      })
+    const old = await run('old', 'old', copiesAfter(puts(100), home.clock.wall(), 'ordinary-'))
+    await time.pass(5_000)
+    limitPuts(old, 50 * random())
+    home.rollBack(1, 0)
+    // The host may die before it has noticed the loss, and a pod may take its name.
+    await time.pass(random() < 0.3 ? 0 : 25_000 * random())
+    await wait(old.replicator.close())
+    const name = random() < 0.5 ? 'old' : 'pod'
+    const [first, other] = [await run('first', name), await run('other', 'other')]
+    await time.pass(40_000 * random())
+    await wait(first.replicator.close())
+    const next = random() < 0.5 ? await run('first', name, first.local) : await run('next', name)
+    await time.pass(60_000)
+    for (const { replicator, logs } of [next, other]) {
+      expect(replicator.status()).toMatchObject({ ready: false, pauses: [{ reason: 'lost-entries' }] })
+      expect(logs.join()).toContain('accept the loss by starting one host with `create: true`')
+    }
+    await wait(next.replicator.close())
+    const isAccepted = random() < 0.5
+    await (isAccepted ? start('accepting') : run('old', 'old', old.local))
+    await untilReady(other)
+    expect((await keysOn(other)) === 100).toBe(!isAccepted)
+  },
+)
+
+it('a host with `create: false` does not take its own partial download for a refill', async () => {
+  const { time, home, until, wait, start } = scenario()
+  const old = await start('old', copiesAfter(puts(100), home.clock.wall(), 'ordinary-'))
+  await time.pass(5_000)
+  await wait(old.replicator.close())
+  const pod = await start('pod', undefined, guarded)
+  await until(() => pod.replicator.parts.session.isOpen)
+  home.rollBack(0, 2_000)
+  await time.pass(90_000)
+  expect(pod.replicator.status()).toMatchObject({ ready: false, pauses: [{ reason: 'lost-entries' }] })
+})
+
+it('one finished refill is enough for `create: false`, even after its host and name are gone', async () => {
+  const { time, home, wait, start, untilReady } = scenario()
+  const dying = await start('dying', copiesAfter(puts(100), home.clock.wall(), 'ordinary-'))
+  const finishing = await start('finishing')
+  await time.pass(5_000)
+  limitPuts(dying, 10)
+  home.cutOff('finishing')
+  home.rollBack(1, 0)
+  await time.pass(10_000)
+  home.cutOff('dying')
+  home.reconnect('finishing')
+  await time.pass(45_000)
+  expect(await wait(finishing.call('add', 'k'))).toEqual({ result: 1 })
+  await wait(finishing.replicator.close())
+  const stuck = { ...copiesAfter([], 0), merge: () => new Promise<never>(() => {}) }
+  const neverReady = await start('finishing', stuck, guarded)
+  await time.pass(10_000)
+  await wait(neverReady.replicator.close())
+  const pod = await start('finishing', undefined, guarded)
+  await untilReady(pod)
+  expect(await keysOn(pod)).toBe(100)
+})
+
+it('a founder that stops right after its handshake leaves a home that `create: false` can use', async () => {
+  const { until, wait, start, untilReady } = scenario()
+  const { replicator } = await start('founder')
+  await until(() => replicator.parts.session.isOpen)
+  await wait(replicator.close())
+  await untilReady(await start('pod', undefined, guarded))
 })
 
 it('a host whose clock is behind loses no write to a purged key', async () => {

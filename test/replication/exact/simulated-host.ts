@@ -12,6 +12,7 @@ import type { StoredObject } from '../../../dist/core/versions/object.js'
 import { contextOf } from '../../../dist/core/versions/read.js'
 import { SimulatedHome } from '../../../dist/lab/sim/home/simulated-home.js'
 import type { LocalCopies } from '../../../dist/replication/home.js'
+import type { ReplicatorOptions } from '../../../dist/replication/parts.js'
 import { Replicator } from '../../../dist/replication/replicator.js'
 import { valueIn } from '../../../dist/transactions/exact-keys.js'
 import { VirtualTime } from '../virtual-time.js'
@@ -96,6 +97,7 @@ export async function startHost(
   host: string,
   random: Random,
   local = copiesInMemory(),
+  options: Partial<ReplicatorOptions> = {},
 ) {
   const skewMs = 2_000 * (random() - 0.5)
   const clock = { ...simulated.clock, wall: () => simulated.clock.wall() + skewMs }
@@ -115,6 +117,7 @@ export async function startHost(
       log: (_level, text) => void logs.push(text),
     },
     ...{ transitMsMax: 10_000, forgetAfterMs: 600_000, hostAwayMs: 6_000_000, join: true },
+    ...options,
   })
   const decider = new HomeDecider(
     replicator.parts,

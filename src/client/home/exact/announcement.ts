@@ -17,6 +17,8 @@ export const noEvidence: Evidence = { vouched: 0, unfinished: 0 }
 export interface Announcement {
   /** Set if this host has never been ready, and so knows only what other hosts have announced. */
   readonly evidence?: Evidence | undefined
+  /** This host has never been ready. The receiver derives this, because earlier releases send no evidence. */
+  readonly isStarting?: boolean | undefined
   /** The home has lost entries, and this host is uploading its copy or waiting for other hosts. */
   readonly isRestoring?: true
   /** The home has lost entries, and this host has yet to upload some keys, of any kind of bucket. */
@@ -52,14 +54,13 @@ export function announcementIn(heartbeat: string): Announcement {
     const refill: Announcement = exact?.areLocksPaused && through === 0 ? { isRefilling: true } : {}
     // A host signs off only after it has uploaded everything.
     const uploads = awayMs === undefined ? exact : undefined
-    // An earlier release sends no evidence, but these fields show that its host has never been ready.
     const isStarting = exact?.isNew || startedAt !== undefined || (awayMs !== undefined && purgesExpired)
-    const evidence = exact?.evidence ?? (isStarting ? noEvidence : undefined)
     return {
       ...exact,
       ...loss,
       ...refill,
-      evidence: evidence && isAfterLoss ? noEvidence : evidence,
+      evidence: exact?.evidence && isAfterLoss ? noEvidence : exact?.evidence,
+      isStarting,
       seeding: namesIn(uploads?.seeding),
       joining: namesIn(uploads?.joining),
     }

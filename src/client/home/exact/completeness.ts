@@ -21,9 +21,11 @@ export function withHeartbeat(known: Evidence, announcement: Announcement, revis
   return { vouched: Math.max(known.vouched, vouched), unfinished: Math.max(known.unfinished, unfinished) }
 }
 
-function evidenceIn({ evidence, isRefilling, seeding, joining }: Announcement, revision: Revision): Evidence {
+function evidenceIn(announcement: Announcement, revision: Revision): Evidence {
+  const { evidence, isStarting, isRefilling, seeding, joining } = announcement
   // Evidence from beyond the heartbeat's own revision predates a rollback of the home.
   if (evidence) return Math.max(evidence.vouched, evidence.unfinished) <= revision ? evidence : noEvidence
+  if (isStarting) return noEvidence
   const isUploading = isRefilling || seeding?.some((bucket) => !joining?.includes(bucket))
   return isUploading ? { vouched: 0, unfinished: revision } : { vouched: revision, unfinished: 0 }
 }

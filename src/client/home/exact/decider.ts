@@ -19,6 +19,7 @@ import { homeLocksBucket } from '../../catalog/internal-buckets.js'
 import { partsOf } from '../local-copies.js'
 import { announcementIn } from './announcement.js'
 import { BucketKinds, type HomedBuckets } from './bucket-kinds.js'
+import { isComplete } from './completeness.js'
 import { Confirmations } from './confirmations.js'
 import { KeyDecider, type KeyParts } from './key-decider.js'
 import { homeFailed, Obstacle } from './obstacle.js'
@@ -197,8 +198,10 @@ export class HomeDecider implements SessionObserver {
     this.parts.recovery.homeChanged()
   }
 
-  replacing(heartbeat: string, revision: Revision): void {
-    this.parts.recovery.gather(announcementIn(heartbeat), revision)
+  replacing(heartbeat: string, revision: Revision): boolean {
+    const announcement = announcementIn(heartbeat)
+    this.parts.recovery.gather(announcement, revision)
+    return announcement.evidence !== undefined && !isComplete(announcement.evidence)
   }
 
   handshaken(result: HandshakeResult): void {

@@ -132,7 +132,7 @@ export class Recovery {
     this.gathered = undefined
   }
 
-  /** Records what the heartbeat of another directory says about the home's data. */
+  /** Records what a heartbeat says about the home's data. */
   gather(announcement: Announcement, revision: Revision): void {
     const { evidence } = this
     if (evidence !== undefined) this.gathered = withHeartbeat(evidence, announcement, revision)
