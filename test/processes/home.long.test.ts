@@ -1,9 +1,11 @@
 // Tests processes that share a cluster with a home. The holder loads the home's settings from a module, and
 // all processes use it.
 
+import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import { expect, test, vi } from 'vitest'
 import { Cluster, type ClusterStatus } from '../../dist/index.js'
 import { hasNats, startNats } from '../adapters/nats-servers.js'
@@ -80,6 +82,13 @@ test.skipIf(!hasNats)(
   },
   300_000,
 )
+
+test.skipIf(!hasNats)('`ringspun status` notes a stream with one replica', { timeout: 180_000 }, async () => {
+  vi.stubEnv('TEST_NATS_SERVER', (await startNats()).servers[0])
+  const { dir } = await openMembers(1, { home: fileURLToPath(new URL('./nats-home.mjs', import.meta.url)) })
+  const { stdout } = await promisify(execFile)(process.execPath, ['dist/cli/main.js', 'status', '--dir', dir])
+  expect(stdout).toContain('home: the stream has one replica')
+})
 
 test('the holder signs off when all processes close at once', async () => {
   const { dir, members } = await openMembers(2, { home: module, shared: { lingerMs: 5_000 } })
