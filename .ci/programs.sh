@@ -19,6 +19,7 @@ install_programs() {
 install_later_programs() {
   local missing=()
   command -v chromium >/dev/null || missing+=(chromium)
+  ls /usr/lib/postgresql/*/bin/initdb &>/dev/null || missing+=(postgresql)
   # Without the preloader, Linux sometimes puts the heap at an address that Wine needs, and a spawn fails.
   ! is_planned runtimes || { command -v wine && ls /usr/lib/wine/wine*-preloader; } &>/dev/null ||
     missing+=(wine wine64 wine64-preloader)

@@ -34,6 +34,7 @@ import { namesMax } from '../../dist/client/values/pack.js'
 import { monitorPortDefault } from '../../dist/monitor/http-server.js'
 import { lingerMsDefault as linger } from '../../dist/processes/open.js'
 import { provenMs, settledMs } from '../../dist/processes/succession.js'
+import { postponeMsMax, yieldMsMax } from '../../dist/replication/purge-pace.js'
 import { catchUpMsMax } from '../../dist/replication/readiness.js'
 import { replyBytesMax } from '../../dist/server/commands/batch.js'
 import { connectionsDefault } from '../../dist/server/redis-server.js'
@@ -143,6 +144,8 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['waits at most # seconds', catchUpMsMax / 1_000],
   ],
   'docs/internals/homes.md': [
+    ['An entry waits for up to # seconds', postponeMsMax / 1_000],
+    ['waited for # minutes', yieldMsMax / 60_000],
     ['a ring of # segments', limits.invalidationSegmentsMax],
     ['of # bytes each', limits.invalidationSegmentBytes],
   ],
