@@ -5,7 +5,7 @@ import type { Key } from '../base/units.js'
 import type { CountRequest } from '../core/protocol/count.js'
 import { type Envelope, type Message, PlainEnvelope } from '../core/protocol/envelope.js'
 import type { Scan } from '../core/protocol/pages.js'
-import type { Range } from '../core/protocol/range.js'
+import type { Range, TryRange } from '../core/protocol/range.js'
 import type { Get } from '../core/protocol/read.js'
 import type { Put } from '../core/protocol/write.js'
 import { type BucketQuorums, type ChangedQuorums, readQuorumOf } from '../core/quorum/transition.js'
@@ -14,7 +14,7 @@ import { partitionOf, type Ring } from '../core/ring/ring.js'
 import { isHealthy, type KnownNodes } from './active-preference.js'
 import type { GatewayTurn } from './actor.js'
 
-type Listing = Scan | CountRequest | Range
+type Listing = Scan | CountRequest | Range | TryRange
 
 /** Applies the quorums of a managed bucket (client/catalog/managed-quorums.ts). */
 export function withQuorums(envelope: Envelope<Get | Put>, { n, r, w }: BucketQuorums): Envelope<Get | Put> {

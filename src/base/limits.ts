@@ -139,6 +139,12 @@ export const limits = {
   sortedBytesMax: 512 * MiB,
   /** Maximum heap on one node for caching the index entries on disk; at most a quarter of `memory`. */
   listCacheBytesMax: 64 * MiB,
+  /** Maximum number of keys in a listing that the sorted key list serves. A longer listing scans. */
+  narrowKeysMax: 8_192,
+  /** Maximum number of key lists on one node that only listings asked for. Further buckets are scanned. */
+  automaticListsMax: 256,
+  /** Maximum heap on one node for those lists; at most a sixteenth of the node's share of the heap. */
+  automaticListBytesMax: 64 * MiB,
   /** Maximum number of events queued for one watch or subscription until the application consumes them. */
   eventsWaitingMax: 16_384,
   /** Maximum number of attempts of one `update`, unless its `tries` option changes it. */

@@ -10,8 +10,9 @@ import { inspect } from 'node:util'
 import { isBytes } from '../base/bytes.js'
 import { RingspunError } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
-import type { AttachedCluster, Bucket } from '../client/api/api.js'
+import type { AttachedCluster } from '../client/api/api.js'
 import { isBucketName, isDatabaseBucket } from '../client/arguments/keys.js'
+import type { ClusterBucket } from '../client/bucket/bucket.js'
 import type { ClusterBase } from '../client/cluster/cluster-base.js'
 import { storedBuckets } from '../client/operator/backup.js'
 import { idOf, isLongId, labelOf, prefixOf, textOfBytes } from './key-labels.js'
@@ -52,9 +53,10 @@ export class ClusterKeys implements KeyBrowser {
     this.search = undefined
   }
 
-  private bucket(name: string): Bucket<unknown> {
+  private bucket(name: string): ClusterBucket<unknown> {
     const exists = this.cluster.hasBucket(name) || this.stored.includes(name)
-    if (exists && (isBucketName(name) || isDatabaseBucket(name))) return this.cluster.storedBucket(name, {})
+    if (exists && (isBucketName(name) || isDatabaseBucket(name)))
+      return this.cluster.storedBucket(name, {}) as ClusterBucket<unknown>
     throw new RingspunError('bucket-invalid', `no bucket ${JSON.stringify(name)} is in use`, { bucket: name })
   }
 
@@ -66,7 +68,7 @@ export class ClusterKeys implements KeyBrowser {
     let count = 0
     let bytes = 0
     let isPartial = false
-    for await (const key of bucket.keys({ prefix: prefix === '' ? undefined : prefix })) {
+    for await (const key of bucket.scanKeys({ prefix: prefix === '' ? undefined : prefix })) {
       isPartial = count === this.sortedKeysMax || bytes > sortedBytesMax
       if (isPartial) break
       count++
@@ -98,10 +100,10 @@ export class ClusterKeys implements KeyBrowser {
 }
 
 /** Returns undefined when the id names a long key that does not exist. */
-async function keyOf(bucket: Bucket<unknown>, id: string): Promise<Buffer | undefined> {
+async function keyOf(bucket: ClusterBucket<unknown>, id: string): Promise<Buffer | undefined> {
   const prefix = prefixOf(id)
   if (!isLongId(id)) return prefix
-  for await (const key of bucket.keys({ prefix })) {
+  for await (const key of bucket.scanKeys({ prefix })) {
     if (idOf(key) === id) return Buffer.from(key)
   }
   return undefined

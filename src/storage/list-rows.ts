@@ -31,7 +31,10 @@ export interface ListHeader {
   readonly fields: readonly string[]
   /** The list covers the object rows of the partitions below this number. */
   readonly built: number
-  /** For an index that is no longer declared, the wall clock time since which no range has used it. */
+  /**
+   * The wall clock time of the last use, for an index that is no longer declared, and for a key list that
+   * only listings asked for. Releases before 0.5.0 keep such a key list like any other.
+   */
   readonly unusedSince?: Millis | undefined
 }
 

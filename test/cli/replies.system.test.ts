@@ -86,13 +86,13 @@ test('a report of the wrong shape gives a typed error, and its strings stay text
   }
 })
 
-test('status shows the progress of the nodes that are building indexes', async () => {
+test('status shows automatic key lists, and the progress of the nodes that are building indexes', async () => {
   const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 8, log: () => {} })
   onTestFinished(() => cluster.close())
   const report = cluster.status()
   const builds = [
     { listsBuilding: 1, listsBuiltPercent: 40 },
-    { listsBuilding: 0, listsBuiltPercent: 100 },
+    { listsAutomatic: 2, listsBuilding: 0, listsBuiltPercent: 100 },
     { listsBuilding: 2, listsBuiltPercent: 7 },
   ]
   const nodes = report.nodes.map((node, at) => ({ ...node, ...builds[at] }))
@@ -102,6 +102,7 @@ test('status shows the progress of the nodes that are building indexes', async (
     'node 1 is building an index: 40% done',
     'node 3 is building 2 indexes: 7% done',
   ])
+  expect(output).toContain('node 2 keeps 2 sorted key lists for repeated listings')
 })
 
 test('an argument with escape sequences is quoted as text', async () => {

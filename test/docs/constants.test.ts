@@ -15,6 +15,7 @@ import {
 } from '../../dist/client/arguments/default-sizes.js'
 import { timeoutMsDefault as timeout } from '../../dist/client/arguments/option-checks.js'
 import { checkClusterOptions } from '../../dist/client/arguments/options.js'
+import { fewKeysMax, narrowListingsMin } from '../../dist/client/bucket/list-demand.js'
 import { limitDefault as rangeLimit } from '../../dist/client/bucket/range-query.js'
 import { limitDefault as scanLimit } from '../../dist/client/bucket/scan.js'
 import { storeWaitMsMax } from '../../dist/client/cache/batch-stores.js'
@@ -129,6 +130,13 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
   'docs/guides/buckets.md': [
     ['up to # keys', limits.batchKeysMax],
     ['up to # entries', limits.batchKeysMax],
+    ['at most # keys, or at most # keys', fewKeysMax, limits.narrowKeysMax],
+    ['has made # narrow listings', narrowListingsMin],
+  ],
+  'docs/internals/listings.md': [
+    ['exceed # keys or #', limits.narrowKeysMax, limits.walkBytesMax],
+    ['up to # automatic lists', limits.automaticListsMax],
+    ['they may take #', limits.automaticListBytesMax],
   ],
   'docs/guides/cache.md': [
     ['| `ttl` | #', cache.ttl],

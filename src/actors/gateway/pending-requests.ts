@@ -82,6 +82,7 @@ export function fail(
     case 'tally':
       return turn.send(client, { type: 'tally-failed', code, details }, request)
     case 'range':
+    case 'try-range':
       return turn.send(client, { type: 'range-failed', code, details }, request)
     case 'audit':
       return turn.send(client, { type: 'audit-failed', code }, request)

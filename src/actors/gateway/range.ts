@@ -6,6 +6,8 @@
 // gateway then tries other nodes, or retries after a pause, until the deadline. Waiting is futile on full
 // disks, so the gateway then adds the entries of the hints (hints-first.ts), and accepts incomplete replicas
 // if all n of them have responded.
+//
+// A `try-range` never waits in these cases. The gateway declines it, and the client scans.
 
 import type { ErrorCode } from '../../base/errors.js'
 import type { Key, Millis, NodeId, Partition, RequestId } from '../../base/units.js'
@@ -15,7 +17,7 @@ import { keyAt } from '../../core/indexing/terms.js'
 import { type Address, singleAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import { listOf, textsIn } from '../../core/protocol/key-list.js'
-import type { EntriesFailed, EntriesFetched, Range } from '../../core/protocol/range.js'
+import type { EntriesFailed, EntriesFetched, Range, TryRange } from '../../core/protocol/range.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { isAlive, isReadable } from '../active-preference.js'
@@ -36,8 +38,7 @@ export function range(
 ): void {
   const { ring } = state
   if (ring === undefined) return fail({ envelope }, 'unavailable', {}, turn)
-  const partitions = Array.from({ length: ring.partitions }, (_, partition) => partition)
-  const hinted = hintedReplicas(ring, { partitions, n: envelope.message.n }, turn)
+  const hinted = allHinted(ring, envelope.message.n, turn)
   const { r: _r, ...wanted } = envelope.message
   const sources = undeliverableHints(state, ring, envelope.message, hinted, turn)
   // The lists cannot count hints, so the client must read the keys.
@@ -47,22 +48,37 @@ export function range(
     proceed(responses, later) {
       const hintPages = responses.flatMap((each) => (each?.type === 'entries-fetched' ? pageOf(each) : []))
       const hasHints = sources.length > 0 && hintPages.length === sources.length
-      const pending: PendingRange = {
-        type: 'range',
-        envelope,
-        ring,
-        hinted: hasHints ? new Map() : hinted,
-        hintPages,
-        resumesAt: Number.POSITIVE_INFINITY,
-        building,
-        waiting: new Map(),
-        responses: new Map(),
-      }
-      const request = addPending(state, pending, later)
-      settleRange(state, request, pending, later)
+      queryNodes(state, { envelope, ring, hinted: hasHints ? new Map() : hinted, hintPages, building }, later)
     },
   }
   collectHints(state, envelope, sources, query, turn)
+}
+
+export function tryRange(state: GatewayState, envelope: Envelope<TryRange>, turn: GatewayTurn): void {
+  const { ring } = state
+  if (ring === undefined) return decline(envelope, turn)
+  const hinted = allHinted(ring, envelope.message.n, turn)
+  queryNodes(state, { envelope, ring, hinted, hintPages: [], building: new Map() }, turn)
+}
+
+function allHinted(ring: Ring, n: number, turn: GatewayTurn): PendingRange['hinted'] {
+  const partitions = Array.from({ length: ring.partitions }, (_, partition) => partition)
+  return hintedReplicas(ring, { partitions, n }, turn)
+}
+
+function queryNodes(
+  state: GatewayState,
+  given: Pick<PendingRange, 'envelope' | 'ring' | 'hinted' | 'hintPages' | 'building'>,
+  turn: GatewayTurn,
+): void {
+  const pending: PendingRange = {
+    type: 'range',
+    ...given,
+    resumesAt: Number.POSITIVE_INFINITY,
+    waiting: new Map(),
+    responses: new Map(),
+  }
+  settleRange(state, addPending(state, pending, turn), pending, turn)
 }
 
 /** Returns the sources of all hints if a partition cannot reach its quorum until a full disk has space. */
@@ -127,11 +143,11 @@ export const rangeKind: RequestKind<PendingRange> = {
     settleRange(state, request, pending, turn)
   },
 
-  /** Retries the request after a pause. */
+  /** Retries the request after a pause. A `try-range` never pauses. */
   due(state, request, pending, turn) {
     if (turn.now < pending.resumesAt || isPastDeadline(pending, turn)) return false
     state.pending.delete(request)
-    range(state, pending.envelope, turn, pending.building)
+    range(state, pending.envelope as Envelope<Range>, turn, pending.building)
     return true
   },
 
@@ -154,6 +170,10 @@ function settleRange(
   if (pending.waiting.size > 0) return
   const { envelope, responses } = pending
   const next = nodesToAsk(state, pending, request)
+  if (typeof next === 'string' && envelope.message.type === 'try-range') {
+    state.pending.delete(request)
+    return decline(envelope, turn)
+  }
   if (next === 'too-few' || (next === 'none' && [...responses.values()].includes('index-too-large'))) {
     state.pending.delete(request)
     return fail(pending, next === 'none' ? 'index-too-large' : 'unavailable', {}, turn)
@@ -184,7 +204,7 @@ function nodesToAsk(
   { envelope, ring, hinted, responses }: PendingRange,
   request: RequestId,
 ): ReadonlySet<NodeId> | 'none' | 'too-few' {
-  const { n, r, limit } = envelope.message
+  const { type, n, r, limit } = envelope.message
   const chosen = new Set<NodeId>()
   // A count needs every node to have finished counting.
   let isStuck = limit === 0 && [...responses.values()].includes('recovering')
@@ -213,13 +233,14 @@ function nodesToAsk(
       }
     }
     if (missing <= 0) continue
+    if (type === 'try-range') return 'none'
     const replicas = list.slice(0, slots)
     const isIncluded = (node: NodeId) => chosen.has(node) || isOfRing(responses.get(node), ring)
     if (!hasFullDisk(state, replicas) || !replicas.every(isIncluded) || slots - (lacking?.length ?? 0) < r)
       isStuck = true
   }
-  // Counts are compared across nodes, so query all of them.
-  if (limit === 0)
+  // Query all nodes: a count compares them, and a listing must keep each node's list in use.
+  if (limit === 0 || type === 'try-range')
     for (const node of ring.nodes) if (!responses.has(node) && isReadable(state, node)) chosen.add(node)
   return isStuck ? 'none' : chosen
 }
@@ -323,7 +344,12 @@ function sumCounts({ envelope, ring, hinted, responses }: PendingRange, turn: Ga
   respondWithCount(envelope, isMaximum ? count : -1, turn)
 }
 
-function respondWithCount({ from, request }: Envelope<Range>, count: number, turn: GatewayTurn): void {
+function decline({ from, request }: Envelope, turn: GatewayTurn): void {
+  const response = { type: 'range-answered', entries: Buffer.alloc(0), isCut: true, count: -1 } as const
+  turn.send(from as Address<'client'>, response, request)
+}
+
+function respondWithCount({ from, request }: Envelope, count: number, turn: GatewayTurn): void {
   const response = { type: 'range-answered', entries: Buffer.alloc(0), isCut: false, count } as const
   turn.send(from as Address<'client'>, response, request)
 }

@@ -1,6 +1,7 @@
 // Determines how much memory this process may use, from which the default sizes are derived.
 
 import { totalmem } from 'node:os'
+import { getHeapStatistics } from 'node:v8'
 
 /** Node.js reads it from several files. */
 let limit: number | undefined
@@ -10,6 +11,11 @@ export function availableBytes(): number {
   // Without a limit this is 0 or undefined, depending on the version of Node.js.
   limit ??= process.constrainedMemory?.() ?? 0
   return limit > 0 ? Math.min(limit, totalmem()) : totalmem()
+}
+
+/** Returns one node's share of this thread's heap. A shared thread is assumed to run all nodes. */
+export function heapBytesFor(nodes: number, isShared: boolean): number {
+  return Math.min(getHeapStatistics().heap_size_limit / (isShared ? nodes : 1), availableBytes() / nodes)
 }
 
 /**

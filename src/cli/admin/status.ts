@@ -152,7 +152,20 @@ function render(first: ClusterStatus, second: ClusterStatus): string[] {
     delay: (node) => `${node.loopDelayMs} ms`,
   })
   const note = 'Cache hits and most gets read shared memory without a node. ringspun top counts them.'
-  return [...head, ...lines, ...second.nodes.flatMap(buildLines), '', note]
+  return [
+    ...head,
+    ...lines,
+    ...second.nodes.flatMap(keyListLines),
+    ...second.nodes.flatMap(buildLines),
+    '',
+    note,
+  ]
+}
+
+function keyListLines({ node, listsAutomatic = 0 }: ClusterStatus['nodes'][number]): string[] {
+  if (listsAutomatic === 0) return []
+  const lists = listsAutomatic === 1 ? 'a sorted key list' : `${listsAutomatic} sorted key lists`
+  return [`node ${node} keeps ${lists} for repeated listings`]
 }
 
 function buildLines({

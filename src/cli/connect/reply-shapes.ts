@@ -37,7 +37,13 @@ function record(numbers: string, others: Readonly<Record<string, Check>> = {}): 
 const node = record(
   `node generation partitions objects bufferBytes dirtyBytes hints hintsLost queued puts gets replications
    fsyncs loopDelayMs compared mended reaped`,
-  { state: string, complete: boolean, listsBuilding: optional(number), listsBuiltPercent: optional(number) },
+  {
+    state: string,
+    complete: boolean,
+    listsAutomatic: optional(number),
+    listsBuilding: optional(number),
+    listsBuiltPercent: optional(number),
+  },
 )
 const anything: Check = () => true
 const summaries = list(

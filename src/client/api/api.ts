@@ -283,8 +283,8 @@ export interface Bucket<T, Index extends string = string> extends DataTypes, Ran
     options?: ScanOptions<K>,
   ): AsyncIterable<ListedEntry<T, K>>
   /**
-   * Counts the keys in the bucket or in a range. Counting the whole bucket does not read the keys, but
-   * counting with only a `prefix` visits all of them. So does counting during a transaction in the bucket.
+   * Counts the keys in the bucket or in a range. Counting the whole bucket does not read the keys, except
+   * during a transaction in the bucket. Counting with only a `prefix` costs as much as listing those keys.
    */
   count(options?: RangeBounds<Index>): Promise<number>
   /**

@@ -52,6 +52,8 @@ export interface NodeStatus {
   readonly listEntries: number
   /** The estimated heap size of those entries, in bytes. */
   readonly listBytes: number
+  /** The sorted key lists that the node keeps or builds only because their buckets are listed repeatedly. */
+  readonly listsAutomatic: number
   /** The indexes and key orders that the node is still building. Ranges over them wait. */
   readonly listsBuilding: number
   /** The average progress of those builds, from 0 to 100. It is 100 when there are none. */

@@ -1,6 +1,6 @@
 // Counts the keys of a bucket. The nodes track how many keys are live (core/protocol/key-list.ts), so
 // counting ten million keys takes as long as counting none. Partitions whose replicas disagree are queried
-// again, and then scanned. Counting with a prefix always scans.
+// again, and then scanned. A count with a prefix lists its keys (walk.ts).
 
 import { isTemporary, type RingspunError } from '../../base/errors.js'
 import type { Millis, Partition } from '../../base/units.js'
@@ -12,8 +12,8 @@ import type { ReadView } from '../../transactions/isolated-read.js'
 import type { PrefixOptions } from '../api/api.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { withIsolation } from '../transactions/reads.js'
+import type { Scanned } from './listing.js'
 import { countPartitions, partitionsFrom } from './partition-counts.js'
-import type { Scanned } from './scan.js'
 import { pagesOf, type Walk, walkOf } from './walk.js'
 
 /** How many times to query a partition before scanning it. Replicas may disagree briefly during writes. */

@@ -20,7 +20,8 @@ import {
   integer,
   onUse,
 } from '../arguments/option-checks.js'
-import { pageShape, prefixShape, type Scanned } from './scan.js'
+import type { Scanned } from './listing.js'
+import { pageShape, prefixShape } from './scan.js'
 
 export const boundsShape = { ...prefixShape, index: onUse, equals: onUse, from: onUse, to: onUse }
 const rangeShape = {

@@ -7,7 +7,6 @@
 
 import { limits } from '../../base/limits.js'
 import { timeLeft } from '../../base/retry.js'
-import type { Key } from '../../base/units.js'
 import { type Bounds, boundsAfter, boundsThrough, type Page } from '../../core/indexing/pages.js'
 import { keyAt, siblingsEntry } from '../../core/indexing/terms.js'
 import { textsIn } from '../../core/protocol/key-list.js'
@@ -23,12 +22,10 @@ import { timeoutOf } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { pace } from '../requests/pace.js'
 import { completeCommitted } from '../transactions/reads.js'
-import { groupMax } from './batch.js'
-import { BucketKeys } from './bucket-keys.js'
+import type { Scanned } from './listing.js'
 import { cursorOf, type Indexed, type PageQuery, type Query } from './range-query.js'
-import { readObject, readShared } from './read-object.js'
+import { readKeys, readSnapshotKeys, type Visitor } from './read-keys.js'
 import { listedEntry } from './results.js'
-import type { Scanned } from './scan.js'
 
 export interface Ranged<T> extends Indexed {
   valuesOf(object: StoredObject, owned: boolean): readonly T[]
@@ -198,61 +195,4 @@ async function confirm<T, K extends keyof KeyTypes>(
   else await readSnapshotKeys(bucket, snapshot, keys, visit)
   if (!hasMoved) return keys.flatMap((key) => found.get(key) ?? [])
   return [...found.values()].sort((a, b) => (a.entry < b.entry === isReverse ? 1 : -1))
-}
-
-/** Receives each existing object with the position of its key. It must not retain the object. */
-type Visitor = (at: number, object: StoredObject) => void
-
-async function readSnapshotKeys(
-  bucket: Scanned,
-  snapshot: Snapshot,
-  keys: readonly string[],
-  visit: Visitor,
-): Promise<void> {
-  for (let start = 0; start < keys.length; start += limits.walkRowsMax) {
-    const group = keys.slice(start, start + limits.walkRowsMax).map((key) => (bucket.prefix + key) as Key)
-    const objects = await snapshot.readKeys(group, true)
-    await pace.map(objects, (object, at) => object && visit(start + at, object))
-  }
-}
-
-/** Reads keys in the same way as `getMany`. */
-async function readKeys(
-  { name, properties }: Scanned,
-  core: ClusterCore,
-  keys: readonly string[],
-  waits: RequestOptions,
-  visit: Visitor,
-): Promise<void> {
-  const internalKeys = new BucketKeys(core, name)
-  // A listing treats an exact bucket like any other.
-  const plain = { ...properties, exact: false }
-  const requested: Promise<void>[] = []
-  for (let start = 0; start < keys.length; start += groupMax) {
-    const { shared } = core.current
-    let isLoaded = true
-    const group = keys.slice(start, start + groupMax).map((key) => Buffer.from(key, 'latin1'))
-    for (const key of group) {
-      internalKeys.prepare(key)
-      shared?.expect(internalKeys.words.hash, plain.r)
-    }
-    shared?.load()
-    for (const [place, key] of group.entries()) {
-      const text = internalKeys.prepare(key)
-      const { words } = internalKeys
-      const found = readShared(core, plain, words, isLoaded)
-      if (found === undefined) {
-        const request = readObject(core.current, plain, words.hash, internalKeys.internal(text), waits)
-        const visited = request.then(({ object }) => object && visit(start + place, object))
-        // The request may fail during a pause, before it is awaited.
-        visited.catch(() => {})
-        requested.push(visited)
-      } else if (found.object !== undefined) visit(start + place, found.object)
-      if (!pace.isSpent()) continue
-      await pace.nextTurn()
-      core.current.requests.check(waits.signal)
-      isLoaded = false
-    }
-  }
-  await Promise.all(requested)
 }

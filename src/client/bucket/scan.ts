@@ -1,6 +1,6 @@
 // Scans a bucket partition by partition, one page at a time. The cursor holds the entire state of a scan.
 // Each round of requests wakes the nodes, so a round reads as many partitions concurrently as the page is
-// expected to need.
+// expected to need. A result that fits into the first page may come from the sorted key list instead.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
@@ -12,16 +12,7 @@ import type { StoredObject } from '../../core/versions/object.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { ReadView } from '../../transactions/isolated-read.js'
 import type { Snapshot } from '../../transactions/snapshot.js'
-import type {
-  Bucket,
-  KeyInput,
-  KeyTypes,
-  ListedEntry,
-  PageOptions,
-  RequestOptions,
-  ScanOptions,
-  ScanPage,
-} from '../api/api.js'
+import type { KeyInput, KeyTypes, ListedEntry, PageOptions, ScanOptions, ScanPage } from '../api/api.js'
 import { prefixText, userKey } from '../arguments/keys.js'
 import {
   checkFlag,
@@ -37,6 +28,8 @@ import type { ClusterCore, PartitionCursor } from '../cluster/core.js'
 import { pageOf, visibleRows } from '../transactions/locked-keys.js'
 import { withIsolation } from '../transactions/reads.js'
 import type { Timing } from '../watch/event-clock.js'
+import type { Listing, Scanned } from './listing.js'
+import { demandOf, NarrowListing } from './narrow-listing.js'
 import { countPartitions, partitionsFrom } from './partition-counts.js'
 import { listedEntry } from './results.js'
 
@@ -51,22 +44,6 @@ export const parallelMax = 16
 const keyPartitionsMax = 64
 /** A cursor consists of three numbers and a key in base64. */
 const cursorLengthMax = Math.ceil((limits.keyBytesMax * 4) / 3) + 40
-
-export interface Scanned {
-  readonly name: string
-  readonly prefix: string
-  readonly properties: Bucket<unknown>['properties']
-}
-
-/** What all requests of a scan or a walk have in common. */
-export interface Listing {
-  readonly bucket: Scanned
-  readonly core: ClusterCore
-  readonly prefix: string
-  readonly limit: number
-  readonly form: PageForm
-  readonly waits: RequestOptions
-}
 
 export async function scanPage<T, K extends keyof KeyTypes>(
   bucket: Scanned,
@@ -128,13 +105,37 @@ async function readPage<T, K extends keyof KeyTypes>(
   const from = readCursor(options.cursor, bucket.prefix, core.current.partitions)
   const listing = { bucket, core, prefix, limit, form, waits }
   const isFirst = (options.cursor ?? undefined) === undefined
-  return withIsolation(core, bucket, waits, (view) => fillPage(listing, from, isFirst, view, entriesOf))
+  if (!isFirst)
+    return withIsolation(core, bucket, waits, (view) => fillPage(listing, from, undefined, view, entriesOf))
+  return withIsolation(core, bucket, waits, (view) => firstPage(listing, from, view, entriesOf))
+}
+
+async function firstPage<T, K extends keyof KeyTypes>(
+  listing: Listing,
+  from: PartitionCursor,
+  view: ReadView,
+  entriesOf: (response: ScanResponse) => Iterable<ListedEntry<T, K>>,
+): Promise<ScanPage<T, K>> {
+  const { bucket, core, limit } = listing
+  const narrow = new NarrowListing(listing, limit)
+  const entries: ListedEntry<T, K>[] = []
+  for await (const response of narrow.pages((read) => read(view))) entries.push(...entriesOf(response))
+  // A cursor cannot hold a position in the list, so the scan starts over after a partial result.
+  if (narrow.isComplete) return { entries, cursor: undefined }
+  // Most partitions of a small bucket are empty, so a first page asks which ones have keys. Later pages
+  // rarely run into an empty one.
+  const live = await liveFrom(listing, 0, view.snapshot)
+  const page = await fillPage(listing, from, live, view, entriesOf)
+  if (live.partitions.size === 0 || view.isOutdated()) return page
+  const fits = page.cursor === undefined && page.entries.length <= limit
+  demandOf(core).noteScan(bucket.name, fits ? page.entries.length : Number.POSITIVE_INFINITY, live.keys)
+  return page
 }
 
 async function fillPage<T, K extends keyof KeyTypes>(
   listing: Listing,
   from: PartitionCursor,
-  isFirst: boolean,
+  known: LivePartitions | undefined,
   view: ReadView,
   entriesOf: (response: ScanResponse) => Iterable<ListedEntry<T, K>>,
 ): Promise<ScanPage<T, K>> {
@@ -145,9 +146,7 @@ async function fillPage<T, K extends keyof KeyTypes>(
   let at: PartitionCursor = { ...from, begunAt }
   const entries: ListedEntry<T, K>[] = []
   const widthMax = form === 'keys' ? keyPartitionsMax : parallelMax
-  // Most partitions of a small bucket are empty, so a first page asks which ones have keys. Later pages
-  // rarely run into an empty one.
-  let live = isFirst ? await liveFrom(listing, 0, snapshot) : undefined
+  let live = known
   // The number of partitions per round.
   let width = Math.min(widthMax, partitionsFor(limit, live?.density ?? at.density))
   let partitionsRead = 0
@@ -185,6 +184,8 @@ function partitionsFor(limit: number, density: number | undefined): number {
 interface LivePartitions {
   /** The partitions that have keys, or may have some, in ascending order. */
   readonly partitions: ReadonlySet<Partition>
+  /** The number of keys in the partitions that could be counted. */
+  readonly keys: number
   /** The mean number of keys per non-empty partition, or undefined if it is unknown. */
   readonly density: number | undefined
 }
@@ -204,6 +205,7 @@ export async function liveFrom(
   const partitions = snapshot === undefined ? current : await snapshot.partitions(prefix, current)
   return {
     partitions: new Set(partitions.filter((partition) => partition >= first)),
+    keys,
     density: live.length === 0 ? undefined : Math.max(1, keys / live.length),
   }
 }

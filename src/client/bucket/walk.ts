@@ -1,5 +1,6 @@
 // Iterates over a whole bucket, or over the keys with a prefix, to list or clear them. Several partitions are
-// read ahead concurrently, page by page, so that the nodes work while the application processes a page.
+// read ahead concurrently, page by page, so that the nodes work while the application processes a page. A
+// narrow listing is served from the sorted key list instead, as far as possible (narrow-listing.ts).
 //
 // Invariant: a walk holds a bounded number of pages, and only one while the pages are large.
 
@@ -15,26 +16,34 @@ import { checkInteger, checkOptions, copyWaitOptions } from '../arguments/option
 import type { ClusterCore, PartitionCursor } from '../cluster/core.js'
 import { pace } from '../requests/pace.js'
 import { isolatedLoop, type LoopStep } from '../transactions/reads.js'
+import type { Listing, Scanned } from './listing.js'
+import { bytesOf, demandOf, NarrowListing } from './narrow-listing.js'
 import {
   entryMaker,
   internalPrefix,
-  type Listing,
   liveFrom,
   pageShape,
   parallelMax,
   readCursor,
   readPartition,
-  type Scanned,
 } from './scan.js'
 
 const listingMsDefault: Millis = 60_000
-
-type Rows = ScanResponse['rows']
 
 export interface Walk extends Listing {
   readonly from: PartitionCursor
   /** The partitions to read, in ascending order. By default, all partitions that have keys are read. */
   readonly partitions?: readonly Partition[] | undefined
+  /** If true, the walk neither uses the sorted key list nor counts toward building one. */
+  readonly isScanOnly?: boolean
+}
+
+/** How far a scan has come, from which the number of its matches can be estimated. */
+interface Progress {
+  bucketKeys: number
+  matches: number
+  /** The share of the partitions that was read completely. */
+  share: number
 }
 
 function isolatedPages(walk: Walk): AsyncGenerator<ScanResponse> {
@@ -43,10 +52,33 @@ function isolatedPages(walk: Walk): AsyncGenerator<ScanResponse> {
 
 /** Yields all non-empty pages of the walk, in no particular order. */
 export async function* pagesOf(walk: Walk, step: LoopStep): AsyncGenerator<ScanResponse> {
-  const { from, partitions } = await step(async (view) => ({
-    from: view.hasTransactions ? { ...walk.from, begunAt: now() } : walk.from,
-    partitions: walk.partitions ?? [...(await liveFrom(walk, walk.from.partition, view.snapshot)).partitions],
-  }))
+  const progress: Progress = { bucketKeys: 0, matches: 0, share: 0 }
+  if (walk.isScanOnly || walk.partitions !== undefined) return yield* scannedPages(walk, step, progress)
+  const narrow = new NarrowListing(walk)
+  yield* narrow.pages(step)
+  if (narrow.isComplete) return
+  // A page with only a count would not show which of its keys were already counted.
+  const form = walk.form === 'count' && narrow.last !== undefined ? 'keys' : walk.form
+  try {
+    for await (const page of scannedPages({ ...walk, form }, step, progress)) {
+      const remainder = narrow.remainderOf(page)
+      if (remainder.count > 0) yield remainder
+    }
+  } finally {
+    // The application may have left the loop early.
+    const { bucketKeys, matches, share } = progress
+    if (share > 0) demandOf(walk.core).noteScan(walk.bucket.name, matches / share, bucketKeys)
+  }
+}
+
+async function* scannedPages(walk: Walk, step: LoopStep, progress: Progress): AsyncGenerator<ScanResponse> {
+  const { from, partitions } = await step(async (view) => {
+    const start = view.hasTransactions ? { ...walk.from, begunAt: now() } : walk.from
+    if (walk.partitions !== undefined) return { from: start, partitions: walk.partitions }
+    const live = await liveFrom(walk, start.partition, view.snapshot)
+    progress.bucketKeys = live.keys
+    return { from: start, partitions: [...live.partitions] }
+  })
   const inFlight: { readonly cursor: PartitionCursor; readonly response: Promise<ScanResponse> }[] = []
   const read = (cursor: PartitionCursor): void => {
     const response = step((view) => readPartition(walk, cursor, view))
@@ -67,16 +99,12 @@ export async function* pagesOf(walk: Walk, step: LoopStep): AsyncGenerator<ScanR
     width = bytesOf(rows) > limits.walkBytesMax ? 1 : Math.min(parallelMax, width * 2)
     if (next !== undefined) read({ ...first.cursor, after: next })
     while (inFlight.length < width && at < partitions.length) readNext()
+    progress.matches += count
+    progress.share = (at - inFlight.length) / partitions.length
     if (count === 0) continue
     yield page
     if (pace.isSpent(count)) await pace.nextTurn()
   }
-}
-
-function bytesOf(rows: Rows): number {
-  let bytes = 0
-  for (const { object } of rows) for (const { value } of object.siblings) bytes += value.length
-  return bytes
 }
 
 /** Yields the entries of all pages. Invalid options reject the first iteration. */
@@ -97,6 +125,7 @@ function beginWalk<K extends keyof KeyTypes>(
   core: ClusterCore,
   options: ScanOptions<K>,
   form: PageForm,
+  isScanOnly = false,
 ): Promise<KeyedWalk<K>> {
   const validate = async () => {
     checkOptions(options, pageShape, 'scan')
@@ -110,6 +139,7 @@ function beginWalk<K extends keyof KeyTypes>(
       form,
       waits: copyWaitOptions(options, 'scan'),
       keyType: options.keyType,
+      isScanOnly: isScanOnly || (options.cursor ?? undefined) !== undefined,
     }
   }
   const begun = pace.follow(validate())
@@ -137,8 +167,9 @@ export function walkKeys<K extends keyof KeyTypes>(
   bucket: Scanned,
   core: ClusterCore,
   options: ScanOptions<K>,
+  isScanOnly = false,
 ): AsyncGenerator<KeyTypes[K]> {
-  return keysOf(beginWalk(bucket, core, options, 'keys'))
+  return keysOf(beginWalk(bucket, core, options, 'keys', isScanOnly))
 }
 
 async function* keysOf<K>(begun: Promise<KeyedWalk<keyof KeyTypes>>): AsyncGenerator<K> {

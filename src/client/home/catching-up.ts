@@ -23,7 +23,11 @@ export function isCatchingUp(parts: CoreParts, bucket: string): boolean {
 /** Returns the bucket whose data a request reads or writes. */
 export function bucketOfRequest(message: Message): string | undefined {
   if (message.type === 'get' || message.type === 'put') return writtenBucket(message.key)
-  const isListing = message.type === 'scan' || message.type === 'tally' || message.type === 'range'
+  const isListing =
+    message.type === 'scan' ||
+    message.type === 'tally' ||
+    message.type === 'range' ||
+    message.type === 'try-range'
   // A backup scans all buckets at once.
   return isListing && message.prefix !== '' ? bucketOf(message.prefix as Key) : undefined
 }

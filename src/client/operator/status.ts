@@ -84,6 +84,7 @@ function nodeStatuses(client: ClientThread, ring: Ring, n: number, at: Millis): 
       heapBytes: counter('heapBytes'),
       listEntries: counter('listEntries'),
       listBytes: counter('listBytes'),
+      listsAutomatic: counter('listsAutomatic'),
       listsBuilding: counter('listsBuilding'),
       listsBuiltPercent: counter('listsBuiltPercent'),
       hints: counter('hints'),

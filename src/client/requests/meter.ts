@@ -120,7 +120,7 @@ const kindOfChange = {
 
 function kindOf(message: Message): OperationKind {
   if (message.type === 'get' || message.type === 'scan') return message.type
-  if (message.type === 'range') return 'scan'
+  if (message.type === 'range' || message.type === 'try-range') return 'scan'
   if (message.type !== 'put') return 'other'
   return kindOfChange[message.change]
 }

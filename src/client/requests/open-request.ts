@@ -30,6 +30,7 @@ const repeatable: ReadonlySet<string> = new Set([
   'scan',
   'tally',
   'range',
+  'try-range',
   'audit',
   'count-subscribers',
 ])

@@ -42,6 +42,7 @@ export function describeMessage(message: Message): string {
     case 'page-fetched':
       return `page-fetched ${message.rows.length} rows${message.complete ? '' : ' incomplete'}`
     case 'range':
+    case 'try-range':
     case 'fetch-entries': {
       const { type, prefix, fields, limit } = message
       return `${type} ${printable(prefix)} by ${fields.join(', ') || 'key'}, ${limit === 0 ? 'count only' : `${limit} at most`}`

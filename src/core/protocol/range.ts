@@ -3,6 +3,8 @@
 //
 //     client --range--> gateway --fetch-entries--> dispatchers of the nodes
 //            <--range-answered | range-failed--    <--entries-fetched | entries-failed--
+//
+// A narrow listing sends `try-range` instead of `range`.
 
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Partition } from '../../base/units.js'
@@ -34,6 +36,18 @@ export interface Range extends EntriesQuery {
   readonly isSkipped?: boolean
 }
 
+/** What a node does if a listing asks for a key list that does not exist. The listing never waits. */
+export type IfMissing = 'build' | 'decline'
+
+/**
+ * Client to gateway: a range for a listing, which can scan instead and therefore never waits. If the lists
+ * cannot supply all entries at once, `range-answered` has `isCut` set, because that is not a failure.
+ */
+export interface TryRange extends Omit<Range, 'type'> {
+  readonly type: 'try-range'
+  readonly ifMissing: IfMissing
+}
+
 export interface RangeResponse {
   readonly type: 'range-answered'
   /** The union of the entries of r replicas (key-list.ts). */
@@ -55,6 +69,8 @@ export interface RangeFailed {
 /** Gateway to a node's dispatcher. The response is `entries-fetched` or `entries-failed`. */
 export interface FetchEntries extends EntriesQuery {
   readonly type: 'fetch-entries'
+  /** Set for a `try-range`. */
+  readonly ifMissing?: IfMissing
 }
 
 export interface EntriesFetched {

@@ -24,7 +24,10 @@ const placesPerRow = 4
 const pageRowsMax = 1024
 /** The pause after an unreadable object. Meanwhile other nodes serve ranges, and repair the object. */
 const retryMs: Millis = 10_000
-/** A build does not yield to requests for this long after a range has asked for its index. */
+/**
+ * A build does not yield to requests for this long after a range or a listing has asked for its index. The
+ * listings scan meanwhile, which would delay requests more than the build does.
+ */
 const awaitedMs: Millis = 1_000
 
 /** One pass over a bucket, for all of its indexes that have reached the same partition. */
@@ -100,6 +103,8 @@ export class IndexBuilder implements JournalFollower {
   committed(): void {
     const { indexes, journal } = this.parts
     if (journal.failed === undefined) indexes.commit()
+    // The pass would retain the entries of an index that was dropped during its build.
+    if (indexes.building.size === 0) this.pass = undefined
     if (indexes.building.size === 0 || this.isClosing) return
     if (journal.failed !== undefined) this.buildInMemory()
     if (this.pass?.rewritten !== undefined || this.ports.now() < this.due) return
@@ -148,12 +153,13 @@ export class IndexBuilder implements JournalFollower {
     this.ports.wake()
   }
 
-  /** Continues the current pass, unless a range is waiting for an index in another pass. */
+  /** Continues the pass unless another is more urgent. Awaited indexes come first, automatic lists last. */
   private choosePass(): Pass | undefined {
     const building = [...this.parts.indexes.building]
+    const required = building.filter(({ isAutomatic }) => !isAutomatic)
     const since = this.ports.now() - awaitedMs
-    const awaited = building.filter(({ usedAt }) => usedAt > since)
-    const candidates = awaited.length > 0 ? awaited : building
+    const awaited = required.filter(({ usedAt }) => usedAt > since)
+    const candidates = [awaited, required].find(({ length }) => length > 0) ?? building
     const { pass } = this
     if (pass !== undefined) {
       pass.indexes = pass.indexes.filter((index) => building.includes(index))
@@ -185,14 +191,21 @@ export class IndexBuilder implements JournalFollower {
    */
   private postpone({ indexes }: Pass): void {
     const { building } = this.parts.indexes
-    for (const index of indexes) if (building.delete(index)) building.add(index)
+    for (const index of indexes) {
+      if (!building.delete(index)) continue
+      if (index.isAutomatic) this.parts.indexes.refuse(index)
+      else building.add(index)
+    }
     this.pass = undefined
-    this.due = this.ports.now() + retryMs
+    if (!indexes.every(({ isAutomatic }) => isAutomatic)) this.due = this.ports.now() + retryMs
   }
 
   private visitMemory(pass: Pass, from: number, placesMax: number): void {
     const { memory, trees } = this.storage
     const wanted = Buffer.from(pass.prefix, 'latin1')
+    const { automaticBytesMax } = this.parts.indexes
+    // With long keys, a single step could fill a small heap.
+    const isTooLarge = (index: Index) => index.isAutomatic && index.pinnedBytes > automaticBytesMax
     let isCorrupt = false
     const visit: VisitEntry = ({ bytes, hash, keyAt, valueAt, end }, isUnflushed) => {
       for (let at = 0; at < wanted.length; at++) if (bytes[keyAt + at] !== wanted[at]) return
@@ -200,10 +213,12 @@ export class IndexBuilder implements JournalFollower {
       isCorrupt ||= !hasValidChecksum(viewOf(bytes, valueAt, end), hash)
       if (isCorrupt) return
       const key = latin1Slice(bytes, keyAt, valueAt) as Key
-      for (const index of pass.indexes) index.change(key, undefined, { bytes, start: valueAt, end })
+      for (const index of pass.indexes)
+        if (!isTooLarge(index)) index.change(key, undefined, { bytes, start: valueAt, end })
       this.parts.indexes.changes++
     }
     pass.cursor = memory.eachEntry(visit, from, placesMax) || undefined
+    for (const index of pass.indexes.filter(isTooLarge)) this.parts.indexes.refuse(index)
     if (isCorrupt) this.postpone(pass)
     else if (!pass.isStored && memory.hasAllRows && pass.cursor === undefined)
       pass.partition = trees.partitions

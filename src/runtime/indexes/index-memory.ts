@@ -2,6 +2,8 @@
 // their share, a sweep unloads the pieces that no read has used since the previous sweep (the CLOCK
 // algorithm). Entries without rows cannot be unloaded. Many of them cause a flush, and if they still exceed
 // their limit, the largest index is dropped.
+//
+// Invariant: automatic key lists get only the memory that the other indexes leave.
 
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
@@ -37,6 +39,8 @@ export class IndexMemory {
   /** The last read of each index when a sweep last finished it. */
   private readonly sweptAt = new WeakMap<Index, number>()
   private sweeps = 0
+  /** Whether the latest sweeps were limited to automatic key lists. */
+  private sparesRequired = false
   private due: Millis | undefined
 
   constructor(
@@ -61,22 +65,40 @@ export class IndexMemory {
     const isForced = changes > 0 && this.ports.rarely?.('lists-unloaded') === true
     if (this.due === undefined && changes < measuredEvery && !isForced) return
     this.measuredAt = indexes.changes
-    const { all } = indexes
+    this.limitAutomatic()
+    const { all, automatic } = indexes
     this.limitPinned(all, now)
-    const isOver = sumOf(all, ({ cachedBytes }) => cachedBytes) > this.cacheBytesMax
+    const excess = cachedBytesOf(all) - this.cacheBytesMax
+    const isOver =
+      excess > 0 || cachedBytesOf(automatic) + pinnedBytesOf(automatic) > indexes.automaticBytesMax
+    const sparesRequired = isOver && excess <= cachedBytesOf(automatic)
+    if (sparesRequired !== this.sparesRequired) this.sweeps = 0
+    this.sparesRequired = sparesRequired
     // An idle node does not keep sweeping if even a forced sweep has freed too little.
     const isFutile = changes === 0 && this.sweeps > gentleSweeps
-    if ((isOver && !isFutile) || isForced) this.left = all.filter(({ isStored }) => isStored)
+    if ((isOver && !isFutile) || isForced)
+      this.left = (sparesRequired ? automatic : all).filter(({ isStored }) => isStored)
     this.sweeps = isOver ? this.sweeps + 1 : 0
     this.due = this.left.length > 0 ? now : undefined
   }
 
+  private limitAutomatic(): void {
+    const { indexes } = this
+    for (let { automatic } = indexes; automatic.length > 0; automatic = indexes.automatic) {
+      const fits = pinnedBytesOf(automatic) <= indexes.automaticBytesMax
+      if (fits && pinnedBytesOf(indexes.all) <= this.pinnedBytesMax) return
+      indexes.refuse(largestOf(automatic))
+    }
+  }
+
   private limitPinned(all: readonly Index[], now: Millis): void {
-    if (sumOf(all, ({ pinnedBytes }) => pinnedBytes) > this.pinnedBytesMax)
-      this.indexes.refuse(all.reduce((most, index) => (index.pinnedBytes > most.pinnedBytes ? index : most)))
+    if (pinnedBytesOf(all) > this.pinnedBytesMax) this.indexes.refuse(largestOf(all))
     const unsaved = changeBytesOf(all)
     this.lastingBytes = Math.min(this.lastingBytes, unsaved)
-    if (this.isFlushing || unsaved - this.lastingBytes < this.changeBytesMax) return
+    // An earlier flush saves automatic lists from being dropped during a burst of new keys.
+    const { automatic, automaticBytesMax } = this.indexes
+    const isUrgent = sumOf(automatic, ({ flushableBytes }) => flushableBytes) > automaticBytesMax / 4
+    if (this.isFlushing || (!isUrgent && unsaved - this.lastingBytes < this.changeBytesMax)) return
     this.isFlushing = true
     const flushed = () => {
       this.isFlushing = false
@@ -98,6 +120,18 @@ export class IndexMemory {
     this.left.pop()
     if (this.left.length === 0) this.due = now + pauseMs
   }
+}
+
+function largestOf(indexes: readonly Index[]): Index {
+  return indexes.reduce((most, index) => (index.pinnedBytes > most.pinnedBytes ? index : most))
+}
+
+function pinnedBytesOf(indexes: readonly Index[]): number {
+  return sumOf(indexes, ({ pinnedBytes }) => pinnedBytes)
+}
+
+function cachedBytesOf(indexes: readonly Index[]): number {
+  return sumOf(indexes, ({ cachedBytes }) => cachedBytes)
 }
 
 function changeBytesOf(indexes: readonly Index[]): number {

@@ -9,7 +9,7 @@ import type { Slots } from '../../core/indexing/counts.js'
 import type { Bounds } from '../../core/indexing/pages.js'
 import type { Gap } from '../../core/indexing/sorted-list.js'
 import { listOf } from '../../core/protocol/key-list.js'
-import type { EntriesFailed, EntriesFetched, EntriesQuery } from '../../core/protocol/range.js'
+import type { EntriesFailed, EntriesFetched, EntriesQuery, FetchEntries } from '../../core/protocol/range.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { entryBounds, entryOfRow } from '../../storage/list-rows.js'
@@ -25,7 +25,7 @@ const loadRowsMin = 64
 const loadRowsMax = 4096
 
 export interface EntriesRequest {
-  readonly wanted: EntriesQuery
+  readonly wanted: FetchEntries
   /** 0 means no deadline. */
   readonly deadline: Millis
   readonly respond: (message: EntriesFetched | EntriesFailed) => void
@@ -76,6 +76,8 @@ export class IndexReader {
     const now = this.ports.now()
     if (deadline !== 0 && now > deadline) return respond({ type: 'entries-failed', code: 'expired' })
     if (this.indexes.isCleared(wanted.prefix)) return this.respond(request, nothing)
+    if (wanted.ifMissing !== undefined)
+      return this.fetchForListing(this.indexes.openForListing(wanted.prefix, wanted.ifMissing), request, rows)
     const index = this.indexes.open(wanted.prefix, wanted.fields)
     if (index === undefined) return respond({ type: 'entries-failed', code: 'index-too-large' })
     this.indexes.noteUse(index, now)
@@ -86,6 +88,18 @@ export class IndexReader {
     const found = wanted.limit === 0 ? this.count(index, wanted) : this.page(index, wanted)
     if (found === undefined) respond({ type: 'entries-failed', code: 'recovering' })
     else if ('gap' in found) this.load(index, found.gap, { request, rows })
+    else this.respond(request, found)
+  }
+
+  /** Responds with all entries or with none. A listing that is too long does not keep the list in use. */
+  private fetchForListing(index: Index | undefined, request: EntriesRequest, rows: number): void {
+    const decline = () => request.respond({ type: 'entries-failed', code: 'unavailable' })
+    if (index === undefined) return decline()
+    const found = index.isReady ? this.page(index, request.wanted) : undefined
+    if (found !== undefined && 'gap' in found) return this.load(index, found.gap, { request, rows })
+    if (found?.isCut) return decline()
+    if (index.isAutomatic) this.indexes.noteUse(index, this.ports.now())
+    if (found === undefined) decline()
     else this.respond(request, found)
   }
 
@@ -123,10 +137,12 @@ export class IndexReader {
   private load(index: Index, gap: Bounds, { request, rows: rowsBefore }: Waiting): void {
     const running = this.loads.get(index)
     if (running !== undefined) return void running.waiting.push({ request, rows: rowsBefore })
-    const { limit, isReverse } = request.wanted
+    const { limit, isReverse, ifMissing } = request.wanted
+    // The limit of a listing is far above its usual length.
+    const expected = ifMissing === undefined ? limit + 1 : 0
     const fitting = Math.ceil(limits.walkBytesMax / (this.rowBytes.get(index) ?? 4096))
     // A request that needs several loads gets larger ones.
-    const wanted = Math.min(loadRowsMax, fitting, Math.max(loadRowsMin, limit + 1, 4 * rowsBefore))
+    const wanted = Math.min(loadRowsMax, fitting, Math.max(loadRowsMin, expected, 4 * rowsBefore))
     const count = this.ports.rarely?.('page-of-one') ? 1 : wanted
     const isBackwards = isReverse && limit > 0
     const waiting: Waiting[] = []

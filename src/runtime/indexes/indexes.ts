@@ -1,15 +1,17 @@
 // The indexes of a node, which serve ranges. There is one per declaration, and one for the keys
-// of each bucket that a range has read in key order. This file decides which indexes exist, and passes each
-// change of an object and each batch of the journal on to them.
+// of each bucket that a range has read in key order. Repeated narrow listings get an automatic key list. This
+// file decides which indexes exist, and passes each change of an object and each batch of the journal on to
+// them.
 //
 // Invariant: an index that is ready holds exactly the entries of the node's objects. If the old entry of an
 // object cannot be determined, because the object is corrupt, the indexes of its bucket are rebuilt.
 
 import { latin1Slice, viewOf } from '../../base/bytes.js'
 import { bucketPrefix } from '../../base/internal-key.js'
+import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
 import { end } from '../../core/indexing/pages.js'
-import type { DeclaredIndexes } from '../../core/protocol/range.js'
+import type { DeclaredIndexes, IfMissing } from '../../core/protocol/range.js'
 import type { Located } from '../../core/versions/encoded-object.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import type { EntryPlace } from '../../storage/buffer/live-entries.js'
@@ -22,17 +24,21 @@ import { ClearedKeys } from '../shared/generations.js'
 import { Index, locate, nameOf } from './sorted-index.js'
 
 const never = Number.POSITIVE_INFINITY
-/** An index that is not declared is dropped when no range has used it for this long. */
+/** An undeclared index or an automatic key list is dropped when it was not used for this long. */
 const undeclaredMs: Millis = 600_000
 /** The last use of such an index is stored with this precision, so that few ranges cause a write. */
 const usePrecisionMs: Millis = 10_000
 /** An index that did not fit into memory is not built again for this long. */
 const tooLargeMs: Millis = 60_000
+/** Stands for the name of an automatic key list in `tooLargeUntil`, so that its refusal spares ranges. */
+const automaticName = 'automatic'
+const automaticHeapShare = 1 / 16
 const none: readonly Index[] = []
 
 export interface IndexesReport {
   readonly listEntries: number
   readonly listBytes: number
+  readonly listsAutomatic: number
   readonly listsBuilding: number
   readonly listsBuiltPercent: number
 }
@@ -75,12 +81,22 @@ export class Indexes {
     return [...this.byPrefix.values()].flat()
   }
 
+  get automatic(): Index[] {
+    return this.all.filter(({ isAutomatic }) => isAutomatic)
+  }
+
+  /** The heap that all automatic key lists may take together. */
+  get automaticBytesMax(): number {
+    return Math.min(limits.automaticListBytesMax, (this.ports.heapBytesMax ?? never) * automaticHeapShare)
+  }
+
   /** The counters of `status()`. */
   report(): IndexesReport {
     const { all, building } = this
     return {
       listEntries: all.reduce((sum, { sorted }) => sum + sorted.count, 0),
       listBytes: all.reduce((sum, index) => sum + index.pinnedBytes + index.cachedBytes, 0),
+      listsAutomatic: this.automatic.length,
       listsBuilding: building.size,
       listsBuiltPercent: percentBuilt(building, this.storage.trees.partitions),
     }
@@ -109,9 +125,13 @@ export class Indexes {
   open(prefix: string, fields: readonly string[]): Index | undefined {
     const name = nameOf(fields)
     const known = this.byPrefix.get(prefix)?.find((index) => index.name === name)
+    if (known?.isAutomatic) {
+      // A range cannot scan, so the list must stay from now on.
+      known.unusedSince = undefined
+      this.save(known)
+    }
     if (known !== undefined) return known
-    if (this.ports.now() < (this.tooLargeUntil.get(prefix + name) ?? 0)) return undefined
-    this.tooLargeUntil.delete(prefix + name)
+    if (this.isRefused(prefix + name)) return undefined
     const isStored = this.storage.indexes !== undefined && this.journal.failed === undefined
     const isEmpty = this.keyStats.isEmpty(prefix)
     const built = isEmpty ? this.storage.trees.partitions : 0
@@ -121,6 +141,23 @@ export class Indexes {
     this.add(index)
     this.save(index)
     return index
+  }
+
+  /** Returns the key list for a listing. A missing list is created only on request, and within limits. */
+  openForListing(prefix: string, ifMissing: IfMissing): Index | undefined {
+    const known = this.byPrefix.get(prefix)?.find(({ fields }) => fields.length === 0)
+    if (known !== undefined || ifMissing === 'decline') return known
+    if (this.journal.isEnding || this.isRefused(prefix + automaticName)) return undefined
+    if (this.automatic.length >= limits.automaticListsMax) return undefined
+    const index = this.open(prefix, [])
+    if (index !== undefined) index.unusedSince = this.ports.wall() + this.clockOffset
+    return index
+  }
+
+  private isRefused(name: string): boolean {
+    if (this.ports.now() < (this.tooLargeUntil.get(name) ?? 0)) return true
+    this.tooLargeUntil.delete(name)
+    return false
   }
 
   private add(index: Index): void {
@@ -156,16 +193,18 @@ export class Indexes {
   }
 
   rebuild(index: Index, reason: string): void {
+    if (index.isAutomatic) return this.refuse(index)
     this.ports.note?.(`rebuilds an index: ${reason}`)
     this.drop(index)
     const fresh = this.open(index.prefix, index.fields)
     if (fresh !== undefined) fresh.usedAt = index.usedAt
   }
 
-  /** Drops an index that does not fit into memory. */
+  /** Drops an index that does not fit into memory, or an automatic key list that has met any obstacle. */
   refuse(index: Index): void {
     this.drop(index)
-    this.tooLargeUntil.set(index.prefix + index.name, this.ports.now() + tooLargeMs)
+    const name = index.isAutomatic ? automaticName : index.name
+    this.tooLargeUntil.set(index.prefix + name, this.ports.now() + tooLargeMs)
   }
 
   nextDue(): Millis | undefined {
@@ -189,7 +228,7 @@ export class Indexes {
 
   private dropTime(index: Index, isDeclared: boolean, now: Millis): Millis {
     if (this.isCleared(index.prefix)) return now
-    if (index.fields.length === 0) return never
+    if (index.fields.length === 0 && !index.isAutomatic) return never
     // The stored time does not count yet, because the index may be declared again.
     if (this.declared === undefined)
       return (Number.isFinite(index.usedAt) ? index.usedAt : now) + undeclaredMs
@@ -201,7 +240,7 @@ export class Indexes {
     return since === undefined ? never : Math.max(now - Math.ceil(wall - since), index.usedAt) + undeclaredMs
   }
 
-  /** Records that a range has asked for the index. */
+  /** Records that a range or a listing has asked for the index. */
   noteUse(index: Index, now: Millis): void {
     index.usedAt = now
     if (index.unusedSince === undefined) return

@@ -45,7 +45,7 @@ export class Index implements ListHeader {
   built: number
   unusedSince: Millis | undefined
   isReady = false
-  /** When a range last asked for the index. */
+  /** When a range last asked for the index, or a listing for an automatic one. */
   usedAt: Millis = Number.NEGATIVE_INFINITY
   private readonly paths: readonly Field[]
   private readonly firstRow: RowKey
@@ -55,6 +55,7 @@ export class Index implements ListHeader {
   private isLoading = false
   private changeEntryBytes = 0
   private changeKeyBytes = 0
+  private volatileChanges = 0
 
   constructor(
     { id, prefix, fields, built, unusedSince }: ListHeader,
@@ -72,9 +73,20 @@ export class Index implements ListHeader {
     this.firstRow = listRow(id)
   }
 
+  /** True for a key list that only listings asked for. They can scan, so it may be dropped at any time. */
+  get isAutomatic(): boolean {
+    return this.fields.length === 0 && this.unusedSince !== undefined
+  }
+
   /** Estimated heap bytes that cannot be freed, because the entries have no rows. */
   get pinnedBytes(): number {
     return this.isStored ? this.changeEntryBytes + this.changeKeyBytes : this.sorted.bytes
+  }
+
+  /** The estimated part of `pinnedBytes` that a flush would free. */
+  get flushableBytes(): number {
+    const { size } = this.changes
+    return size === 0 ? 0 : (this.pinnedBytes * (size - this.volatileChanges)) / size
   }
 
   /** Estimated heap bytes that only cache rows. */
@@ -124,7 +136,9 @@ export class Index implements ListHeader {
       this.changeEntryBytes += bytesOf(entry) - bytesOf(change.entry)
       change.entry = entry
       change.ends = ends
+      if (change.object === 'volatile') this.volatileChanges--
       change.object = after === undefined ? 'absent' : isVolatile(after) ? 'volatile' : 'durable'
+      if (change.object === 'volatile') this.volatileChanges++
       change.phase = 'dirty'
     }
     if (isSame && isInMemory) return

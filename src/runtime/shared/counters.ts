@@ -105,6 +105,7 @@ const counterNames = [
   'transferBytes',
   'listEntries',
   'listBytes',
+  'listsAutomatic',
   'listsBuilding',
   'listsBuiltPercent',
   'purgedUntil',
@@ -178,7 +179,7 @@ const groupNameBytesMax = 64
 const groupsMax = 64
 
 // Offsets within an entry, in doubles.
-const operationsAt = 56
+const operationsAt = counterNames.length
 const latenciesAt = operationsAt + operationKinds.length * outcomes.length
 /** The last double of a histogram is the sum of its latencies. */
 const histogramSize = latencyBuckets + 1

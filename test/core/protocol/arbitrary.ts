@@ -265,6 +265,12 @@ export const generators = {
   'accounts-fetched': fc.record({ type: fc.constant('accounts-fetched'), accounts: bytes }),
   'accounts-failed': fc.record({ type: fc.constant('accounts-failed'), code }),
   range: fc.record({ type: fc.constant('range'), ...entriesWanted, r: small }),
+  'try-range': fc.record({
+    type: fc.constant('try-range'),
+    ...entriesWanted,
+    r: small,
+    ifMissing: fc.constantFrom('build', 'decline'),
+  }),
   'range-answered': fc.record({
     type: fc.constant('range-answered'),
     entries: bytes,

@@ -4,7 +4,7 @@ import { expect } from 'vitest'
 import { pack } from '../../../dist/client/values/pack.js'
 import { keyAt } from '../../../dist/core/indexing/terms.js'
 import { textsIn } from '../../../dist/core/protocol/key-list.js'
-import type { Range } from '../../../dist/core/protocol/range.js'
+import type { Range, TryRange } from '../../../dist/core/protocol/range.js'
 import { internalKey, keyIn, type SimWrite, simBucket } from '../../../dist/lab/sim/client.js'
 import { wrongList } from '../../../dist/lab/sim/list-check.js'
 import { placeField } from '../../../dist/lab/sim/oracle.js'
@@ -22,11 +22,11 @@ export function place(world: World, key: string, at: number, options: SimWrite =
   mustPut(world, key, valueAt(at), { ...latest, encoding: 2, ...options })
 }
 
-export function ask(world: World, asked: Partial<Range> = {}, timeoutMs?: number) {
+export function ask(world: World, asked: Partial<Range> | Partial<TryRange> = {}, timeoutMs?: number) {
   const prefix = internalKey(keyIn(world.generations.of(simBucket), ''))
   const bounds = { from: '', to: '\u0100', limit: 1_000, isReverse: false }
-  const question: Range = { type: 'range', prefix, fields: [], ...bounds, n: world.copies, r: 2, ...asked }
-  return answerOf(world, world.client.send(question, timeoutMs))
+  const question = { type: 'range', prefix, fields: [], ...bounds, n: world.copies, r: 2, ...asked }
+  return answerOf(world, world.client.send(question as Range | TryRange, timeoutMs))
 }
 
 /** Returns the keys of a range, or its error code. */
