@@ -121,6 +121,50 @@ describe('a table', () => {
 const linesOf = (count: number, line: (at: number) => string) =>
   Array.from({ length: count }, (_, at) => line(at)).join('\n')
 
+describe('a log', () => {
+  const command = (at: number) =>
+    ['get a', 'set a v', 'SET b v EX 60', 'HSET c f v', 'ping'][at % 5] as string
+  const quoted = (at: number) => command(at).replace(/\S+/g, '"$&"')
+
+  it.each<[string, (at: number) => string]>([
+    ['MONITOR', (at) => (at === 0 ? 'OK' : `${1_700_000_000 + at}.25 [0 127.0.0.1:5000] ${quoted(at)}`)],
+    ['commands', command],
+    ['quoted commands', quoted],
+    ['commands with commas', (at) => command(at).replaceAll(' ', ',')],
+    ['commands with relative times', (at) => `${at / 8} ${command(at)}`],
+    ['an append-only file', (at) => `*2\n$3\nDEL\n$2\nk${at % 7}`],
+    ['JSON Lines', (at) => JSON.stringify({ at, key: `k${at % 7}` })],
+    ['JSON Lines with spaces', (at) => `{"key": "k${at % 7}", "op": "get"}`],
+    ['indented JSON', (at) => JSON.stringify({ at, key: 'k' }, null, 2)],
+    ['syslog', (at) => `Jan 31 12:00:00 web app[7]: ${command(at)}`],
+    ['ISO times', (at) => `2026-01-31T12:00:00.${at}Z ${command(at)}`],
+    ["Python's logging", (at) => `2026-01-31 12:00:00,${100 + at} INFO ${command(at)}`],
+    ['logfmt', (at) => `level=info key=k${at} msg="${command(at)}"`],
+    ['a web server', (at) => `::1 - - [31/Jan/2026:12:00:00 +0000] "GET /a" 200 ${'agent '.repeat(at % 5)}`],
+  ])('is refused, unless the user asks for whole lines: %s', async (_, line) => {
+    const text = linesOf(100, line)
+    expect(await refusalOf(text)).toMatch(/^trace-invalid: FILE, line \d: .* looks like .* columns=key/)
+    expect(await keysOf(text, { columns: 'key', quotes: 'none' })).toContain(text.split('\n').at(-1)?.trim())
+  })
+
+  it.each([
+    ['lamp', 'red lamp', 'set of four chairs', 'get well card'],
+    ['12 Oak Street', '1984', '2001 a space odyssey', '7 up'],
+    ['{user:1}:cart', '{user:2}:cart', '[draft]'],
+    ['get:1', 'set:2', 'get'],
+    ['rate:2026-01-31T12:00:00Z', '1700000000', '00:11:22:33:44:55'],
+    ['SELECT 1', 'SELECT a FROM b', 'SELECT a FROM b WHERE c'],
+  ])('is not suspected in keys such as %j', async (...keys) => {
+    expect(await keysOf(keys.join('\n'))).toEqual(keys)
+  })
+
+  it('is read if its columns are regular, or if a header names the key', async () => {
+    expect(await keysOf('{"id":1}\t20\n{"id":2}\t10')).toEqual(['{"id":1}', '{"id":2}'])
+    expect(await keysOf('get a\nset b\nget a')).toEqual(['a', 'b', 'a'])
+    expect(await keysOf('key\n{"id":1}\n{"id":2}')).toEqual(['{"id":1}', '{"id":2}'])
+  })
+})
+
 describe('the time in a trace without a header', () => {
   const clocks: Record<string, (at: number) => number | string> = {
     'seconds that outlast the sample': (at) => 1_700_000_000 + Math.floor(at / 1100),

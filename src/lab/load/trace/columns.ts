@@ -22,6 +22,7 @@ import { TableReader } from '../../../tables/table-reader.js'
 import type { Fault } from '../../../tables/text.js'
 import { optionError } from '../option-error.js'
 import { inferColumns, kindOf } from './infer-columns.js'
+import { refuseLog } from './logs.js'
 import { type Columns, columnsAdvice, type Role, roles } from './requests.js'
 
 export interface TraceTable {
@@ -67,6 +68,7 @@ export function detectTrace(
   const table = detectTable(sample, options, rules)
   if (table === undefined)
     throw fault(options.header || undefined, 'no table starts here: check header= and separator=')
+  if (listed === undefined) refuseLog(sample, table, fault)
   const { header } = table
   const columns = listed
     ? columnsOfList(listed)
