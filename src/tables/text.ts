@@ -126,7 +126,7 @@ function canonicalEncoding(encoding: string): string {
 }
 
 /** UTF-16 is recognized by its byte order mark, or by the zero byte of a leading Latin letter. */
-function detectEncoding(bytes: Buffer): string | undefined {
+export function detectEncoding(bytes: Buffer): string | undefined {
   const [first, second] = bytes
   if (first === 0xef && second === 0xbb && bytes[2] === 0xbf) return 'utf-8'
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le'

@@ -10,7 +10,7 @@ import { makeWorkload } from '../../../dist/lab/load/workload-source.js'
 
 const settingsOf = (options) => checkLoadOptions({ target: 'empty:', ...options }).client
 
-function fileOf(text: string): string {
+function fileOf(text: string | Buffer): string {
   const folder = mkdtempSync(join(tmpdir(), 'ringspun-ycsb-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   writeFileSync(join(folder, 'mine'), text)
@@ -31,6 +31,12 @@ describe('a YCSB file', () => {
     })
     expect(settingsOf({ workload, seconds: 2, keys: 5 })).toMatchObject({ keys: 5, requests: undefined })
     expect(settingsOf({ workload: `${workload}:exponential.frac=0.5,recordcount=8` }).keys).toBe(8)
+  })
+
+  it('may be encoded in UTF-16, with or without a byte order mark', () => {
+    const wide = (mark: string) => Buffer.from(`${mark}recordcount=50\r\n`, 'utf16le')
+    for (const bytes of [wide('\ufeff'), wide('\ufeff').swap16(), wide('')])
+      expect(settingsOf({ workload: fileOf(bytes) }).keys).toBe(50)
   })
 
   it('may name the core workload as go-ycsb does', () => {

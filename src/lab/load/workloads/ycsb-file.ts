@@ -7,6 +7,7 @@ import { readFileSync, statSync } from 'node:fs'
 import { limits } from '../../../base/limits.js'
 import type { Random } from '../../../base/random.js'
 import { attempt } from '../../../base/system/attempt.js'
+import { detectEncoding } from '../../../tables/text.js'
 import { perSecondMax } from '../arrivals.js'
 import { type Draw, uniform, zipf } from '../draws.js'
 import { optionError } from '../option-error.js'
@@ -104,7 +105,8 @@ function textOf(path: string): string {
   if (/\.[cm]?[jt]s$/.test(path)) return ''
   const stats = attempt(() => statSync(path))
   if (!stats?.isFile() || stats.size > fileBytesMax) return ''
-  return attempt(() => readFileSync(path, 'utf8')) ?? ''
+  const bytes = attempt(() => readFileSync(path))
+  return bytes === undefined ? '' : new TextDecoder(detectEncoding(bytes)).decode(bytes)
 }
 
 /** A name is followed by `=`, `:` or a space. A backslash at the end of a line continues that line. */
