@@ -1,7 +1,7 @@
 // Helpers for the commands that measure for a long time, and then write a report to a file.
 
-import { closeSync, existsSync, openSync, rmSync } from 'node:fs'
 import { availableParallelism, cpus, totalmem } from 'node:os'
+import { probeWritable } from '../../base/system/writable.js'
 import { UsageError } from '../terminal/arguments.js'
 
 export function describeMachine(): string {
@@ -13,10 +13,7 @@ export function describeMachine(): string {
 /** Call this first, so that a long measurement does not fail at its end. An existing file is not changed. */
 export function checkWritable(path: string): void {
   try {
-    const isNew = !existsSync(path)
-    closeSync(openSync(path, 'a'))
-    // The file is removed again, so that an aborted run does not leave an empty report behind.
-    if (isNew) rmSync(path)
+    probeWritable(path)
   } catch (error) {
     throw new UsageError(`cannot write the output: ${(error as Error).message}`)
   }

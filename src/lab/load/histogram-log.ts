@@ -4,8 +4,9 @@
 // The histograms of Node.js do not expose their counts, so the clients record each latency a second time, in
 // a histogram of the library. This file is loaded only if a log was requested.
 
-import { appendFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import hdr, { type Histogram } from 'hdr-histogram-js'
+import { probeWritable } from '../../base/system/writable.js'
 import type { Millis } from '../../base/units.js'
 import { type EncodedHistogram, nanosMax, nanosOf } from './measured.js'
 import { optionError } from './option-error.js'
@@ -55,15 +56,16 @@ export class HistogramLog {
 
   constructor(private readonly path: string) {
     try {
-      writeFileSync(path, '')
+      probeWritable(path)
     } catch (error) {
       throw optionError('histogramLog', describeFailure(error), error)
     }
   }
 
-  /** Merges the clients' histograms of one second, and appends them. */
+  /** Merges the clients' histograms of one second, and appends them. The first call replaces the file. */
   append(second: number, ms: Millis, encoded: readonly EncodedHistogram[]): void {
     const { writer } = this
+    const flag = this.isStarted ? 'a' : 'w'
     if (!this.isStarted) {
       this.isStarted = true
       writer.outputLogFormatVersion()
@@ -81,7 +83,7 @@ export class HistogramLog {
     for (const histogram of [all, ...byType.histograms.values()])
       writer.outputIntervalHistogram(histogram, second, second + ms / 1000, nanosPerMilli)
     try {
-      appendFileSync(this.path, this.text)
+      writeFileSync(this.path, this.text, { flag })
     } catch (error) {
       this.problem ??= describeFailure(error)
     }

@@ -1,7 +1,7 @@
 // Tests how runs end and what they report: command templates, traces, steps, the generator's utilization, the
 // histogram log and the HTML report.
 
-import { readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { HistogramLogReader } from 'hdr-histogram-js'
 import { expect, test } from 'vitest'
@@ -98,6 +98,20 @@ test('a number of requests excludes the warm-up, and the histogram log has all o
     expect(sums[type].totalCount).toBe(report.latencies[type].count)
     expect(sums[type].maxValue / 1e6 / report.latencies[type].max).toBeCloseTo(1, 2)
   }
+})
+
+test('an earlier histogram log is replaced only by a run that measures something', async () => {
+  const folder = temporary()
+  const [histogramLog, unused] = [join(folder, 'run.hlog'), join(folder, 'new.hlog')]
+  writeFileSync(histogramLog, 'earlier')
+  for (const path of [histogramLog, unused]) {
+    const run = runLoad({ target: `unix://${folder}/stopped.sock`, histogramLog: path })
+    await expect(run).rejects.toMatchObject({ code: 'server-unreachable' })
+  }
+  expect([readFileSync(histogramLog, 'utf8'), existsSync(unused)]).toEqual(['earlier', false])
+  await expect(runLoad({ target: 'empty:', histogramLog: join(unused, 'a') })).rejects.toThrow(/cannot write/)
+  await runLoad({ target: 'empty:', requests: 10, histogramLog })
+  expect(readFileSync(histogramLog, 'utf8')).toMatch(/^#\[Histogram log format/)
 })
 
 test('a stepped rate gives each step the operations that were due in it', async () => {
