@@ -35,12 +35,12 @@ import {
 } from './measured.js'
 import type { WakeUps } from './metronome.js'
 import { isWarmUp, type Part } from './options.js'
-import { outageSampleMs } from './outages.js'
+import { isOutageTooLong, outageSampleMs } from './outages.js'
 import { addPayload } from './payload.js'
 import { type Session, Slot, type SlotOwner } from './perform.js'
 import type { Outages } from './report.js'
 import type { StepCounts, Steps } from './steps.js'
-import { failureOf } from './targets/connection.js'
+import { failureOf, type Period } from './targets/connection.js'
 import { type AnyWorkload, isWorkloadFailure, type Moment, type Operation } from './workload.js'
 
 /** The number of operations between event loop yields, as the target may complete them all synchronously. */
@@ -76,6 +76,7 @@ interface LoopSettings {
   readonly durationMs: Millis
   /** False if the quota alone ends the run, so that its duration has to be estimated. */
   readonly hasDuration: boolean
+  readonly plannedFaults: readonly Period[]
   readonly part: Part
   readonly reportSecond: ReportSecond
 }
@@ -93,6 +94,8 @@ export interface PartResult {
   readonly outages: Outages
   /** Whether the client has used up its quota. */
   readonly isFinished: boolean
+  /** Whether the client gave up, because an outage of the target lasted too long. */
+  readonly isTargetGone: boolean
 }
 
 function typeOf({ operation }: Slot): string {
@@ -125,6 +128,7 @@ export class ClientLoop implements SlotOwner {
   /** The last time at which all slots were in use. */
   private fullUntil: Millis = 0
   private queued = 0
+  private isTargetGone = false
   private takeUtilization: () => number = () => 0
   private onDone: () => void = () => {}
   /** The first error that the workload threw. */
@@ -150,9 +154,7 @@ export class ClientLoop implements SlotOwner {
     this.takeUtilization = utilizationMeter()
     this.microsBefore = threadMicros()
     const { meter } = this.settings.session
-    const sampler = setInterval(() => {
-      if (this.second >= 0) meter.sample(now(), now() < this.endAt)
-    }, outageSampleMs)
+    const sampler = setInterval(() => this.sampleOutage(now()), outageSampleMs)
     await new Promise<void>((resolve) => {
       this.onDone = resolve
       // Late responses must not carry a part of the warm-up into the measured seconds.
@@ -167,7 +169,7 @@ export class ClientLoop implements SlotOwner {
     this.endSecond(now())
     const micros = threadMicros() - this.microsBefore
     await this.reported
-    const { queued, isFinished } = this
+    const { queued, isFinished, isTargetGone } = this
     const unsent = isFinished ? 0 : this.skipUnsent()
     return {
       micros,
@@ -177,7 +179,19 @@ export class ClientLoop implements SlotOwner {
       lastSecond: this.second - 1,
       outages: meter.outages,
       isFinished,
+      isTargetGone,
     }
+  }
+
+  /** Failures use up a quota very slowly, so a counted run must not wait for a target that is gone. */
+  private sampleOutage(time: Millis): void {
+    if (this.second < 0) return
+    const { session, quota, plannedFaults } = this.settings
+    session.meter.sample(time, time < this.endAt)
+    if (!Number.isFinite(quota.total) || this.isFinished) return
+    if (!isOutageTooLong(session.meter.currentMs, time - this.startAt, plannedFaults)) return
+    this.isTargetGone = true
+    this.end()
   }
 
   /**

@@ -63,7 +63,7 @@ function controlOf(remote: Remote<ClientControl>, died: Promise<never>): ClientC
     confirm: () => call(remote.confirm()),
     run: (part, reportSecond) => call(remote.run(part, proxy(reportSecond))),
     end: () => notify(remote.end()),
-    check: (hasEvicted) => call(remote.check(hasEvicted)),
+    check: (hasEvicted, isTargetGone) => call(remote.check(hasEvicted, isTargetGone)),
     close: (cleaning) => call(remote.close(cleaning)),
   }
 }

@@ -33,7 +33,7 @@ export function runClient({ workload, address, port, metronome, ...parts }: Clie
       confirm: () => own.confirm(),
       run: (part, reportSecond) => own.run(part, reportSecond),
       end: () => own.end(),
-      check: (hasEvicted) => own.check(hasEvicted),
+      check: (hasEvicted, isTargetGone) => own.check(hasEvicted, isTargetGone),
       close: async (cleaning) => {
         try {
           await own.close(cleaning)

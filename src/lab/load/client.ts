@@ -62,7 +62,7 @@ export interface ClientControl {
   /** Stops the preparation or the run early. */
   end(): void
   /** Reads back a share of the keys. Call it only for a verified run, and after all clients have stopped. */
-  check(hasEvicted: boolean): Promise<Findings>
+  check(hasEvicted: boolean, isTargetGone: boolean): Promise<Findings>
   close(cleaning: CleanupScope): Promise<void>
 }
 
@@ -159,7 +159,7 @@ export class Client implements ClientControl {
   }
 
   async run(part: Part, reportSecond: ReportSecond): Promise<PartResult> {
-    const { inFlight, durationMs, hasDuration, arrivals } = this.parts.settings
+    const { inFlight, durationMs, hasDuration, arrivals, plannedFaults } = this.parts.settings
     const { workload, session, quota, recorder } = this
     const schedule = isWarmUp(part) ? warmUpScheduleOf(this.parts.settings, this.parts.client) : this.schedule
     this.loop = new ClientLoop({
@@ -175,14 +175,15 @@ export class Client implements ClientControl {
       wakeUps: this.wakeUps,
       random: this.shareRandom,
       durationMs,
+      plannedFaults,
       part,
       reportSecond,
     })
     const { loop } = this
     const { outages } = session.meter
-    if (this.isEnding)
-      return { outages, micros: 0, unsent: 0, queued: 0, steps: [], lastSecond: -1, isFinished: true }
-    return withWorkloadErrors(() => loop.run())
+    if (!this.isEnding) return withWorkloadErrors(() => loop.run())
+    const counts = { micros: 0, unsent: 0, queued: 0, steps: [] }
+    return { ...counts, outages, lastSecond: -1, isFinished: true, isTargetGone: false }
   }
 
   /** Sends the open-loop operations that are due. `sentAt` is when the metronome sent the wake-up. */
@@ -196,7 +197,7 @@ export class Client implements ClientControl {
     this.loop?.end()
   }
 
-  check(hasEvicted: boolean): Promise<Findings> {
+  check(hasEvicted: boolean, isTargetGone: boolean): Promise<Findings> {
     const { connection, ledger, sample } = this.session
     const { workload } = this
     return readBack({
@@ -205,6 +206,7 @@ export class Client implements ClientControl {
       workload,
       sample: sample?.writes ?? [],
       hasEvicted,
+      isTargetGone,
     })
   }
 

@@ -24,9 +24,10 @@ import { isRedisUrl, parseRedisUrl } from '../../redis-client/address.js'
 import { type Arrivals, checkArrivals, Schedule } from './arrivals.js'
 import { type LoadEvent, parseEvent } from './events.js'
 import { optionError } from './option-error.js'
+import { plannedFaultsOf } from './outages.js'
 import type { Row } from './report.js'
 import { levelTypeOf, parseServiceLevel, type ServiceLevel } from './service-level.js'
-import { prefixFor, type TargetInput, type TargetSettings } from './targets/connection.js'
+import { type Period, prefixFor, type TargetInput, type TargetSettings } from './targets/connection.js'
 import type { Workload, WorkloadKind } from './workload.js'
 import { findYcsbFile, parseWorkload, workloadDefault } from './workload-source.js'
 import { commandsWorkload, parseTemplate, type Template } from './workloads/commands.js'
@@ -56,7 +57,10 @@ export interface LoadOptions {
    * `['9 HGET __key__ name', 'HSET __key__ name __data__']`. Their replies are not verified.
    */
   readonly commands?: readonly string[]
-  /** Ends the run after this many measured operations, summed over all threads. */
+  /**
+   * Ends the run after this many measured operations, summed over all threads. The run fails earlier if an
+   * outage of the target lasts 30 seconds.
+   */
   readonly requests?: number
   /** Ends the run after one pass through the workload's trace. */
   readonly onePass?: boolean
@@ -299,6 +303,7 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
   const isCounted = requests !== undefined || onePass
   const { seconds = isCounted ? secondsMax : 10, warmUpSeconds = isCounted ? 0 : 1 } = options
   const target = targetSettingsOf(given)
+  const events = (options.events ?? []).map(parseEvent)
   const client: ClientSettings = {
     hasOwnPrefix: options.prefix !== undefined,
     keep: options.keep === true || options.reuse === true,
@@ -320,10 +325,10 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
     keys,
     parameters,
     bucket: options.bucket ?? {},
+    plannedFaults: plannedFaultsOf(events),
   }
   checkCombination(client, workload)
   const { sla = [], onPhase = () => {}, onRow = () => {}, onWarning = () => {} } = options
-  const events = (options.events ?? []).map(parseEvent)
   const late = events.find(({ atMs }) => atMs >= client.durationMs)
   if (late !== undefined) {
     throw optionError('events', `event ${JSON.stringify(late.text)}: the run ends after ${seconds} seconds`)
@@ -359,6 +364,8 @@ export interface ClientSettings {
   /** The first write number. Without a new one, a run would repeat the values of an earlier run. */
   readonly firstMark: number
   readonly logsHistograms: boolean
+  /** The periods of the run in which its own events may cause an outage. */
+  readonly plannedFaults: readonly Period[]
   /** Bucket properties that override those of the workload. */
   readonly bucket: Partial<BucketProperties>
 }

@@ -4,13 +4,16 @@
 // Invariant: time in which the client had nothing to ask, or was itself not running, is not an outage.
 
 import type { Millis } from '../../base/units.js'
+import type { LoadEvent } from './events.js'
 import type { Outages } from './report.js'
 import type { ServiceLevel, ServiceLevelResult } from './service-level.js'
-import type { Connection } from './targets/connection.js'
+import type { Connection, Period } from './targets/connection.js'
 
 export const outageSampleMs: Millis = 100
 /** A shorter interruption counts only as latency. */
 const outageMsMin: Millis = 1_000
+/** A counted run gives up after an outage of this length, which is longer than a usual failover. */
+export const outageMsMax: Millis = 30_000
 
 export class OutageMeter {
   /** The numbers of requests so far, which the slots maintain. */
@@ -38,11 +41,32 @@ export class OutageMeter {
     }
   }
 
+  /** The length of the outage that is still going on, or 0. */
+  get currentMs(): Millis {
+    return this.current.ms
+  }
+
   get outages(): Outages {
     const { ended, current } = this
     if (current.ms < outageMsMin) return ended
     return { longestMs: Math.max(ended.longestMs, current.ms), totalMs: ended.totalMs + current.measuredMs }
   }
+}
+
+/** Returns the stalls and isolations that have a planned end, in the time of the run. */
+export function plannedFaultsOf(events: readonly LoadEvent[]): Period[] {
+  return events.flatMap(({ atMs: from, action }) => {
+    if (action.type !== 'stall' && action.type !== 'isolate') return []
+    if (action.ms !== undefined) return { from, until: from + action.ms }
+    const heals = events.filter((event) => event.action.type === 'heal' && event.atMs >= from)
+    return heals.length === 0 ? [] : { from, until: Math.min(...heals.map(({ atMs }) => atMs)) }
+  })
+}
+
+/** Whether to give up on the target. After a planned fault, the target gets the full time to recover. */
+export function isOutageTooLong(outageMs: Millis, elapsedMs: Millis, planned: readonly Period[]): boolean {
+  if (outageMs < outageMsMax) return false
+  return !planned.some(({ from, until }) => from <= elapsedMs && elapsedMs < until + outageMsMax)
 }
 
 /**

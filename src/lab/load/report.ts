@@ -166,6 +166,8 @@ export interface LoadReport {
   readonly keysKept: boolean
   /** Whether the run was stopped before its end. */
   readonly unfinished: boolean
+  /** Whether a run with `requests` or `onePass` stopped because an outage had lasted 30 seconds. */
+  readonly targetGone: boolean
   readonly outages: Outages
   /** The request schedule of an open loop. Undefined for a closed loop. */
   readonly arrivals: Arrivals | undefined

@@ -54,6 +54,7 @@ export class LoadRun {
   private extraWarmUpSeconds = 0
   private isEnded = false
   private isComplete = false
+  private isTargetGone = false
   /** A run that is refused or canceled before it writes must not delete the keys that an earlier run kept. */
   private hasStarted = false
   /** Describes the reused keys that were missing before the run, if there were any. */
@@ -166,6 +167,8 @@ export class LoadRun {
           this.totals.add(second, ms, measured),
         )
         this.totals.addResult(result)
+        this.isTargetGone ||= result.isTargetGone
+        if (result.isTargetGone) this.end()
         return result
       })
       const worst = (name: keyof Outages) => Math.max(...results.map(({ outages }) => outages[name]))
@@ -231,6 +234,7 @@ export class LoadRun {
       ...this.settings.target,
       keysKept: client.keep,
       unfinished: !this.isComplete,
+      targetGone: this.isTargetGone,
       outages: this.outages,
       arrivals,
       keys,
@@ -264,7 +268,7 @@ export class LoadRun {
 
   private async readBack({ guarantees }: Prepared): Promise<Findings[]> {
     const hasEvicted = guarantees.evicts && (await this.target.observe()).evictions > 0
-    return Promise.all(this.clients.map((client) => client.check(hasEvicted)))
+    return Promise.all(this.clients.map((client) => client.check(hasEvicted, this.isTargetGone)))
   }
 
   private check(

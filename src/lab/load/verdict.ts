@@ -5,6 +5,7 @@
 // guarantees.
 
 import { type Kind, kinds } from './measured.js'
+import { outageMsMax } from './outages.js'
 import { evictableKeys } from './preflight.js'
 import type { Check, LoadReport, ServerReport } from './report.js'
 
@@ -47,6 +48,10 @@ function failuresOf(report: Evidence): string[] {
   const { check, wrong, wrongExamples, events, sla, operations, failed, outages, seconds, unfinished } =
     report
   const problems: string[] = []
+  if (report.targetGone)
+    problems.push(
+      `the run stopped early, because the target was unreachable or failed every request for ${outageMsMax / 1000} s`,
+    )
   if (check !== undefined && check.lost > 0) {
     const { lost, examples, disappearances, evictions } = check
     problems.push(`${lost} keys are missing an acknowledged write: ${examples[0]}`)

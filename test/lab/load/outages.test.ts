@@ -1,7 +1,8 @@
 // Tests which periods count as outages, and how they affect a service level.
 
 import { expect, it } from 'vitest'
-import { OutageMeter, withOutage } from '../../../dist/lab/load/outages.js'
+import { parseEvent } from '../../../dist/lab/load/events.js'
+import { isOutageTooLong, OutageMeter, plannedFaultsOf, withOutage } from '../../../dist/lab/load/outages.js'
 import { parseServiceLevel } from '../../../dist/lab/load/service-level.js'
 
 it.each([
@@ -21,6 +22,28 @@ it.each([
     meter.sample(time, true)
   }
   expect(meter.outages).toEqual({ longestMs: ms, totalMs: ms })
+})
+
+it.each([
+  [30, []],
+  [30, ['0s kill node 1', '0s isolate node 2']],
+  [30, ['100s stall node 1 for 40s']],
+  [70, ['0s stall node 1 for 40s']],
+  [80, ['0s isolate node 1', '50s heal', '90s heal']],
+])('a counted run gives up after an outage of %i seconds if its events are %j', (seconds, events) => {
+  const planned = plannedFaultsOf(events.map(parseEvent))
+  const givesUpAt = (ms: number) => isOutageTooLong(ms, ms, planned)
+  expect([givesUpAt(1000 * seconds - 1), givesUpAt(1000 * seconds)]).toEqual([false, true])
+})
+
+it('the current outage ends with the first success, so that separate outages do not add up', () => {
+  const meter = new OutageMeter({})
+  meter.sent++
+  for (let time = 100; time <= 20_000; time += 100) meter.sample(time, true)
+  expect(meter.currentMs).toBe(20_000)
+  meter.succeeded++
+  meter.sample(20_100, true)
+  expect(meter.currentMs).toBe(0)
 })
 
 it('an outage misses a service level only if it is long enough to reach its percentile', () => {

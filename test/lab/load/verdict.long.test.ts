@@ -274,3 +274,19 @@ test('a service level is applied to its type, refused without one, and undecided
   const stopped = await runLoad({ ...options, workload, signal: stop.signal })
   expect(stopped).toMatchObject({ verdict: 'not-verified', unfinished: true, sla: [{ holds: false }] })
 })
+
+test('a counted run gives up on a server that is gone, whereas a timed run keeps its length', async () => {
+  const runWith = async (limit: object) => {
+    const { target, end } = await startMock()
+    const onPhase = (phase: string) => phase === 'measure' && end()
+    return runLoad({ target, keys: 10, inFlight: 2, warmUpSeconds: 0, onPhase, ...limit })
+  }
+  const [counted, timed] = await Promise.all([
+    runWith({ requests: 1e9, threads: 2 }),
+    runWith({ seconds: 32 }),
+  ])
+  expect(counted).toMatchObject({ verdict: 'failed', unfinished: true, targetGone: true })
+  expect(counted.problems[0]).toMatch(/stopped early, because the target was unreachable .* for 30 s/)
+  expect(counted.outages.longestMs).toBeGreaterThanOrEqual(30_000)
+  expect(timed).toMatchObject({ verdict: 'failed', unfinished: false, targetGone: false })
+}, 180_000)

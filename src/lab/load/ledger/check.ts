@@ -40,6 +40,8 @@ interface ReadBack {
   readonly sample: readonly SampledWrite[]
   /** Whether the target has evicted values, in which case it is pointless to wait for a missing key. */
   readonly hasEvicted: boolean
+  /** Whether the run has given up on the target, in which case it does not wait for it again. */
+  readonly isTargetGone: boolean
 }
 
 const readsInFlight = 64
@@ -134,8 +136,9 @@ async function findPersistent(parts: ReadBack, keys: readonly string[], judge: J
   return faults
 }
 
-function maySettle({ connection: { guarantees }, hasEvicted }: ReadBack, { kind }: Fault): boolean {
-  if (kind === 'unreadable') return true
+function maySettle({ connection, hasEvicted, isTargetGone }: ReadBack, { kind }: Fault): boolean {
+  const { guarantees } = connection
+  if (kind === 'unreadable') return !isTargetGone
   if (kind === 'corrupt' || kind === 'absent' || guarantees.consistency === 'linearizable') return false
   if (kind === 'uncontained') return guarantees.keepsSiblings
   return kind !== 'missing' || !hasEvicted
