@@ -4,7 +4,7 @@
 import { availableParallelism } from 'node:os'
 import type { ClusterStatus } from '../../client/api/reports.js'
 import { runLoad } from '../../lab/load/load.js'
-import { checkLoadOptions, type LoadOptions } from '../../lab/load/options.js'
+import { checkLoadOptions, type LoadOptions, type Phase } from '../../lab/load/options.js'
 import type { LoadReport, Row } from '../../lab/load/report.js'
 import { type Costs, type Division, divide, type Prediction, predict } from '../../lab/load/scale.js'
 import { parseClusterUrl } from '../../lab/load/targets/in-process.js'
@@ -67,7 +67,7 @@ async function measure(
   division: Division | undefined,
   isQuiet: boolean,
 ): Promise<Measurement> {
-  const { client } = checkLoadOptions({ ...options, target })
+  const { client, hasDefaultWarmUp } = checkLoadOptions({ ...options, target })
   const cluster = await Cluster.open({
     ...parseClusterUrl(target),
     ...(division && { nodes: division.nodes }),
@@ -75,7 +75,7 @@ async function measure(
   const threads = division?.clients ?? options.threads ?? 1
   const progress = new LoadProgress([target], client, isQuiet)
   // The node counters need a sample from the warm-up.
-  const warmUp = client.warmUpMs < 1000 && { warmUpSeconds: 1 }
+  const warmUp = !hasDefaultWarmUp && client.warmUpMs < 1000 && { warmUpSeconds: 1 }
   try {
     // The node counters are sampled per row, which excludes the preparation and the verification after the
     // run.
@@ -86,7 +86,11 @@ async function measure(
       after = workOf(cluster.status())
       if (row.second < 0) before = after
     }
-    const report = await runLoad({ ...options, ...warmUp, target: cluster, threads, onRow })
+    // The default warm-up deletes its keys after its last row.
+    const onPhase = (phase: Phase) => {
+      if (phase === 'measure') before = workOf(cluster.status())
+    }
+    const report = await runLoad({ ...options, ...warmUp, target: cluster, threads, onRow, onPhase })
     const work = after.map((count, at) => Math.max(0, count - (before[at] ?? 0)))
     const sum = work.reduce((total, each) => total + each, 0)
     const { process: all, clients = Number.NaN } = report.processor

@@ -59,7 +59,7 @@ const options: readonly Option[] = [
   {
     name: 'warm-up',
     value: 'S',
-    help: `seconds before measuring (default: until steady for ringspun, at most ${warmUpSecondsMax}; else 1)`,
+    help: `seconds of the workload before measuring (default: up to ${warmUpSecondsMax}, on throwaway keys)`,
   },
   { name: 'threads', value: 'T', help: 'client threads', default: '1' },
   { name: 'in-flight', value: 'N', help: 'operations in flight per thread', default: '64' },

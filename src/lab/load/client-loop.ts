@@ -58,7 +58,7 @@ export interface Quota {
   used: number
 }
 
-interface LoopSettings {
+export interface LoopSettings {
   readonly workload: AnyWorkload
   readonly session: Session
   readonly quota: Quota

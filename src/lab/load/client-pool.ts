@@ -61,6 +61,8 @@ function controlOf(remote: Remote<ClientControl>, died: Promise<never>): ClientC
     prepare: () => call(remote.prepare()),
     preload: () => call(remote.preload()),
     confirm: () => call(remote.confirm()),
+    startWarmUp: (source) => call(remote.startWarmUp(source)),
+    endWarmUp: () => call(remote.endWarmUp()),
     run: (part, reportSecond) => call(remote.run(part, proxy(reportSecond))),
     end: () => notify(remote.end()),
     check: (hasEvicted, isTargetGone) => call(remote.check(hasEvicted, isTargetGone)),

@@ -31,6 +31,8 @@ export function runClient({ workload, address, port, metronome, ...parts }: Clie
       prepare: () => own.prepare(),
       preload: () => own.preload(),
       confirm: () => own.confirm(),
+      startWarmUp: (source) => own.startWarmUp(source),
+      endWarmUp: () => own.endWarmUp(),
       run: (part, reportSecond) => own.run(part, reportSecond),
       end: () => own.end(),
       check: (hasEvicted, isTargetGone) => own.check(hasEvicted, isTargetGone),

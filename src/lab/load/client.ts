@@ -6,12 +6,18 @@ import type { Random } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
 import type { BucketProperties } from '../../client/api/api.js'
 import type { Schedule } from './arrivals.js'
-import { ClientLoop, type PartResult, type Quota, type ReportSecond } from './client-loop.js'
+import {
+  ClientLoop,
+  type LoopSettings,
+  type PartResult,
+  type Quota,
+  type ReportSecond,
+} from './client-loop.js'
 import type { IntervalRecorder } from './histogram-log.js'
 import { InitialKeys, initialInFlight } from './initial-keys.js'
 import type { KeptKeys } from './kept-keys.js'
 import { confirmKeys, type Findings, readBack } from './ledger/check.js'
-import { KeyTable, type LedgerMemory } from './ledger/key-table.js'
+import { createLedgerMemory, KeyTable, type LedgerMemory } from './ledger/key-table.js'
 import { Ledger } from './ledger/ledger.js'
 import { Marker } from './ledger/marks.js'
 import { WriteSample } from './ledger/write-sample.js'
@@ -19,7 +25,6 @@ import { WakeUps } from './metronome.js'
 import { optionError } from './option-error.js'
 import {
   type ClientSettings,
-  isWarmUp,
   type Part,
   randomOf,
   scheduleOf,
@@ -30,6 +35,8 @@ import { OutageMeter } from './outages.js'
 import type { Session } from './perform.js'
 import { Steps } from './steps.js'
 import type { Connection } from './targets/connection.js'
+import { ThrowawayKeys, throwawayKeysMax } from './throwaway-keys.js'
+import { makeWarmUpWorkload, type WarmUpWorkload } from './warm-up-workload.js'
 import { type AnyWorkload, asWorkloadError, type WorkloadSettings, workloadError } from './workload.js'
 
 /** The properties of the target that the client found during preparation. */
@@ -58,6 +65,10 @@ export interface ClientControl {
   preload(): Promise<KeptKeys>
   /** Reads the written keys once. Call it only for a verified run. */
   confirm(): Promise<void>
+  /** Prepares the default warm-up. `source` is the name or path of the run's workload, if it has one. */
+  startWarmUp(source: string | undefined): Promise<void>
+  /** Deletes the keys of the default warm-up. Call it after all clients have run their parts of it. */
+  endWarmUp(): Promise<void>
   run(part: Part, reportSecond: ReportSecond): Promise<PartResult>
   /** Stops the preparation or the run early. */
   end(): void
@@ -75,6 +86,9 @@ export interface ClientParts {
   readonly connect: (bucket: Partial<BucketProperties>) => Promise<Connection>
 }
 
+/** A substitute workload may be heavier than the run's, and must not overload the target in an open loop. */
+const warmUpInFlightMax = 64
+
 export class Client implements ClientControl {
   private workload!: AnyWorkload
   private connection!: Connection
@@ -86,6 +100,7 @@ export class Client implements ClientControl {
   private shareRandom!: Random
   private wakeUps: WakeUps | undefined
   private loop: ClientLoop | undefined
+  private warmUp: (WarmUpWorkload & { readonly session: Session }) | undefined
   private isEnding = false
 
   constructor(private readonly parts: ClientParts) {}
@@ -108,7 +123,7 @@ export class Client implements ClientControl {
     if (settings.templates.length > 0 && this.connection.command === undefined) {
       throw optionError('commands', 'commands need a server with the Redis protocol: use a redis:// target')
     }
-    this.session = this.newSession()
+    this.session = this.newSession(this.connection, this.workload, this.parts.memory)
     if (settings.logsHistograms) this.recorder = new (await import('./histogram-log.js')).IntervalRecorder()
     this.schedule = scheduleOf(settings, client)
     if (settings.latenciesFrom === 'release') this.wakeUps = new WakeUps()
@@ -130,17 +145,40 @@ export class Client implements ClientControl {
     return confirmKeys(this.connection, this.session.ledger as Ledger)
   }
 
-  private newSession(): Session {
-    const { connection } = this
+  async startWarmUp(source: string | undefined): Promise<void> {
     const { client, settings, memory } = this.parts
+    const { connection } = this
+    const warmUp = await makeWarmUpWorkload({ source, workload: this.workload, connection, settings, client })
+    const { workload, keys, writes } = warmUp
+    // This ledger only gets its code compiled. Its findings are meaningless, because keys share their names.
+    const ownMemory = memory && createLedgerMemory(keys, throwawayKeysMax)
+    const session = this.newSession(new ThrowawayKeys(connection), workload, ownMemory)
+    this.warmUp = { ...warmUp, session }
+    if (!writes) return
+    const initial = new InitialKeys(workload, { ...settings, keys, reuse: false }, client, session)
+    // If the target refuses writes, the measured run reports it.
+    await Promise.allSettled(Array.from({ length: initialInFlight }, () => initial.load(() => this.isEnding)))
+  }
+
+  async endWarmUp(): Promise<void> {
+    if (this.warmUp?.writes) await this.warmUp.session.connection.cleanUp(false)
+    this.warmUp = undefined
+  }
+
+  private newSession(
+    connection: Connection,
+    workload: AnyWorkload,
+    memory: LedgerMemory | undefined,
+  ): Session {
+    const { client, settings } = this.parts
     const meter = new OutageMeter(connection)
     if (memory === undefined || !connection.stores)
       return { connection, meter, ledger: undefined, sample: undefined }
-    const isMerging = this.workload.contains !== undefined
+    const isMerging = workload.contains !== undefined
     const marker = new Marker(
       settings.firstMark + client,
       settings.clients,
-      this.workload.marks === true && !isMerging,
+      workload.marks === true && !isMerging,
     )
     const table = new KeyTable(memory, settings.clients > 1)
     const ledger = new Ledger(table, marker, connection.guarantees, settings.hasOwnPrefix)
@@ -160,8 +198,7 @@ export class Client implements ClientControl {
 
   async run(part: Part, reportSecond: ReportSecond): Promise<PartResult> {
     const { inFlight, durationMs, hasDuration, arrivals, plannedFaults } = this.parts.settings
-    const { workload, session, quota, recorder } = this
-    const schedule = isWarmUp(part) ? warmUpScheduleOf(this.parts.settings, this.parts.client) : this.schedule
+    const { workload, session, quota, recorder, schedule } = this
     this.loop = new ClientLoop({
       workload,
       session,
@@ -178,12 +215,28 @@ export class Client implements ClientControl {
       plannedFaults,
       part,
       reportSecond,
+      ...this.warmUpOverrides(),
     })
     const { loop } = this
     const { outages } = session.meter
     if (!this.isEnding) return withWorkloadErrors(() => loop.run())
     const counts = { micros: 0, unsent: 0, queued: 0, steps: [] }
     return { ...counts, outages, lastSecond: -1, isFinished: true, isTargetGone: false }
+  }
+
+  /** During the default warm-up, replaces all the state that a loop would otherwise advance. */
+  private warmUpOverrides(): Partial<LoopSettings> {
+    if (this.warmUp === undefined) return {}
+    const { settings, client } = this.parts
+    const { inFlight, arrivals } = settings
+    return {
+      workload: this.warmUp.workload,
+      session: this.warmUp.session,
+      quota: { total: Number.POSITIVE_INFINITY, used: 0 },
+      inFlight: arrivals === undefined ? inFlight : Math.min(inFlight, warmUpInFlightMax),
+      schedule: warmUpScheduleOf(settings, client),
+      random: shareRandomOf(settings, client),
+    }
   }
 
   /** Sends the open-loop operations that are due. `sentAt` is when the metronome sent the wake-up. */

@@ -47,7 +47,10 @@ export async function runByTurns(
     const targets = runs.map(({ target }) => target)
     await refuseSharedKeys(targets)
     await opened(targets)
-    for (const run of runs) await run.prepare()
+    // Only ringspun needs a long warm-up, but the targets that are compared with it get the same one.
+    for (const run of runs) await run.prepare(targets.some(isRingspun))
+    // All warm-ups come first, because one run's entries could expire during the warm-up of the next.
+    for (const run of runs) await run.warmUp()
     await measureByTurns(runs)
     for (const run of runs) reports.push(await run.finish())
   } finally {
@@ -60,6 +63,10 @@ export async function runByTurns(
       ? report
       : { ...report, verdict: 'failed', problems: [...report.problems, leftover] }
   })
+}
+
+function isRingspun({ address, cluster }: Target): boolean {
+  return address?.type === 'redis' ? address.isRingspun : cluster !== undefined
 }
 
 async function measureByTurns(runs: readonly LoadRun[]): Promise<void> {

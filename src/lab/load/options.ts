@@ -70,9 +70,10 @@ export interface LoadOptions {
    */
   readonly seconds?: number
   /**
-   * How long to run before measuring, in seconds, so that code is compiled and connections are open.
-   * @defaultValue until the throughput is steady (at most 30) for ringspun, 1 for other targets, and 0 with
-   * `requests` or `onePass`
+   * How long to run the workload itself before measuring, in seconds. This also fills a cache and advances a
+   * trace, which the default warm-up does not, because it uses throwaway keys.
+   * @defaultValue until the throughput is steady (at most 30) for ringspun and any target compared with it, 1
+   * for other targets, and 0 with `requests` or `onePass`
    */
   readonly warmUpSeconds?: number
   /**
@@ -227,8 +228,8 @@ export interface RunSettings extends Required<Pick<LoadOptions, 'onPhase' | 'onR
   readonly client: ClientSettings
   readonly target: TargetSettings
   readonly workload: string | Workload | WorkloadKind
-  /** Whether the warm-up of a ringspun target is extended until its throughput is steady. */
-  readonly awaitsSteadyRate: boolean
+  /** Whether the run warms up on throwaway keys, instead of running its workload for `warmUpMs`. */
+  readonly hasDefaultWarmUp: boolean
   readonly events: readonly LoadEvent[]
   readonly sla: readonly ServiceLevel[]
 }
@@ -301,7 +302,7 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
   const options = typeof workload === 'string' ? withFileDefaults(given, workload, parameters) : given
   const { seed = 1, threads = 1, keys = 10_000, arrivals, requests, onePass = false } = options
   const isCounted = requests !== undefined || onePass
-  const { seconds = isCounted ? secondsMax : 10, warmUpSeconds = isCounted ? 0 : 1 } = options
+  const { seconds = isCounted ? secondsMax : 10, warmUpSeconds = 0 } = options
   const target = targetSettingsOf(given)
   const events = (options.events ?? []).map(parseEvent)
   const client: ClientSettings = {
@@ -335,8 +336,8 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
   }
   const types = templates.length === 0 ? undefined : templates.map(({ name }) => levelTypeOf(name))
   const levels = sla.map((text) => parseServiceLevel(text, types))
-  const awaitsSteadyRate = !isCounted && options.warmUpSeconds === undefined
-  return { client, target, workload, awaitsSteadyRate, events, sla: levels, onPhase, onRow, onWarning }
+  const hasDefaultWarmUp = !isCounted && options.warmUpSeconds === undefined
+  return { client, target, workload, hasDefaultWarmUp, events, sla: levels, onPhase, onRow, onWarning }
 }
 
 // The settings that all clients of a run share, as plain data, and the random streams derived from the seed.
@@ -381,11 +382,11 @@ export interface Part {
   readonly warmUpMs: Millis
 }
 
-/** An extended warm-up repeats this unmeasured part, which is the second before the usual warm-up. */
-export const warmUpPart = { fromMs: -2_000, untilMs: -1_000, warmUpMs: 0 } as const
+/** The default warm-up repeats this unmeasured part, which is the second before the run. */
+export const warmUpPart = { fromMs: -1_000, untilMs: 0, warmUpMs: 0 } as const
 
-export function isWarmUp({ untilMs }: Part): boolean {
-  return untilMs < 0
+export function isWarmUp({ fromMs }: Part): boolean {
+  return fromMs < 0
 }
 
 /**
@@ -407,7 +408,7 @@ export function scheduleOf(settings: ClientSettings, client: number): Schedule |
   return new Schedule({ arrivals, durationMs, warmUpMs, client, clients, random })
 }
 
-/** Each part of an extended warm-up has its own schedule, so their number does not affect the run's. */
+/** Each part of the default warm-up has its own schedule, so their number does not affect the run's. */
 export function warmUpScheduleOf(settings: ClientSettings, client: number): Schedule | undefined {
   return scheduleOf({ ...settings, warmUpMs: -warmUpPart.fromMs }, client)
 }

@@ -3,6 +3,7 @@
 //
 //     open:    opens the target and starts the clients
 //     prepare: the clients connect, the run is checked against the target, and the keys are written
+//     warm up: by default, the clients send unmeasured requests for throwaway keys, and then delete them
 //     measure: the clients report every second, in one or more parts
 //     finish:  each client reads back a share of the keys, and the run gets its verdict
 //     close:   deletes the run's keys, unless they are kept
@@ -37,7 +38,7 @@ import type { Observations, Target } from './targets/connection.js'
 import { openTarget } from './targets/open.js'
 import { Totals } from './totals.js'
 import { judgeRun } from './verdict.js'
-import { needsMoreWarmUp, warmUpWarnings } from './warm-up.js'
+import { needsMoreWarmUp, warmUpRoundSeconds, warmUpWarnings } from './warm-up.js'
 import { findWorkload, makeWorkload } from './workload-source.js'
 
 /** A part starts after this delay, so that all clients can start at the same moment. */
@@ -51,7 +52,9 @@ export class LoadRun {
   private readonly events: EventTimers
   private prepared: readonly Prepared[] = []
   private offsetBefore = 0
-  private extraWarmUpSeconds = 0
+  private defaultWarmUpSeconds = 0
+  private isWarmUpDue = false
+  private awaitsSteadyRate = false
   private isEnded = false
   private isComplete = false
   private isTargetGone = false
@@ -101,14 +104,18 @@ export class LoadRun {
     }
   }
 
-  async prepare(): Promise<void> {
+  /** `awaitsSteadyRate` extends the default warm-up from one second until the throughput is steady. */
+  async prepare(awaitsSteadyRate: boolean): Promise<void> {
     const { settings, target } = this
+    this.awaitsSteadyRate = awaitsSteadyRate
     this.offsetBefore = wallOffset()
     this.prepared = await this.onAllClients((client) => client.prepare())
     const { servers = [] } = await target.observe()
     refuseUnfitRun(settings, this.prepared, servers)
     const warnings = warningsBeforeRun(settings, this.prepared[0] as Prepared, servers)
     await Promise.all(warnings.map((warning) => settings.onWarning(warning)))
+    const canDelete = servers.every(({ deniedCommands }) => !deniedCommands.includes('DEL'))
+    this.isWarmUpDue = settings.hasDefaultWarmUp && canDelete
     if (!this.isEnded) await this.preload()
   }
 
@@ -135,6 +142,8 @@ export class LoadRun {
           `deleted ${deleted.toLocaleString('en-US')} keys of an earlier run under ${this.target.prefix}, because --reuse was not given`,
         )
     }
+    // In a bucket with a time to live, the initial keys would expire during a later warm-up.
+    if (this.prepared[0]?.properties?.ttl) await this.warmUp()
     const kept = await this.onAllClients((client) => client.preload())
     if (!this.isEnded) this.missingKeys = checkKeptKeys(kept, this.target.prefix)
     if (this.missingKeys !== undefined) await this.settings.onWarning(this.missingKeys)
@@ -151,11 +160,7 @@ export class LoadRun {
    */
   async measure(fromMs: Millis, untilMs: Millis, warmUpMs: Millis): Promise<void> {
     if (this.isEnded) return
-    if (fromMs === 0) {
-      this.settings.onPhase('measure')
-      await this.extendWarmUp()
-      if (this.isEnded) return
-    }
+    if (fromMs === 0) this.settings.onPhase('measure')
     const startAt = now() + leadMs + warmUpMs - fromMs
     const part = { startAt, fromMs, untilMs, warmUpMs }
     this.totals.begin(part)
@@ -183,21 +188,35 @@ export class LoadRun {
     }
   }
 
-  /** Runs unmeasured seconds until the throughput of a ringspun target is steady. */
-  private async extendWarmUp(): Promise<void> {
-    const { settings, target, totals } = this
-    const isRingspun =
-      target.address?.type === 'redis' ? target.address.isRingspun : target.cluster !== undefined
-    if (!isRingspun || !settings.awaitsSteadyRate) return
+  /**
+   * Runs the default warm-up, unless it has already run. It leaves the run's workload and keys as they were.
+   * A warm-up that the user asked for belongs to the first measured part instead.
+   */
+  async warmUp(): Promise<void> {
+    if (!this.isWarmUpDue || this.isEnded) return
+    this.isWarmUpDue = false
     const startedAt = now()
-    while (!this.isEnded && needsMoreWarmUp(totals.warmUpRates, this.extraWarmUpSeconds)) {
+    const seconds = () => Math.round((now() - startedAt) / 1000)
+    const needsMore = () => this.awaitsSteadyRate && needsMoreWarmUp(this.totals.warmUpRates, seconds())
+    do await this.runWarmUpRound(needsMore)
+    while (!this.isEnded && needsMore())
+    this.defaultWarmUpSeconds = seconds()
+  }
+
+  /** Writes the throwaway keys, uses them for one or more unmeasured seconds, and deletes them. */
+  private async runWarmUpRound(needsMore: () => boolean): Promise<void> {
+    const { settings, totals } = this
+    const source = typeof settings.workload === 'string' ? settings.workload : undefined
+    await this.onAllClients((client) => client.startWarmUp(source))
+    for (let done = 0; done < warmUpRoundSeconds && !this.isEnded; done++) {
       const part = { ...warmUpPart, startAt: now() + leadMs - warmUpPart.fromMs }
       totals.begin(part)
       this.metronome?.start(part)
       await this.onAllClients((client) => client.run(part, async (...second) => totals.add(...second)))
       totals.closeAll()
-      this.extraWarmUpSeconds = Math.round((now() - startedAt) / 1000)
+      if (!needsMore()) break
     }
+    await this.onAllClients((client) => client.endWarmUp())
   }
 
   /** Stops the preparation or the run early. The report covers the measurements up to that point. */
@@ -223,7 +242,7 @@ export class LoadRun {
     const report = {
       target: this.target.name,
       targetDescription: this.target.description,
-      warmUpSeconds: client.warmUpMs / 1000 + this.extraWarmUpSeconds,
+      warmUpSeconds: client.warmUpMs / 1000 + this.defaultWarmUpSeconds,
       servers: observed.servers ?? [],
       workload: typeof workload === 'string' ? workload : 'an object',
       parameters: client.parameters,

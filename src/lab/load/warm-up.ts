@@ -3,8 +3,13 @@
 
 import type { LoadReport } from './report.js'
 
-/** The limit for the default warm-up, including its last second, which leads into the measurement. */
+/** The limit for the default warm-up. Its last second is reserved for late responses and for the cleanup. */
 export const warmUpSecondsMax = 30
+/**
+ * The warm-up starts over at this interval. V8 discards compiled code when it first sees a delete or a new
+ * instance of the workload, and with a single round, that would happen just before the measurement.
+ */
+export const warmUpRoundSeconds = 3
 const windowSeconds = 5
 const steadyGrowthMax = 1.05
 /** A smaller growth during the measurement is usually noise. */

@@ -20,8 +20,8 @@ test.each([
   [{ warmUpSeconds: 1 }, false],
   [{ warmUpSeconds: 0 }, false],
   [{ requests: 100, seconds: 5 }, false],
-])('with %o, waiting for a steady throughput is %s', (options, expected) => {
-  expect(checkLoadOptions({ target: 'cluster:', ...options }).awaitsSteadyRate).toBe(expected)
+])('with %o, the use of the default warm-up is %s', (options, expected) => {
+  expect(checkLoadOptions({ target: 'cluster:', ...options }).hasDefaultWarmUp).toBe(expected)
 })
 
 test('a report warns about rising throughput, unless an event or the schedule explains it', () => {
