@@ -32,6 +32,9 @@ import { ttlDefault as lockTtl } from '../../dist/client/lock/lease.js'
 import { comparisonMsDefault } from '../../dist/client/operator/compare.js'
 import { memberOf } from '../../dist/client/operator/membership.js'
 import { namesMax } from '../../dist/client/values/pack.js'
+import { outageMsMax } from '../../dist/lab/load/outages.js'
+import { throwawayKeysMax, throwawayValueBytesMax } from '../../dist/lab/load/throwaway-keys.js'
+import { warmUpSecondsMax } from '../../dist/lab/load/warm-up.js'
 import { monitorPortDefault } from '../../dist/monitor/http-server.js'
 import { lingerMsDefault as linger } from '../../dist/processes/open.js'
 import { provenMs, settledMs } from '../../dist/processes/succession.js'
@@ -114,6 +117,11 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['Keys can be up to #, values up to #', limits.keyBytesMax, cluster.valueBytesMax],
     ['(configurable to #), and a cluster can have # nodes', limits.valueBytesMaxCeiling, limits.nodesMax],
     ['each node holds up to #', memory],
+  ],
+  'docs/guides/load.md': [
+    ['an outage has lasted #', outageMsMax],
+    ['at most # keys, with values of up to #', throwawayKeysMax, throwawayValueBytesMax],
+    ['or until # have passed', 1000 * warmUpSecondsMax],
   ],
   'docs/operations/upgrading.md': [
     ['replaced # after the last process', settledMs],
