@@ -254,7 +254,7 @@ function checkLine({
   evictions,
   examples,
 }: Check): string {
-  const written = `${writes.toLocaleString('en-US')} acknowledged writes (incl. setup and warm-up)`
+  const written = `${writes.toLocaleString('en-US')} acknowledged writes (incl. unmeasured ones)`
   const all = `${written}, ${keys.toLocaleString('en-US')} written keys read back`
   if (lost > 0 || unreadable > 0 || unverifiable > 0) return all
   if (uncertain === 0) return `${all}: none is missing`
