@@ -42,6 +42,7 @@ export const layers = [
   'src/lab/sim',
   'src/lab/sim/hosts',
   'src/lab/sim/transactions',
+  'src/lab/sim/ring-changes',
   'src/lab/load',
   'src/lab/tune',
   'src/lab/paper',
@@ -82,6 +83,7 @@ const pureLayers: readonly Layer[] = [
   'src/lab/sim',
   'src/lab/sim/hosts',
   'src/lab/sim/transactions',
+  'src/lab/sim/ring-changes',
 ]
 
 /**
@@ -99,6 +101,7 @@ const waitingLayers: readonly Layer[] = [
   'src/lab/sim/home',
   'src/lab/sim/hosts',
   'src/lab/sim/transactions',
+  'src/lab/sim/ring-changes',
 ]
 
 /** The retry policy, which those folders share with the client. It waits only on an injected clock. */

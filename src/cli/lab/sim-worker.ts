@@ -4,6 +4,7 @@ import { runDamage } from '../../lab/sim/damage/run-damage.js'
 import { hostsPlanOf } from '../../lab/sim/hosts/plan.js'
 import { runHosts } from '../../lab/sim/hosts/run-hosts.js'
 import { type PlanOptions, planOf } from '../../lab/sim/plan.js'
+import { runRingChanges } from '../../lab/sim/ring-changes/run-ring-changes.js'
 import { runPlan } from '../../lab/sim/run.js'
 import { runShortRuns } from '../../lab/sim/short-runs.js'
 import { runTransactions } from '../../lab/sim/transactions/run-transactions.js'
@@ -20,6 +21,8 @@ export interface SeedsTask
   readonly damage: boolean
   /** Whether the cluster only ever runs for moments. */
   readonly shortRuns: boolean
+  /** Whether the members and the properties of the buckets change at the same time. */
+  readonly ringChanges: boolean
 }
 
 export interface SeedResult {
@@ -50,6 +53,7 @@ const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolv
 /** Runs one seed of the simulation that the task selects. */
 export function runSeed(seed: number, task: SeedsTask, trace: boolean) {
   const { hosts } = task
+  if (task.ringChanges) return runRingChanges(seed, { ...task, settle, trace })
   if (task.shortRuns) return runShortRuns(seed, { ...task, trace })
   if (task.damage) return runDamage(seed, { ...task, trace })
   if (hosts !== undefined) return runHosts(hostsPlanOf(seed, { ...task, hosts }), { settle, trace })

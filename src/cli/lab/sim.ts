@@ -28,6 +28,7 @@ const options: readonly Option[] = [
   { name: 'transactions', help: 'run transactions, and check that they are strictly serializable' },
   { name: 'damage', help: 'damage several stores at once, and check that no loss is silent' },
   { name: 'short-runs', help: 'restart often, and check that shutdowns reap without resurrecting values' },
+  { name: 'ring-changes', help: 'add and remove nodes while buckets change their n and durability' },
   { name: 'nodes', value: 'S', help: 'nodes of the cluster (default: drawn from the seed)' },
   { name: 'copies', value: 'N', help: 'replicas of each key (default: drawn from the seed)' },
   { name: 'seconds', value: 'T', help: 'virtual seconds with faults (default: drawn from the seed)' },
@@ -76,6 +77,7 @@ async function run(args: readonly string[]): Promise<number> {
     transactions: given['transactions'] === true,
     damage: given['damage'] === true,
     shortRuns: given['short-runs'] === true,
+    ringChanges: given['ring-changes'] === true,
     nodes: integerOption(given, 'nodes', hosts === undefined ? 2 : 1, 16),
     copies: integerOption(given, 'copies', 1, 16),
     seconds: integerOption(given, 'seconds', 1, 3_600),
@@ -93,9 +95,9 @@ async function run(args: readonly string[]): Promise<number> {
   const other = ['shrink', 'hosts', 'transactions', 'seconds', 'faults', 'operations'].find(
     (name) => given[name],
   )
-  if (task.damage && other !== undefined) throw new UsageError(`--damage cannot be combined with --${other}`)
-  if (task.shortRuns && (task.damage || other !== undefined))
-    throw new UsageError(`--short-runs cannot be combined with --${other ?? 'damage'}`)
+  const [mode, conflict = other] = ['ring-changes', 'short-runs', 'damage'].filter((name) => given[name])
+  if (mode !== undefined && conflict !== undefined)
+    throw new UsageError(`--${mode} cannot be combined with --${conflict}`)
   if (given['shrink'] === true) return showShrunk(task, given['trace'] === true)
   if (given['trace'] === true) return showTrace(task)
   return showAll(task, jobs, given['json'] === true)
@@ -186,10 +188,9 @@ function reportOf(all: readonly SeedResult[], task: SeedsTask, ms: number, jobs:
       rare[branch] = { taken: sum.taken + taken, seen: sum.seen + seen }
     }
   }
-  const { hosts } = task
-  const flag = task.shortRuns
-    ? 'short-runs'
-    : (['transactions', 'damage'] as const).find((name) => task[name])
+  const { hosts, transactions, damage } = task
+  const modes = { 'ring-changes': task.ringChanges, 'short-runs': task.shortRuns, transactions, damage }
+  const flag = Object.entries(modes).find(([, isChosen]) => isChosen)?.[0]
   const mode = flag ? ` --${flag}` : hosts === undefined ? '' : ` --hosts ${hosts}`
   const failures = all
     .filter(({ check }) => check !== undefined)

@@ -32,6 +32,8 @@ export interface SimRequest {
 }
 
 interface Sending {
+  /** The default is `simBucket`. */
+  readonly bucket?: string
   readonly timeoutMs?: Millis
   /** The gateway's thread, or 'turn' to rotate through the nodes. The default is the client's own thread. */
   readonly via?: NodeId | 'turn'
@@ -84,7 +86,7 @@ export class SimClient {
   }
 
   put(key: string, value: string | Uint8Array, options: SimWrite = {}): SimRequest {
-    const internal = internalKey(key)
+    const internal = keyInBucket(options.bucket ?? simBucket, key)
     const hash = hashOf(this.ring, internal)
     const bytes = typeof value === 'string' ? Buffer.from(value) : value
     const conflicts = options.conflicts ?? 'siblings'
@@ -117,7 +119,7 @@ export class SimClient {
   }
 
   get(key: string, options: SimRead = {}): SimRequest {
-    const internal = internalKey(key)
+    const internal = keyInBucket(options.bucket ?? simBucket, key)
     const message = {
       type: 'get',
       key: internal,
@@ -251,7 +253,11 @@ export function generationOf(key: string): number {
 }
 
 export function internalKey(key: string): Key {
-  return (bucketPrefix(simBucket, generationOf(key)) + keyIn(0, key)) as Key
+  return keyInBucket(simBucket, key)
+}
+
+export function keyInBucket(bucket: string, key: string): Key {
+  return (bucketPrefix(bucket, generationOf(key)) + keyIn(0, key)) as Key
 }
 
 /** The inverse of `internalKey`. */

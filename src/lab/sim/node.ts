@@ -90,7 +90,7 @@ export interface SimNodeWorld {
     watch(): void
   }
   readonly ring: Ring
-  readonly copies: number
+  readonly replicasMax: () => number
   readonly memoryBytes: number
   readonly serving: ServingTable
   readonly generations: Generations
@@ -216,7 +216,7 @@ export class SimNode {
         memory,
         adopted: isLeft ? adoptMemory(memory) : undefined,
         ring: world.ring,
-        replicaCount: world.copies,
+        replicaCount: world.replicasMax(),
         newborn: this.newborn,
         meta: this.meta,
         highWater: this.highWater,

@@ -97,6 +97,8 @@ export class World implements SimNodeWorld {
   news: ClientPorts['news'] | undefined
   /** The n of all buckets, for anti-entropy. It is undefined if n has never changed. */
   replicaCounts: ReplicaCountsChanged | undefined
+  /** Returns the largest n of any bucket. */
+  replicasMax = (): number => this.copies
   readonly threads: Threads
   private readonly timeline: Timeline
   /** The nodes whose mailboxes are full, with the time until which they stay full. */
@@ -513,7 +515,7 @@ export class World implements SimNodeWorld {
 
   /** Starts a ring change to these owners. */
   change(owners: Uint16Array): void {
-    this.notify('claimant', { type: 'change-owners', owners: Array.from(owners), copies: this.copies })
+    this.notify('claimant', { type: 'change-owners', owners: Array.from(owners), copies: this.replicasMax() })
   }
 
   /** The transfers of the current ring change. */
