@@ -35,7 +35,9 @@ export class RelayChecker implements Observer {
     const { message, from, to } = envelope
     if (message.type === 'taken-over') this.noteHandoff(from, to.node)
     else if (message.type === 'forwarding-started') this.handoffs.delete(addressKey(from))
-    else if (message.type === 'fetch' || message.type === 'replicate') this.noteRequest(envelope, message.key)
+    // A sync, whose `fetch` has no n, compares the source's own objects and belongs to no quorum.
+    else if ((message.type === 'fetch' && message.n > 0) || message.type === 'replicate')
+      this.noteRequest(envelope, message.key)
     else if (message.type === 'fetched' || message.type === 'replicated') this.checkResponse(envelope)
   }
 
