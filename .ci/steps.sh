@@ -101,6 +101,7 @@ step_seeds() {
   check simulate "$first" 50 --damage
   check simulate "$first" 50 --transactions
   check simulate "$first" 10 --short-runs
+  check simulate "$first" 60 --ring-changes
 }
 
 ## The steps of every slice

@@ -2,11 +2,14 @@
 // nodes and the ring before that message. After each message, the serving table is updated to show whether
 // other threads may read the vnode's partition from shared memory.
 
+import { mayHoldOnlyCopy } from '../actors/vnode/handoff/leftovers.js'
+import { placeIn } from '../actors/vnode/placement.js'
 import { isCatchingUp, isServing, type VnodeState } from '../actors/vnode/state.js'
 import { vnodeActor } from '../actors/vnode/vnode.js'
 import type { Partition } from '../base/units.js'
 import { vnodeAddress } from '../core/protocol/address.js'
 import type { Broadcast, Envelope, VnodeMessage } from '../core/protocol/envelope.js'
+import { preferenceAfter, preferenceList } from '../core/ring/preference.js'
 import type { Loss } from '../storage/damage-record.js'
 import type { ClusterView } from './cluster-view.js'
 import type { NodePorts } from './ports.js'
@@ -81,6 +84,29 @@ export class Vnodes {
     for (const state of this.states)
       if (state !== undefined && !isServing(state)) lacking.push(state.self.partition)
     return lacking
+  }
+
+  /** The partitions that still have to be swept for leftovers, or are being swept. */
+  get partitionsToClean(): readonly Partition[] {
+    const { ring } = this.cluster
+    const found: Partition[] = []
+    for (let partition = 0; ring !== undefined && partition < ring.partitions; partition++) {
+      const state = this.states[partition]
+      // The objects that a receiver has copied are not leftovers.
+      const lists = [preferenceList(ring, partition), preferenceAfter(ring, partition)]
+      const place = Math.min(...lists.map((list) => placeIn(list, this.ports.thread)))
+      const isDue = state?.leftovers !== 'none' && this.turn.partitions.holds(partition, 1, place)
+      if (isDue || state?.sweep !== undefined) found.push(partition)
+    }
+    return found
+  }
+
+  /** Whether this node, which has left the ring, still has objects to hand back. */
+  get mayHoldOnlyCopy(): boolean {
+    return this.partitionsToClean.some((partition) => {
+      const state = this.states[partition]
+      return state === undefined || mayHoldOnlyCopy(state, this.turn)
+    })
   }
 
   /** Broadcasts a change of the nodes or the ring to all vnodes. */

@@ -10,10 +10,12 @@ import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { type Address, vnodeAddress } from '../../core/protocol/address.js'
 import type { AntiEntropyMessage, Envelope } from '../../core/protocol/envelope.js'
+import { oldRingMsMax } from '../../core/protocol/handoff.js'
 import type { NodesChanged, NodeView, RingChanged } from '../../core/protocol/nodes.js'
 import { addReports, emptyReport, type Synced, type WritesMissed } from '../../core/protocol/sync.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { type Actor, type AntiEntropyTurn, firstRequest, nextRequest, nodesById } from '../actor.js'
+import { placeIn } from '../vnode/placement.js'
 import {
   newReplicaCountScan,
   replicaCountsChanged,
@@ -116,7 +118,7 @@ function ringChanged(state: AntiEntropyState, message: RingChanged, turn: AntiEn
   state.ring = message.ring
   state.pairs = []
   state.equalRounds = -1
-  state.leftoversDue = turn.now + leftoversEveryMs
+  state.leftoversDue = turn.now + oldRingMsMax
   // This node may have received objects that carry a smaller n.
   restartReplicaCountScan(state, turn)
   arm(state, turn)
@@ -195,16 +197,13 @@ function pairsOf(state: AntiEntropyState, turn: AntiEntropyTurn, peer: NodeId = 
   return pairs
 }
 
-/** Asks the vnodes to hand back the objects of partitions that this node no longer replicates. */
+/** Asks the vnodes whose hash trees show leftovers to sweep their partitions. */
 function returnLeftovers(state: AntiEntropyState, turn: AntiEntropyTurn): void {
   const { ring, self } = state
   state.leftoversDue = turn.now + leftoversEveryMs
   if (ring === undefined || ring.change !== undefined) return
   for (let partition = 0; partition < ring.partitions; partition++) {
-    const place = preferenceList(ring, partition).indexOf(self.node)
-    const replicasMax = place < 0 ? limits.replicasMax : place
-    if (place >= 0 && place < (turn.deciders.changed.isEmpty ? ring.copies : 1)) continue
-    if (turn.partitions.holds(partition, 1, replicasMax))
+    if (turn.partitions.holds(partition, 1, placeIn(preferenceList(ring, partition), self.node)))
       turn.send(vnodeAddress(self.node, partition), { type: 'return-leftovers' })
   }
 }

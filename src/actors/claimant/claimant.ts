@@ -5,18 +5,20 @@
 // Invariant: a partition switches to its new replicas only after each of them has reported that it holds all
 // the data for its position, and after the ring that records the switch is on disk.
 
-import { unreachable } from '../../base/assert.js'
+import { assert, unreachable } from '../../base/assert.js'
 import type { Millis, NodeId, Partition } from '../../base/units.js'
 import { type Address, singleAddress, supervisorThread, vnodeAddress } from '../../core/protocol/address.js'
 import type { ClaimantMessage, Envelope } from '../../core/protocol/envelope.js'
-import type {
-  ChangeOwners,
-  TransferDone,
-  TransferFailed,
-  TransferProgress,
+import {
+  type ChangeOwners,
+  oldRingMsMax,
+  type RingPersisted,
+  type TransferDone,
+  type TransferFailed,
+  type TransferProgress,
 } from '../../core/protocol/handoff.js'
 import type { NodesChanged, NodeView, RingChanged } from '../../core/protocol/nodes.js'
-import { type Ring, startChange, withMoved } from '../../core/ring/ring.js'
+import { type Ring, startChange, widenedOrMoved, withMoved } from '../../core/ring/ring.js'
 import { type Transfer, transfersOf } from '../../core/ring/transfers.js'
 import { isAlive } from '../active-preference.js'
 import { type Actor, nodesById, startCountOf, type Turn } from '../actor.js'
@@ -44,7 +46,6 @@ export interface TransferState {
 export interface PendingDrop {
   readonly node: NodeId
   readonly partition: Partition
-  readonly replicaCount: number
   /** The start count of the incarnation that transferred the partition. */
   readonly startCount: number
   readonly due: Millis
@@ -110,7 +111,7 @@ export const claimantActor: Actor<ClaimantState, ClaimantMessage> = {
       case 'change-owners':
         return changeOwners(state, message, turn)
       case 'ring-persisted':
-        return ringPersisted(state, message.epoch, turn)
+        return ringPersisted(state, message, turn)
       case 'transfer-done':
         return transferDone(state, message, turn)
       case 'transfer-failed':
@@ -152,9 +153,6 @@ function claimDue(state: ClaimantState, turn: Turn): void {
 // a change names the new owners, later rings record which partitions have arrived, and the last one ends the
 // change.
 
-/** How long after a change other nodes may still treat a transfer's source as a replica. */
-const oldRingMsMax: Millis = 10_000
-
 function changeOwners(state: ClaimantState, message: ChangeOwners, turn: Turn): void {
   const { ring } = state
   if (ring === undefined || ring.change !== undefined || state.persisting !== undefined) return
@@ -169,12 +167,13 @@ function persistRing(state: ClaimantState, ring: Ring, turn: Turn): void {
   turn.send(singleAddress('machine', supervisorThread), { type: 'persist-ring', ring })
 }
 
-function ringPersisted(state: ClaimantState, epoch: number, turn: Turn): void {
-  const ring = state.persisting
-  if (ring === undefined || ring.epoch !== epoch) return
+function ringPersisted(state: ClaimantState, { epoch, copies }: RingPersisted, turn: Turn): void {
+  const proposed = state.persisting
+  if (proposed?.epoch !== epoch) return
   state.persisting = undefined
   // `changeOwners` persists nothing without a ring.
   const before = state.ring as Ring
+  const ring = widenedOrMoved(before, proposed, copies)
   state.ring = ring
   turn.send(singleAddress('host', supervisorThread), { type: 'ring-changed', ring })
   // Nodes that have left the ring may still have objects to return.
@@ -182,8 +181,12 @@ function ringPersisted(state: ClaimantState, epoch: number, turn: Turn): void {
   for (const node of new Set([...before.nodes, ...ring.nodes, ...known])) {
     if (mayReceive(state, node)) turn.send(singleAddress('host', node), { type: 'ring-changed', ring })
   }
-  if (ring.change === undefined) endChange(state, before.change?.copies ?? ring.copies, turn)
-  else resumeChange(state, turn)
+  if (ring.change === undefined) endChange(state, turn)
+  else if (ring === proposed) resumeChange(state, turn)
+  else {
+    turn.note(`widens the ring change to ${copies} replicas, because the n of a bucket has risen`)
+    planTransfers(state, ring, turn)
+  }
 }
 
 /**
@@ -194,16 +197,23 @@ function mayReceive(state: ClaimantState, node: NodeId): boolean {
   return isAlive(state, node) || state.nodes[node]?.state === 'starting'
 }
 
-/** Lists the transfers that the change still needs. A partition that needs none has arrived. */
 function resumeChange(state: ClaimantState, turn: Turn): void {
   const { ring } = state
-  if (ring?.change === undefined || state.transfers.size > 0) return arm(state, turn)
+  if (ring?.change === undefined || state.transfers.size > 0) arm(state, turn)
+  else planTransfers(state, ring, turn)
+}
+
+/** Lists the transfers that the change still needs. A partition that needs none has arrived. */
+function planTransfers(state: ClaimantState, ring: Ring, turn: Turn): void {
+  assert(ring.change !== undefined, 'transfers belong to a ring change')
+  state.arrived = []
   for (let partition = 0; partition < ring.partitions; partition++) {
     if (ring.change.moved[partition] === 1) continue
-    const transfers = transfersOf(ring, partition)
-    if (transfers.length === 0) state.arrived.push(partition)
-    for (const transfer of transfers) {
-      state.transfers.set(transferKey(partition, transfer.place), {
+    for (const transfer of transfersOf(ring, partition)) {
+      const key = transferKey(partition, transfer.place)
+      // A widening repeats only the transfers that it extends.
+      if (state.transfers.get(key)?.transfer.until === transfer.until) continue
+      state.transfers.set(key, {
         transfer,
         stage: 'waiting',
         receiverStartCount: 0,
@@ -216,6 +226,7 @@ function resumeChange(state: ClaimantState, turn: Turn): void {
         reason: 'not started yet',
       })
     }
+    if (isPartitionDone(state, partition)) state.arrived.push(partition)
   }
   if (state.transfers.size === 0 && state.arrived.length > 0) persistArrived(state, turn)
   arm(state, turn)
@@ -229,12 +240,12 @@ function persistArrived(state: ClaimantState, turn: Turn): void {
   persistRing(state, withMoved(ring, arrived), turn)
 }
 
-function endChange(state: ClaimantState, replicaCount: number, turn: Turn): void {
+function endChange(state: ClaimantState, turn: Turn): void {
   if (state.transfers.size > 0)
     turn.note(`the ring has changed: ${state.transfers.size} partition replicas have moved`)
   for (const { transfer, sourceStartCount: startCount } of state.transfers.values()) {
     const { source: node, partition } = transfer
-    state.drops.push({ node, partition, replicaCount, startCount, due: turn.now + oldRingMsMax })
+    state.drops.push({ node, partition, startCount, due: turn.now + oldRingMsMax })
   }
   state.transfers.clear()
   state.arrived = []
@@ -300,8 +311,10 @@ function reasonToWait(
   const { partition, place, receiver, source } = each.transfer
   for (let earlier = 0; earlier < place; earlier++) {
     const other = state.transfers.get(transferKey(partition, earlier))
-    if (other?.transfer.receiver === receiver && other.stage !== 'done')
-      return `node ${receiver} must first receive position ${earlier} of the partition`
+    if (other === undefined || other.stage === 'done') continue
+    // While n rises, some objects still have the old count, and only the earlier transfer passes those on.
+    if (other.transfer.receiver === receiver || other.transfer.source === source)
+      return `node ${other.transfer.receiver} must first receive position ${earlier} of the partition`
   }
   if (state.nodes[receiver]?.state !== 'up') return `node ${receiver}, the receiver, is not up`
   if (!isLost(state, source) && state.nodes[source]?.state !== 'up')
@@ -323,7 +336,7 @@ function isLost(state: ClaimantState, node: NodeId): boolean {
 }
 
 function startTransfer(state: ClaimantState, each: TransferState, turn: Turn): void {
-  const { partition, place, source, receiver } = each.transfer
+  const { partition, place, until, source, receiver } = each.transfer
   each.stage = 'running'
   each.receiverStartCount = startCountOf(state, receiver)
   each.sourceStartCount = startCountOf(state, source)
@@ -332,14 +345,14 @@ function startTransfer(state: ClaimantState, each: TransferState, turn: Turn): v
   each.tries++
   each.objects = 0
   each.bytes = 0
-  const message = { type: 'start-transfer', place, giver: isLost(state, source) ? 0 : source } as const
+  const message = { type: 'start-transfer', place, until, giver: isLost(state, source) ? 0 : source } as const
   turn.send(vnodeAddress(receiver, partition), message)
 }
 
 function transferDone(state: ClaimantState, message: TransferDone, turn: Turn): void {
   const { partition, place, objects, bytes } = message
   const each = state.transfers.get(transferKey(partition, place))
-  if (each === undefined || each.stage === 'done') return
+  if (each === undefined || each.stage === 'done' || each.transfer.until !== message.until) return
   each.stage = 'done'
   each.objects = objects
   each.bytes = bytes
@@ -375,12 +388,12 @@ function dropTransferred(state: ClaimantState, turn: Turn): void {
   const due = state.drops.filter((drop) => drop.due <= turn.now)
   if (due.length === 0) return
   state.drops = state.drops.filter((drop) => drop.due > turn.now)
-  for (const { node, partition, replicaCount, startCount } of due) {
+  for (const { node, partition, startCount } of due) {
     const view = state.nodes[node]
     const isReachable = view?.state === 'up' || view?.state === 'slow' || view?.state === 'starting'
     // A later incarnation may hold writes that no receiver got, so it hands back its data itself
     // (vnode/handoff/leftovers.ts).
     if (isReachable && view.generation === startCount)
-      turn.send(vnodeAddress(node, partition), { type: 'drop-partition', copies: replicaCount })
+      turn.send(vnodeAddress(node, partition), { type: 'drop-partition' })
   }
 }

@@ -10,13 +10,14 @@ import type { VnodeTurn } from '../actor.js'
 import { allCopied } from './handoff/receiver.js'
 import { continueWalk, startWalk } from './peer-walk.js'
 import type { PeerWalk } from './peer-walk-state.js'
+import { positionsInUse } from './placement.js'
 import { noteComplete, type VnodeState, walkOf } from './state.js'
 
 /** Called with each new ring. It does nothing if the vnode is complete or is not a replica. */
 export function startCatchUp(state: VnodeState, turn: VnodeTurn): void {
   if (state.complete || state.catchingUp !== undefined || state.receiving !== undefined) return
   const { ring, self, preference } = state
-  const replicaCount = turn.catchUp?.replicaCount ?? ring?.change?.copies ?? ring?.copies ?? 0
+  const replicaCount = positionsInUse(state, turn)
   const place = preference.indexOf(self.node)
   const primaries = preference.slice(0, replicaCount)
   const peers = []
@@ -29,8 +30,9 @@ export function startCatchUp(state: VnodeState, turn: VnodeTurn): void {
     preferenceAfter(ring, self.partition)
       .slice(0, replicaCount)
       .forEach((node, index) => {
-        if (primaries.includes(node)) return
-        peers.push({ node, replicasMin: Math.max(place, index) + 1, isOptional: true })
+        // A primary that moves up the list may have taken over the keys with a lower n.
+        const shared = Math.max(place, index)
+        if (preference.indexOf(node) > shared) peers.push({ node, replicasMin: shared + 1, isOptional: true })
       })
   }
   state.unsyncedPeers = []
@@ -71,7 +73,7 @@ export function catchUpDuringChange(state: VnodeState, turn: VnodeTurn): void {
  * unreadable.
  */
 export function catchUpAfterCorruption(state: VnodeState, turn: VnodeTurn): void {
-  const { self, preference, receiving, ring } = state
+  const { self, preference, receiving } = state
   state.complete = false
   state.lacksLogged = true
   turn.objects.markIncomplete()
@@ -87,7 +89,7 @@ export function catchUpAfterCorruption(state: VnodeState, turn: VnodeTurn): void
   // Peers and keys that the walk has already passed may have had those siblings.
   walk.interrupted = undefined
   const replicasMin = receiving === undefined ? 0 : walk.place + 1
-  for (const node of preference.slice(0, ring?.copies ?? 0)) {
+  for (const node of preference.slice(0, positionsInUse(state, turn))) {
     if (node === self.node || walk.peers.some((peer) => peer.node === node)) continue
     walk.peers.push({ node, replicasMin, isOptional: true })
   }

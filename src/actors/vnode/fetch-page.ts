@@ -2,12 +2,14 @@
 // rows, which may be on disk, and the vnode responds when they arrive.
 
 import { limits } from '../../base/limits.js'
+import type { Key } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import { type FetchPage, type RowsRead, unknownSum } from '../../core/protocol/pages.js'
 import type { VnodeTurn } from '../actor.js'
 import { isFromSuccessor, relay, successorFor } from './handoff/source.js'
 import { addPending, type PendingPage } from './pending.js'
+import { replicaCountFor, servesReads } from './placement.js'
 import type { VnodeState } from './state.js'
 
 export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchPage, turn: VnodeTurn): void {
@@ -16,13 +18,13 @@ export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchP
     const refusal = { type: 'page-failed', code: 'data-lost' } as const
     return turn.send(envelope.from as Address<'gateway'>, refusal, envelope.request)
   }
-  // After a transfer, the successor for the bucket's n responds. A peer that copies all buckets passes no n.
-  const successor = successorFor(state, message.n || (state.ring?.change?.copies ?? state.ring?.copies ?? 0))
+  const n = replicaCountOfPage(message, turn)
+  const successor = successorFor(state, n)
   if (successor !== undefined && !isFromSuccessor(successor, envelope))
     return relay(state, envelope, successor, turn)
+  const complete = state.complete && servesReads(state, n)
   if (message.form === 'sum') {
     const sum = turn.partitions.sum(state.self.partition, message.prefix, message.n, message.asOf)
-    const { complete } = state
     const response = { type: 'page-fetched', ...noPage, sum, complete } as const
     return turn.send(envelope.from as Address<'gateway'>, response, envelope.request)
   }
@@ -30,7 +32,7 @@ export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchP
   const hasKeysAlone = message.form === 'keys' || message.form === 'count'
   const most = hasKeysAlone ? limits.listedKeysMax : limits.walkRowsMax
   const asked = envelope as Envelope<FetchPage>
-  const request = addPending(state, { type: 'page', envelope: asked, wasComplete: state.complete })
+  const request = addPending(state, { type: 'page', envelope: asked, wasComplete: complete })
   turn.partitions.walk({
     asker: state.self,
     partition: state.self.partition,
@@ -49,6 +51,10 @@ export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchP
   })
 }
 
+function replicaCountOfPage({ prefix, n }: FetchPage, turn: VnodeTurn): number {
+  return n && replicaCountFor(turn.deciders, prefix as Key, n)
+}
+
 const noPage = { rows: [], keys: new Uint8Array(0), count: 0, next: undefined } as const
 
 export function respondWithPage(
@@ -63,10 +69,12 @@ export function respondWithPage(
     turn.send(requester as Address<'gateway'>, { type: 'page-failed', code }, asked.request)
     return
   }
+  const complete =
+    wasComplete && state.complete && servesReads(state, replicaCountOfPage(asked.message, turn))
   const { rows, next, keys = noPage.keys, count = 0, sum = unknownSum } = message
   turn.send(
     requester as Address<'gateway'>,
-    { type: 'page-fetched', rows, keys, count, next, sum, complete: wasComplete && state.complete },
+    { type: 'page-fetched', rows, keys, count, next, sum, complete },
     asked.request,
     // The rows were read after the request arrived, so they may stay in flight until its deadline.
     asked.deadline,

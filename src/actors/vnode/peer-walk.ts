@@ -19,6 +19,7 @@ import { startCountOf, type VnodeTurn } from '../actor.js'
 import { noteLatency, noteTimeout } from './adaptive-timeout.js'
 import type { PeerWalk, WalkedPeer } from './peer-walk-state.js'
 import { addPending } from './pending.js'
+import { isObsoleteAt, replicaCountFor } from './placement.js'
 import { noteUnsynced, type VnodeState } from './state.js'
 
 /** The delay before retrying after a peer has failed to respond, or while no peer is up. */
@@ -154,7 +155,8 @@ export function storePage(
   for (const { key, object } of message.rows) {
     // A peer earlier in the preference list also holds objects with fewer replicas, which do not belong on
     // this node.
-    if (modeOf(object).replicaCount <= walk.place) continue
+    if (replicaCountFor(turn.deciders, key, modeOf(object).replicaCount) <= walk.place) continue
+    if (isObsoleteAt(state, envelope.from.node, key, turn)) continue
     walk.outstanding++
     walk.objects++
     walk.bytes += object.length

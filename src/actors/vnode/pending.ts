@@ -13,8 +13,7 @@ import type { Level, Put, PutFailed, PutResponse } from '../../core/protocol/wri
 import type { WriteTally } from '../../core/quorum/tally.js'
 import type { Context, Dot, StoredObject, Timestamp } from '../../core/versions/object.js'
 import { nextRequest } from '../actor.js'
-import type { PageWalk } from '../page-walk.js'
-import type { Handback, Transfer } from './handoff/state.js'
+import type { Sweep, Transfer } from './handoff/state.js'
 import type { PeerWalk } from './peer-walk-state.js'
 import type { ActiveSync, SyncObject } from './sync/state.js'
 
@@ -75,7 +74,8 @@ interface PendingWalk {
 /** A leftover sent to a replica. Its signature later shows whether it is still the stored version. */
 export interface PendingLeftover extends Signature {
   readonly type: 'leftover'
-  readonly handback: Handback
+  readonly sweep: Sweep
+  readonly n: number
   readonly key: Key
   readonly hash: number
 }
@@ -94,14 +94,8 @@ export interface RelayedRequest {
   readonly until: Millis
 }
 
-/**
- * A page of rows that the dispatcher is reading, in order to serve `fetch-page`, hand back leftovers, or
- * clear the partition.
- */
-type PendingRows =
-  | PendingPage
-  | { readonly type: 'leftover-page'; readonly handback: Handback }
-  | { readonly type: 'cleared-page'; readonly walk: PageWalk }
+/** A page of rows that the dispatcher is reading, in order to serve `fetch-page` or to find leftovers. */
+type PendingRows = PendingPage | { readonly type: 'leftover-page'; readonly sweep: Sweep }
 
 export interface PendingPage {
   readonly type: 'page'

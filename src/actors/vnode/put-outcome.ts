@@ -13,6 +13,7 @@ import type { Sibling } from '../../core/versions/object.js'
 import { decodeObject } from '../../core/versions/object-codec.js'
 import type { VnodeTurn } from '../actor.js'
 import { timestampIn } from '../deciders.js'
+import { acknowledgeForSuccessor } from './handoff/source.js'
 import type { PendingPut } from './pending.js'
 import type { VnodeState } from './state.js'
 import { isInTerm, notePutEnded, refuseAsNonDecider, releaseWord } from './term.js'
@@ -57,8 +58,13 @@ function unconfirmedWrite({ term }: VnodeState, pending: PendingPut): Unconfirme
 }
 
 function respondToAll(state: VnodeState, pending: PendingPut, turn: VnodeTurn): void {
-  const { envelope, followers } = pending
-  turn.send(envelope.from as Address<'gateway'>, pending.response ?? responseOf(pending), envelope.request)
+  const { envelope, followers, list, tally, level } = pending
+  // Exact buckets ignore a node that has restarted during a ring change, until it has caught up.
+  const isReplaced = state.transfers.length > 0 && !list.includes(state.self.node)
+  if (isReplaced && tally.dw > 0 && pending.response === undefined && !(envelope.message as Put).exact)
+    acknowledgeForSuccessor(state, envelope, responseOf(pending), level, turn)
+  else
+    turn.send(envelope.from as Address<'gateway'>, pending.response ?? responseOf(pending), envelope.request)
   for (const { envelope, response } of followers)
     turn.send(envelope.from as Address<'gateway'>, response, envelope.request)
   notePutEnded(state, pending, true, turn)

@@ -25,5 +25,6 @@ export function updateReplicaCount(
   // Another transition may have started since the scan.
   const n = currentReplicaCount(key, stored, copies, turn)
   const updated = n < stored ? withPlace(found, isVolatile(found), n) : withReplicas(found, n)
+  if (n < stored) state.leftovers = 'unknown'
   if (updated !== found) turn.objects.put(state.self.partition, key, hash, updated, 'memory')
 }

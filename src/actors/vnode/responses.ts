@@ -11,8 +11,8 @@ import { noteLateResponse } from './adaptive-timeout.js'
 import { endWalk } from './catch-up.js'
 import { versionRefused, versionStored } from './coordinate.js'
 import { respondWithPage } from './fetch-page.js'
-import { leftoverEnded, returnPage } from './handoff/leftovers.js'
-import { clearPage, reportProgress } from './handoff/receiver.js'
+import { leftoverEnded, sweepPage } from './handoff/leftovers.js'
+import { reportProgress } from './handoff/receiver.js'
 import { forwardEnded, relayResponse } from './handoff/source.js'
 import { peerSynced, retryPeer, rowRefused, rowStored, storePage } from './peer-walk.js'
 import type { Pending } from './pending.js'
@@ -93,10 +93,7 @@ const kinds: { readonly [P in Pending as P['type']]: Kind<P> } = {
     'rows-read': (state, _envelope, page, rows, turn) => respondWithPage(state, page, rows, turn),
   },
   'leftover-page': {
-    'rows-read': (state, _envelope, { handback }, rows, turn) => returnPage(state, handback, rows, turn),
-  },
-  'cleared-page': {
-    'rows-read': (state, _envelope, { walk }, rows, turn) => clearPage(state, walk, rows, turn),
+    'rows-read': (state, _envelope, { sweep }, rows, turn) => sweepPage(state, sweep, rows, turn),
   },
   listing: {
     'listing-read': (_state, _envelope, { envelope }, read, turn) => respondWithListing(envelope, read, turn),

@@ -5,13 +5,13 @@
 // incarnation of the node uses its own incarnation number as `actor`.
 
 import type { NumberMap } from '../../base/number-map.js'
-import type { Incarnation, Key, Millis, NodeId, RequestId } from '../../base/units.js'
+import type { Incarnation, Key, Millis, NodeId } from '../../base/units.js'
 import type { LineEnds } from '../../core/versions/lines.js'
 import type { Context, Dot, Timestamp } from '../../core/versions/object.js'
 import type { ActorState } from '../actor.js'
 import type { DeciderWord } from '../deciders.js'
 import type { AdaptiveTimeout } from './adaptive-timeout.js'
-import type { Handback, Receiving, Transfer } from './handoff/state.js'
+import type { Receiving, Sweep, Transfer } from './handoff/state.js'
 import type { PeerWalk } from './peer-walk-state.js'
 import type { Pending, PendingPut } from './pending.js'
 import type { ActiveSync, SyncRequest } from './sync/state.js'
@@ -29,7 +29,7 @@ export interface VnodeState extends ActorState<'vnode'> {
   preference: readonly NodeId[]
   /**
    * False while this node may be missing acknowledged writes: until it has caught up or received the
-   * partition, and after it has dropped the partition. Its responses report this, and do not count toward r.
+   * partition. Its responses report this, and do not count toward r.
    */
   complete: boolean
   /**
@@ -55,6 +55,8 @@ export interface VnodeState extends ActorState<'vnode'> {
   /** Whether this node has taken over a position in the current ring change. */
   hasReceived: boolean
   readonly transfers: Transfer[]
+  /** When a ring last ended one of those transfers. */
+  movedAt: Millis
   /**
    * Set if a receiver died after taking over, so that the ring may name either it or this node. Until that is
    * known, copies stored here do not count as a primary's. `mayHoldMore` means that this node may since have
@@ -62,9 +64,12 @@ export interface VnodeState extends ActorState<'vnode'> {
    */
   isUnsure: boolean
   mayHoldMore: boolean
-  leftovers: Handback | undefined
-  /** The request ID for the next page to delete, or 0 if the partition is not being cleared. */
-  clearing: RequestId
+  /**
+   * Which leftovers remain once the running sweep, if any, has ended. 'some' means those that it could not
+   * hand back. The hash trees cannot tell, because they still count evicted volatile objects.
+   */
+  leftovers: 'unknown' | 'some' | 'none'
+  sweep: Sweep | undefined
   /**
    * The last dot, by key, of each copy that this vnode may lose while other nodes hold its versions. Such
    * copies are hints and memory-only objects with siblings.
@@ -89,8 +94,8 @@ export function isAmong(list: readonly NodeId[], n: number, node: NodeId): boole
 
 /** Whether this vnode serves complete reads alone. Only then may other threads read it via shared memory. */
 export function isServing(state: VnodeState): boolean {
-  const { complete, receiving, clearing, transfers } = state
-  if (!complete || receiving !== undefined || clearing !== 0) return false
+  const { complete, receiving, transfers } = state
+  if (!complete || receiving !== undefined) return false
   // Once the ring change is over, no reader comes here for the objects that were taken over.
   return transfers.length === 0 || !transfers.some(({ stage, isOver }) => stage === 'taken-over' && !isOver)
 }

@@ -7,7 +7,7 @@ import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/err
 import type { Millis } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { NodesChanged } from '../../core/protocol/nodes.js'
-import { type Ring, ringFromJson } from '../../core/ring/ring.js'
+import { type Ring, remainingNodeCount, ringFromJson } from '../../core/ring/ring.js'
 import { ClientRelay } from '../../runtime/relay/client-relay.js'
 import { isFromRelay, type RelayToClient } from '../../runtime/relay/messages.js'
 import { BucketLog } from '../../runtime/shared/bucket-log.js'
@@ -176,6 +176,7 @@ export class Attachment {
       relay,
     })
     if (welcome.nodes !== undefined) this.client.notifyActors(welcome.nodes)
+    this.buckets.memberCount = () => remainingNodeCount(this.ring)
     // The first request may come before the first turn, and needs the ring and the nodes to find a gateway.
     this.client.dispatcher.step()
     this.changeFile = this.openChangeFile(options)

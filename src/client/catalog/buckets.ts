@@ -19,7 +19,7 @@ import {
   isDatabaseBucket,
   isStoredName,
 } from '../arguments/keys.js'
-import type { ClusterSettings } from '../arguments/options.js'
+import { type ClusterSettings, checkQuorum } from '../arguments/options.js'
 import { BucketGenerations, type GenerationPorts } from './bucket-generations.js'
 import { checkMemories, nodeLimits } from './bucket-memory.js'
 import type { CatalogFiles, CatalogReader, CatalogWrite, Coverage } from './buckets-file.js'
@@ -74,10 +74,10 @@ interface PropertyPlan {
 export class Buckets {
   /** The methods that return `DiskSteps` must run in this queue. */
   readonly queue: DiskQueue
+  /** Returns the number of nodes that are not leaving, which limits a new n. */
+  memberCount = (): number => this.settings.nodes
   /** The number of queued changes of each bucket that has any. */
   private readonly changing = new Map<string, number>()
-  /** The n of the properties that are being stored, or 0. */
-  private storingReplicas = 0
   /** The explicitly given properties. Defaults are not stored, as the next open may use different ones. */
   private readonly given = new Map<string, Given>()
   private readonly effective = new Map<string, BucketProperties>()
@@ -248,9 +248,9 @@ export class Buckets {
   }
 
   private firstManaged(name: string, asked: Given): BucketProperties {
-    const { nodes, defaults, diskless } = this.settings
+    const { defaults, diskless } = this.settings
     // Other threads estimate the demand until they receive the owning thread's decision.
-    const demand = this.owner?.demand() ?? { nodes, n: defaults.n, transactional: [] }
+    const demand = this.owner?.demand() ?? { nodes: this.memberCount(), n: defaults.n, transactional: [] }
     return managedProperties(wantedQuorums(name, asked, demand), diskless === undefined)
   }
 
@@ -355,6 +355,8 @@ export class Buckets {
     const known = this.effective.get(name)
     const startsOver = isUnused || (isInternal && known?.exact !== true)
     if (!isDecided && !startsOver && known !== undefined) checkExact(this.settings, name, known, properties)
+    if (!isDecided && !isInternal && properties.n !== undefined && properties.n !== known?.n)
+      checkQuorum('n', properties.n, Math.min(this.memberCount(), limits.replicasMax))
     if (properties.home === 'all') checkHome(this.settings, name, this.homed())
     // An exact bucket uses last-write-wins, whatever the default is.
     const first = properties.exact === true ? {} : this.firstProperties(name)
@@ -413,13 +415,8 @@ export class Buckets {
     // A new bucket has no keys to upload, and this host has skipped none of its entries in the home.
     const isNew = !this.has(name) && !this.dropped.has(name) && this.coverage !== 'partial'
     const joinsHome = !isNew && effective.home === 'all' && this.find(name)?.home !== 'all'
-    this.storingReplicas = effective.n
-    try {
-      yield* joinsHome && this.owner ? this.owner.joinHome(name, save) : save
-      if (next) this.generations.publish(name, next)
-    } finally {
-      this.storingReplicas = 0
-    }
+    yield* joinsHome && this.owner ? this.owner.joinHome(name, save) : save
+    if (next) this.generations.publish(name, next)
   }
 
   private *reopen(name: string): DiskSteps<BucketProperties> {
@@ -474,8 +471,7 @@ export class Buckets {
 
   /** The largest n of any bucket, including the cluster's default. */
   replicasMax(): number {
-    // A ring change that starts during the write must already move the additional replicas.
-    let most = Math.max(this.settings.defaults.n, this.storingReplicas, this.owner?.jointReplicas() ?? 0)
+    let most = Math.max(this.settings.defaults.n, this.owner?.jointReplicas() ?? 0)
     for (const { n } of this.effective.values()) most = Math.max(most, n)
     return most
   }

@@ -48,18 +48,17 @@ export function fitDefaults(defaults: BucketProperties, given: Given): BucketPro
   return { ...defaults, n, r, w, dw, durability }
 }
 
+/** Does not compare n with the number of nodes, which changes while the cluster is open. */
 export function resolveProperties(settings: ClusterSettings, name: string, given: Given): BucketProperties {
-  const { defaults, nodes, diskless } = settings
+  const { defaults, diskless } = settings
   const conflicts = name === 'default' || given.exact === true ? 'last-write-wins' : 'siblings'
   const base = isCacheBucket(name) ? cacheProperties : fitDefaults({ ...defaults, conflicts }, given)
   if (given.home === 'all' && isManaged(name, given)) {
     const reason = `bucket ${name} cannot have a home, because it holds the queues or locks of one host: for queues across hosts, use BullMQ with Redis, and for locks, pass home: 'all' to cluster.lock`
     throw new RingspunError('option-invalid', reason, { option: 'home' })
   }
-  // A managed bucket also uses the nodes that have joined since the cluster was opened.
-  const nMax = isManaged(name, given) ? limits.nodesMax : nodes
   // The object is frozen because callers receive it, and modifying it would affect later requests.
-  return Object.freeze(checkProperties(given, base, nMax, diskless))
+  return Object.freeze(checkProperties(given, base, limits.nodesMax, diskless))
 }
 
 /** Whether the application can change the bucket's n. */

@@ -5,6 +5,7 @@
 // Invariants: joint quorums are on disk before the properties that need them. They end only after every
 // version that was written before them, including hints and tombstones, has reached all replicas.
 
+import { assert } from '../../base/assert.js'
 import { bucketPrefix } from '../../base/internal-key.js'
 import { type Clock, sleep } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
@@ -24,6 +25,8 @@ export interface QuorumPorts {
   readonly table: QuorumTable
   readonly clock: Clock
   readonly partitions: number
+  /** The number of nodes that are not leaving. */
+  readonly nodes: () => number
   /** Resolves to whether all nodes are up and complete soon, with no hints and no moving partitions. */
   readonly untilSettled: () => Promise<boolean>
   /** Copies the bucket to n replicas. After each partition, it continues only if `copied` returns true. */
@@ -50,7 +53,7 @@ export class QuorumChanges {
   /** Finds the unfinished transitions, and those that new defaults require. Returns true for new defaults. */
   load(): boolean {
     const { buckets, store } = this.ports
-    const { defaults, nodes } = buckets.settings
+    const { defaults } = buckets.settings
     const record = store?.load() ?? { defaults: [], joint: [], lowered: [] }
     const earlier = record.defaults.filter(({ n, r }) => n !== defaults.n || r !== defaults.r)
     const stored = new Map(record.joint)
@@ -63,9 +66,8 @@ export class QuorumChanges {
       ].flat()
       if (froms.length === 0 || !hasTunableQuorums(name, to)) continue
       // An earlier release may have written with the new quorums, and the reads must find those writes too.
-      const n = Math.min(nodes, Math.max(to.n, ...froms.map((from) => from.n)))
-      this.joint.set(name, { n, r: Math.max(...[to, ...froms].map((each) => each.r + n - each.n)) })
-      this.publish(name)
+      const n = Math.min(this.ports.nodes(), Math.max(to.n, ...froms.map((from) => from.n)))
+      this.begin(name, { n, r: Math.max(...[to, ...froms].map((each) => each.r + n - each.n)) }, to)
     }
     this.lowered = new Set(record.lowered)
     for (const name of this.lowered) this.publish(name)
@@ -86,12 +88,24 @@ export class QuorumChanges {
 
   /** Runs before the new properties of an existing bucket are stored. */
   *prepare(name: string, from: BucketProperties, to: BucketProperties): DiskSteps {
-    if (!hasTunableQuorums(name, to) || !needsTransition(from, to)) return
-    const joint = jointRead(jointRead(this.joint.get(name) ?? from, from), to)
+    if (!hasTunableQuorums(name, to)) return
+    // A later ring change may leave durable copies behind, which would outlive the bucket's tombstones.
+    const leavesDisk = from.durability !== 'memory' && to.durability === 'memory'
+    if (leavesDisk) this.lowered.add(name)
+    if (!needsTransition(from, to)) return leavesDisk ? yield* this.save(this.joint) : undefined
+    const current = this.joint.get(name) ?? from
+    const joint = jointRead(jointRead(current, from), to)
+    assert(joint.n - joint.r <= current.n - current.r, 'a joint read skips no more replicas than an old read')
     yield* this.save(new Map(this.joint).set(name, joint))
+    this.begin(name, joint, to)
+    void this.work()
+  }
+
+  private begin(name: string, joint: ReadQuorum, to: ReadQuorum): void {
+    assert(joint.r >= 1 && joint.r <= joint.n, 'a joint read asks between 1 and n replicas')
+    assert(joint.n >= to.n && joint.r >= to.r, 'joint quorums include the new ones')
     this.joint.set(name, joint)
     this.publish(name)
-    void this.work()
   }
 
   /** Called whenever a bucket has been changed or dropped. */
@@ -102,8 +116,9 @@ export class QuorumChanges {
     if (!isTunable) for (const names of [this.joint, this.lowered]) names.delete(name)
     const joint = this.joint.get(name)
     if (joint === undefined && !this.lowered.has(name) && table.of(bucketPrefix(name)) === undefined) return
+    const isMemoryOnly = own?.durability === 'memory'
     // The entry outlasts the transition, because a slow client may still send requests with the old n.
-    table.set(name, isTunable ? { ...(joint ?? own), isJoint: joint !== undefined } : undefined)
+    table.set(name, isTunable ? { ...(joint ?? own), isJoint: joint !== undefined, isMemoryOnly } : undefined)
     if (!table.fits(name) || this.joint.size === 0) {
       const n = buckets.replicasMax()
       table.set(otherBuckets, this.joint.size > 0 ? { n, r: n, isJoint: true } : undefined)
@@ -163,8 +178,11 @@ export class QuorumChanges {
     const { buckets, ended } = this.ports
     if (!isCurrent()) return
     const { n, r } = buckets.get(name)
-    if (n !== this.joint.get(name)?.n) this.lowered.add(name)
+    const joint = this.joint.get(name)
+    assert(joint !== undefined && joint.n >= n, 'a transition has copied the bucket to all its replicas')
+    if (n < joint.n) this.lowered.add(name)
     yield* this.save([...this.joint].filter(([other]) => other !== name))
+    assert(this.joint.get(name) === joint, 'the disk queue keeps other changes out while a transition ends')
     this.joint.delete(name)
     this.publish(name)
     buckets.settings.log('info', `bucket ${name} has been copied, and now uses n = ${n} and r = ${r}`)

@@ -16,7 +16,10 @@ export interface QuorumRecord {
   readonly defaults: readonly ReadQuorum[]
   /** The reads that find every write of each bucket that is in a transition. */
   readonly joint: readonly (readonly [bucket: string, quorum: ReadQuorum])[]
-  /** The buckets that have had more replicas, of which nodes may still hold surplus copies. */
+  /**
+   * The buckets that have had more replicas or have left the disk, of which nodes may still hold surplus
+   * copies.
+   */
   readonly lowered: readonly string[]
 }
 

@@ -5,7 +5,7 @@ import { gossipDefaults } from '../../actors/gossip/gossip.js'
 import { RingspunError } from '../../base/errors.js'
 import { supervisorThread } from '../../core/protocol/address.js'
 import { transitMsOf } from '../../core/protocol/reap.js'
-import type { Ring } from '../../core/ring/ring.js'
+import { type Ring, remainingNodeCount } from '../../core/ring/ring.js'
 import type { ClientDispatcher } from '../../runtime/client-dispatcher.js'
 import { DeciderTable } from '../../runtime/shared/decider-table.js'
 import { now } from '../../runtime/threads/clock.js'
@@ -30,6 +30,7 @@ import { Buckets } from '../catalog/buckets.js'
 import { CatalogFiles } from '../catalog/buckets-file.js'
 import { copyBucket } from '../catalog/copy-bucket.js'
 import type { WithDatabases } from '../catalog/databases.js'
+import { fitToMembers } from '../catalog/fit-members.js'
 import type { Given } from '../catalog/given-properties.js'
 import { LeftoverOptions } from '../catalog/leftover-options.js'
 import { LocalCatalog } from '../catalog/local-catalog.js'
@@ -111,6 +112,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       resized: () => this.managed.review(),
       isClosing: () => this.closing !== undefined,
     })
+    this.catalog.memberCount = () => this.nodes.membership.memberCount
     this.quorums = this.createQuorums(stored.lastCopies)
     this.client = this.createClient()
     this.core = this.client.core
@@ -173,6 +175,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       table: new DeciderTable(shared.deciders).changed,
       clock: threadTiming,
       partitions: shared.partitions,
+      nodes: () => remainingNodeCount(this.ring),
       untilSettled: async () => (await this.untilSettled()) && this.ring.change === undefined,
       copy: (name, n, copied) =>
         copyBucket(this.core, name, { ...catalog.get(name), n }, travelMs, { copied }),
@@ -286,11 +289,15 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   /** Starts all nodes, stopping everything on failure. `isNewRing` is true if the ring is not on disk yet. */
   async start(isNewRing: boolean, acceptsLoss = false): Promise<void> {
     try {
+      const warnings = fitToMembers(this.catalog, remainingNodeCount(this.ring))
+      for (const warning of warnings) this.settings.log('warn', warning)
       // A node that catches up must know all the replicas.
       this.quorums.load()
       await this.nodes.start(isNewRing, acceptsLoss)
       for (const repair of this.directory?.repair() ?? []) this.settings.log('warn', repair)
       if (this.hooks.isHolder) await this.nodes.nodeSettings.promoteInherited()
+      // A cluster must open on a full disk too. The next open then lowers the same buckets.
+      if (warnings.length > 0) await this.catalog.queue.run(this.catalog.save()).catch(() => {})
       await this.quorums.start()
       await this.managed.start()
       this.housekeeping.startSweeping()

@@ -2,6 +2,7 @@
 // the stored ring (`Membership`) to the supervisor and the claimant, which are actors and perform no I/O.
 
 import { limits } from '../../base/limits.js'
+import { sleep } from '../../base/retry.js'
 import { collectSharedMemorySoon } from '../../base/system/shared-memory.js'
 import type { NodeId } from '../../base/units.js'
 import type { MemberChange } from '../../core/membership/change.js'
@@ -27,6 +28,7 @@ import { NodeSettings } from '../catalog/node-settings.js'
 import { fullText, loggedEvents } from '../operator/logged-events.js'
 import { Membership, type RingState } from '../operator/membership.js'
 import { repairOptionsOf } from '../operator/repair-options.js'
+import { threadTiming } from '../watch/event-clock.js'
 import type { ClientThread } from './client-thread.js'
 import { untilAllUp } from './until-all-up.js'
 
@@ -37,6 +39,8 @@ const emptyNodeBytes = 4 * 1024 * 1024
 const issueMsMax = 10_000
 /** How long a node that leaves may continue to deliver its hints. */
 const hintsMsMax = 60_000
+/** How often such a node is asked whether it has handed back its leftovers. */
+const leftoversEveryMs = 500
 /** Each node starts ten comparisons a second (a few messages each): 256 partitions take about a minute. */
 const antiEntropyEveryMs = 100
 
@@ -71,9 +75,8 @@ export class LocalNodes {
     this.shared = createSharedState(stored.ring, settings.memory)
     catalog.generations.share(new Generations(this.shared.generations))
     // The largest message is a response with the objects of n replicas, each as large as an object buffer
-    // allows. A merge can be twice the size of one object.
-    const objectsMax = Math.max(2, Math.min(settings.nodes, limits.replicasMax))
-    this.messageBytesMax = objectBytesMaxOf(settings.memory) * objectsMax + messageOverheadBytes
+    // allows. Nodes may join, so any n is possible.
+    this.messageBytesMax = objectBytesMaxOf(settings.memory) * limits.replicasMax + messageOverheadBytes
     this.serving = new ServingTable(this.shared.serving, this.shared.partitions)
     this.machine = this.createMachine()
     this.nodeSettings = new NodeSettings(this.machine, catalog, () => this.ring.nodes)
@@ -191,7 +194,7 @@ export class LocalNodes {
 
   private ringStored(ring: Ring, before: Ring): void {
     if (ring.nodes.length !== before.nodes.length) this.nodeSettings.sendMemoryLimits()
-    this.notify('claimant', { type: 'ring-persisted', epoch: ring.epoch })
+    this.notify('claimant', { type: 'ring-persisted', epoch: ring.epoch, copies: ring.change?.copies ?? 0 })
     if (ring.change === undefined) this.ports.resized()
   }
 
@@ -213,9 +216,21 @@ export class LocalNodes {
     return requests.sendTo(to, { type: 'change-membership', changes }, issueMsMax, undefined)
   }
 
-  /** Stops a node that has left the cluster, once it has delivered its hints or `hintsMsMax` has passed. */
+  /** A node that is down cannot hand anything back, so its removal does not wait. */
+  private async mayHoldOnlyCopy(node: NodeId): Promise<boolean> {
+    const state = this.machine.status.state(node)
+    if (this.ports.isClosing() || (state !== 'up' && state !== 'slow')) return false
+    const asked = this.machine.control(node)?.call((control) => control.mayHoldOnlyCopy(), hintsMsMax)
+    return (await asked?.catch(() => false)) === true
+  }
+
+  /**
+   * Stops a node that has left the cluster, once it has handed back its leftovers, and has delivered its
+   * hints or `hintsMsMax` has passed.
+   */
   private async removeNode(node: NodeId): Promise<void> {
     const { status } = this.machine
+    while (await this.mayHoldOnlyCopy(node)) await sleep(threadTiming, leftoversEveryMs)
     const hasHints = () => status.counter(node, 'hints') > 0 && status.state(node) === 'up'
     await pollUntil(() => !hasHints() || this.ports.isClosing(), hintsMsMax)
     if (hasHints())

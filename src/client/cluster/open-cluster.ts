@@ -5,7 +5,7 @@ import type { RingspunError } from '../../base/errors.js'
 import { keepPrograms } from '../../base/installation/installation.js'
 import type { Millis } from '../../base/units.js'
 import { version } from '../../base/version.js'
-import { createRing, type Ring, ringFromJson, ringToJson } from '../../core/ring/ring.js'
+import { createRing, type Ring, remainingNodeCount, ringFromJson, ringToJson } from '../../core/ring/ring.js'
 import { clearInterval, setInterval } from '../../runtime/threads/clock.js'
 import type { Experiment } from '../../runtime/threads/node-task.js'
 import { endReadyThreads, prepareThreads } from '../../runtime/threads/ready-threads.js'
@@ -24,6 +24,14 @@ export const partitionsDefault = 256
 /** Adapts the stored ring to the cluster's default n, which may have changed since the last open. */
 function withReplicas(ring: Ring, n: number): Ring {
   return ringFromJson({ ...ringToJson(ring), copies: Math.min(n, ring.nodes.length) })
+}
+
+/** While nodes are leaving, the default n must fit those that remain. */
+function settingsFor(options: ClusterOptions, nodes: number, ring: Ring | undefined): ClusterSettings {
+  const settings = checkClusterOptions({ ...options, nodes })
+  const remaining = ring === undefined ? nodes : remainingNodeCount(ring)
+  if (settings.defaults.n <= remaining) return settings
+  return { ...settings, defaults: checkClusterOptions({ ...options, nodes: remaining }).defaults }
 }
 
 /** Chooses the store. Where none can be used, a cluster whose default durability is memory runs without. */
@@ -90,13 +98,12 @@ export async function openCluster(
     keepPrograms(requested.dir, requested.log)
     // An existing directory fixes the number of nodes; `openDataDirectory` refuses an explicit `nodes` that
     // differs.
-    const checked =
-      identity === undefined ? requested : checkClusterOptions({ ...options, nodes: identity.nodes })
+    const found = readRing(directory)
+    const checked = identity === undefined ? requested : settingsFor(options, identity.nodes, found?.ring)
     const settings = directory === undefined ? checked : withStores(checked, directory)
     if (options.nodes !== undefined) warnOfSmallPool(settings)
     const { n } = settings.defaults
     const nodes = Array.from({ length: settings.nodes }, (_, index) => index + 1)
-    const found = readRing(directory)
     const ring =
       (found && withReplicas(found.ring, n)) ??
       createRing({

@@ -21,7 +21,13 @@ import {
   mergeHistories,
 } from '../../core/membership/history.js'
 import { describePlan, memoizedRebalance } from '../../core/ring/planning/rebalance.js'
-import { type Ring, ringFromJson, ringToJson } from '../../core/ring/ring.js'
+import {
+  type Ring,
+  remainingNodeCount,
+  ringFromJson,
+  ringToJson,
+  widenedOrMoved,
+} from '../../core/ring/ring.js'
 import { clearTimeout, setImmediate, setTimeout, wall } from '../../runtime/threads/clock.js'
 import type { Machine } from '../../runtime/threads/machine.js'
 import {
@@ -113,6 +119,8 @@ export class Membership {
   private failure: RingspunError | undefined
   private retry: NodeJS.Timeout | undefined
   private committing = false
+  /** The plan of a `commit` call that has not returned yet. The history may not have it. */
+  private committed: Staged | undefined
   /** True while new nodes are starting for the next change. */
   private startsNodes = false
   private closed = false
@@ -164,10 +172,12 @@ export class Membership {
 
   /** While the disk fails, requests keep using the stored ring, and the write is retried. */
   private *updateSteps(): DiskSteps {
-    const { directory } = this.ports
+    const { directory, buckets } = this.ports
     const update = this.unstored
     if (update === undefined) return
-    const { ring, history } = update
+    const { history } = update
+    // Bucket properties go through the same queue, so no n can rise between this check and the new ring.
+    const ring = update.ring && widenedOrMoved(this.ring, update.ring, buckets.replicasMax())
     clearTimeout(this.retry)
     try {
       yield* this.write(ring, history)
@@ -229,7 +239,15 @@ export class Membership {
     ports.beginChange(owners)
   }
 
-  /** The most replicas that a bucket can have now. A ring change moves only those that it started with. */
+  /** The number of nodes that are in the ring, and that no committed change removes. */
+  get memberCount(): number {
+    const known = Math.min(remainingNodeCount(this.ring), membersOf(this.history).length)
+    return Math.min(known, this.committed?.members ?? known)
+  }
+
+  /**
+   * The most replicas that a managed bucket may have now. It waits for a ring change rather than widen it.
+   */
   get replicasMax(): number {
     const { owners, change } = this.ring
     return Math.min(change?.copies ?? new Set(owners).size, membersOf(this.history).length)
@@ -270,12 +288,8 @@ export class Membership {
     const { ring } = this
     const target = ringOf(history, ring, this.rebalance, { history: this.history, ring })
     if (target === undefined) throw new RingspunError('membership-invalid', 'no node would be left')
-    const nodesMin = this.ports.buckets.nodesMin()
     const members = membersOf(history)
-    if (members.length < nodesMin) {
-      const reason = `${nodesMin} replicas need as many nodes, but only ${members.length} would be left`
-      throw new RingspunError('membership-invalid', reason, { nodes: members.length, copies: nodesMin })
-    }
+    this.checkMembers(members.length)
     const report = describePlan(ring.owners, target.owners, membersOf(this.history), members, ring.copies)
     const { status } = this.ports.machine
     const totalBytes = ring.nodes.reduce((sum, node) => sum + status.counter(node, 'bufferBytes'), 0)
@@ -292,8 +306,15 @@ export class Membership {
       violationsAfter: { ...violations.after },
       nodes: report.perNode,
     }
-    this.staged = { plan, changes, joined: [...new Set(target.owners)] }
+    this.staged = { plan, changes, joined: [...new Set(target.owners)], members: members.length }
     return plan
+  }
+
+  private checkMembers(nodes: number): void {
+    const copies = this.ports.buckets.nodesMin()
+    if (nodes >= copies) return
+    const reason = `${copies} replicas need as many nodes, but only ${nodes} would be left`
+    throw new RingspunError('membership-invalid', reason, { nodes, copies })
   }
 
   private changesOf(options: PlanOptions): MemberChange[] {
@@ -345,14 +366,29 @@ export class Membership {
   }
 
   async commit(): Promise<Plan> {
-    const { staged, ports } = this
+    const { staged } = this
     if (staged === undefined)
       throw new RingspunError('membership-invalid', 'there is no plan to commit: call plan first')
     this.staged = undefined
+    this.committed = staged
+    try {
+      await this.issue(staged)
+      await this.whenBegun(staged.changes)
+    } finally {
+      if (this.committed === staged) this.committed = undefined
+    }
+    return staged.plan
+  }
+
+  private async issue(staged: Staged): Promise<void> {
+    const { ports } = this
     this.committing = true
     const added = staged.joined.filter((node) => !ports.machine.has(node))
     try {
       for (const node of added) await ports.machine.add(node)
+      // A bucket's n may have risen since the plan was made.
+      await ports.buckets.queue.drained()
+      this.checkMembers(staged.members)
       await ports.issue(staged.changes)
     } catch (error) {
       // If the change was issued after all, `beginNextChange` starts these nodes again.
@@ -361,8 +397,6 @@ export class Membership {
     } finally {
       this.committing = false
     }
-    await this.whenBegun(staged.changes)
-    return staged.plan
   }
 }
 
@@ -370,6 +404,8 @@ interface Staged {
   readonly plan: Plan
   readonly changes: readonly MemberChange[]
   readonly joined: readonly NodeId[]
+  /** The number of members after the change. */
+  readonly members: number
 }
 
 /**

@@ -12,8 +12,11 @@
 //     claimant --drop-partition--> source           once no node treats it as a replica any longer
 
 import type { ErrorCode } from '../../base/errors.js'
-import type { NodeId, Partition } from '../../base/units.js'
+import type { Millis, NodeId, Partition } from '../../base/units.js'
 import type { Ring } from '../ring/ring.js'
+
+/** How long after a change other nodes may still treat a transfer's source as a replica. */
+export const oldRingMsMax: Millis = 10_000
 
 /**
  * Claimant to the receiver's vnode: take over this position. The transfer ends with `transfer-done` or
@@ -23,6 +26,8 @@ export interface StartTransfer {
   readonly type: 'start-transfer'
   /** Index in the preference list, 0 for the first node. */
   readonly place: number
+  /** The largest n that the transfer covers. It tells the attempts before and after a widening apart. */
+  readonly until: number
   /** The source node, or 0 if it will not come back. The receiver then copies from all other replicas. */
   readonly giver: NodeId
 }
@@ -32,6 +37,7 @@ export interface TransferDone {
   readonly type: 'transfer-done'
   readonly partition: Partition
   readonly place: number
+  readonly until: number
   readonly objects: number
   readonly bytes: number
 }
@@ -63,6 +69,7 @@ export interface TransferProgress {
 export interface ForwardWrites {
   readonly type: 'forward-writes'
   readonly place: number
+  readonly until: number
 }
 
 export interface ForwardingStarted {
@@ -86,17 +93,12 @@ export interface TakeOverRefused {
   readonly type: 'take-over-refused'
 }
 
-/** Claimant to a former source, with no response: delete the partition unless this node replicates it. */
+/** Claimant to a former source, with no response: stop relaying, and remove the leftovers. */
 export interface DropPartition {
   readonly type: 'drop-partition'
-  /** The number of replicas, counted from the start of the preference list. */
-  readonly copies: number
 }
 
-/**
- * Anti-entropy to a local vnode that is not a replica: send the remaining objects to a replica, then delete
- * them. There is no response.
- */
+/** The same, from anti-entropy to a local vnode whose hash trees show leftovers, or as the vnode's timer. */
 export interface ReturnLeftovers {
   readonly type: 'return-leftovers'
 }
@@ -121,6 +123,10 @@ export interface PersistRing {
 export interface RingPersisted {
   readonly type: 'ring-persisted'
   readonly epoch: number
+  /**
+   * The stored ring's `change.copies`, or 0. It exceeds the proposed one if the change was widened instead.
+   */
+  readonly copies: number
 }
 
 /** A receiver's timer for retrying an unanswered `forward-writes` or `take-over`. */

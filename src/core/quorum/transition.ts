@@ -18,6 +18,8 @@ export type ReadQuorum = Pick<BucketQuorums, 'n' | 'r'>
 /** The quorums that override those of a request. Joint quorums also override a caller's lower r. */
 export interface ChangedQuorums extends ReadQuorum {
   readonly isJoint: boolean
+  /** Set if the bucket's deletes are not durable, so that its surplus copies could undo them. */
+  readonly isMemoryOnly?: boolean
 }
 
 /** Returns the r for a read that has asked for r of n replicas. */

@@ -49,7 +49,7 @@ interface RingChange {
   readonly owners: Uint16Array
   /** 1 for each partition that has already switched to its replicas in the next ring. */
   readonly moved: Uint8Array
-  /** How many positions of a preference list hold objects: the largest n of any bucket. */
+  /** How many positions of a preference list are transferred. It grows with the largest n of any bucket. */
   readonly copies: number
 }
 
@@ -183,6 +183,22 @@ export function withMoved(ring: Ring, partitions: Iterable<Partition>): Ring {
     change.owners,
     undefined,
   )
+}
+
+/**
+ * Returns the ring that follows `stored`. That is `proposed`, unless a bucket's n has outgrown the change, so
+ * that the finished transfers have missed some of its replicas. Then no partition moves, and the change is
+ * widened to `copies` positions instead. Partitions that moved earlier had no objects with that n.
+ */
+export function widenedOrMoved(stored: Ring, proposed: Ring, copies: number): Ring {
+  const { change, nodes, owners } = stored
+  if (change === undefined || copies <= change.copies) return proposed
+  return freeze({ ...stored, epoch: proposed.epoch }, nodes, owners, { ...change, copies })
+}
+
+/** Returns the number of nodes that remain after the current change, which no bucket's n may exceed. */
+export function remainingNodeCount({ nodes, change }: Ring): number {
+  return change === undefined ? nodes.length : new Set(change.owners).size
 }
 
 function notARing(reason: string): RingspunError {

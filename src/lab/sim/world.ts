@@ -12,7 +12,7 @@ import type { Envelope, SupervisorMessage } from '../../core/protocol/envelope.j
 import { transitMsOf } from '../../core/protocol/reap.js'
 import type { ReplicaCountsChanged } from '../../core/protocol/replica-count.js'
 import { refusalOf } from '../../core/protocol/roles.js'
-import { createRing, type Ring } from '../../core/ring/ring.js'
+import { createRing, type Ring, widenedOrMoved } from '../../core/ring/ring.js'
 import { splitBatch } from '../../runtime/batches/split-batch.js'
 import { ClientDispatcher } from '../../runtime/client-dispatcher.js'
 import type { Dispatcher } from '../../runtime/dispatcher.js'
@@ -463,13 +463,15 @@ export class World implements SimNodeWorld {
       this.client.respond(envelope)
     } else if (message.type === 'spawn') this.spawn(message.node)
     else if (message.type === 'persist-ring') {
-      this.ring = message.ring
-      this.members.keepRing(message.ring)
-      const { epoch } = message.ring
+      this.ring = widenedOrMoved(this.ring, message.ring, this.replicasMax())
+      this.members.keepRing(this.ring)
+      const { epoch, change } = this.ring
       this.serving.setEpoch(epoch)
-      if (message.ring.change === undefined) this.schedule(fileWriteMs, () => this.members.act())
+      if (change === undefined) this.schedule(fileWriteMs, () => this.members.act())
       // Writing ring.json takes a moment.
-      this.schedule(fileWriteMs, () => this.notify('claimant', { type: 'ring-persisted', epoch }))
+      this.schedule(fileWriteMs, () =>
+        this.notify('claimant', { type: 'ring-persisted', epoch, copies: change?.copies ?? 0 }),
+      )
     }
   }
 

@@ -12,6 +12,15 @@ import { NameTable } from './name-table.js'
 /** The entry that applies to every bucket that has found the table full. */
 export const otherBuckets = '*'
 
+function pack({ n, r, isJoint, isMemoryOnly }: ChangedQuorums): number {
+  return (n << 16) | (r << 8) | (isMemoryOnly ? 2 : 0) | Number(isJoint)
+}
+
+function unpack(packed: number): ChangedQuorums {
+  const quorums = { n: packed >>> 16, r: (packed >>> 8) & 0xff, isJoint: (packed & 1) === 1 }
+  return (packed & 2) === 0 ? quorums : { ...quorums, isMemoryOnly: true }
+}
+
 export class QuorumTable {
   private readonly entries: NameTable
   /** The first word of the header counts the writes. */
@@ -42,8 +51,7 @@ export class QuorumTable {
     const packed = entries.numberOf(
       this.fits(name) || name.startsWith(cacheBucketPrefix) ? name : otherBuckets,
     )
-    const quorums =
-      packed === 0 ? undefined : { n: packed >>> 16, r: (packed >>> 8) & 0xff, isJoint: (packed & 1) === 1 }
+    const quorums = packed === 0 ? undefined : unpack(packed)
     this.last = { writes, prefix: key.slice(0, key.indexOf('\0') + 1), quorums }
     return quorums
   }
@@ -54,7 +62,7 @@ export class QuorumTable {
   }
 
   set(name: string, quorums: ChangedQuorums | undefined): void {
-    const packed = quorums === undefined ? 0 : (quorums.n << 16) | (quorums.r << 8) | Number(quorums.isJoint)
+    const packed = quorums === undefined ? 0 : pack(quorums)
     if (!this.fits(name) || this.entries.numberOf(name) === packed) return
     this.entries.set(name, packed)
     Atomics.add(this.writes, 0, 1)

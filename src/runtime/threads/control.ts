@@ -85,6 +85,8 @@ export interface NodeControl {
   flush(promoted?: readonly string[]): Promise<boolean>
   /** Announces the buckets that have become durable. The node writes their volatile objects to its store. */
   promote(buckets: readonly string[]): Promise<void>
+  /** Whether a node that has left the ring still has objects to hand back. */
+  mayHoldOnlyCopy(): Promise<boolean>
   /** Returns the buckets that had volatile objects in the memory that this incarnation adopted. */
   inheritedBuckets(): Promise<readonly string[]>
   /** Returns a summary of the hints that the node stores for other nodes. */

@@ -15,6 +15,7 @@ import { emptyReport } from '../../../dist/core/protocol/sync.js'
 import { createRing } from '../../../dist/core/ring/ring.js'
 import { withMode } from '../../../dist/core/versions/mode.js'
 import { encodeObject } from '../../../dist/core/versions/object-codec.js'
+import { createDeciderTable, DeciderTable } from '../../../dist/runtime/shared/decider-table.js'
 
 const self = vnodeAddress(1, 0)
 const ring = createRing({
@@ -46,6 +47,7 @@ function catchingUp(copiesPages: boolean) {
   const sent: Sent[] = []
   const clock = { now: 1_000 }
   const turn = {
+    deciders: new DeciderTable(createDeciderTable(ring.partitions)),
     get now() {
       return clock.now
     },

@@ -2,29 +2,25 @@
 // partition's preference list from the source. protocol/handoff shows the messages. If either node
 // dies, the transfer restarts from the beginning.
 //
-// Objects left over from an earlier period as a replica are kept and merged, because one of them may be the
-// only copy of an acknowledged write. None of them is older than a tombstone that has since been reaped
-// (actors/reaper).
+// Durable objects left over from an earlier period as a replica are kept and merged, because one of them may
+// be the only copy of an acknowledged write. None of them is older than a tombstone that has since been
+// reaped (actors/reaper). Volatile ones are deleted first (leftovers.ts).
 //
 // Invariant: `transfer-done` is sent only when this node holds everything that the source held, and has on
 // disk what the source had on disk. If the source is permanently gone, this node holds everything that any
 // other replica holds.
 
 import type { ErrorCode } from '../../../base/errors.js'
-import { limits } from '../../../base/limits.js'
 import type { Millis, NodeId } from '../../../base/units.js'
 import { singleAddress, supervisorThread, vnodeAddress } from '../../../core/protocol/address.js'
 import type { Envelope } from '../../../core/protocol/envelope.js'
 import type { StartTransfer, TakenOver } from '../../../core/protocol/handoff.js'
-import type { RowsRead } from '../../../core/protocol/pages.js'
-import { hashOf } from '../../../core/ring/ring.js'
 import { acceptsWrites } from '../../active-preference.js'
 import { nextRequest, startCountOf, type VnodeTurn } from '../../actor.js'
-import { isWalkDone, newWalk, type PageWalk, requestPage, takePage } from '../../page-walk.js'
 import { closeRequest, startWalk } from '../peer-walk.js'
 import type { WalkedPeer } from '../peer-walk-state.js'
-import { addPending } from '../pending.js'
 import { noteComplete, noteUnsynced, type VnodeState } from '../state.js'
+import { prepareToReceive } from './leftovers.js'
 import type { Receiving } from './state.js'
 
 /** The delay before retrying an unresponsive source. It doubles with each retry, up to the maximum. */
@@ -37,15 +33,17 @@ const retryMsMax: Millis = 1_600
 const giveUpMs: Millis = 20_000
 
 export function startTransfer(state: VnodeState, message: StartTransfer, turn: VnodeTurn): void {
-  const { ring } = state
-  const { place, giver: source } = message
-  // A partition that is being cleared would lose the new objects along with the old ones.
-  const isBusy = state.catchingUp !== undefined || state.clearing !== 0
-  if (ring?.change === undefined || isBusy) return reportFailure(state, place, 'recovering', turn)
+  const { ring, self } = state
+  const { place, until, giver: source } = message
+  if (ring?.change === undefined || ring.change.copies < until || ring.change.moved[self.partition] === 1)
+    return reportFailure(state, place, 'recovering', turn)
+  if (state.catchingUp !== undefined || !prepareToReceive(state, turn))
+    return reportFailure(state, place, 'recovering', turn)
   if (state.receiving !== undefined) dropWalk(state, state.receiving)
   const { copies } = ring.change
   const receiving: Receiving = {
     place,
+    until,
     source,
     startCount: startCountOf(state, source),
     isHolder: state.hasReceived || state.preference.slice(0, copies).includes(state.self.node),
@@ -74,11 +72,13 @@ export function startTransfer(state: VnodeState, message: StartTransfer, turn: V
  * first request is just as good.
  */
 function askSource(state: VnodeState, receiving: Receiving, turn: VnodeTurn): void {
-  const { source, place, stage, pause } = receiving
+  const { source, place, until, stage, pause } = receiving
   if (receiving.request === 0) receiving.request = nextRequest(state)
   receiving.askedAt = turn.now
   const message =
-    stage === 'starting' ? ({ type: 'forward-writes', place } as const) : ({ type: 'take-over' } as const)
+    stage === 'starting'
+      ? ({ type: 'forward-writes', place, until } as const)
+      : ({ type: 'take-over' } as const)
   turn.send(vnodeAddress(source, state.self.partition), message, receiving.request)
   turn.after(pause, state.self, { type: 'transfer-retry-due' })
 }
@@ -159,11 +159,11 @@ export function takeOverRefused(state: VnodeState, envelope: Envelope, turn: Vno
 function finish(state: VnodeState, receiving: Receiving, turn: VnodeTurn): void {
   if (turn.rarely('transfer-again')) return abandon(state, receiving, 'unavailable', turn)
   const { partition } = state.self
-  const { place, objects, bytes } = receiving
+  const { place, until, objects, bytes } = receiving
   state.receiving = undefined
   state.hasReceived = true
   noteComplete(state)
-  const done = { type: 'transfer-done', partition, place, objects, bytes } as const
+  const done = { type: 'transfer-done', partition, place, until, objects, bytes } as const
   const failed = { type: 'transfer-failed', partition, place, code: 'storage-failed' } as const
   // The source will delete its objects later, so whatever it had on disk must be on disk here.
   turn.sendDurable('disk', singleAddress('claimant', supervisorThread), done, failed, 0)
@@ -209,29 +209,4 @@ export function sourceChanged(state: VnodeState, turn: VnodeTurn): void {
   const { source, startCount } = receiving
   if (acceptsWrites(state, source) && startCountOf(state, source) === startCount) return
   abandon(state, receiving, 'unavailable', turn)
-}
-
-// Deletes the partition from a node that no longer replicates it. This is done page by page, so that each
-// turn stays short.
-
-export function clearPartition(
-  state: VnodeState,
-  turn: VnodeTurn,
-  walk = newWalk('objects', [state.self.partition]),
-): void {
-  state.pending.delete(state.clearing)
-  state.clearing = addPending(state, { type: 'cleared-page', walk })
-  requestPage(walk, state.self, state.clearing, turn, limits.walkRowsMax, 'cleanup')
-}
-
-export function clearPage(state: VnodeState, walk: PageWalk, message: RowsRead, turn: VnodeTurn): void {
-  if (state.ring === undefined) return
-  for (const { key, object } of message.rows) {
-    // The dispatcher deletes cleared keys itself, and the hash tree must be updated only once.
-    if (turn.objects.isCleared(key)) continue
-    turn.objects.delete(state.self.partition, key, hashOf(state.ring, key), object)
-  }
-  state.clearing = 0
-  takePage(walk, message)
-  if (!isWalkDone(walk)) clearPartition(state, turn, walk)
 }

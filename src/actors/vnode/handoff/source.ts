@@ -11,23 +11,26 @@
 import type { Millis, NodeId } from '../../../base/units.js'
 import { type Address, vnodeAddress } from '../../../core/protocol/address.js'
 import type { Envelope, Message, VnodeMessage } from '../../../core/protocol/envelope.js'
-import type { DropPartition, ForwardWrites } from '../../../core/protocol/handoff.js'
-import type { Replicate, Replicated, ReplicateFailed } from '../../../core/protocol/write.js'
+import type { ForwardWrites } from '../../../core/protocol/handoff.js'
+import type {
+  Level,
+  PutResponse,
+  Replicate,
+  Replicated,
+  ReplicateFailed,
+} from '../../../core/protocol/write.js'
 import { transfersOf } from '../../../core/ring/transfers.js'
 import { modeOf } from '../../../core/versions/encoded-object.js'
 import { acceptsWrites } from '../../active-preference.js'
 import { startCountOf, type VnodeTurn } from '../../actor.js'
 import { addPending, type ForwardedWrite, type RelayedRequest } from '../pending.js'
+import { replicaCountFor } from '../placement.js'
 import type { VnodeState } from '../state.js'
-import { mayLeave, releaseWord } from '../term.js'
-import { clearPartition } from './receiver.js'
 import type { Transfer } from './state.js'
 
 /** A forwarded write that is not acknowledged within this time counts as lost. */
 const confirmMs: Millis = 5_000
 const relaySweepMs: Millis = 2 * confirmMs
-/** The delay before retrying to drop a partition while puts that this node has decided are still pending. */
-const dropRetryMs: Millis = 50
 
 export function forwardWrites(
   state: VnodeState,
@@ -40,10 +43,11 @@ export function forwardWrites(
   // one that does not know of this transfer would keep serving after it.
   if (!state.complete || !acceptsWrites(state, node) || state.ring === undefined) return
   const planned = transfersOf(state.ring, state.self.partition).find(({ place }) => place === message.place)
-  if (planned?.source !== state.self.node || planned.receiver !== node) return
+  if (planned?.source !== state.self.node || planned.receiver !== node || planned.until !== message.until)
+    return
   state.isUnsure = false
-  const known = state.transfers.findIndex(({ receiver }) => receiver === node)
-  if (!isForwarding(state, state.transfers[known], planned.place)) {
+  const known = state.transfers.findIndex(({ receiver, isOver }) => receiver === node && !isOver)
+  if (!isForwarding(state, state.transfers[known], message)) {
     if (known >= 0) removeTransfer(state, known)
     state.transfers.splice(known < 0 ? state.transfers.length : known, 0, {
       receiver: node,
@@ -63,8 +67,9 @@ export function forwardWrites(
 }
 
 /** Whether the request is a duplicate, in which case the transfer must keep its count of forwarded writes. */
-function isForwarding(state: VnodeState, transfer: Transfer | undefined, place: number): boolean {
-  if (transfer === undefined || transfer.stage !== 'forwarding' || transfer.place !== place) return false
+function isForwarding(state: VnodeState, transfer: Transfer | undefined, asked: ForwardWrites): boolean {
+  if (transfer?.stage !== 'forwarding' || transfer.place !== asked.place || transfer.until !== asked.until)
+    return false
   return transfer.startCount === startCountOf(state, transfer.receiver)
 }
 
@@ -74,8 +79,10 @@ export function forwardToReceivers(
   { key, hash, object, level }: Omit<Replicate, 'type'>,
   turn: VnodeTurn,
 ): void {
+  if (state.transfers.length === 0) return
+  const n = replicaCountFor(turn.deciders, key, modeOf(object).replicaCount)
   for (const transfer of state.transfers) {
-    if (transfer.stage !== 'forwarding' || !isFor(transfer, modeOf(object).replicaCount)) continue
+    if (transfer.stage !== 'forwarding' || !isFor(transfer, n)) continue
     if (transfer.outstanding === 0) transfer.oldest = turn.now
     transfer.outstanding++
     const request = addPending(state, { type: 'forwarded-write', transfer })
@@ -99,7 +106,7 @@ export function forwardEnded(
 }
 
 export function takeOver(state: VnodeState, envelope: Envelope, turn: VnodeTurn): void {
-  const transfer = state.transfers.find(({ receiver }) => receiver === envelope.from.node)
+  const transfer = state.transfers.findLast(({ receiver }) => receiver === envelope.from.node)
   // Either the transfer started in an earlier incarnation of this node, or this request was already refused
   // and the response was lost.
   if (transfer === undefined || transfer.refused === envelope.request) {
@@ -130,11 +137,14 @@ function respondToTakeOver({ lacksLogged }: VnodeState, transfer: Transfer, turn
   turn.send(receiver, { type: 'taken-over', intact: !lacksLogged }, asked.request)
 }
 
-function isFor({ place, until }: Transfer, replicaCount: number): boolean {
+export function isFor({ place, until }: Transfer, replicaCount: number): boolean {
   return replicaCount > place && replicaCount <= until
 }
 
-/** Returns the node, if any, that has taken over from this one for objects with this replica count. */
+/**
+ * Returns the node, if any, that has taken over from this one for the keys with this n. A peer that compares
+ * or copies this node's own objects passes 0, for which there is no successor.
+ */
 export function successorFor(state: VnodeState, replicaCount: number): NodeId | undefined {
   const transfer = state.transfers.find((each) => each.stage === 'taken-over' && isFor(each, replicaCount))
   return transfer !== undefined && acceptsWrites(state, transfer.receiver) ? transfer.receiver : undefined
@@ -168,7 +178,24 @@ export function relayResponse(
   turn: VnodeTurn,
 ): void {
   state.pending.delete(request)
-  turn.send(asked.from as Address<'gateway'>, response as never, asked.request, deadline)
+  if (response.type === 'replicated') acknowledgeForSuccessor(state, asked, response, response.level, turn)
+  else turn.send(asked.from as Address<'gateway'>, response as never, asked.request, deadline)
+}
+
+/**
+ * Acknowledges a write that the successor has stored at this level. Until the partition has moved, a crash
+ * makes this node the replica again, so its own copy must reach that level too.
+ */
+export function acknowledgeForSuccessor(
+  { transfers }: VnodeState,
+  { from, request }: Envelope,
+  response: Replicated | PutResponse,
+  level: Level,
+  turn: VnodeTurn,
+): void {
+  const own = transfers.every(({ isOver }) => isOver) ? 'memory' : level
+  turn.objects.persist(own)
+  turn.sendDurable(own, from as Address<'gateway'>, response, response, request)
 }
 
 /** Drops relayed requests to which the successor never responded. Their requesters have already given up. */
@@ -211,32 +238,22 @@ export function receiversChanged(state: VnodeState): boolean {
  * Updates the transfers once the ring change has ended for this partition. Only nodes with the old ring still
  * send requests here. This node serves by itself any objects of which the new ring makes it a replica.
  */
-export function transfersMoved(state: VnodeState): void {
+export function transfersMoved(state: VnodeState, turn: VnodeTurn): void {
   const own = state.preference.indexOf(state.self.node)
   for (let at = state.transfers.length - 1; at >= 0; at--) {
     const transfer = state.transfers[at] as Transfer
+    if (!transfer.isOver) state.movedAt = turn.now
     transfer.isOver = true
     if (own >= 0) transfer.until = Math.min(transfer.until, own)
     if (transfer.until <= transfer.place || transfer.stage !== 'taken-over') removeTransfer(state, at)
   }
 }
 
-/** Deletes the partition if this node no longer replicates it. By now, all nodes know the new ring. */
-export function dropPartition(state: VnodeState, message: DropPartition, turn: VnodeTurn): void {
-  for (let at = state.transfers.length - 1; at >= 0; at--) {
-    if (state.transfers[at]?.isOver) removeTransfer(state, at)
-  }
-  // The message predates the next ring change, in which this node receives the partition again.
-  if (state.receiving !== undefined || state.hasReceived) return
-  if (state.preference.slice(0, message.copies).includes(state.self.node)) return
-  if (!mayLeave(state, turn)) return turn.after(dropRetryMs, state.self, message)
-  releaseWord(state, turn)
-  state.complete = false
-  state.lacksLogged = true
-  // If this node may hold extra writes, anti-entropy has the objects handed back to a replica before they are
-  // deleted (leftovers.ts).
-  if (!state.mayHoldMore) clearPartition(state, turn)
-  state.mayHoldMore = false
+/** Stops relaying requests for the transfers of past ring changes, and returns those transfers. */
+export function removeFinishedTransfers(state: VnodeState): Transfer[] {
+  const finished = state.transfers.filter(({ isOver }) => isOver)
+  for (const transfer of finished) removeTransfer(state, state.transfers.indexOf(transfer))
+  return finished
 }
 
 function removeTransfer(state: VnodeState, at: number): void {

@@ -1,4 +1,4 @@
-// The state of both sides of a transfer, and of handing back leftovers.
+// The state of both sides of a transfer, and of the sweep for leftovers.
 
 import type { Millis, NodeId, RequestId } from '../../../base/units.js'
 import type { Envelope } from '../../../core/protocol/envelope.js'
@@ -9,6 +9,8 @@ import type { PeerWalk } from '../peer-walk-state.js'
 export interface Receiving {
   /** Index in the preference list. */
   readonly place: number
+  /** The largest n that the transfer covers. */
+  readonly until: number
   /** The source node, or 0 if it is permanently gone and all other replicas are used instead. */
   readonly source: NodeId
   readonly startCount: number
@@ -28,7 +30,7 @@ export interface Receiving {
 }
 
 /**
- * A transfer in which this node is the source (source.ts). It covers objects whose replica count is greater
+ * A transfer in which this node is the source (source.ts). It covers the keys whose n is greater
  * than `place` and at most `until`.
  */
 export interface Transfer {
@@ -49,12 +51,14 @@ export interface Transfer {
   refused: RequestId
 }
 
-/** The return of this node's objects of a partition that it no longer replicates (leftovers.ts). */
-export interface Handback {
+/** One pass over the partition that removes its leftovers (leftovers.ts). */
+export interface Sweep {
   readonly walk: PageWalk
-  readonly endsAt: Millis
-  /** The epoch of the ring. The handback ends if the ring changes. */
-  readonly epoch: number
-  /** The number of objects sent to a replica that are awaiting a response. */
+  /** This node's position in the preference list when the sweep started. */
+  readonly place: number
+  /** The finished transfers, whose receivers have the objects that they cover. */
+  readonly transfers: readonly Transfer[]
+  /** The number of objects that await a replica's response, and the time by which it must arrive. */
   inFlight: number
+  deadline: Millis
 }

@@ -14,7 +14,7 @@ import type { QuorumRecord } from '../../../client/catalog/quorums-file.js'
 import type { ClusterCore } from '../../../client/cluster/core.js'
 import type { Timing } from '../../../client/watch/event-clock.js'
 import type { GatewayMessage } from '../../../core/protocol/envelope.js'
-import { hashOf } from '../../../core/ring/ring.js'
+import { hashOf, remainingNodeCount } from '../../../core/ring/ring.js'
 import type { DiskSteps } from '../../../storage/disk-steps.js'
 import type { WaitingTimeline } from '../hosts/waiting-timeline.js'
 import type { SimNode } from '../node.js'
@@ -34,8 +34,9 @@ export class SimCatalog {
     readonly world: World,
     readonly timeline: WaitingTimeline,
   ) {
-    const options = { dir: 'unused', nodes: 16, n: world.copies, log: () => {} }
+    const options = { dir: 'unused', nodes: world.nodes.size, n: world.copies, log: () => {} }
     this.buckets = new Buckets(checkClusterOptions(options))
+    this.buckets.memberCount = () => remainingNodeCount(world.ring)
     this.changes = this.open()
     world.replicasMax = () => Math.max(this.buckets.replicasMax(), this.changes.replicasMax)
     world.observers.push({ started: (node) => this.sendPromoted(node) })
@@ -91,6 +92,7 @@ export class SimCatalog {
       table: world.deciders.changed,
       clock: timing,
       partitions: world.ring.partitions,
+      nodes: () => world.ring.nodes.length,
       untilSettled: async () => this.isSettled,
       copy: (name, n, copied) =>
         copyBucket(core, name, { ...buckets.get(name), n }, travelMs, { copied, timing }),
