@@ -29,7 +29,10 @@ const flushMsMax: Millis = 600_000
 /** The pause before retrying a node that is down. */
 const flushRetryMs: Millis = 20
 
-type Owner = Pick<Cluster, 'handle'> & { readonly core: ClusterCore; readonly quorums: QuorumChanges }
+type Owner = Pick<Cluster, 'handle' | 'verify'> & {
+  readonly core: ClusterCore
+  readonly quorums: QuorumChanges
+}
 
 export class LocalAdmin implements Admin {
   private readonly paused = new Set<NodeId>()
@@ -109,6 +112,11 @@ export class LocalAdmin implements Admin {
   repair(options: CompareOptions = {}): Promise<Comparison> {
     const { core, quorums } = this.cluster
     return compareReplicas(core, this.catalog.replicasMax(), 'repair', options, () => quorums.finish())
+  }
+
+  /** An alias of `cluster.verify`. `Admin` does not declare it, but programs for earlier releases call it. */
+  verify(options?: CompareOptions): Promise<Comparison> {
+    return this.cluster.verify(options)
   }
 
   makeExact(bucket: string): Promise<void> {
