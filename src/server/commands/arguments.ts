@@ -172,7 +172,7 @@ export function scanRequest(args: Arguments, over: 'keys' | 'parts'): ScanReques
     if (option === 'COUNT') {
       count = integer(value)
       if (count < 1) throw new CommandError(syntaxError)
-    } else if (option === 'MATCH') pattern = over === 'keys' ? checkedPattern(value) : value
+    } else if (option === 'MATCH') pattern = checkedPattern(value)
     else if (option === 'TYPE' && over === 'keys') type = word(value).toLowerCase()
     else throw new CommandError(syntaxError)
   }

@@ -5,6 +5,7 @@
 import { globMatches } from '../../base/glob.js'
 import { databasesMax } from '../../client/arguments/keys.js'
 import { error, map, ok, type Reply } from '../resp/reply.js'
+import { checkedPattern } from './arguments.js'
 import { type Arguments, type Command, type Session, trackedKeysMax } from './command.js'
 import { CommandError, printable, wrongArity } from './errors.js'
 import { family } from './family.js'
@@ -36,7 +37,7 @@ function settings(session: Session): readonly (readonly [string, string])[] {
 function get(session: Session, args: Arguments): Reply {
   const patterns = args
     .slice(2)
-    .map((pattern) => Buffer.from(pattern.toString('latin1', 0, 128).toLowerCase()))
+    .map((pattern) => Buffer.from(checkedPattern(pattern).toString('latin1', 0, 128).toLowerCase()))
   return map(
     settings(session).filter(([name]) => patterns.some((pattern) => globMatches(pattern, Buffer.from(name)))),
   )

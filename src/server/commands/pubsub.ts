@@ -6,7 +6,7 @@
 import { globMatches } from '../../base/glob.js'
 import { checkMessageBytes, eventsOf } from '../../client/watch/messaging.js'
 import type { Reply } from '../resp/reply.js'
-import { bytesOf } from './arguments.js'
+import { bytesOf, checkedPattern } from './arguments.js'
 import type { Arguments, Command, Session, Subscriptions } from './command.js'
 import { CommandError } from './errors.js'
 import { family } from './family.js'
@@ -36,6 +36,7 @@ const sizeOf = (all: Subscriptions | undefined): number => (all ? all.channel.si
 
 function subscribe(kind: Kind, name: string): Command['run'] {
   return async (session, args) => {
+    if (kind === 'pattern') args.slice(1).forEach(checkedPattern)
     const events = eventsOf(session.server.cluster)
     const subscriptions = subscriptionsOf(session)
     const subscribed: Promise<void>[] = []
@@ -83,7 +84,7 @@ function publish({ server }: Session, args: Arguments): Promise<Reply> {
 }
 
 async function channels({ server }: Session, args: Arguments): Promise<Reply> {
-  const pattern = args[2]
+  const pattern = args[2] && checkedPattern(args[2])
   const counted = await eventsOf(server.cluster).countSubscribers(undefined)
   const names = counted.channels.map(([name]) => bytesOf(name))
   return pattern === undefined ? names : names.filter((name) => globMatches(pattern, name))

@@ -4,7 +4,7 @@
 import { globMatches } from '../../base/glob.js'
 import { error, map, type Reply } from '../resp/reply.js'
 import { adminCommands } from './admin.js'
-import { keyRange, word } from './arguments.js'
+import { checkedPattern, keyRange, word } from './arguments.js'
 import { clientCommands } from './client.js'
 import type { Arguments, Command, CommandTable, Session } from './command.js'
 import { configCommands } from './config.js'
@@ -58,7 +58,7 @@ function list(session: Session, args: Arguments): Reply {
   if (args.length !== 5 || word(args[2]) !== 'FILTERBY') throw new CommandError(syntaxError)
   switch (word(args[3])) {
     case 'PATTERN':
-      return names.filter((name) => globMatches(args[4] as Buffer, Buffer.from(name)))
+      return names.filter((name) => globMatches(checkedPattern(args[4] as Buffer), Buffer.from(name)))
     case 'MODULE':
     case 'ACLCAT':
       return []

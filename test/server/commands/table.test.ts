@@ -152,3 +152,21 @@ test('a command that is ordered by its keys declares them, so that it cannot ove
   expect(ordered.length).toBeGreaterThan(20)
   expect(ordered.filter(({ keys }) => keys === undefined).map(({ name }) => name)).toEqual([])
 })
+
+test.each([
+  'KEYS',
+  'SCAN 0 MATCH',
+  'HSCAN h 0 MATCH',
+  'SSCAN s 0 MATCH',
+  'PUBSUB CHANNELS',
+  'PSUBSCRIBE news',
+  'CONFIG GET',
+  'COMMAND LIST FILTERBY PATTERN',
+])('%s accepts a pattern of at most 4,096 bytes', async (line) => {
+  const client = await Client.open((await startServer()).server)
+  await client.command('HELLO', '3')
+  const ask = (bytes: number) => client.ask(request(...words(line), 'a'.repeat(bytes)))
+  expect(await ask(4_097)).toBe('-ERR pattern is longer than 4096 bytes\r\n')
+  expect(await client.command('PUBSUB', 'NUMPAT')).toBe(':0\r\n')
+  expect(await ask(4_096)).toMatch(/^[*%>]/)
+})
