@@ -56,7 +56,7 @@ export class FileSource implements ImportSource {
       return new RingspunError('import-invalid', `${place}: ${reason}`, { line })
     }
     const text = await peekSample(readText(source, options.encoding, fault))
-    const format = formatOf(text.head, options)
+    const format = formatOf(text.head, options, fault)
     if (format !== 'csv') return yield* this.jsonLines(jsonRecords(inSteps(text.all), format), rules, fault)
     // Quoting can double the size of a cell.
     const rowBytesMax = 2 * (rules.valueBytesMax + limits.keyBytesMax)
@@ -150,12 +150,22 @@ function isPipe(path: string): boolean {
 function formatOf(
   head: Buffer,
   { columns, separator, header, quotes }: FileOptions,
+  fault: Fault,
 ): 'lines' | 'array' | 'csv' {
   const start = head.toString('latin1').trimStart()
   if (start === '') return 'lines'
   if ([columns, separator, header, quotes].some((option) => option !== undefined)) return 'csv'
   if (start.startsWith('{')) return 'lines'
+  if (isJsonBelowComments(start)) {
+    const reason = 'has a comment above its JSON: remove it, because JSON must start on the first line'
+    throw fault(undefined, `${reason}. If the file is CSV, pass --separator`)
+  }
   return /^\[\s*(?:[{[\]"]|-?\d[\d.]*\s*,|$)/.test(start) ? 'array' : 'csv'
+}
+
+function isJsonBelowComments(text: string): boolean {
+  const rest = text.replace(/(?:(?:\/\/|#|--).*|\/\*[\s\S]*?\*\/)\s*/gy, '')
+  return rest.length < text.length && /^(?:\[\s*)?\{\s*"/.test(rest)
 }
 
 async function* inSteps(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {

@@ -221,7 +221,11 @@ export function peekSample(chunks: AsyncIterable<Buffer>): Promise<Peeked> {
 
 export function sampleOf({ head, isComplete }: Peeked, fault: Fault): Sample {
   const bytes = head.subarray(0, limits.csvSampleBytesMax)
-  if (bytes.includes(0)) throw fault(undefined, 'is not a text file')
+  const nul = bytes.indexOf(0)
+  if (nul >= 0) {
+    const line = bytes.toString('latin1', 0, nul).split(lineBreaks).length
+    throw fault(line, 'contains a NUL byte, so the file is corrupt or is not a text file')
+  }
   const declared = /^sep=(.)[ \t]*[\r\n]/i.exec(bytes.toString('latin1', 0, 80))?.[1] as Separator
   return { bytes, isComplete: isComplete && bytes.length === head.length, declared }
 }

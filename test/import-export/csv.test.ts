@@ -253,3 +253,7 @@ describe('a table without quoting', () => {
     expect(source.notes[1]).toMatch(/as on line 2\. .* --quotes none/)
   })
 })
+
+it('a NUL byte is reported with its line', async () => {
+  await expect(read('id,name\r\n1,Ann\r\n2,B\0b\r\n')).rejects.toThrow('line 3: contains a NUL byte')
+})

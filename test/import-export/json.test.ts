@@ -203,3 +203,10 @@ it('duplicate keys are recognized while the table of seen keys grows', () => {
   expect(keys.filter((key) => seen.add(key))).toHaveLength(keys.length)
   expect(keys.filter((key) => seen.add(key))).toEqual([])
 })
+
+it('a comment above JSON is refused as such, but a comment above CSV is a title', async () => {
+  for (const comment of ['// dump', '# one\r\n\r\n# two', '-- dump', '/* one\ntwo */'])
+    for (const json of ['{"id":1,"a":2}\n', '[\n{ "id": 1 }]'])
+      await expect(read(`${comment}\n${json}`)).rejects.toThrow('has a comment above its JSON')
+  expect(await read('# dump\nkey,value\na,1\nb,2\n')).toHaveLength(2)
+})
