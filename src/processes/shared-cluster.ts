@@ -87,7 +87,24 @@ export class SharedCluster extends AttachedCluster {
       return properties
     this.durableBuckets.add(name)
     const own = { ...this.catalog.givenOf(name), ...definedOf(properties) }
-    return { ...properties, ...missingDurability(this.passed, this.options, own) }
+    const missing = missingDurability(this.passed, this.options, own)
+    if (missing !== undefined) this.warnOfOwnDurability(name, own, missing)
+    return { ...properties, ...missing }
+  }
+
+  private warnOfOwnDurability(name: string, own: Given, missing: Given): void {
+    const { durability } = this.options
+    // A bucket with a home is on disk in any case.
+    if (own.home === 'all' && durability === 'memory') return
+    const previous = `durability: '${durability}'${missing.dw === undefined ? '' : ', dw: 0'}`
+    const undo =
+      own.exact === true && own.home !== 'all'
+        ? 'export the exact bucket, drop it and import it again'
+        : `call cluster.setBucket('${name}', { ${previous} })`
+    this.attachment.settings.log(
+      'warn',
+      `bucket ${name} gets durability 'disk' as its own, stored setting, because this process passed durability '${this.passed.durability}' and the holder process has '${durability}'. To undo this, ${undo}. To avoid it, pass the same options in all programs`,
+    )
   }
 
   /** Call this after a change of holder: a server or an earlier release may have a weaker default. */

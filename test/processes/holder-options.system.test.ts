@@ -1,6 +1,7 @@
 // The rules for a holder's options, with real processes.
 
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
+import { Cluster } from '../../dist/index.js'
 import { stopHolder } from '../../dist/processes/reach-holder.js'
 import { killHolder, openMembers, sharedDirectory } from './members.js'
 
@@ -43,4 +44,26 @@ test('a process keeps its durability beside a weaker holder, unless the bucket h
   expect(await application.do('properties')).toMatchObject({ durability: 'disk', dw: 1 })
   await Promise.all([tool.kill(), application.kill(), killHolder(dir)])
   expect(await (await open(dir)).do('get', { key: 'key' })).toEqual([1])
+})
+
+test('a durability that a bucket takes from a process causes one warning, whose call undoes it', async () => {
+  const dir = sharedDirectory()
+  await open(dir, { durability: 'memory' })
+  const lines: string[] = []
+  const log = (_level: string, text: string) => lines.push(text)
+  const cluster = await Cluster.open({
+    dir,
+    shared: { lingerMs: 0 },
+    durability: 'disk',
+    timeout: 60_000,
+    log,
+  })
+  onTestFinished(() => cluster.close())
+  cluster.bucket('scratch', { durability: 'memory' })
+  await Promise.all(['a', 'b'].map((key) => cluster.bucket('orders').put(key, 1)))
+  await cluster.setBucket('orders', { durability: 'memory', dw: 0 })
+  expect(cluster.bucket('orders').properties).toMatchObject({ durability: 'memory', dw: 0 })
+  expect(lines.filter((line) => line.includes('stored setting'))).toEqual([
+    expect.stringContaining("call cluster.setBucket('orders', { durability: 'memory', dw: 0 })"),
+  ])
 })
