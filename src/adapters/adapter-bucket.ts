@@ -51,7 +51,7 @@ export class AdapterBucket<T> {
 
   clear(prefix = ''): Promise<number> {
     const { open } = this
-    const cleared = open?.pending.clear(prefix, () => open.bucket.clear({ prefix }))
+    const cleared = open?.pending.clear(open.bucket, prefix)
     return (cleared ?? this.opening.then(() => this.clear(prefix))).catch(this.warnAndThrow)
   }
 

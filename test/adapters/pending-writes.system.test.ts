@@ -13,7 +13,9 @@ import { sessionStore } from '../../dist/adapters/session.js'
 import { undiciStore } from '../../dist/adapters/undici.js'
 import { unstorageDriver } from '../../dist/adapters/unstorage.js'
 import { RingspunError } from '../../dist/base/errors.js'
+import { limits } from '../../dist/base/limits.js'
 import { randomBelow, seededRandom } from '../../dist/base/random.js'
+import { Cluster } from '../../dist/ringspun.js'
 import { openShared, openSmall } from '../client/helpers.js'
 import { all } from '../runtime/threads/cluster-helpers.js'
 import { folderOfFile } from '../support/end-of-file.js'
@@ -103,7 +105,7 @@ test('a read waits for no other key or prefix, but for a write that precedes a f
   const pending = PendingWrites.of({ name: 'bucket' })
   const hung = () => new Promise(() => {})
   void pending.write(['a:1'], hung)
-  void pending.clear('b:', hung)
+  void pending.clear({ clear: hung, deleteMany: hung }, 'b:')
   await expect(pending.write(['a:1'], () => Promise.reject(new Error('refused')))).rejects.toThrow('refused')
   await new Promise(setImmediate)
   const scopes = [['a:2'], { prefix: 'c:' }, ['a:1'], ['b:1'], {}]
@@ -183,4 +185,56 @@ test('a rate limiter passes an outage on to its library without a warning', asyn
     await expect(write).rejects.toMatchObject({ code })
   }
   expect(warn.mock.calls.map(([, { code }]) => code)).toEqual(['value-invalid'])
+})
+
+test('calls overtake two long clears, see no cleared value, and keep what they write', async () => {
+  // The packaged library shares no module with this adapter.
+  const packaged = await Cluster.open({ ...options, timeout: 60_000 })
+  onTestFinished(() => packaged.close())
+  const bucket = packaged.bucket('long-clear', { n: 1, r: 1, w: 1 })
+  const store = Object.assign(keyvStore(bucket), { namespace: 'site' })
+  const keys = Array.from({ length: 2 * limits.walkRowsMax }, (_, at) => `page ${at}`)
+  await store.setMany(keys.map((key) => ({ key, value: 'old' })))
+  // Each clear stalls after its first page of deletes, whose keys are bytes.
+  let resume = () => {}
+  const stall = new Promise<void>((resolve) => {
+    resume = resolve
+  })
+  const remove = bucket.delete.bind(bucket)
+  bucket.delete = (key, waits) =>
+    remove(key, waits).finally(() => (typeof key === 'string' ? undefined : stall))
+  const [between, after, untouched] = [0, 20, 40].map((from) => keys.slice(from, from + 20))
+  const setAll = (some: string[]) => Promise.all(some.map((key) => store.set(key, 'new')))
+  const first = store.clear()
+  await setAll(between)
+  const second = store.clear()
+  await setAll(after)
+  expect(new Set(await store.getMany([...between, ...untouched]))).toEqual(new Set([undefined]))
+  await expect(store.get('x'.repeat(70_000))).rejects.toMatchObject({ code: 'key-too-large' })
+  expect(await Promise.race([first, 'running'])).toBe('running')
+  resume()
+  await Promise.all([first, second])
+  expect(new Map(await all(store.iterator()))).toEqual(new Map(after.map((key) => [key, 'new'])))
+})
+
+test('the wait for an earlier call counts against the timeout, and an expired write never starts', async () => {
+  const pending = PendingWrites.of((await openSmall({ ...options, threads: 0, timeout: 50 })).bucket('late'))
+  let resume = () => {}
+  const stall = new Promise<number>((resolve) => {
+    resume = () => resolve(0)
+  })
+  const start = vi.fn(async () => {})
+  void pending.write(['a:1'], () => stall)
+  void pending.clear({ clear: () => stall, deleteMany: async () => [] }, 'b:')
+  void pending.clear({ clear: async () => 0, deleteMany: async () => [] }, 'c:')
+  const calls = [
+    pending.read(['a:1'], start),
+    pending.write(['b:1'], start),
+    pending.write(['c:1'], () => stall),
+  ]
+  const outcomes = await Promise.allSettled(calls)
+  resume()
+  expect(outcomes).toMatchObject(['expired', 'expired', 'deadline'].map((code) => ({ reason: { code } })))
+  await pending.read({}, () => {})
+  expect(start).not.toHaveBeenCalled()
 })

@@ -16,6 +16,7 @@ import { checkInteger, checkOptions, copyWaitOptions } from '../arguments/option
 import type { ClusterCore, PartitionCursor } from '../cluster/core.js'
 import { pace } from '../requests/pace.js'
 import { isolatedLoop, type LoopStep } from '../transactions/reads.js'
+import { type ClearOptions, onKeyByKey, type RemoveKey } from './clear-options.js'
 import type { Listing, Scanned } from './listing.js'
 import { bytesOf, demandOf, NarrowListing } from './narrow-listing.js'
 import {
@@ -206,16 +207,17 @@ export interface Cleared extends Scanned {
 export async function clearBucket(
   bucket: Cleared,
   core: ClusterCore,
-  options: PrefixOptions,
+  options: ClearOptions,
 ): Promise<number> {
   const walk = walkOf(bucket, core, options, 'keys')
-  const { waits } = walk
+  const deleteKey: RemoveKey = (key) => bucket.delete(key, walk.waits)
+  const remove = options[onKeyByKey]?.(deleteKey) ?? deleteKey
   let cleared = 0
   let hasBegun = false
   let due: Uint8Array[] = []
   const deleteDue = async (): Promise<void> => {
     hasBegun ||= due.length > 0
-    const deletes = due.map((key) => bucket.delete(key, waits))
+    const deletes = due.map(remove)
     due = []
     await Promise.all(deletes)
     cleared += deletes.length
