@@ -24,6 +24,7 @@ const [small, medium, large] = [100, 2_000, 8_000].map((bytes) => Buffer.alloc(b
 const documentOf = (at) => kinds.response.values[at % kinds.response.values.length]
 const loadString = () => 'x'.repeat(100)
 const loadObject = () => ({ name: 'x'.repeat(100), visits: 1 })
+const queryOf = (id) => ({ id, fields: ['name'] })
 const increment = (count = 0) => count + 1
 
 /** About 300 KB of JSON in many small arrays, which take far more memory than their encoding. */
@@ -90,12 +91,14 @@ const requests = {
       strings: cluster.cache('strings', { ttl: hourMs }),
       objects: cluster.cache('objects', { ttl: hourMs }),
       pages: cluster.cache('pages', { ttl: hourMs }),
+      find: cluster.cache('memoized', { ttl: hourMs }).cached(loadString, { name: 'find' }),
       frozen: cluster.cache('frozen', { ttl: hourMs, values: 'shared' }),
     }
     await fill(fixture.bucket, keys.length, () => small)
     await fill(fixture.documents, 100, documentOf)
     await Promise.all(keys.slice(0, 1_000).map((key) => fixture.objects.set(key, loadObject())))
     await Promise.all(keys.slice(0, 100).map((key, at) => fixture.pages.set(key, documentOf(at))))
+    await Promise.all(keys.slice(0, 100).flatMap((key) => [fixture.find(key), fixture.find(queryOf(key))]))
     return fixture
   },
   workloads: {
@@ -115,6 +118,8 @@ const requests = {
     'cache hit, large frozen document': repeated(80_000, 1, ({ frozen }) =>
       frozen.getOrSet('map', loadPolygons),
     ),
+    'memoized hit, string argument': repeated(40_000, 1, ({ find }, at) => find(keys[at % 100])),
+    'memoized hit, object argument': repeated(20_000, 1, ({ find }, at) => find(queryOf(keys[at % 100]))),
     'listing of 10,000 keys': repeated(1, 1, ({ bucket }) => drain(bucket.keys(), keys.length)),
     'put, 64': repeated(3_000, 64, ({ bucket }, at) => bucket.put(keyOf(at), small)),
     'put, 1 in flight': repeated(200, 1, ({ bucket }, at) => bucket.put(keyOf(at), small)),

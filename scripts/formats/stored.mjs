@@ -88,7 +88,9 @@ export async function bus() {
   const { InvalidationLog } = await load('client/bus/invalidation-log')
   const { HostBus } = await load('client/bus/host-bus')
   const { invalidationsBucket } = await load('client/catalog/internal-buckets')
-  const { tagSlot, wholeSlot } = await load('runtime/shared/invalidations')
+  const { namespaceSlot, slotsToLog, slotToText, tagSlot, wholeSlot } = await load(
+    'runtime/shared/invalidations',
+  )
   const samples = {}
   const put = (name, segment) => {
     samples['home: invalidation key'] = `${invalidationsBucket} ${name.replace(/\/.+\//, '/WRITER/')}`
@@ -97,6 +99,8 @@ export async function bus() {
   const log = new InvalidationLog('pages', { now: () => 0, valueBytesMax: () => 1_000, put })
   for (const each of ['\0clé', ['stale', tagSlot('name')], ['gone', wholeSlot('name')]])
     await log.append(each)
+  samples['home: slots of a namespace'] = slotsToLog([namespaceSlot('name')]).join(' ')
+  samples['cache: stored slot of a namespace'] = slotToText(namespaceSlot('name'))
   const send = (message) => {
     samples['home: message'] = message
   }

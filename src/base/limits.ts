@@ -166,6 +166,8 @@ export const limits = {
   decodedBytesCeiling: 4096 * MiB,
   /** Maximum number of tags on one cache entry. */
   tagsMax: 64,
+  /** Maximum number of argument classes whose memoized results a thread shares with other threads. */
+  sharedClassesMax: 16_384,
   /** Maximum size of a body that `undiciStore` caches, unless its `bodyBytesMax` option changes it. */
   httpBodyBytesMaxDefault: 1_000_000,
   /** Maximum number of Redis commands between MULTI and EXEC. */

@@ -6,6 +6,7 @@ import { queuesMax } from '../../dist/adapters/bullmq-status.js'
 import { replicasDefault } from '../../dist/adapters/jetstream-home/stream.js'
 import { entriesMax } from '../../dist/adapters/redis-tier/invalidation-log.js'
 import { tierTimeoutMsDefault } from '../../dist/adapters/redis-tier/with-timeout.js'
+import { patternBytesMax } from '../../dist/base/glob.js'
 import { unusedMsMax } from '../../dist/base/installation/private-copy.js'
 import { limits } from '../../dist/base/limits.js'
 import {
@@ -40,6 +41,7 @@ import { lingerMsDefault as linger } from '../../dist/processes/open.js'
 import { provenMs, settledMs } from '../../dist/processes/succession.js'
 import { postponeMsMax, yieldMsMax } from '../../dist/replication/purge-pace.js'
 import { catchUpMsMax } from '../../dist/replication/readiness.js'
+import { namespaceSlots, tagSlots, wholeSlots } from '../../dist/runtime/shared/invalidations.js'
 import { replyBytesMax } from '../../dist/server/commands/batch.js'
 import { connectionsDefault } from '../../dist/server/redis-server.js'
 import {
@@ -147,6 +149,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['they may take #', limits.automaticListBytesMax],
   ],
   'docs/guides/cache.md': [
+    ['hashed to # slots', tagSlots],
     ['| `ttl` | #', cache.ttl],
     ['| `jitter` | #', cache.jitter],
     ['| `timeout` | #', cache.timeout],
@@ -196,6 +199,9 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['once # other buckets', limits.clearedBucketsMax],
   ],
   'docs/reference/limits.md': [
+    ['Another tag, in any cache | 1 in #', tagSlots],
+    ['Another namespace, in any cache | 1 in #', namespaceSlots],
+    ['a namespace in it | 1 in #', wholeSlots],
     ['The default is #', memory],
     ['no less than #', memoryDefault(3, undefined, 0)],
     ['another # per node', overhead],
@@ -219,6 +225,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['per page: 1 to #, or up to #', limits.walkRowsMax, limits.listedKeysMax],
   ],
   'docs/reference/redis-protocol.md': [
+    ['`PSUBSCRIBE` | #', patternBytesMax],
     ['Key size | 1 to #', limits.keyBytesMax],
     ['Request size | # and # arguments', requestBytesMaxDefault, argumentsMaxDefault],
     ['`AUTH` | # arguments of #', preAuthArgumentsMax, preAuthBulkBytesMax],

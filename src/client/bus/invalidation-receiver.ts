@@ -9,6 +9,7 @@ import type { Millis } from '../../base/units.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { timestampMillis } from '../../core/versions/timestamp.js'
 import type { HomedKey } from '../../replication/home.js'
+import { slotsFromLog } from '../../runtime/shared/invalidations.js'
 import { cacheWall, wall } from '../../runtime/threads/clock.js'
 import { KeyedMutex } from '../../transactions/keyed-mutex.js'
 import type { CacheCluster } from '../cache/cache.js'
@@ -77,7 +78,8 @@ export class InvalidatingCopies extends ClusterCopies {
     for (const each of added ?? [['gone', ...cache.scopeSlots] as const]) {
       if (typeof each === 'string') keys.add(each)
       else {
-        const [how, ...raised] = each
+        const [how, ...logged] = each
+        const raised = slotsFromLog(logged)
         cache.tables.invalidations.raise(raised, how, cacheWall())
         for (const slot of raised) slots.add(slot)
       }

@@ -4,23 +4,49 @@
 // method is trusted to return all the state of its object.
 
 import { createHash } from 'node:crypto'
+import { isBytes } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { getOrInsert } from '../../base/maps.js'
 import { describe } from '../arguments/keys.js'
 import { hasOwnEncoding, pack, pathText } from '../values/pack.js'
+import {
+  classIdentityOf,
+  codeOf,
+  descriptorOf,
+  hasMethods,
+  prototypesOf,
+  sourceOf,
+} from './class-identity.js'
 
 /** Argument lists whose encoding is longer than this are hashed. */
 const packedBytesMax = 256
 const argumentsBytesMax = 16 * 1024 * 1024
 
+export interface ArgumentKey {
+  /** Identifies the data. An instance with `toJSON`, or without methods, equals its plain data here. */
+  readonly data: string
+  /** Identifies the class and the position of every instance. It is empty for plain data. */
+  readonly classes: string
+}
+
 /**
  * Returns distinct keys for distinct arguments, including undefined and null, and throws if there is no such
- * key. With `namesAllClasses`, it returns the key that version 0.3.0 uses.
+ * key. `data` is the whole key in version 0.4.0 or, with `namesAllClasses`, in version 0.3.0.
  */
-export function keyOfArguments(args: readonly unknown[], namesAllClasses = false): string {
-  const forms = args.map((argument, position) => normalFormOf(argument, position, namesAllClasses))
-  const packed = pack(forms, argumentsBytesMax)
+export function keyOfArguments(args: readonly unknown[], namesAllClasses = false): ArgumentKey {
+  const classes: unknown[] = []
+  const forms = args.map((argument, position) => {
+    if (argument === undefined) return []
+    if (typeof argument === 'number' || typeof argument === 'string') return [argument]
+    const walk: Walk = { path: ['arguments'], extras: [], classes, namesAllClasses }
+    return [partOf(argument, position, walk), ...walk.extras]
+  })
+  return { data: textOf(forms), classes: classes.length === 0 ? '' : textOf(classes) }
+}
+
+function textOf(parts: readonly unknown[]): string {
+  const packed = pack(parts, argumentsBytesMax)
   if (packed.length > packedBytesMax) return createHash('sha256').update(packed).digest('hex')
   return packed.toString('base64url')
 }
@@ -33,13 +59,9 @@ interface Walk {
    * distinguishes a `Circle` from a `Square` with equal fields, and the properties that the codec would drop.
    */
   readonly extras: unknown[]
+  /** The identity and the path of every instance in any argument. */
+  readonly classes: unknown[]
   readonly namesAllClasses: boolean
-}
-
-function normalFormOf(argument: unknown, position: number, namesAllClasses: boolean): readonly unknown[] {
-  if (argument === undefined) return []
-  const walk: Walk = { path: ['arguments'], extras: [], namesAllClasses }
-  return [partOf(argument, position, walk), ...walk.extras]
 }
 
 function partOf(part: unknown, name: string | number, walk: Walk): unknown {
@@ -53,17 +75,27 @@ function partOf(part: unknown, name: string | number, walk: Walk): unknown {
 /** Returns the value as plain data, in which the properties of every object are sorted by name. */
 function dataOf(value: unknown, walk: Walk): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') refuse(walk, `is ${describe(value)}`)
-  if (typeof value !== 'object' || value === null || hasOwnEncoding(value)) return value
+  if (typeof value !== 'object' || value === null) return value
   if (walk.path.length > limits.nestingMax) refuse(walk, 'is nested too deeply, or contains itself')
   if (Array.isArray(value)) {
+    if (Object.getPrototypeOf(value) !== Array.prototype) addSubclass(value, walk)
     // The indexes come first, then `length`, and then any other property.
     const keys = Reflect.ownKeys(value)
     addProperties(value, keys.slice(keys.lastIndexOf('length') + 1), walk)
     return value.map((item, at) => partOf(item, at, walk))
   }
+  const prototype: unknown = Object.getPrototypeOf(value)
+  if (prototype !== Object.prototype && hasOwnEncoding(value)) {
+    if (prototype !== Buffer.prototype) addSubclass(value, walk)
+    // A date may have fields, such as a time zone, which its encoding omits.
+    if (!isBytes(value)) addProperties(value, Reflect.ownKeys(value), { ...walk, extras: walk.classes })
+    return value
+  }
   const fields = value as Readonly<Record<string, unknown>>
   const prototypes = prototypesOf(value)
   const { toJSON } = fields
+  const identity = classIdentityOf(prototypes) ?? (typeof toJSON === 'function' ? 'toJSON' : undefined)
+  if (identity !== undefined) walk.classes.push([identity, ...walk.path])
   const hasBehavior = typeof toJSON !== 'function' && prototypes.some(hasMethods)
   if (hasBehavior || (walk.namesAllClasses && prototypes.length > 0))
     walk.extras.push([String(value.constructor?.name), ...walk.path])
@@ -84,6 +116,16 @@ function dataOf(value: unknown, walk: Walk): unknown {
   return Object.fromEntries(names.map((name) => [name, partOf(fields[name], name, walk)]))
 }
 
+/** Records the class of an array, a date or bytes. A plain array or date of any realm has none. */
+function addSubclass(value: object, walk: Walk): void {
+  const prototypes = prototypesOf(value)
+  if (prototypes.length <= 1) return
+  // Bytes have two built-in prototypes: Uint8Array and TypedArray.
+  if (prototypes.slice(0, isBytes(value) ? -2 : -1).some(mayHideState))
+    refuse(walk, `is ${describe(value)}, which may have private state`)
+  walk.classes.push([classIdentityOf(prototypes), ...walk.path])
+}
+
 /** Adds data properties to the extras. `depth` is the position of their owner in the prototype chain. */
 function addProperties(owner: object, keys: readonly (string | symbol)[], walk: Walk, depth = 0): void {
   if (keys.length === 0) return
@@ -95,39 +137,14 @@ function addProperties(owner: object, keys: readonly (string | symbol)[], walk: 
   }
 }
 
-function descriptorOf(owner: object, key: string | symbol): PropertyDescriptor {
-  return Object.getOwnPropertyDescriptor(owner, key) as PropertyDescriptor
-}
-
-/** Returns the function of a method or an accessor, or undefined if the property holds data. */
-function codeOf(prototype: object, key: string | symbol): unknown {
-  const { value, get, set } = descriptorOf(prototype, key)
-  return get ?? set ?? (typeof value === 'function' ? value : undefined)
-}
-
-function hasMethods(prototype: object): boolean {
-  return Reflect.ownKeys(prototype).some(
-    (key) => key !== 'constructor' && codeOf(prototype, key) !== undefined,
-  )
-}
-
-/** Returns the prototypes of an object below the `Object.prototype` of its realm. */
-function prototypesOf(value: object): readonly object[] {
-  const prototype: object | null = Object.getPrototypeOf(value)
-  if (prototype === null || Object.hasOwn(prototype, 'isPrototypeOf')) return []
-  return [prototype, ...prototypesOf(prototype)]
-}
-
 const verdicts = new WeakMap<object, boolean>()
 
 /** Whether a prototype has code that keeps state outside the properties of its instances. */
 function mayHideState(prototype: object): boolean {
   return getOrInsert(verdicts, prototype, () =>
     Reflect.ownKeys(prototype).some((name) => {
-      const member = codeOf(prototype, name)
-      if (member === undefined) return false
-      const source = Function.prototype.toString.call(member).replace(commentLines, '')
-      return signsOfHiddenState.some((sign) => sign.test(source))
+      const source = sourceOf(prototype, name)?.replace(commentLines, '')
+      return source !== undefined && signsOfHiddenState.some((sign) => sign.test(source))
     }),
   )
 }
@@ -139,6 +156,9 @@ const signsOfHiddenState = [
   /(?<!Reflect)\.[gs]et\(\s*_?this\d*\s*[,)]|\(this\)\.[\w$]+\s*=[^=]/,
   // A field of a companion object, as in `internal(this).id`, but not `repositoryOf(this).save()`.
   /(?<![\w$.])[\w$]+\(_?this\d*\)(\[|\??\.[\w$]+(?![\w$(]))/,
+  // In two steps: `const { id } = internal(this)`, or `const state = internal(this)` and `state.id`.
+  /[}\]]\s*=\s*[\w$]+\(_?this\d*\)(?!\.)/,
+  /(?<![\w$.])([\w$]+)\s*=\s*[\w$]+\(_?this\d*\)(?!\.).*?(?<![\w$.])\1\??\.(?!length\b|constructor\b)[\w$]+(?![\w$(])/s,
   // The helpers into which compilers turn private fields, with their own names or minified.
   /_private(Get|Add)|private_?field|(?<![\w$.])[\w$]{1,2}\(this,[\w$]{1,3}[,)]/i,
 ]

@@ -2,7 +2,7 @@
 // slow path (misses.ts), and performs writes and invalidations.
 
 import { RingspunError } from '../../base/errors.js'
-import { type How, wholeSlot } from '../../runtime/shared/invalidations.js'
+import { type How, legacySlot, namespaceSlot, slotsToLog } from '../../runtime/shared/invalidations.js'
 import { cacheWall } from '../../runtime/threads/clock.js'
 import type { BucketOptions, KeyInput } from '../api/api.js'
 import { copyKeys } from '../arguments/call-arguments.js'
@@ -34,6 +34,7 @@ import { cachedFunction } from './cached-function.js'
 import { type CacheContext, stateOf } from './context.js'
 import { CacheEntry, headBytes, kinds } from './entry.js'
 import { freshValue, get, notFresh, peek } from './hits.js'
+import { hasLoadedDataTags } from './internal-tags.js'
 import { isPrefix, loaderKeyOf, tagName, tagNames } from './key-space.js'
 import { withCacheKey } from './loader-error.js'
 import { Misses } from './misses.js'
@@ -88,7 +89,9 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     return new ClusterCache<T>(this.cluster, this.name, (cache) => {
       const { context } = this
       const keys = context.keys.namespace(name)
-      const scopeSlots = [...context.scopeSlots, wholeSlot(`${this.name}\0${keys.prefix}`)]
+      const slot = namespaceSlot(`${this.name}\0${keys.prefix}`)
+      // An earlier release clears the namespace through its legacy slot. `clear` raises only the last slot.
+      const scopeSlots = [...context.scopeSlots, legacySlot(slot), slot]
       cache.context = { ...context, keys, scopeSlots }
     })
   }
@@ -287,12 +290,28 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
   clear(how: How = 'gone'): Promise<void> {
     const run = async () => {
       checkOneOf('how', how, ['stale', 'gone'])
-      await this.change((context) =>
-        this.invalidateSlots(context, context.scopeSlots.slice(-1), how, undefined),
-      )
+      await this.change((context) => {
+        const slot = context.tables.invalidations.slotToClear(context.scopeSlots.at(-1) as number)
+        return this.invalidateSlots(context, [slot], how, undefined)
+      })
       invalidated(this.name, undefined, how)
     }
     return pace.follow(traced('cache', this, 'clear', run))
+  }
+
+  /** Removes the results that a memoized function has for class instances with equal data. */
+  invalidateDataTag(tag: string): Promise<void> {
+    return this.change(async (context) => {
+      const { settings, tables, slotsOf } = context
+      const tier = context.tier()
+      // Tags share slots, so the invalidation is skipped if no such result can exist.
+      if (tier === undefined && settings.keep === 'process' && settings.home !== 'all') {
+        await tables.sync()
+        if (!hasLoadedDataTags(context)) return
+      }
+      const reached = tier?.canInvalidate === false ? { ...context, tier: () => undefined } : context
+      await this.invalidateSlots(reached, slotsOf([tag]), 'gone', [tag])
+    })
   }
 
   /** Invalidates the slots here and in the tier. `names` are the tag names, or undefined for all entries. */
@@ -312,7 +331,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       // A load that started in the meantime may have read an old value from the tier.
       invalidations.raise(slots, how, cacheWall())
     }
-    await this.onAllHosts([how, ...slots], tables.sync())
+    await this.onAllHosts([how, ...slotsToLog(slots)], tables.sync())
     // Drop the entries before persisting the invalidation numbers, which are rows of the same bucket.
     if (names === undefined && prefix === '' && how === 'gone') await context.entries.dropAll()
     await context.numbers()?.keep(slots)
@@ -336,9 +355,11 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
 
   tagsChanged(tags: readonly string[] | 'all', how: How): void {
     const { scopeSlots, slotsOf } = this.context
-    const slotOf = (name: string) => (isPrefix(name) ? [wholeSlot(`${this.name}\0${name}`)] : slotsOf([name]))
+    const { invalidations } = this.core.current.caches
+    const slotOf = (name: string) =>
+      isPrefix(name) ? [invalidations.slotToClear(namespaceSlot(`${this.name}\0${name}`))] : slotsOf([name])
     const slots = tags === 'all' ? scopeSlots : tags.flatMap(slotOf)
-    this.core.current.caches.invalidations.raise(slots, how, cacheWall())
+    invalidations.raise(slots, how, cacheWall())
   }
 
   lost(): void {

@@ -1,16 +1,27 @@
 // Memoizes a function in a cache, with one entry per argument list. Arguments from which no key can be
 // derived bypass the cache.
+//
+// Invariant: a lookup distinguishes the classes of the arguments, whereas `delete` removes the results for
+// all arguments with equal data. Plain data keeps the key of earlier releases, so their deletes reach it.
 
 import { RingspunError } from '../../base/errors.js'
 import { describe } from '../arguments/keys.js'
 import { pace } from '../requests/pace.js'
 import type { Cache, CachedFunction, CachedOptions } from './api.js'
-import { keyOfArguments } from './argument-key.js'
+import { type ArgumentKey, keyOfArguments } from './argument-key.js'
+import { dataTag, type InternalOptions, internalTag } from './internal-tags.js'
+import { plainTag } from './key-space.js'
 import { checkCachedOptions } from './options.js'
 import type { LoadContext } from './outcome.js'
 
+interface MemoizingCache<T> extends Pick<Cache<T>, 'delete'> {
+  readonly context: LoadContext<T>
+  getOrSet(key: string, load: () => T | Promise<T>, options: InternalOptions): Promise<T>
+  invalidateDataTag(tag: string): Promise<void>
+}
+
 export function cachedFunction<T, A extends readonly unknown[], R extends T>(
-  cache: Pick<Cache<T>, 'getOrSet' | 'delete'> & { readonly context: LoadContext<T> },
+  cache: MemoizingCache<T>,
   run: (...args: A) => R | Promise<R>,
   options: CachedOptions<A>,
 ): CachedFunction<A, R> {
@@ -22,26 +33,49 @@ export function cachedFunction<T, A extends readonly unknown[], R extends T>(
     )
   }
   const { name, key, ...others } = options
-  const keyOf = (args: A, namesAllClasses = false): string | undefined => {
-    if (key !== undefined) return `${name}(${checkedKey(key(...args))})`
+  const plainOptions: InternalOptions = { ...others, [internalTag]: plainTag }
+  const derive = (args: A, namesAllClasses = false): ArgumentKey | undefined => {
     try {
-      return `${name}(${keyOfArguments(args, namesAllClasses)})`
+      return keyOfArguments(args, namesAllClasses)
     } catch (error) {
       return void warnOfBypass(cache.context, name, error)
     }
   }
-  const find = async (args: A) => {
-    const found = keyOf(args)
-    const call = found === undefined ? { ...others, mode: 'bypass' as const } : others
-    return (await cache.getOrSet(found ?? name, () => run(...args), call)) as R
+  const keyOf = (data: string | number | bigint): string => `${name}(${data})`
+  // A tier without `invalidate` may not store tags, so even plain data needs a key that 0.4.0 never writes.
+  const entryKeyOf = ({ data, classes }: ArgumentKey): string =>
+    classes === '' && !hasTaglessTier() ? keyOf(data) : `${keyOf(data)}#${classes}`
+  const hasTaglessTier = (): boolean => cache.context.ownTier()?.canInvalidate === false
+  const tagOf = ({ data }: ArgumentKey): string => dataTag(cache.context.keys.prefix + keyOf(data))
+  const optionsOf = (derived: ArgumentKey): InternalOptions => {
+    if (derived.classes !== '') return { ...others, [internalTag]: tagOf(derived) }
+    return hasTaglessTier() ? others : plainOptions
   }
-  const remove = async (args: A) => {
-    // A process of version 0.3.0 may share the cache, and has other keys for some instances.
-    const keys = new Set([keyOf(args), key === undefined ? keyOf(args, true) : undefined])
-    const removals = [...keys].map((each) => each !== undefined && cache.delete(each))
-    return (await Promise.all(removals)).includes(true)
+  const lookUp = (args: A): Promise<T> => {
+    const load = () => run(...args)
+    if (key !== undefined) return cache.getOrSet(keyOf(checkedKey(key(...args))), load, others)
+    const derived = derive(args)
+    if (derived === undefined) return cache.getOrSet(name, load, { ...others, mode: 'bypass' })
+    return cache.getOrSet(entryKeyOf(derived), load, optionsOf(derived))
   }
-  return Object.assign((...args: A) => pace.follow(find(args)), {
+  const find = (...args: A): Promise<R> => {
+    try {
+      return lookUp(args) as Promise<R>
+    } catch (error) {
+      return pace.reject(error)
+    }
+  }
+  const remove = async (args: A): Promise<boolean> => {
+    if (key !== undefined) return cache.delete(keyOf(checkedKey(key(...args))))
+    const derived = derive(args)
+    if (derived === undefined) return false
+    // Processes of versions 0.4.0 and 0.3.0 may share the cache.
+    const earlier = [derived, derive(args, true) ?? derived].map(({ data }) => keyOf(data))
+    const keys = new Set([entryKeyOf(derived), entryKeyOf({ ...derived, classes: '' }), ...earlier])
+    const removals = [...keys].map((each) => cache.delete(each))
+    return (await Promise.all([...removals, cache.invalidateDataTag(tagOf(derived))])).includes(true)
+  }
+  return Object.assign(find, {
     delete: (...args: A) => pace.follow(remove(args)),
   })
 }

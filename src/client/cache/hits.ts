@@ -13,6 +13,7 @@ import type { CacheGetOptions, Hit, Loader } from './api.js'
 import { type CacheContext, isUsable, stateOf } from './context.js'
 import { isDueEarly } from './early-refresh.js'
 import type { CacheEntry, EntryState } from './entry.js'
+import { entryFor } from './internal-tags.js'
 import { loaderKeyOf } from './key-space.js'
 import type { Misses } from './misses.js'
 import { getFromTier } from './tier-get.js'
@@ -39,7 +40,7 @@ export function freshValue<T>(
     return value
   }
 
-  const entry = entries.find(stored)
+  const entry = entryFor(options, entries.find(stored))
   const wall = cacheWall()
   if (entry === undefined || stateOf(context, entry, wall) !== 'fresh') return notFresh
   counts.countHit()

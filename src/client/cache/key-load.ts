@@ -21,6 +21,7 @@ import { storeWaitMsMax } from './batch-stores.js'
 import type { LoadInFlight } from './calls.js'
 import { holder } from './circuit-breaker.js'
 import { type CacheEntry, isInFuture } from './entry.js'
+import { announceDataTag, entryFor, internalTagsOf, needsPlainTag, tierFor } from './internal-tags.js'
 import { type StoredKey, tagNames } from './key-space.js'
 import { backgroundStallMs, foregroundStallMs, outwaitLease, startHeartbeat } from './lease-heartbeat.js'
 import type { LoadBatch, SuspendedLoad } from './load-batch.js'
@@ -215,6 +216,7 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
       this.classify('misses')
       return this.load(noHistory)
     }
+    announceDataTag(request.options, this.context)
     for (;;) {
       this.throwIfCancelled()
       // The result of the other load will be newer than this. Anything older may predate a `delete`.
@@ -225,9 +227,9 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
       if (lease === undefined || lease.isOwn) return this.lead(lease)
       if (!(await this.waitFor(lease))) return this.lead(undefined)
       const isNew = ({ createdAt }: CacheEntry) => createdAt >= since && !isInFuture(createdAt, cacheWall())
-      const entry = await entries.read(request.key)
+      const entry = entryFor(request.options, await entries.read(request.key))
       if (entry !== undefined && isNew(entry)) return { type: 'entry', entry }
-      const outcome = await entries.readOutcome(request.text)
+      const outcome = entryFor(request.options, await entries.readOutcome(request.text))
       if (outcome !== undefined && isNew(outcome)) return this.adopt(outcome) ?? this.lead(undefined)
     }
   }
@@ -288,13 +290,13 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
     const { key, text, newerThan, options } = this.request
     const { invalidations } = tables
     const isForced = options.mode === 'load'
-    const entry = await entries.read(key)
+    const entry = entryFor(options, await entries.read(key))
     const state = entry?.stateAt(cacheWall(), invalidations, scopeSlots) ?? 'gone'
     const fresh = state === 'fresh' ? entry : undefined
     // A forced load has no use for an entry that only seems newer because the clock has moved backwards.
     const isNewer = (at: Millis) => at > newerThan && (!isForced || at <= cacheWall())
     if (fresh !== undefined && isNewer(fresh.createdAt)) return { type: 'entry', entry: fresh, isFound: true }
-    const outcome = await entries.readOutcome(text)
+    const outcome = entryFor(options, await entries.readOutcome(text))
     const history = {
       previous: state === 'gone' ? undefined : entry,
       // A refresh before the expiry must not reuse the tier's identical value.
@@ -308,8 +310,9 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
     return (isRecent ? this.adopt(outcome) : undefined) ?? history
   }
 
-  private slotsOf({ tags = [] }: Tagged): readonly number[] {
-    return this.context.slotsOf(tagNames(this.context.keys.prefixes, tags))
+  private slotsOf(options: Tagged): readonly number[] {
+    const { keys, slotsOf } = this.context
+    return slotsOf([...tagNames(keys.prefixes, options.tags ?? []), ...internalTagsOf(options)])
   }
 
   /** Resolves to undefined if the load now waits for its batch. */
@@ -317,7 +320,7 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
     const { context, batch, claim } = this
     this.throwIfCancelled()
     const attempt = { history, startNumber: context.tables.invalidations.last }
-    const tier = this.request.options.mode === 'bypass' ? undefined : context.ownTier()
+    const tier = this.request.options.mode === 'bypass' ? undefined : tierFor(this.request.options, context)
     if (batch === undefined || tier !== undefined) {
       const loaded = await this.runLoader(attempt, tier)
       if (batch === undefined || 'error' in loaded || loaded.isFromTier) return this.complete(attempt, loaded)
@@ -339,7 +342,7 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
     tier: TierLink<T> | undefined,
   ): Promise<Loaded<T>> {
     const { name, settings, tables } = this.context
-    const { loader, loaderKey, text } = this.request
+    const { loader, loaderKey, text, options } = this.request
     const { claim } = this
     const { timeout } = settings
     const startedAt = now()
@@ -351,7 +354,7 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
       // Even a forced load reads the tier, which must know which value the loaded one replaces.
       const known = await tier?.read(text, load.signal, claim.lease, startNumber).found
       const kept = keptFrom(known, history.tierNewerThan)
-      if (kept === undefined) return fromLoader(load)
+      if (kept === undefined || (needsPlainTag(options) && !known?.hasPlainTag)) return fromLoader(load)
       run.kept = kept
       run.isFromTier = true
       return known?.value

@@ -5,6 +5,7 @@ import type { Millis } from '../../base/units.js'
 import { cacheWall, now } from '../../runtime/threads/clock.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { type CacheContext, type Call, stateOf } from './context.js'
+import { entryFor } from './internal-tags.js'
 import { KeyLoad, type LoadRequest } from './key-load.js'
 import { abortedCall, untilAborted } from './load-waiters.js'
 import type { LoadSuccess } from './outcome.js'
@@ -61,7 +62,8 @@ export class Misses<T> {
     settings.warnOfLeftovers()
     if (caches.areCopies && mode === 'load') await untilAborted(caches.catchUp(), signal)
     let startNumber = caches.invalidations.last
-    const entry = mode === 'normal' ? await untilAborted(entries.read(call.stored), signal) : undefined
+    const found = mode === 'normal' ? await untilAborted(entries.read(call.stored), signal) : undefined
+    const entry = entryFor(call.options, found)
     // With copied tables, this thread only learns of earlier invalidations when the read's response arrives.
     if (caches.areCopies) startNumber = this.core.current.caches.invalidations.last
     const state = stateOf(this.context, entry, cacheWall())
@@ -117,7 +119,7 @@ export class Misses<T> {
       let outcome = await load.waiters.wait(signal, patienceMs)
       if (fallbackAt !== undefined && (outcome === undefined || outcome.type === 'failed')) {
         // Read the entry again, because it may have been removed or replaced since the call started.
-        const entry = await untilAborted(entries.read(request.key), signal)
+        const entry = entryFor(request.options, await untilAborted(entries.read(request.key), signal))
         if (entry !== undefined && stateOf(this.context, entry, cacheWall()) !== 'gone')
           return { type: 'entry', entry }
       }
@@ -125,7 +127,7 @@ export class Misses<T> {
       if (load.request !== request && outcome.type === 'entry' && outcome.isFound === true) {
         // Another call's load may have found this entry before this call started, and the key may have been
         // deleted in between.
-        const entry = await untilAborted(entries.read(request.key), signal)
+        const entry = entryFor(request.options, await untilAborted(entries.read(request.key), signal))
         if (entry !== undefined && stateOf(this.context, entry, cacheWall()) === 'fresh')
           return { type: 'entry', entry }
         continue

@@ -13,6 +13,7 @@ import { within } from '../../runtime/threads/within.js'
 import { tierFailed } from '../cluster/diagnostics.js'
 import type { KeepOptions, Tier, TierEntry, TierSetOptions } from './api.js'
 import type { Head } from './entry.js'
+import { plainTag } from './key-space.js'
 import { checkTags } from './options.js'
 
 /** The longest time that a load waits for its write to the tier. */
@@ -48,9 +49,13 @@ export function keptFrom(known: TierEntry<unknown> | undefined, newerThan: Milli
   return { ttl: known.expiresAt === undefined ? undefined : ttl, tags }
 }
 
+interface FoundEntry<T> extends TierEntry<T> {
+  readonly hasPlainTag: boolean
+}
+
 interface TierRead<T> {
   /** Never rejects: a failure is reported, and counts as a miss. */
-  readonly found: Promise<TierEntry<T> | undefined>
+  readonly found: Promise<FoundEntry<T> | undefined>
   /** The number of the last invalidation before the read. */
   readonly startNumber: number
   readonly lease: Lease | undefined
@@ -73,6 +78,10 @@ export class TierLink<T> {
 
   get isWatched(): boolean {
     return this.unwatch !== undefined
+  }
+
+  get canInvalidate(): boolean {
+    return this.tier.invalidate !== undefined
   }
 
   isOf(tier: unknown): boolean {
@@ -119,12 +128,13 @@ export class TierLink<T> {
     if (this.reads.get(key)?.lease === lease) this.reads.delete(key)
   }
 
-  private async find(key: string, signal: AbortSignal): Promise<TierEntry<T> | undefined> {
+  private async find(key: string, signal: AbortSignal): Promise<FoundEntry<T> | undefined> {
     try {
       const known = this.behind.get(key) ?? (await this.tier.get(key, signal))
       if (known === undefined || known === null || known.value === undefined) return undefined
       const tags = checkTags(known.tags?.filter((tag) => !tag.startsWith('\0')))
-      return { value: known.value, expiresAt: known.expiresAt, tags }
+      const hasPlainTag = known.tags?.includes(plainTag) === true
+      return { value: known.value, expiresAt: known.expiresAt, tags, hasPlainTag }
     } catch (error) {
       tierFailed(this.cache, 'get', error)
       return undefined

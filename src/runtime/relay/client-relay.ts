@@ -95,7 +95,12 @@ export class ClientRelay {
       (ask) => this.askAboutLease(ask),
       (lease) => post({ type: 'relay-release', lease }),
     )
-    this.invalidations = new RelayedInvalidations(this.shared.invalidations, start.process, post)
+    this.invalidations = new RelayedInvalidations(
+      this.shared.invalidations,
+      start.process,
+      post,
+      start.isPortable,
+    )
     this.cacheOptions = new RelayedCacheOptions(this.shared.cacheOptions, post)
     this.take(start.news)
     this.takeCounters(start)

@@ -107,7 +107,7 @@ export class HolderRelay {
     this.invalidations = new Invalidations(shared.invalidations)
     this.cacheOptions = new CacheOptionsTable(shared.cacheOptions, thread)
     this.activity = sharedActivity(shared, thread, () => !this.isClosed)
-    this.watch = new TableWatch(shared, status, thread, this.leases)
+    this.watch = new TableWatch(shared, status, thread, this.leases, options.isPortable)
     this.bell = new Doorbell(shared.bells, thread, generation, this.rung, () => setImmediate(this.rung))
     this.unlisten = options.switchboard.listenFor(thread, (port) => this.bell.listen(port))
     this.counting = setInterval(() => this.sendCounters(), countersEveryMs)

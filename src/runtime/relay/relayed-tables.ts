@@ -4,7 +4,7 @@
 import type { Millis } from '../../base/units.js'
 import { type CacheField, CacheOptionsTable } from '../shared/cache-options.js'
 import { Generations } from '../shared/generations.js'
-import { type How, Invalidations } from '../shared/invalidations.js'
+import { type How, Invalidations, legacySlot } from '../shared/invalidations.js'
 import type { RelayToHolder } from './messages.js'
 
 type Post = (message: RelayToHolder) => void
@@ -14,6 +14,7 @@ export class RelayedInvalidations extends Invalidations {
     memory: SharedArrayBuffer,
     private readonly process: string,
     private readonly post: Post,
+    private readonly isPortable: boolean,
   ) {
     super(memory)
   }
@@ -28,6 +29,11 @@ export class RelayedInvalidations extends Invalidations {
   /** Adopts the holder process's latest invalidation number. */
   adoptLast(number: number): void {
     super.startAbove(number)
+  }
+
+  /** A holder of another release may have no slots for namespaces. */
+  override slotToClear(slot: number): number {
+    return this.isPortable ? legacySlot(slot) : slot
   }
 
   override raise(slots: readonly number[], how: How, wall: Millis): number {

@@ -13,12 +13,17 @@ import { hashKey } from '../../core/ring/hash.js'
 
 export type How = 'stale' | 'gone'
 
-/** The slots for whole caches and namespaces, separate from the far more often invalidated tag slots. */
-const wholeSlots = 4_096
-const tagSlots = 65_536
+/** The slots for whole caches, separate from the far more often invalidated tag slots. */
+export const wholeSlots = 4_096
+export const tagSlots = 65_536
 /** The slots for keys whose deletion the store could not confirm. There are few such keys, if any. */
 const keySlots = 4_096
-const slotsAll = wholeSlots + tagSlots + keySlots
+/** Releases before 0.5.0 have only the slots above, and give a namespace the slot of a whole cache. */
+const commonSlots = wholeSlots + tagSlots + keySlots
+/** The slots for namespaces form this many banks of `wholeSlots` each. */
+const namespaceBanks = 16
+export const namespaceSlots = namespaceBanks * wholeSlots
+const slotsAll = commonSlots + namespaceSlots
 /** The index of the process's name. */
 const processAt = 1
 /** The index of a flag that is nonzero once any key slot has been raised. */
@@ -28,6 +33,8 @@ const keysRaisedAt = 2
  * 'gone' number, and the time of its latest invalidation.
  */
 const changedAt = 8
+/** A slot that no release ever invalidates: its latest number is the unused double before the first slot. */
+export const inertSlot = -1
 const goneAt = changedAt + slotsAll
 const timesAt = goneAt + slotsAll
 const doublesAll = timesAt + slotsAll
@@ -46,7 +53,7 @@ export function createInvalidations(): SharedArrayBuffer {
   return takeOverMemory('invalidations', bytes) ?? createSharedMemory('invalidations', bytes)
 }
 
-/** Returns the slot of a cache or a namespace. `name` has one byte per character. */
+/** Returns the slot of a cache. `name` has one byte per character. */
 export function wholeSlot(name: string): number {
   return hashKey(seed, name) % wholeSlots
 }
@@ -61,8 +68,53 @@ export function keySlot(name: string): number {
   return wholeSlots + tagSlots + (hashKey(seed, name) % keySlots)
 }
 
+/** Returns a namespace's slot. `name` combines the cache's name and the namespace's key prefix. */
+export function namespaceSlot(name: string): number {
+  return commonSlots + (hashKey(seed, name) % namespaceSlots)
+}
+
+/** Returns the slot that earlier releases use instead of this one. It differs only for a namespace. */
+export function legacySlot(slot: number): number {
+  return slot < commonSlots ? slot : (slot - commonSlots) % wholeSlots
+}
+
+/** Returns the bank of a namespace's slot, counted from 1, or 0 for any other slot. */
+function bankOf(slot: number): number {
+  return slot < commonSlots ? 0 : 1 + Math.floor((slot - commonSlots) / wholeSlots)
+}
+
+function slotInBank(legacy: number, bank: number): number {
+  const isNamespace = legacy < wholeSlots && bank >= 1 && bank <= namespaceBanks
+  return isNamespace ? commonSlots + (bank - 1) * wholeSlots + legacy : legacy
+}
+
+/** Names a slot on disk. Its bank is the count of leading zeros, so earlier releases read the legacy slot. */
+export function slotToText(slot: number): string {
+  return '0'.repeat(bankOf(slot)) + legacySlot(slot)
+}
+
+export function slotFromText(text: string): number {
+  const legacy = Number(text)
+  return slotInBank(legacy, text.length - String(legacy).length)
+}
+
+/**
+ * Names the slots of one invalidation for other hosts. A namespace is sent as its legacy slot, followed by
+ * its bank as a tag's slot. Earlier releases invalidate both, and never send such a pair themselves.
+ */
+export function slotsToLog(slots: readonly number[]): readonly number[] {
+  return slots.flatMap((slot) => (slot < commonSlots ? slot : [legacySlot(slot), wholeSlots + bankOf(slot)]))
+}
+
+export function slotsFromLog(logged: readonly number[]): readonly number[] {
+  const [first = 0, second = 0] = logged
+  const slot = slotInBank(first, second - wholeSlots)
+  return logged.length === 2 && slot !== first ? [slot] : logged
+}
+
+/** Whether the value is a slot that all releases know. */
 export function isSlot(slot: unknown): slot is number {
-  return typeof slot === 'number' && Number.isInteger(slot) && slot >= 0 && slot < slotsAll
+  return typeof slot === 'number' && Number.isInteger(slot) && slot >= 0 && slot < commonSlots
 }
 
 /** Reinterprets a double's bits as an integer. Positive doubles sort in the same order as these integers. */
@@ -107,6 +159,11 @@ export class Invalidations {
   /** The change counter. While it stays the same, no slot has changed. */
   get changed(): number {
     return loadWord(this.changes, 0)
+  }
+
+  /** Returns the slot to raise in order to clear the cache or namespace that has this slot. */
+  slotToClear(slot: number): number {
+    return slot
   }
 
   /** Invalidates all cache entries and in-flight loads in these slots. Returns this invalidation's number. */
@@ -175,7 +232,7 @@ export class Invalidations {
     for (const [index, at] of [timesAt, goneAt, changedAt].entries())
       this.raiseDouble(at + slot, float64At(row, index * 8))
     this.countChange(slot)
-    if (slot >= wholeSlots + tagSlots) Atomics.store(this.integers, keysRaisedAt, 1n)
+    if (slot >= wholeSlots + tagSlots && slot < commonSlots) Atomics.store(this.integers, keysRaisedAt, 1n)
     this.startAbove(float64At(row, 16))
   }
 

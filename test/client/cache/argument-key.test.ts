@@ -4,7 +4,8 @@ import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
 import { keyOfArguments } from '../../../dist/client/cache/argument-key.js'
 
-const keyOf = (...args: unknown[]) => keyOfArguments(args)
+const keyOf = (...args: unknown[]) => Object.values(keyOfArguments(args)).join('')
+const dataOf = (...args: unknown[]) => keyOfArguments(args).data
 
 class Secret {
   readonly kind = 'user'
@@ -101,11 +102,11 @@ test('plain data from any realm has the key that earlier releases give it', () =
 
 const instanceOf = (members: string): unknown => runInNewContext(`new (class { id = 1\n${members} })`)
 
-test('an instance with toJSON, or without methods, has the key of its data', () => {
-  expect(keyOf({ at: new URL('a:1') })).toBe(keyOf({ at: 'a:1' }))
+test('an instance with toJSON, or without methods, has the same data key as its plain data', () => {
+  expect(dataOf({ at: new URL('a:1') })).toBe(keyOf({ at: 'a:1' }))
   const query = Object.assign(Object.create(Object.create(null)), { id: 1 })
   for (const each of [query, instanceOf(''), instanceOf('#id = 1; toJSON() { return { id: this.#id } }')])
-    expect(keyOf(each)).toBe(keyOf({ id: 1 }))
+    expect(dataOf(each)).toBe(keyOf({ id: 1 }))
 })
 
 test.each([
@@ -113,11 +114,13 @@ test.each([
   'with(changes) { return Object.assign({}, this, changes) }',
   'load() { return __awaiter(this, void 0, void 0, function* () {}) }',
   'save() { return repositoryOf(this).save() }',
+  'check() { const errors = validate(this); return errors.length }',
+  'save() { const table = tableOf(this); return table.save(this) }',
   'size() { return Object.keys(this).length }',
   'format() { return "#,##0.##" }',
   '// See User.#validate.\n',
 ])('a class with the member %j has a key', (member) => {
-  expect(keyOf(instanceOf(member))).toBe(keyOf(instanceOf(member)))
+  expect(dataOf(instanceOf(member))).toBe(dataOf(instanceOf(member)))
 })
 
 test.each([
@@ -126,10 +129,31 @@ test.each([
   '_class_private_field_get(this, _id)',
   '__privateGet(this, _id)',
   'r(this,t)',
+  'const { id } = stateOf(this); return id',
+  'const state = stateOf(this); return state.id',
   'internal(this).id = 1',
   'return internal(this).id',
   'return internal(this)?.id',
   'return internal(this)[name]',
 ])('a class that reaches its private state with %s has no key', (code) => {
   expect(() => keyOf(instanceOf(`run() { ${code} }`))).toThrow('may have private state')
+})
+
+test('arrays, dates and bytes differ from their subclasses', () => {
+  class Path extends Array {}
+  class Day extends Date {}
+  const zoned = (zone: string) => Object.assign(new Day(0), { zone })
+  const all = () => [
+    [],
+    new Path(),
+    new Date(0),
+    new Day(0),
+    zoned('a'),
+    zoned('b'),
+    Buffer.of(1),
+    Uint8Array.of(1),
+  ]
+  const keys = () => all().map((each) => keyOf(each))
+  expect([...new Set(keys())]).toEqual(keys())
+  expect(keyOfArguments([Buffer.of(1), runInNewContext('[new Date(0)]')]).classes).toBe('')
 })

@@ -1,7 +1,9 @@
 // Tests `cache.cached`, which memoizes a function, and the messages with which it refuses invalid arguments.
 
+import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { openCluster } from '../../runtime/threads/cluster-helpers.js'
+import { runs } from '../../support/runs.js'
 import { errorOf, expectRefused, openShared } from '../helpers.js'
 
 const cluster = await openShared()
@@ -84,3 +86,118 @@ test('delete also removes the entry that version 0.3.0 has stored for an instanc
   expect(await cache.cached((url: URL) => url.href, { name: 'find' }).delete(new URL('a:1'))).toBe(true)
   expect(await cache.get(key)).toBeUndefined()
 })
+
+const classSource = fc
+  .tuple(
+    fc.constantFrom('', 'Query', 'Other'),
+    fc.constantFrom('class {}', 'class Base {}', 'Object'),
+    fc.constantFrom(
+      '',
+      'static kind = 1',
+      'run() {}',
+      'toJSON() { return this.id }',
+      'toJSON() { return { ...this } }',
+    ),
+  )
+  .map(
+    ([name, base, member]) =>
+      `class ${name} extends (${base}) { constructor(id) { super(); this.id = id } ${member} }`,
+  )
+const placements = [(part: unknown) => [part], (part: unknown) => [0, { where: [part] }]]
+
+test('arguments of different generated classes never share a result, and delete finds equal data', async () => {
+  const cache = (await openCluster({ threads: 0 })).cache('classes', { ttl: Infinity })
+  let round = 0
+  const sources = fc.array(classSource, { minLength: 2, maxLength: 4 })
+  const property = fc.asyncProperty(sources, fc.constantFrom(...placements), async (texts, place) => {
+    // The first source is evaluated twice, as a class factory would do.
+    const classes = [...texts, texts[0]].map((text) => new Function(`return ${text}`)())
+    const parts = [1, 2].flatMap((id) => [id, { id }, ...classes.map((Class) => new Class(id))])
+    const name = `find${round++}`
+    const returning = (result: unknown) => cache.cached((..._: unknown[]) => result, { name })
+    for (let pass = 0; pass < 2; pass++)
+      for (const [at, part] of parts.entries()) expect(await returning(at)(...place(part))).toBe(at)
+    for (const [at, part] of parts.entries()) expect(await returning('miss')(...place(part))).toBe(at)
+    for (const [at, part] of parts.entries()) {
+      const data = part.run ? part : JSON.parse(JSON.stringify(part))
+      for (const [deleted, read] of [
+        [data, part],
+        [part, data],
+      ]) {
+        await returning('old')(...place(read))
+        await returning('unused').delete(...place(deleted))
+        expect(await returning(`new ${at}`)(...place(read))).toBe(`new ${at}`)
+      }
+    }
+  })
+  await fc.assert(property, { seed: 1, numRuns: Math.max(10, runs(60)) })
+})
+
+class AccountId {
+  constructor(readonly text: string) {}
+  toJSON(): string {
+    return this.text
+  }
+}
+/** The key under which version 0.4.0 stores both `find('a')` and `find(new AccountId('a'))`. */
+const ambiguousKey = 'find(kZGhYQ)'
+
+test('a value or failure of version 0.4.0 is not served, but its delete still works', async () => {
+  const cache = (await openCluster({ threads: 0 })).cache('ambiguous', { retryAfter: 60_000 })
+  let calls = 0
+  const find = cache.cached((_: unknown) => ++calls, { name: 'find' })
+  await cache.set(ambiguousKey, 'other')
+  expect([await find(new AccountId('a')), await find('a'), await find('a')]).toEqual([1, 2, 2])
+  expect(await cache.delete(ambiguousKey)).toBe(true)
+  await expect(cache.getOrSet(ambiguousKey, () => Promise.reject(new Error('other')))).rejects.toThrow()
+  expect(await find('a')).toBe(3)
+})
+
+test('a delete by equal data discards the result of a running call, even with 64 tags', async () => {
+  const tags = Array.from({ length: 64 }, (_, at) => `tag ${at}`)
+  let calls = 0
+  const run = async (_: unknown): Promise<number> => {
+    if (++calls === 1) await find.delete('a')
+    return calls
+  }
+  const find = cluster.cache('running').namespace('tenant').cached(run, { name: 'find', tags })
+  expect([await find(new AccountId('a')), await find(new AccountId('a'))]).toEqual([1, 2])
+})
+
+test('deletes invalidate no tag in a cache whose memoized functions take only plain data', async () => {
+  const cache = cluster.cache('plain')
+  const find = cache.cached((id: number) => id, { name: 'find' })
+  const { invalidations } = cache.context.tables
+  const before = invalidations.last
+  await find(1)
+  await find.delete(1)
+  expect(invalidations.last).toBe(before)
+})
+
+test.each([true, false])(
+  'a tier returns no ambiguous or deleted result (it has tags: %s)',
+  async (hasTags) => {
+    const stored = new Map<string, { value: unknown; tags?: readonly string[] }>([
+      [ambiguousKey, { value: 0 }],
+    ])
+    const invalidate = async (tags: readonly string[] = []) => {
+      for (const [key, entry] of stored) if (entry.tags?.some((tag) => tags.includes(tag))) stored.delete(key)
+    }
+    const tier = {
+      get: async (key: string) => stored.get(key),
+      set: async (key: string, value: unknown, { tags }: { tags: readonly string[] }) =>
+        void stored.set(key, hasTags ? { value, tags } : { value }),
+      delete: async (key: string) => void stored.delete(key),
+      ...(hasTags && { invalidate }),
+    }
+    let calls = 0
+    // Each cache stands for one host.
+    const [here, there] = ['here', 'there'].map((host) =>
+      cluster.cache(`${host}-${hasTags}`, { tier }).cached((_: unknown) => ++calls, { name: 'find' }),
+    )
+    const id = new AccountId('a')
+    expect([await here('a'), await there('a'), await here(id), await here(id)]).toEqual([1, 1, 2, 2])
+    expect(await here.delete('a')).toBe(true)
+    expect([await here(id), await there(id)]).toEqual([3, hasTags ? 3 : 4])
+  },
+)

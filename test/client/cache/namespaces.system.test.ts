@@ -1,7 +1,9 @@
-// Tags are scoped to their namespace.
+// Tags and clears are scoped to their namespace.
 
 import { expect, test } from 'vitest'
 import type { Cache } from '../../../dist/index.js'
+import { wholeSlot } from '../../../dist/runtime/shared/invalidations.js'
+import { folderOfFile } from '../../support/end-of-file.js'
 import { openSmall } from '../helpers.js'
 
 test('an invalidation affects its own namespace and nested ones, but no others', async () => {
@@ -28,4 +30,21 @@ test('an invalidation affects its own namespace and nested ones, but no others',
   expect(await afterInvalidationBy(parts[3] as Cache<unknown>)).toEqual([true, true, true, false])
   expect(await afterInvalidationBy(a)).toEqual([true, false, false, true])
   expect(await afterInvalidationBy(cache)).toEqual([false, false, false, false])
+})
+
+test('clearing a namespace spares the cache that has its legacy slot, even after a restart', async () => {
+  expect(wholeSlot('users\0\0user-4494\0')).toBe(wholeSlot('pages\0'))
+  const dir = folderOfFile('ringspun-namespaces-')
+  for (const isFirstRun of [true, false]) {
+    const cluster = await openSmall({ dir, threads: 0 })
+    const options = { keep: 'restart', ttl: 3_600_000 } as const
+    const user = cluster.cache('users', options).namespace('user-4494')
+    const pages = cluster.cache('pages', options)
+    if (isFirstRun) {
+      await Promise.all([user.set('key', 'cleared'), pages.set('key', 'kept')])
+      await user.clear()
+    }
+    expect([await user.get('key'), await pages.get('key')]).toEqual([undefined, 'kept'])
+    await cluster.close()
+  }
 })

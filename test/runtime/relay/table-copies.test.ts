@@ -8,7 +8,13 @@ import { ClientRelay } from '../../../dist/runtime/relay/client-relay.js'
 import { TableWatch } from '../../../dist/runtime/relay/table-watch.js'
 import { CacheOptionsTable } from '../../../dist/runtime/shared/cache-options.js'
 import { Generations } from '../../../dist/runtime/shared/generations.js'
-import { Invalidations, keySlot, tagSlot, wholeSlot } from '../../../dist/runtime/shared/invalidations.js'
+import {
+  Invalidations,
+  keySlot,
+  namespaceSlot,
+  tagSlot,
+  wholeSlot,
+} from '../../../dist/runtime/shared/invalidations.js'
 import { StatusTable } from '../../../dist/runtime/shared/status-table.js'
 import { Leases } from '../../../dist/runtime/threads/leases.js'
 import { createSharedState } from '../../../dist/runtime/threads/shared-state.js'
@@ -19,13 +25,19 @@ const client = 70
 const names = ['a', 'b', 'c', 'd']
 const slots = names.flatMap((name) => [wholeSlot(name), tagSlot(name), keySlot(name)])
 
-function startTables() {
+function startTables(isPortable = false) {
   const shared = createSharedState(ring, 4 * 1024 * 1024)
   const status = new StatusTable(shared.status, shared.counters)
   const leases = new Leases(shared.leases, client, 1, () => true)
-  const watch = new TableWatch(shared, status, client, leases)
+  const watch = new TableWatch(shared, status, client, leases, isPortable)
   const news = watch.take() ?? {}
-  const start = structuredClone({ nodes: [], news, counters: watch.takeCounters(), process: '1f' })
+  const start = structuredClone({
+    nodes: [],
+    news,
+    counters: watch.takeCounters(),
+    process: '1f',
+    isPortable,
+  })
   const relay = new ClientRelay({
     start,
     thread: client,
@@ -118,5 +130,16 @@ test('a relayed client learns that its lease is no longer valid', () => {
   void tables.leases.forbidStoring(key)
   relay.receive({ type: 'relay-news', news: watch.take(), frames: undefined })
   expect(relay.leases.isValid(lease)).toBe(false)
+  relay.close()
+})
+
+test.each([true, false])('a namespace uses its legacy slot only between releases: %s', (isPortable) => {
+  const { watch, relay, tables } = startTables(isPortable)
+  const expected = isPortable ? wholeSlot('a') : namespaceSlot('a')
+  tables.invalidations.raise([namespaceSlot('a')], 'gone', 1)
+  relay.receive({ type: 'relay-news', news: watch.take(), frames: undefined })
+  expect(relay.invalidations.isGone(expected, 0)).toBe(true)
+  expect(relay.invalidations.hasKeys).toBe(false)
+  expect(relay.invalidations.slotToClear(namespaceSlot('a'))).toBe(expected)
   relay.close()
 })
