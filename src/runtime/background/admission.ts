@@ -42,7 +42,7 @@ const sliceRowsMin = 32
  * A slice grows up to this factor by the budget that has gone unused since the previous one. Tasks thus keep
  * their rate when turns or round trips are slow.
  */
-export const sliceGrowthMax = 2
+const sliceGrowthMax = 2
 /** Every replica deletes what a reaper finds, so a reaper gets fewer rows than other deleting tasks. */
 export const reapsPerSlice = 12
 /** The reaper may work this many times as fast as its future work arrives. */

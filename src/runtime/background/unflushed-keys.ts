@@ -4,6 +4,7 @@
 //
 // Invariant: `current` and `volatile` together return every key whose row is missing or outdated.
 
+import { lowerBound } from '../../base/binary-search.js'
 import { HashList } from '../../base/hash-list.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import { isHintKey } from '../../core/protocol/hint.js'
@@ -51,10 +52,10 @@ export class UnflushedKeys {
     return [...keys]
   }
 
-  /** Returns a partition's volatile keys, and possibly others. A page must have called `current` first. */
+  /** Returns a partition's volatile keys and possibly others, sorted. A page must call `current` first. */
   volatile(partition: Partition): readonly Key[] {
     this.takeReported()
-    const keys = this.volatileCache.get(partition) ?? [...this.volatileKeys.of(partition)]
+    const keys = this.volatileCache.get(partition) ?? this.volatileKeys.of(partition).toSorted()
     if (this.reported !== undefined) this.volatileCache.set(partition, keys)
     return keys
   }
@@ -119,9 +120,12 @@ export class UnflushedKeys {
       if (later.count === 0) scan.later.set(partition, later)
       later.add(hash)
       this.unflushedCache.get(partition)?.push(...this.unflushedWith([hash]))
-      this.volatileCache
-        .get(partition)
-        ?.push(...memory.keysWithHashes([hash], 'volatile').filter(isObjectKey))
+      const sorted = this.volatileCache.get(partition)
+      if (sorted === undefined) continue
+      for (const key of memory.keysWithHashes([hash], 'volatile').filter(isObjectKey)) {
+        const at = lowerBound(sorted, key)
+        if (sorted[at] !== key) sorted.splice(at, 0, key)
+      }
     }
     scan.room -= reported.count
     reported.count = 0

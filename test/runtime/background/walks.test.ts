@@ -115,6 +115,16 @@ it('a walk does not read the store if the hash tree of the partition is empty', 
 })
 
 describe('a walk', () => {
+  it('looks up each volatile key about once, however small its pages are', () => {
+    const { walks, memory, remember, all } = bench()
+    const keys = Array.from({ length: 200 }, (_, at) => `b\0${at}`)
+    for (const key of ['a\0before', ...keys, 'c\0after']) remember(key, bytesOf('value'), 'volatile')
+    walks.volatileKeys.add(partition, keys[0] as Key, hash)
+    const has = vi.spyOn(memory, 'has')
+    expect(all({ prefix: 'b\0', limit: 10 })).toEqual(keys.toSorted())
+    expect(has.mock.calls.length).toBeLessThan(2 * keys.length)
+  })
+
   it('visits every row of the partition once, in order, for any page size', () => {
     const bucketed = fc.uniqueArray(
       fc
