@@ -41,7 +41,14 @@ import { lingerMsDefault as linger } from '../../dist/processes/open.js'
 import { provenMs, settledMs } from '../../dist/processes/succession.js'
 import { postponeMsMax, yieldMsMax } from '../../dist/replication/purge-pace.js'
 import { catchUpMsMax } from '../../dist/replication/readiness.js'
+import {
+  deletingSlicesMax,
+  reapsPerSlice,
+  sliceRows,
+  slicesMin,
+} from '../../dist/runtime/background/admission.js'
 import { namespaceSlots, tagSlots, wholeSlots } from '../../dist/runtime/shared/invalidations.js'
+import { recoveryMs } from '../../dist/runtime/threads/node-reports.js'
 import { replyBytesMax } from '../../dist/server/commands/batch.js'
 import { connectionsDefault } from '../../dist/server/redis-server.js'
 import {
@@ -129,6 +136,15 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['replaced # after the last process', settledMs],
     ['process has run for #', provenMs],
     ['unused for #', unusedMsMax],
+  ],
+  'docs/internals/hot-path.md': [['in shared memory until #', recoveryMs]],
+  'docs/internals/threads.md': [
+    ['share # slices', slicesMin],
+    ['for a home | # | #', sliceRows.read, slicesMin * sliceRows.read],
+    ['replica counts | # | #', sliceRows.write, slicesMin * sliceRows.write],
+    ['dropping a bucket | # | #', sliceRows.delete, slicesMin * sliceRows.delete],
+    ['more than # slices', deletingSlicesMax],
+    ['takes on # objects', slicesMin * reapsPerSlice],
   ],
   'docs/internals/reaping.md': [['# is only flushed', manualBytesMax]],
   'docs/concepts.md': [
