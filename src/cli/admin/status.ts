@@ -132,6 +132,9 @@ function render(first: ClusterStatus, second: ClusterStatus): string[] {
     ...(second.partitionsToCopy > 0
       ? [`n or r is changing: ${second.partitionsToCopy} partitions to copy`]
       : []),
+    ...(second.partitionsToDelete > 0
+      ? [`cleanup after a ring change: old copies remain in ${second.partitionsToDelete} partitions`]
+      : []),
     '',
   ]
   const rate =

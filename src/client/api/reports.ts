@@ -147,6 +147,11 @@ export interface ClusterStatus {
   readonly lostPartitions: number
   /** Partitions that remain to be copied after a change of `n` or `r`, summed over the buckets. */
   readonly partitionsToCopy: number
+  /**
+   * Partitions from which former owners still have to delete their copies after a ring change, summed over
+   * the nodes. The number can be about a second old.
+   */
+  readonly partitionsToDelete: number
   readonly nodes: readonly NodeStatus[]
   /** The replication status. Present only if the cluster has a home. */
   readonly home?: HomeStatus

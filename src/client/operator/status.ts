@@ -52,6 +52,10 @@ export function statusOf(
     readRepairs: client.status.counters.total('readRepairs'),
     lostPartitions: client.core.current.lostPartitions(),
     partitionsToCopy: client.status.counter(supervisorThread, 'partitionsToCopy'),
+    partitionsToDelete: ring.nodes.reduce(
+      (sum, node) => sum + client.status.counter(node, 'partitionsToDelete'),
+      0,
+    ),
     nodes: nodeStatuses(client, ring, n, now() - lagMs),
     ...(home !== undefined && { home: home.status() }),
     ...(checkFlag('verbose', options.verbose) && { decisions: client.decisions.after() }),

@@ -2,7 +2,7 @@
 // thread can read them without sending a message.
 
 import { getHeapStatistics } from 'node:v8'
-import type { NodeId } from '../../base/units.js'
+import type { Millis, NodeId } from '../../base/units.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { type Lateness, sliceReasons } from '../background/admission.js'
 import type { NodeDispatcher } from '../node-dispatcher.js'
@@ -15,6 +15,8 @@ import { HeartbeatTimer } from './heartbeat-timer.js'
 const delayWindowMs = 1000
 /** How often the high-water file is checked and the heap is measured. */
 const syncEveryMs = 1000
+/** How often the progress of the cleanup after a ring change is counted. */
+const cleanupEveryMs = 1000
 /**
  * How long a node still counts as recovering after a restart or a catch-up. In that time, it compiles its
  * code, receives its hints and flushes what it has copied.
@@ -47,6 +49,22 @@ function reportHints(status: StatusTable, node: NodeId, { actors }: NodeDispatch
   status.setCounter(node, 'mended', antiEntropy.total.pulled + antiEntropy.total.pushed)
 }
 
+/** Counting visits every partition, so it runs only from a ring change or a start until none is left. */
+function cleanupReporter(status: StatusTable, node: NodeId, { cluster, vnodes }: NodeDispatcher) {
+  let epoch: number | undefined
+  let due = 0
+  return (at: Millis): void => {
+    const { ring } = cluster
+    if (ring === undefined) return
+    const isChanging = ring.change !== undefined
+    if (at < due && (ring.epoch === epoch || (isChanging && Number.isFinite(due)))) return
+    const left = vnodes.partitionsToClean.length
+    status.setCounter(node, 'partitionsToDelete', left)
+    epoch = ring.epoch
+    due = left > 0 ? at + cleanupEveryMs : Number.POSITIVE_INFINITY
+  }
+}
+
 /** Starts reporting. Stop the returned timer to end it. */
 export function startReporting(
   status: StatusTable,
@@ -60,6 +78,7 @@ export function startReporting(
   let windowEnds = now() + delayWindowMs
   let syncDue = now()
   let recoveredAt = status.startCount(node) > 1 ? now() + recoveryMs : 0
+  const reportCleanup = cleanupReporter(status, node, dispatcher)
   const report = () => {
     const at = now()
     if (at > windowEnds) {
@@ -100,6 +119,7 @@ export function startReporting(
     for (const [name, value] of Object.entries(indexes.report()))
       status.setCounter(node, name as CounterName, value)
     reportHints(status, node, dispatcher)
+    reportCleanup(at)
     if (at > syncDue) {
       syncDue = at + syncEveryMs
       // Avoid `process.memoryUsage`, which opens a file. With no file descriptors left, it would throw and
