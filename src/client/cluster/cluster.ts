@@ -300,6 +300,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       if (warnings.length > 0) await this.catalog.queue.run(this.catalog.save()).catch(() => {})
       await this.quorums.start()
       await this.managed.start()
+      this.nodes.membership.resume()
       this.housekeeping.startSweeping()
       await this.home?.start(transitMsOf(this.settings.reapAfterMs))
       if (this.settings.threads !== 0 && isPoolShared()) this.catalog.queue.bypass = this.bypass

@@ -214,6 +214,11 @@ export class Membership {
     this.ports.log('info', `ring epoch ${ring.epoch} has the nodes ${ring.nodes.join(' ')}`)
   }
 
+  /** Starts a change that the previous process had stored, but not begun. */
+  resume(): void {
+    if (this.history.entries.length > this.settled.entries.length) void this.beginNextChange()
+  }
+
   /** Starts the next change that the history calls for, unless another is in progress. */
   async beginNextChange(): Promise<void> {
     if (this.closed || this.startsNodes || this.isChanging) return
