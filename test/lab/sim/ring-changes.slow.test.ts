@@ -1,0 +1,31 @@
+// The simulation of ring changes passes, and its checks notice when the nodes disagree on who holds a key.
+
+import { afterEach, expect, it, vi } from 'vitest'
+import { runRingChanges } from '../../../dist/lab/sim/ring-changes/run-ring-changes.js'
+import { NodeObjects } from '../../../dist/runtime/node-objects.js'
+import { seeds } from '../../support/runs.js'
+
+const run = (seed) => runRingChanges(seed, { settle: () => new Promise(setImmediate) })
+
+afterEach(() => void vi.restoreAllMocks())
+
+it.each(seeds(1, 40))('seed %i loses nothing, revives nothing and leaves no surplus', async (seed) => {
+  const { violations, outcomes } = await run(seed)
+  expect(violations).toEqual([])
+  expect(outcomes.ok).toBeGreaterThan(50)
+  expect(outcomes.reads).toBeGreaterThan(50)
+})
+
+it('two runs of a seed are identical', async () => {
+  expect((await run(7)).digest).toBe((await run(7)).digest)
+})
+
+it('one of ten seeds fails if former replicas keep their cache entries', async () => {
+  const remove = NodeObjects.prototype.delete
+  vi.spyOn(NodeObjects.prototype, 'delete').mockImplementation(function (partition, key, ...rest) {
+    if (!key.startsWith('@cache:')) remove.call(this, partition, key, ...rest)
+  })
+  let found = []
+  for (let seed = 1; seed <= 10 && found.length === 0; seed++) found = (await run(seed)).violations
+  expect(found[0]?.text).toContain('@cache:')
+})
