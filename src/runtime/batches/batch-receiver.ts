@@ -4,6 +4,7 @@
 //
 // Invariant: every copy gets the response that it would have got alone.
 
+import { withCurrentCount } from '../../actors/vnode/replica-count.js'
 import { isSettled, replaceLatest } from '../../actors/vnode/replicate.js'
 import { Writer } from '../../base/bytes.js'
 import type { Partition } from '../../base/units.js'
@@ -66,6 +67,7 @@ export class BatchReceiver {
   private mayStore(partition: Partition, copy: Copy): boolean {
     const { turn, vnodes, reads, backpressure } = this.parts
     if (backpressure.messages > 0 || turn.objects.overloaded || turn.rarely('batch-split')) return false
+    if (withCurrentCount(copy, turn) !== copy) return false
     const vnode = vnodes.get(partition)
     return !vnode.isUnsure && isSettled(vnode, copy) && !reads.mustWait(copy.key, copy.hash, partition)
   }

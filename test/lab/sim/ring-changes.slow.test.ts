@@ -9,12 +9,16 @@ const run = (seed) => runRingChanges(seed, { settle: () => new Promise(setImmedi
 
 afterEach(() => void vi.restoreAllMocks())
 
-it.each(seeds(1, 40))('seed %i loses nothing, revives nothing and leaves no surplus', async (seed) => {
-  const { violations, outcomes } = await run(seed)
-  expect(violations).toEqual([])
-  expect(outcomes.ok).toBeGreaterThan(50)
-  expect(outcomes.reads).toBeGreaterThan(50)
-})
+// In the last two seeds, the scan that updates the replica counts overlapped with a handback.
+it.each([...seeds(1, 40), 8_200_000, 8_200_014])(
+  'seed %i loses nothing, revives nothing and leaves no surplus',
+  async (seed) => {
+    const { violations, outcomes } = await run(seed)
+    expect(violations).toEqual([])
+    expect(outcomes.ok).toBeGreaterThan(50)
+    expect(outcomes.reads).toBeGreaterThan(50)
+  },
+)
 
 it('two runs of a seed are identical', async () => {
   expect((await run(7)).digest).toBe((await run(7)).digest)
