@@ -26,6 +26,7 @@ function markdown(titles, rows) {
 export const renderers = {
   peers: (results) => ({ reads: readsTable(results) }),
   documents: (results) => ({ documents: documentsTable(results) }),
+  prefix: (results) => ({ prefix: prefixTable(results) }),
   'cache-aside': (results) => ({ 'cache-aside': cacheAsideTable(results) }),
   socket: (results) => ({ socket: socketTable(results) }),
   sustained: (results) => ({
@@ -47,6 +48,14 @@ export const renderers = {
         .map((one, at) => [at + 1, number(one['entries held']), `${one['hits %'].toFixed(1)}%`]),
     ),
   }),
+}
+
+function prefixTable(results) {
+  const columns = Object.values(results)
+  return markdown(
+    ['Call', ...Object.keys(results).map((size) => `${number(Number(size))} keys`)],
+    columns[0].map(({ call }, at) => [call, ...columns.map((column) => number(column[at].ms))]),
+  )
 }
 
 /** ringspun runs again beside NATS and etcd. That pass is the baseline of their ratios, so it has a row. */

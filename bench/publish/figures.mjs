@@ -20,6 +20,7 @@ function benchmarks(traces) {
   return {
     peers: ['--only', 'get', '--depths', '64', '--bytes', '100', '--seconds', '1.2'],
     documents: [],
+    prefix: [],
     'cache-aside': ['--only', 'memory', '--seconds', '6'],
     socket: [],
     sustained: [],
