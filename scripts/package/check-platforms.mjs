@@ -31,7 +31,8 @@ const rowOf = (cells) => `| ${cells.join(' | ')} |`
 
 /** Returns the rows of the documented table by their first cell. */
 function documentedRows() {
-  const lines = readFileSync(join(root, page), 'utf8').split('\n')
+  // The formatter pads the cells with spaces.
+  const lines = readFileSync(join(root, page), 'utf8').replace(/ +/g, ' ').split('\n')
   const header = lines.indexOf(rowOf(['Platform', ...columns]))
   if (header < 0) throw new Error(`${page} has no table with the columns ${columns.join(', ')}`)
   const rows = lines.slice(header + 2, lines.indexOf('', header))
