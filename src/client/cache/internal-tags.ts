@@ -1,5 +1,5 @@
-// The tags that a memoized function (cached-function.ts) adds to its entries. Their names start with the
-// bytes 0 and 1, so they differ from the names of namespaces. They do not count toward the limit on tags.
+// The tags that a memoized function (cached-function.ts) adds to its entries. Their names are printable,
+// because a tier may store them as text. They do not count toward the limit on tags.
 //
 // Invariant: a call with `plainTag` uses no value or failure that lacks this tag. Version 0.4.0 stores the
 // results for class instances under the keys of their plain data, without the tag.
@@ -19,11 +19,11 @@ export interface InternalOptions extends CacheGetOptions {
 }
 
 /** No entry has this tag. Its slot is a flag, raised once the cache has loaded an entry with a data tag. */
-const flagTag = '\0\x01instances'
+const flagTag = '@ringspun:instances'
 
 /** Returns the tag of the results for all class instances that have the data of this stored key. */
 export function dataTag(key: string): string {
-  return `\0\x01data:${key}`
+  return `@ringspun:data:${Buffer.from(key).toString('base64url')}`
 }
 
 export function slotOfTag(cache: string, name: string): number {

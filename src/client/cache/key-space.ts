@@ -89,7 +89,7 @@ export function loaderKeyOf(key: KeyInput): string {
 const separator = '\x01'
 
 /** Marks a memoized result whose arguments were plain data (internal-tags.ts). It is never invalidated. */
-export const plainTag = '\0\x01plain'
+export const plainTag = '@ringspun:plain'
 
 export function tagName(prefix: string, tag: string): string {
   return prefix === '' ? tag : prefix + separator + tag
