@@ -49,6 +49,7 @@ export class RunningClear {
   overtake(keys: readonly string[]): Promise<unknown> {
     const { earlyDeletes } = this
     const due = [...new Set(keys)].filter((key) => !earlyDeletes.has(key))
+    const begun = keys.filter((key) => earlyDeletes.has(key))
     if (this.isDeleting && due.length > 0) {
       const deleted = this.bucket.deleteMany(due).then(
         () => {},
@@ -59,6 +60,8 @@ export class RunningClear {
       )
       for (const key of due) earlyDeletes.set(key, deleted)
     }
-    return Promise.all(new Set(keys.map((key) => earlyDeletes.get(key))))
+    // Another call's delete may fail because of a key that this call does not use.
+    const others = Promise.all(new Set(begun.map((key) => earlyDeletes.get(key))))
+    return Promise.all([others.catch(() => this.overtake(begun)), earlyDeletes.get(due[0] as string)])
   }
 }

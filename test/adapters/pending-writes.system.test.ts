@@ -211,6 +211,11 @@ test('calls overtake two long clears, see no cleared value, and keep what they w
   await setAll(after)
   expect(new Set(await store.getMany([...between, ...untouched]))).toEqual(new Set([undefined]))
   await expect(store.get('x'.repeat(70_000))).rejects.toMatchObject({ code: 'key-too-large' })
+  const mixed = [store.getMany([keys[70], 'x'.repeat(70_000)]), store.get(keys[70])]
+  expect(await Promise.allSettled(mixed)).toMatchObject([
+    { status: 'rejected' },
+    { status: 'fulfilled', value: undefined },
+  ])
   expect(await Promise.race([first, 'running'])).toBe('running')
   resume()
   await Promise.all([first, second])
