@@ -156,11 +156,17 @@ async function* entriesOf<T, K extends keyof KeyTypes>(
   const entryOf = entryMaker(walk, valuesOf)
   for await (const { rows } of isolatedPages(walk)) {
     for (const { key, object } of rows) {
+      checkSignal(walk)
       const entry = entryOf(key, object)
       if (entry !== undefined) yield entry
       if (pace.isSpent()) await pace.nextTurn()
     }
   }
+}
+
+/** One page may hold the whole listing, so an abort cannot wait for the next request. */
+function checkSignal({ core, waits: { signal } }: Walk): void {
+  if (signal?.aborted) core.current.requests.check(signal)
 }
 
 /** Yields the keys without their values. Invalid options reject the first iteration. */
@@ -178,6 +184,7 @@ async function* keysOf<K>(begun: Promise<KeyedWalk<keyof KeyTypes>>): AsyncGener
   const isText = walk.keyType === 'text'
   for await (const page of isolatedPages(walk)) {
     for (const key of keysIn(page.keys)) {
+      checkSignal(walk)
       yield (isText ? key.toString() : key) as K
       if (pace.isSpent()) await pace.nextTurn()
     }

@@ -169,3 +169,15 @@ test('the model finds a planted proposal that omits the keys that end in 0xff', 
   })
   await expect(runModel(2, false)).rejects.toThrow(/wrong listing/)
 })
+
+test.each(['keys', 'entries'] as const)('an abort ends %s in the middle of its only page', async (method) => {
+  const cluster = await openCluster({ threads: 0, partitions: 8 })
+  const bucket = cluster.bucket('users', latest)
+  await bucket.putMany(rows(500), patient)
+  await bucket.range(patient)
+  const controller = new AbortController()
+  const listing = bucket[method]({ ...patient, prefix: 'user:1:', signal: controller.signal })
+  await listing.next()
+  controller.abort()
+  await expect(listing.next()).rejects.toMatchObject({ code: 'aborted' })
+})
