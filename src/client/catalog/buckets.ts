@@ -355,7 +355,7 @@ export class Buckets {
     const known = this.effective.get(name)
     const startsOver = isUnused || (isInternal && known?.exact !== true)
     if (!isDecided && !startsOver && known !== undefined) checkExact(this.settings, name, known, properties)
-    if (!isDecided && !isInternal && properties.n !== undefined && properties.n !== known?.n)
+    if (!isDecided && !isInternal && (properties.n ?? known?.n) !== known?.n)
       checkQuorum('n', properties.n, Math.min(this.memberCount(), limits.replicasMax))
     if (properties.home === 'all') checkHome(this.settings, name, this.homed())
     // An exact bucket uses last-write-wins, whatever the default is.

@@ -26,6 +26,7 @@ it('refuses an n that counts a leaving node, from the commit on', async () => {
   await moved(cluster)
   await expectRefused(() => cluster.setBucket('users', five), 'quorum-invalid')
   expect(await cluster.setBucket('users', { n: 4 })).toMatchObject({ n: 4 })
+  expect(await cluster.setBucket('carts', { n: null })).toMatchObject({ n: 3 })
 })
 
 it('refuses to commit a leave if n has risen since the plan', async () => {
