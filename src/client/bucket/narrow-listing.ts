@@ -60,6 +60,13 @@ export class NarrowListing {
     private readonly keysMax: number = limits.narrowKeysMax,
   ) {}
 
+  /** If false, the caller scans at once, and so sends its first request without waiting for a promise. */
+  get isWorthTrying(): boolean {
+    const { bucket, core, prefix } = this.listing
+    const demand = demandOf(core)
+    return demand.isSupported && (withoutBucket(prefix) !== '' || demand.isSmall(bucket.name))
+  }
+
   /** Yields the non-empty pages that the list can serve. */
   async *pages(step: LoopStep): AsyncGenerator<ScanResponse> {
     const { bucket, core, limit, form } = this.listing
@@ -116,7 +123,6 @@ export class NarrowListing {
     const { bucket, core, prefix, form } = this.listing
     const demand = demandOf(core)
     const from = withoutBucket(prefix)
-    if (!demand.isSupported || (from === '' && !demand.isSmall(bucket.name))) return undefined
     const { n, r, w, conflicts } = bucket.properties
     const message: TryRange = {
       type: 'try-range',

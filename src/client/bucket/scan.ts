@@ -119,7 +119,8 @@ async function firstPage<T, K extends keyof KeyTypes>(
   const { bucket, core, limit } = listing
   const narrow = new NarrowListing(listing, limit)
   const entries: ListedEntry<T, K>[] = []
-  for await (const response of narrow.pages((read) => read(view))) entries.push(...entriesOf(response))
+  if (narrow.isWorthTrying)
+    for await (const response of narrow.pages((read) => read(view))) entries.push(...entriesOf(response))
   // A cursor cannot hold a position in the list, so the scan starts over after a partial result.
   if (narrow.isComplete) return { entries, cursor: undefined }
   // Most partitions of a small bucket are empty, so a first page asks which ones have keys. Later pages

@@ -56,7 +56,7 @@ export async function* pagesOf(walk: Walk, step: LoopStep): AsyncGenerator<ScanR
   const progress: Progress = { bucketKeys: 0, matches: 0, share: 0 }
   if (walk.isScanOnly || walk.partitions !== undefined) return yield* scannedPages(walk, step, progress)
   const narrow = new NarrowListing(walk)
-  yield* narrow.pages(step)
+  if (narrow.isWorthTrying) yield* narrow.pages(step)
   if (narrow.isComplete) return
   // A page with only a count would not show which of its keys were already counted.
   const form = walk.form === 'count' && narrow.last !== undefined ? 'keys' : walk.form
