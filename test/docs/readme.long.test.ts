@@ -70,6 +70,7 @@ describe('the programs in the manual', () => {
       'docs/guides/values.md 1',
       'docs/guides/values.md 2',
       'docs/operations/monitoring.md 1',
+      'docs/operations/running.md 1',
     ])
   })
 
