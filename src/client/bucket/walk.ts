@@ -114,8 +114,9 @@ export function walkEntries<T, K extends keyof KeyTypes>(
   core: ClusterCore,
   options: ScanOptions<K>,
   valuesOf: (object: StoredObject) => readonly T[],
+  isScanOnly = false,
 ): AsyncGenerator<ListedEntry<T, K>> {
-  return entriesOf(beginWalk(bucket, core, options, 'objects'), valuesOf)
+  return entriesOf(beginWalk(bucket, core, options, 'objects', isScanOnly), valuesOf)
 }
 
 type KeyedWalk<K extends keyof KeyTypes> = Walk & Pick<ScanOptions<K>, 'keyType'>
