@@ -37,7 +37,6 @@ export const releases = {
     raise('memoryFormat'),
     raise('messageVersion'),
     raise('wordsPerThread', 16),
-    raise('operationsAt', 8),
     [/const counterNames = \[/g, "$&'added',"],
     [/(?<=mailboxBytes: )/g, '2 * '],
     raise('putCode', 20),
