@@ -136,5 +136,5 @@ export type {
   HomeWatch,
   Revision,
 } from './replication/home.js'
-export type { HomeSettings } from './replication/replicator.js'
+export type { HomeSettings } from './replication/home-settings.js'
 export type { HomePause } from './replication/session-observer.js'

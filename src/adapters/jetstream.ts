@@ -27,7 +27,7 @@ import type {
   HomeWatch,
   Revision,
 } from '../replication/home.js'
-import type { HomeSettings } from '../replication/replicator.js'
+import type { HomeSettings } from '../replication/home-settings.js'
 import { now, threadClock } from '../runtime/threads/clock.js'
 import { hedge } from './jetstream-home/hedge.js'
 import { Link, type Session } from './jetstream-home/link.js'

@@ -7,7 +7,7 @@
 import type { Millis } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
 import type { HomeKey, Revision } from './home.js'
-import { NamedKeys } from './known-entries.js'
+import { NamedKeys } from './named-keys.js'
 
 export class Reconciliation {
   readonly named = new NamedKeys()

@@ -8,7 +8,8 @@ import { attempt } from '../base/system/attempt.js'
 import type { Millis } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
 import type { Revision } from './home.js'
-import type { HostSeen, Proof } from './hosts.js'
+import type { HostSeen } from './hosts.js'
+import type { Proof } from './proofs.js'
 
 const format = 1
 const partsMax = 1

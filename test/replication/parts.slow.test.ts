@@ -9,9 +9,10 @@ import type { StoredObject } from '../../dist/core/versions/object.js'
 import { encodeObject } from '../../dist/core/versions/object-codec.js'
 import { clockTimestamp } from '../../dist/core/versions/timestamp.js'
 import { encodeEntry, homeKeyOf, readEntry, versionsOf } from '../../dist/replication/entry.js'
-import { Hosts, Proofs, parseHeartbeat } from '../../dist/replication/hosts.js'
-import { NamedKeys } from '../../dist/replication/known-entries.js'
+import { Hosts, parseHeartbeat } from '../../dist/replication/hosts.js'
+import { NamedKeys } from '../../dist/replication/named-keys.js'
 import { WallWindow } from '../../dist/replication/progress.js'
+import { Proofs } from '../../dist/replication/proofs.js'
 import {
   type HostRecord,
   homeText,

@@ -8,7 +8,7 @@ import { limits } from '../../base/limits.js'
 import { importModule } from '../../base/system/import-module.js'
 import type { Millis } from '../../base/units.js'
 import type { Home } from '../../replication/home.js'
-import type { HomeSettings } from '../../replication/replicator.js'
+import type { HomeSettings } from '../../replication/home-settings.js'
 import { describe } from '../arguments/keys.js'
 import type { Shape } from '../arguments/option-checks.js'
 import {
