@@ -4,9 +4,9 @@
 import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { scheduleOf } from '../dist/lab/load/client-settings.js'
 import { millisAt, newHistogram, recordMillis } from '../dist/lab/load/measured.js'
 import { startMetronome } from '../dist/lab/load/metronome.js'
-import { scheduleOf } from '../dist/lab/load/options.js'
 import { now } from '../dist/runtime/threads/clock.js'
 
 /**

@@ -1,7 +1,8 @@
 // The progress of `ringspun load` goes to standard error. On a terminal, one line is redrawn in place.
 // Otherwise, a new line is printed every second.
 
-import type { ClientSettings, Phase } from '../../lab/load/options.js'
+import type { ClientSettings } from '../../lab/load/client-settings.js'
+import type { Phase } from '../../lab/load/options.js'
 import type { Row } from '../../lab/load/report.js'
 import { withoutCredentials } from '../../redis-client/address.js'
 import { canShowProgress, clearProgress, printError, showProgress } from '../terminal/output.js'

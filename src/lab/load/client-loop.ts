@@ -22,6 +22,7 @@ import {
   threadClock,
 } from '../../runtime/threads/clock.js'
 import type { Schedule } from './arrivals.js'
+import { isWarmUp, type Part } from './client-settings.js'
 import { threadMicros, utilizationMeter } from './cpu-time.js'
 import type { IntervalRecorder } from './histogram-log.js'
 import { KeyOrder } from './key-order.js'
@@ -34,7 +35,6 @@ import {
   resetMeasured,
 } from './measured.js'
 import type { WakeUps } from './metronome.js'
-import { isWarmUp, type Part } from './options.js'
 import { isOutageTooLong, outageSampleMs } from './outages.js'
 import { addPayload } from './payload.js'
 import { type Session, Slot, type SlotOwner } from './perform.js'

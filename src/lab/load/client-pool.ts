@@ -7,9 +7,9 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { type Endpoint, proxy, type Remote, releaseProxy, wrap } from 'comlink'
 import { RingspunError } from '../../base/errors.js'
 import type { ClientControl } from './client.js'
+import type { ClientSettings } from './client-settings.js'
 import type { ClientTask } from './client-thread.js'
 import type { LedgerMemory } from './ledger/key-table.js'
-import type { ClientSettings } from './options.js'
 import type { Address } from './targets/connection.js'
 
 interface ClientThreads {

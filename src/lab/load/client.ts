@@ -13,6 +13,14 @@ import {
   type Quota,
   type ReportSecond,
 } from './client-loop.js'
+import {
+  type ClientSettings,
+  type Part,
+  randomOf,
+  scheduleOf,
+  shareRandomOf,
+  warmUpScheduleOf,
+} from './client-settings.js'
 import type { IntervalRecorder } from './histogram-log.js'
 import { InitialKeys, initialInFlight } from './initial-keys.js'
 import type { KeptKeys } from './kept-keys.js'
@@ -23,14 +31,6 @@ import { Marker } from './ledger/marks.js'
 import { WriteSample } from './ledger/write-sample.js'
 import { WakeUps } from './metronome.js'
 import { optionError } from './option-error.js'
-import {
-  type ClientSettings,
-  type Part,
-  randomOf,
-  scheduleOf,
-  shareRandomOf,
-  warmUpScheduleOf,
-} from './options.js'
 import { OutageMeter } from './outages.js'
 import type { Session } from './perform.js'
 import { Steps } from './steps.js'

@@ -5,8 +5,8 @@
 
 import type { Millis, NodeId } from '../../base/units.js'
 import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
+import type { Part } from './client-settings.js'
 import type { Action, LoadEvent } from './events.js'
-import type { Part } from './options.js'
 import type { EventReport } from './report.js'
 
 export class EventTimers {

@@ -7,7 +7,7 @@ import { blockThread } from '../../base/system/block-thread.js'
 import type { Millis } from '../../base/units.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { Schedule } from './arrivals.js'
-import { type ClientSettings, isWarmUp, type Part, scheduleOf, warmUpScheduleOf } from './options.js'
+import { type ClientSettings, isWarmUp, type Part, scheduleOf, warmUpScheduleOf } from './client-settings.js'
 
 /** The minimum time between wake-ups. Requests that fall due within it share the next wake-up. */
 const pauseMs: Millis = 0.05

@@ -3,7 +3,7 @@
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import type { Millis } from '../../base/units.js'
-import type { ClientSettings, Part } from './options.js'
+import type { ClientSettings, Part } from './client-settings.js'
 import { startThreads } from './thread-pool.js'
 
 export interface Metronome {

@@ -13,22 +13,16 @@ import type { Millis } from '../../base/units.js'
 import { clearInterval, now, setInterval } from '../../runtime/threads/clock.js'
 import { allOrStop, Client, type ClientControl, type Prepared } from './client.js'
 import { startClientThreads } from './client-pool.js'
+import { type ClientSettings, warmUpPart } from './client-settings.js'
 import { EventTimers } from './event-timers.js'
 import type { HistogramLog } from './histogram-log.js'
 import { checkKeptKeys } from './kept-keys.js'
 import type { Findings } from './ledger/check.js'
 import { combineFindings } from './ledger/check-all.js'
 import { createLedgerMemory, type LedgerMemory } from './ledger/key-table.js'
-import { wallOffset } from './measured.js'
 import { type Metronome, startMetronome } from './metronome.js'
 import { optionError } from './option-error.js'
-import {
-  type ClientSettings,
-  checkLoadOptions,
-  type LoadOptions,
-  type RunSettings,
-  warmUpPart,
-} from './options.js'
+import { checkLoadOptions, type LoadOptions, type RunSettings } from './options.js'
 import { withOutage } from './outages.js'
 import { refuseUnfitRun, warningsBeforeRun } from './preflight.js'
 import type { Check, EventReport, LoadReport, Outages } from './report.js'
@@ -38,6 +32,7 @@ import type { Observations, Target } from './targets/connection.js'
 import { openTarget } from './targets/open.js'
 import { Totals } from './totals.js'
 import { judgeRun } from './verdict.js'
+import { wallOffset } from './wall-offset.js'
 import { needsMoreWarmUp, warmUpRoundSeconds, warmUpWarnings } from './warm-up.js'
 import { findWorkload, makeWorkload } from './workload-source.js'
 

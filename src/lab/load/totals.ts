@@ -3,6 +3,7 @@
 import type { RecordableHistogram } from 'node:perf_hooks'
 import type { Millis } from '../../base/units.js'
 import type { PartResult } from './client-loop.js'
+import type { Part } from './client-settings.js'
 import type { HistogramLog } from './histogram-log.js'
 import {
   addMeasured,
@@ -14,7 +15,7 @@ import {
   newHistogram,
   newMeasured,
 } from './measured.js'
-import type { OnRow, Part } from './options.js'
+import type { OnRow } from './options.js'
 import type { LoadReport, Row } from './report.js'
 import {
   judgeServiceLevel,

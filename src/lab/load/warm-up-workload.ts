@@ -3,7 +3,7 @@
 //
 // Invariant: the warm-up runs no code of the user and reads no trace. It writes only if the run may write.
 
-import { type ClientSettings, randomOf } from './options.js'
+import { type ClientSettings, randomOf } from './client-settings.js'
 import type { Connection } from './targets/connection.js'
 import { throwawayKeysMax } from './throwaway-keys.js'
 import type { AnyWorkload, WorkloadSettings } from './workload.js'

@@ -9,16 +9,9 @@ import type { TraceRequest } from '../trace/requests.js'
 import { loadTrace, type Trace } from '../trace/trace.js'
 import type { Moment, Operation, Workload, WorkloadSettings } from '../workload.js'
 import { getsAndPuts, keyParameters, readShare, sizeDraw, sizes, typesOf, valueDraw } from './common.js'
-import {
-  cachedNames,
-  decimal,
-  integer,
-  keyNames,
-  text,
-  Values,
-  type ValuesOf,
-  workloadKind,
-} from './parameters.js'
+import { cachedNames, keyNames } from './key-names.js'
+import { decimal, integer, text, type ValuesOf, workloadKind } from './parameters.js'
+import { Values } from './values.js'
 
 const parameters = {
   reads: readShare(1, 'share of lookups, if there is no trace; the others are puts'),

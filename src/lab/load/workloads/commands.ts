@@ -9,7 +9,8 @@ import { discrete, popularityDraw, uniform } from '../draws.js'
 import { optionError } from '../option-error.js'
 import { type AnyWorkload, Command, type WorkloadSettings } from '../workload.js'
 import { keyParameters, sizes, valueDraw } from './common.js'
-import { keyNames, parameterLines, readParameters } from './parameters.js'
+import { keyNames } from './key-names.js'
+import { parameterLines, readParameters } from './parameters.js'
 
 const parameters = {
   ...keyParameters('uniform', 'distribution of __key__'),

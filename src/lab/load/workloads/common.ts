@@ -6,7 +6,9 @@ import type { Random } from '../../../base/random.js'
 import { type Draw, discrete, type Popularity, popularities } from '../draws.js'
 import { optionError } from '../option-error.js'
 import type { Moment, Operation, Workload, WorkloadSettings } from '../workload.js'
-import { choice, decimal, keyNames, type Parameter, Values } from './parameters.js'
+import { keyNames } from './key-names.js'
+import { choice, decimal, type Parameter } from './parameters.js'
+import { Values } from './values.js'
 
 interface SizeRange {
   readonly min: number

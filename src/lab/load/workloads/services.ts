@@ -9,7 +9,8 @@ import type { Random } from '../../../base/random.js'
 import { type Draw, discrete, popularityDraw } from '../draws.js'
 import type { Workload, WorkloadSettings } from '../workload.js'
 import { getsAndPuts, keyParameters, readShare, sizeDraw, sizes, typesOf, valueDraw } from './common.js'
-import { decimal, integer, keyNames, type ValuesOf, workloadKind } from './parameters.js'
+import { keyNames } from './key-names.js'
+import { decimal, integer, type ValuesOf, workloadKind } from './parameters.js'
 
 const parameters = {
   robots: decimal(0.0003, 0, 1, 'share of operations performed by robots'),

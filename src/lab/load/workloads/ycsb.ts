@@ -16,7 +16,8 @@ import {
 } from '../draws.js'
 import type { Operation, Workload, WorkloadKind, WorkloadSettings } from '../workload.js'
 import { keyParameters, readShare, sizes, typesOf, valueDraw } from './common.js'
-import { choice, integer, keyNames, type ValuesOf, workloadKind } from './parameters.js'
+import { keyNames } from './key-names.js'
+import { choice, integer, type ValuesOf, workloadKind } from './parameters.js'
 
 /** The weight of each operation type. */
 interface Mix {
