@@ -24,7 +24,7 @@ import {
   objectStored,
   ownListingRead,
 } from './sync/compare-listings.js'
-import { respondWithListing } from './sync/requests.js'
+import { respondWithListing } from './sync/serve-peer.js'
 import { abandonUnwritableGet, loggedFetched } from './unwritable-get.js'
 
 type VnodeResponse =

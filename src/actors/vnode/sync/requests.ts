@@ -4,8 +4,8 @@ import type { ErrorCode } from '../../../base/errors.js'
 import { limits } from '../../../base/limits.js'
 import type { Key, Millis } from '../../../base/units.js'
 import { type Address, vnodeAddress } from '../../../core/protocol/address.js'
-import type { Envelope, VnodeMessage } from '../../../core/protocol/envelope.js'
-import type { FetchHashes, FetchListing, ListingRead, SyncReport } from '../../../core/protocol/sync.js'
+import type { VnodeMessage } from '../../../core/protocol/envelope.js'
+import type { SyncReport } from '../../../core/protocol/sync.js'
 import { nextRequest, type VnodeTurn } from '../../actor.js'
 import { noteTimeout, responseMs } from '../adaptive-timeout.js'
 import type { PeerWalk } from '../peer-walk-state.js'
@@ -124,74 +124,4 @@ export function respondToSync(
     { type: 'synced', peer: message.peer, report, failure },
     request,
   )
-}
-
-// Serving a peer that syncs with this vnode. Hashes come from the partition's hash tree. Listings come from
-// the dispatcher, which may have to read them from the store.
-
-export function fetchHashes(
-  state: VnodeState,
-  envelope: Envelope,
-  message: FetchHashes,
-  turn: VnodeTurn,
-): void {
-  const { level, parents, replicasMin } = message
-  turn.send(
-    envelope.from as Address<'vnode'>,
-    { type: 'hashes-fetched', level, parents, hashes: hashesOf(state, replicasMin, level, parents, turn) },
-    envelope.request,
-  )
-}
-
-/** Returns the hashes of these tree nodes' children, two words each. An empty tree node has the hash 0. */
-export function hashesOf(
-  state: VnodeState,
-  replicasMin: number,
-  level: number,
-  parents: readonly number[],
-  turn: VnodeTurn,
-): readonly number[] {
-  const tree = turn.partitions.tree(state.self.partition, replicasMin)
-  const hashes: number[] = []
-  for (const parent of parents) {
-    for (const word of tree.hashes(level, parent)) hashes.push(word)
-  }
-  return hashes
-}
-
-export function fetchListing(
-  state: VnodeState,
-  envelope: Envelope,
-  message: FetchListing,
-  turn: VnodeTurn,
-): void {
-  const request = addPending(state, { type: 'listing', envelope: envelope as Envelope<FetchListing> })
-  const { after, deep, replicasMin } = message
-  const leaves = new Set(message.leaves)
-  const keys = message.keys && [
-    ...new Set([...message.keys, ...turn.partitions.recentKeys(state.self.partition, leaves)]),
-  ]
-  turn.partitions.list({
-    asker: state.self,
-    request,
-    replicasMin,
-    leaves: leaves.size === 0 ? undefined : leaves,
-    keys,
-    after,
-    limit: limits.walkRowsMax,
-    deep,
-    deadline: envelope.deadline,
-  })
-}
-
-export function respondWithListing(
-  asked: Envelope<FetchListing>,
-  message: ListingRead,
-  turn: VnodeTurn,
-): void {
-  const requester = asked.from as Address<'vnode'>
-  const { type: _type, failed, ...listing } = message
-  const code = asked.deadline !== 0 && turn.now > asked.deadline ? 'expired' : 'unreadable'
-  if (failed) turn.send(requester, { type: 'comparison-failed', code }, asked.request)
-  else turn.send(requester, { type: 'listing-fetched', ...listing }, asked.request)
 }
