@@ -1,4 +1,4 @@
-// Tracks this host's replication progress, and checkpoints it to disk.
+// Tracks this host's replication progress, allowing for the writes in flight, and checkpoints it to disk.
 //
 // Invariants: the checkpoint is accurate whenever the process dies. Heartbeats never report a later position
 // than the checkpoint has. Other components see the fields as read-only, and change them through the named

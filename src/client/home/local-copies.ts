@@ -1,5 +1,6 @@
-// The replicator's access to the local cluster (src/replication/home.ts), in the owning thread. Create it
-// before the nodes start, because until then their reapers do not know which buckets have a home.
+// The replicator's access to the local cluster (src/replication/home.ts), in the owning thread. It reads,
+// merges, lists and watches the keys of replicated buckets. Create it before the nodes start, because until
+// then their reapers do not know which buckets have a home.
 //
 // Invariants: the results of `read` and `merge` include every write whose last notification through `follow`
 // came before the call. Objects are passed in and out without their encoded bytes, whose checksum is only

@@ -1,7 +1,7 @@
 // The membership history, which holds every change ever issued (Dynamo 4.8.1: "the membership changes form a
 // history because nodes can be removed and added back multiple times"). It is a set of entries merged by
 // union, so nodes converge whatever the order in which they exchange histories. The current members result
-// from applying all entries in order.
+// from applying all entries in order. This file appends to, merges, applies and encodes histories.
 //
 // Invariants: entries are distinct, and sorted by (at, issuer, serial). A new entry sorts after every entry
 // that its issuer knew, regardless of clock skew. If an issuer loses its state and reuses a serial number,
@@ -204,7 +204,7 @@ function refusal(reason: string, details: { readonly node?: NodeId; readonly lim
 }
 
 // The binary encoding of the history, for messages and for the disk. Decoding either returns a history that
-// satisfies all invariants of history.ts and change.ts, or throws `Malformed`.
+// satisfies all invariants of this file and change.ts, or throws `Malformed`.
 //
 //     u8 format, varint entries, then each: varint at, u8 issuer, varint serial, varint changes, then each:
 //       u8 kind, u8 node, and  join: f64 weight, host, zone     leave: nothing

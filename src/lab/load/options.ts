@@ -1,4 +1,4 @@
-// Validates the options of `runLoad`, and fills in the defaults.
+// Declares and validates the options of `runLoad`, and fills in the defaults.
 
 import { randomInt } from 'node:crypto'
 import type { RecordableHistogram } from 'node:perf_hooks'

@@ -1,4 +1,5 @@
-// Key names are cached by index, because stores and maps hash a string faster when they have seen it before.
+// The names of a workload's keys. They are cached by index, because stores and maps hash a string faster when
+// they have seen it before.
 
 /** The maximum number of cached names. The names with the lowest indexes are cached. */
 const cachedNamesMax = 1024 * 1024

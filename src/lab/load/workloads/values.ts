@@ -1,5 +1,5 @@
-// Values are cheap to produce, because each is a view into one block of random, incompressible bytes. The
-// generator marks only copies, so the block never changes.
+// The values that workloads write. They are cheap to produce, because each is a view into one block of
+// random, incompressible bytes. The generator marks only copies, so the block never changes.
 
 import type { Random } from '../../../base/random.js'
 

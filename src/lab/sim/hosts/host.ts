@@ -1,5 +1,6 @@
 // A simulated host: a complete cluster with the real replicator. Its process can die at any moment, and then
-// restarts from the data on its disks.
+// restarts from the data on its disks. The replicator reaches the simulated cluster through the real client
+// code.
 
 import type { ErrorCode, ErrorDetails } from '../../../base/errors.js'
 import type { Random } from '../../../base/random.js'
