@@ -174,7 +174,7 @@ export class ObjectBuffer extends UnflushedEntries {
   private findSlot(key: Key, hash: number): number {
     const { index, objects } = this
     let slot = index.find(key, hash)
-    while (slot < 0 && index.growFor(~slot, objects)) slot = index.find(key, hash)
+    while (slot < 0 && index.growFor(hash, ~slot, objects)) slot = index.find(key, hash)
     return slot
   }
 

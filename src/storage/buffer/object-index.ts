@@ -26,6 +26,11 @@ const cursorsPerLevel = 2 ** 32
 const wordsPerPlace = 2.25
 /** The words in a 4 KiB page. */
 const pageWords = 1024
+/**
+ * A search this long makes the index grow early. Evenly spread keys stay well below it. But a sync brings the
+ * keys that a peer flushed last, which are neighbors in its larger index, and so crowd into one run here.
+ */
+const searchSlotsMax = 2048
 
 /** Whether the entry at `unit` has this key. It is safe on garbage, as it never reads outside the memory. */
 export function hasKey(words: Int32Array, bytes: Buffer, unit: number, key: string): boolean {
@@ -132,10 +137,10 @@ export class ObjectIndex {
    * Call this before a new key takes the empty `slot`. Returns true if the index has grown, in which case
    * every key has a new slot.
    */
-  growFor(slot: number, objects: number): boolean {
+  growFor(hash: number, slot: number, objects: number): boolean {
     const { next } = this
     if (next === undefined) return false
-    if (objects >= this.objectsMax || !this.canFill(slot)) {
+    if (objects >= this.objectsMax || !this.canFill(slot) || slot - this.home(hash) > searchSlotsMax) {
       this.grow(next)
       return true
     }

@@ -7,6 +7,7 @@ import { randomBelow, seededRandom } from '../../../dist/base/random.js'
 import { createObjectBuffer, headerWord } from '../../../dist/storage/buffer/layout.js'
 import { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
 import { ObjectCopy } from '../../../dist/storage/buffer/object-copy.js'
+import { homeOf } from '../../../dist/storage/buffer/object-index.js'
 import { copied, ObjectReader } from '../../../dist/storage/buffer/reader.js'
 import { runs } from '../../support/runs.js'
 import { hashOf, keyOf, makeValue, soughtOf, versionOf } from './values.js'
@@ -52,6 +53,20 @@ test.each(
       if (buffer.has(keyOf(number), hashOf(number)) !== (number % 2 === 1)) expect.fail(`${number}`)
   },
 )
+
+test('the index grows early for keys that were neighbors in a larger index', () => {
+  const numbers = Array.from({ length: 30_000 }, (_, number) => number)
+  const neighbors = numbers.filter((number) => homeOf(hashOf(number), 8 / 2 ** 32) === 2)
+  const levelWith = (chosen) => {
+    const { buffer, put, level } = setUp(128 * MiB)
+    for (const number of chosen) put(number)
+    expect(chosen.filter((number) => !buffer.has(keyOf(number), hashOf(number)))).toEqual([])
+    return level()
+  }
+  const level = levelWith(neighbors)
+  expect(level).toBeLessThanOrEqual(levelWith(numbers.slice(0, neighbors.length)) - 2)
+  expect(level).toBeGreaterThan(1)
+})
 
 test('a read during index growth finds its object, and never an outdated version', () => {
   const random = seededRandom(3)
