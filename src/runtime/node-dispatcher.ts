@@ -283,6 +283,13 @@ export class NodeDispatcher implements Dispatcher {
     )
   }
 
+  /** Whether this node, which has left the ring, still has hints to deliver or objects to hand back. */
+  get mayHoldOnlyCopy(): boolean {
+    const { hintedHandoff, hints } = this.actors
+    const mayHaveHints = hintedHandoff.counting !== undefined || hints.some(({ count }) => count > 0)
+    return mayHaveHints || this.vnodes.mayHoldOnlyCopy
+  }
+
   /** Publishes the owners of this node's hints, so that no thread reads their replicas from shared memory. */
   private publishHintOwners(): void {
     const { serving } = this.ports

@@ -21,7 +21,7 @@ import type { NodesChanged, NodeView, RingChanged } from '../../core/protocol/no
 import { type Ring, startChange, widenedOrMoved, withMoved } from '../../core/ring/ring.js'
 import { type Transfer, transfersOf } from '../../core/ring/transfers.js'
 import { isAlive } from '../active-preference.js'
-import { type Actor, nodesById, startCountOf, type Turn } from '../actor.js'
+import { type Actor, type GatewayTurn, nodesById, startCountOf, type Turn } from '../actor.js'
 
 // The progress of one transfer in the current ring change.
 
@@ -65,6 +65,8 @@ export interface ClaimantState {
   isArmed: boolean
 }
 
+type ClaimantTurn = Turn & Pick<GatewayTurn, 'hasHintsBeside'>
+
 const positionsMax = 64
 
 function transferKey(partition: Partition, place: number): number {
@@ -91,7 +93,7 @@ function arm(state: ClaimantState, turn: Turn): void {
   turn.after(stepEveryMs, state.self, { type: 'claim-due' })
 }
 
-export const claimantActor: Actor<ClaimantState, ClaimantMessage> = {
+export const claimantActor: Actor<ClaimantState, ClaimantMessage, ClaimantTurn> = {
   start(self: Address): ClaimantState {
     return {
       self: self as Address<'claimant'>,
@@ -105,7 +107,7 @@ export const claimantActor: Actor<ClaimantState, ClaimantMessage> = {
     }
   },
 
-  receive(state: ClaimantState, envelope: Envelope<ClaimantMessage>, turn: Turn): void {
+  receive(state: ClaimantState, envelope: Envelope<ClaimantMessage>, turn: ClaimantTurn): void {
     const message = envelope.message
     switch (message.type) {
       case 'change-owners':
@@ -140,7 +142,7 @@ function nodesChanged(state: ClaimantState, message: NodesChanged, turn: Turn): 
   arm(state, turn)
 }
 
-function claimDue(state: ClaimantState, turn: Turn): void {
+function claimDue(state: ClaimantState, turn: ClaimantTurn): void {
   state.isArmed = false
   dropTransferred(state, turn)
   recheckTransfers(state, turn)
@@ -287,16 +289,22 @@ function recheckDone(state: ClaimantState, each: TransferState): void {
   state.arrived = state.arrived.filter((arrived) => arrived !== partition)
 }
 
-function startTransfers(state: ClaimantState, turn: Turn): void {
+function startTransfers(state: ClaimantState, turn: ClaimantTurn): void {
   const running = new Map<NodeId, number>()
   const count = ({ transfer }: TransferState) => {
     for (const node of [transfer.receiver, transfer.source]) running.set(node, (running.get(node) ?? 0) + 1)
   }
-  for (const each of state.transfers.values()) if (each.stage === 'running') count(each)
+  let waiting = 0
+  for (const each of state.transfers.values()) {
+    if (each.stage === 'running') count(each)
+    else if (each.stage === 'waiting') waiting++
+  }
   for (const each of state.transfers.values()) {
     if (each.stage !== 'waiting') continue
     each.reason = reasonToWait(state, each, running)
+    if (waiting === 1) each.reason ||= reasonToKeepMembers(state, turn)
     if (each.reason !== '') continue
+    waiting--
     count(each)
     startTransfer(state, each, turn)
   }
@@ -325,6 +333,23 @@ function reasonToWait(
   for (const node of [receiver, source]) {
     if ((running.get(node) ?? 0) >= transfersPerNodeMax)
       return `node ${node} is busy with ${transfersPerNodeMax} other transfers`
+  }
+  return ''
+}
+
+/**
+ * Returns why the last transfer has to wait, or ''. A hint may be the only copy of a write, and reads,
+ * backups and the next process find only the hints of members. A lost owner is not awaited, because it can be
+ * replaced only after this change.
+ */
+function reasonToKeepMembers(state: ClaimantState, turn: ClaimantTurn): string {
+  const { nodes, change } = state.ring as Ring
+  const known = state.nodes.flatMap((view) => (view as NodeView).node)
+  const present = nodes.filter((node) => !isLost(state, node))
+  for (const keeper of present.filter((node) => change?.owners.includes(node) === false)) {
+    const others = known.filter((node) => node !== keeper)
+    const owner = present.find((node) => node !== keeper && turn.hasHintsBeside(node, others))
+    if (owner !== undefined) return `node ${keeper} must first deliver its hints for node ${owner}`
   }
   return ''
 }

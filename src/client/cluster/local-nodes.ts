@@ -17,7 +17,6 @@ import { setImmediate } from '../../runtime/threads/clock.js'
 import { Machine } from '../../runtime/threads/machine.js'
 import type { MachineEvents } from '../../runtime/threads/machine-options.js'
 import type { Experiment } from '../../runtime/threads/node-task.js'
-import { pollUntil } from '../../runtime/threads/poll-until.js'
 import { createSharedState, type SharedState, type Wire } from '../../runtime/threads/shared-state.js'
 import { objectBytesMaxOf } from '../../storage/buffer/layout.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
@@ -37,9 +36,8 @@ const messageOverheadBytes = 1024 * 1024
 /** The shared memory of a node without objects. Objects take up to three times their size. */
 const emptyNodeBytes = 4 * 1024 * 1024
 const issueMsMax = 10_000
-/** How long a node that leaves may continue to deliver its hints. */
-const hintsMsMax = 60_000
-/** How often such a node is asked whether it has handed back its leftovers. */
+const askMsMax = 60_000
+/** How often a node that has left is asked whether it has passed on its hints and leftovers. */
 const leftoversEveryMs = 500
 /** Each node starts ten comparisons a second (a few messages each): 256 partitions take about a minute. */
 const antiEntropyEveryMs = 100
@@ -216,25 +214,18 @@ export class LocalNodes {
     return requests.sendTo(to, { type: 'change-membership', changes }, issueMsMax, undefined)
   }
 
-  /** A node that is down cannot hand anything back, so its removal does not wait. */
+  /** A node that is restarting is awaited. One that has failed for good cannot pass anything on. */
   private async mayHoldOnlyCopy(node: NodeId): Promise<boolean> {
     const state = this.machine.status.state(node)
-    if (this.ports.isClosing() || (state !== 'up' && state !== 'slow')) return false
-    const asked = this.machine.control(node)?.call((control) => control.mayHoldOnlyCopy(), hintsMsMax)
-    return (await asked?.catch(() => false)) === true
+    if (this.ports.isClosing() || state === 'failed' || state === 'draining') return false
+    if (state === 'dead' || state === 'starting') return true
+    const asked = this.machine.control(node)?.call((control) => control.mayHoldOnlyCopy(), askMsMax)
+    return (await asked?.catch(() => true)) === true
   }
 
-  /**
-   * Stops a node that has left the cluster, once it has handed back its leftovers, and has delivered its
-   * hints or `hintsMsMax` has passed.
-   */
+  /** Stops a node that has left the cluster, once it has passed on its hints and leftovers. */
   private async removeNode(node: NodeId): Promise<void> {
-    const { status } = this.machine
     while (await this.mayHoldOnlyCopy(node)) await sleep(threadTiming, leftoversEveryMs)
-    const hasHints = () => status.counter(node, 'hints') > 0 && status.state(node) === 'up'
-    await pollUntil(() => !hasHints() || this.ports.isClosing(), hintsMsMax)
-    if (hasHints())
-      this.settings.log('warn', `node ${node} leaves the cluster with hints that could not be delivered`)
     const generation = this.machine.status.startCount(node)
     const reason = 'left the cluster'
     this.notify('supervisor', { type: 'node-exited', node, generation, reason, failure: false })

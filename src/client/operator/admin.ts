@@ -177,7 +177,7 @@ export class LocalAdmin implements Admin {
   }
 
   async hints(): Promise<readonly HintReport[]> {
-    const all = await Promise.all(this.nodes.map((keeper) => this.hintsOf(keeper)))
+    const all = await Promise.all(this.machine.nodes.map((keeper) => this.hintsOf(keeper)))
     return all.flat().filter(({ count, paused }) => count > 0 || paused)
   }
 
@@ -217,7 +217,7 @@ export class LocalAdmin implements Admin {
   private operateHints(
     owner: NodeId,
     operation: 'pause' | 'resume' | 'drop',
-    keepers: readonly NodeId[] = this.nodes,
+    keepers: readonly NodeId[] = this.machine.nodes,
   ): Promise<unknown> {
     const operateOn = async (keeper: NodeId) =>
       this.machine.control(keeper)?.call((control) => control.operateHints(owner, operation), controlMsMax)

@@ -85,7 +85,7 @@ export interface NodeControl {
   flush(promoted?: readonly string[]): Promise<boolean>
   /** Announces the buckets that have become durable. The node writes their volatile objects to its store. */
   promote(buckets: readonly string[]): Promise<void>
-  /** Whether a node that has left the ring still has objects to hand back. */
+  /** Whether a node that has left the ring still has hints to deliver, or objects to hand back. */
   mayHoldOnlyCopy(): Promise<boolean>
   /** Returns the buckets that had volatile objects in the memory that this incarnation adopted. */
   inheritedBuckets(): Promise<readonly string[]>

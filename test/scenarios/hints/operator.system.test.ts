@@ -1,4 +1,4 @@
-// An operator pauses and drops the hints for a node that has left the cluster, on threads.
+// Hints whose owner or keeper leaves the cluster, with real nodes.
 
 import { expect, test } from 'vitest'
 import {
@@ -36,4 +36,27 @@ test('hints for a node that has left the cluster can be paused, resumed and drop
   await expect.poll(async () => (await owners()).size).toBe(0)
   // At this point the cluster has no record of node 2.
   await expect(admin.dropHints(2)).rejects.toThrow('node must be the number of a node (1 3 4), got 2')
+})
+
+test('a leave waits for hints that are the only copies, so a restart right after it loses nothing', async () => {
+  const options = { ...quick, nodes: 3, n: 1, threads: 0, dir: temporary(), timeout: 30_000 }
+  const cluster = await openCluster(options)
+  const { admin, faults } = cluster
+  const keys = Array.from({ length: 200 }, (_, index) => `k${index}`)
+  await admin.pauseHints(1)
+  faults.isolate(1)
+  await cluster.bucket('kept').putMany(keys.map((key) => [key, 'v']))
+  faults.heal()
+  const { keeper } = (await admin.hints()).find(({ owner, count }) => owner === 1 && count > 0)
+
+  admin.plan({ leave: [keeper] })
+  await admin.commit()
+  const reason = `node ${keeper} must first deliver its hints for node 1`
+  await until('the leave waits', () => JSON.stringify(admin.transfers()).includes(reason), 30_000)
+  await admin.resumeHints(1)
+  await until('the leave has ended', () => !admin.transfers().isChanging, 30_000)
+  await cluster.close()
+
+  const found = await (await openCluster(options)).bucket('kept').getMany(keys)
+  expect(found.filter(({ values }) => !values.includes('v'))).toEqual([])
 })
