@@ -5,6 +5,7 @@
 // copied the rows of such a store, and never marked it.
 
 import { existsSync, readdirSync, statfsSync, statSync, writeFileSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { renameWithRetry } from '../base/system/rename.js'
 import { removeDirectory, syncDirectory } from './directories.js'
@@ -64,10 +65,11 @@ export function setAside(dir: string, name: string): void {
   syncDirectory(dir)
 }
 
-/** Renames the closed store in a node's directory, so that a crash cannot leave half of it in place. */
-export function markWiped(dir: string): void {
+/** Deletes a node's closed store. It is renamed first, so that a crash cannot leave half of it in place. */
+export async function wipeStore(dir: string): Promise<void> {
   removeWipedStore(dir)
   setAside(dir, wipedFolder)
+  await rm(join(dir, wipedFolder), { recursive: true, force: true })
 }
 
 /** Deletes the rest of a store whose wipe was interrupted. */

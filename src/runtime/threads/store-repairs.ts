@@ -13,12 +13,12 @@ import type { Loss, Repair } from '../../storage/damage-record.js'
 import { purgedUntilOf } from '../../storage/meta.js'
 import {
   markDrained,
-  markWiped,
   nextAsideName,
   removeOldStores,
   removeWipedStore,
   setAside,
   spaceMissingToCopy,
+  wipeStore,
 } from '../../storage/missing-store.js'
 import { isDiskFull, StoreCorruption } from '../../storage/store.js'
 import { pendingRepairOf, RepairLedger } from '../repair/ledger.js'
@@ -79,13 +79,13 @@ export class StoreRepairs {
   }
 
   /** A wipe is deliberate, so any loss that it causes counts as accepted. */
-  wipe(node: NodeId, deleteData: () => void): void {
+  async wipe(node: NodeId, deleteData: () => void): Promise<void> {
     this.corrupt.delete(node)
     this.postponed.delete(node)
     try {
       // After a crash, a store that is missing without a record, or is half deleted, would count as corrupt.
       this.ledger.noteRefill(node)
-      markWiped(this.options.nodeDirectory(node))
+      await wipeStore(this.options.nodeDirectory(node))
     } catch (error) {
       if (!isDiskFull(error as Error)) throw error
       // Only the deletion can make space for the record.
