@@ -104,6 +104,8 @@ export class Replicator {
     this.readiness.begin()
     void session.run()
     void this.tick()
+    // Without its founder's heartbeat, a new home looks like one that has lost its data.
+    if (progress.isFounder) await session.introduced()
     return progress.saved
   }
 

@@ -171,6 +171,12 @@ export class Session {
     if (this.refusal !== undefined) throw this.refusal
   }
 
+  /** Waits until the home has stored this directory's first heartbeat, or the attempt has failed. */
+  async introduced(): Promise<void> {
+    const { progress, pauses } = this.parts
+    while (progress.beat === 0 && this.phase !== 'closed' && !pauses.isOver) await pauses.for(joinedPollMs)
+  }
+
   private async join(): Promise<void> {
     try {
       await joinAgain(this.parts, this.parts.progress.identity)

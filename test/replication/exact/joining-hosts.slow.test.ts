@@ -204,6 +204,12 @@ it('a founder that stops right after its handshake leaves a home that `create: f
   await untilReady(await start('pod', undefined, guarded))
 })
 
+it('a founder that dies as soon as it has started leaves a home that `create: false` can use', async () => {
+  const { home, random, wait, start, untilReady } = scenario()
+  await wait(startHost(home, 'founder', random).then(() => home.cutOff('founder')))
+  await untilReady(await start('pod', undefined, guarded))
+})
+
 it('a host whose clock is behind loses no write to a purged key', async () => {
   const { time, home, wait, start } = scenario()
   const old = await start('old')
