@@ -56,6 +56,15 @@ export class QuorumTable {
     return quorums
   }
 
+  /** Whether any entry has an n of at most this. */
+  hasAtMost(n: number): boolean {
+    for (const name of this.entries.names()) {
+      const packed = this.entries.numberOf(name)
+      if (packed !== 0 && unpack(packed).n <= n) return true
+    }
+    return false
+  }
+
   /** Whether the bucket has an entry, or can get one. The last place is reserved. */
   fits(name: string): boolean {
     return this.entries.room > 1 || this.entries.indexOf(name) !== undefined || name === otherBuckets

@@ -114,8 +114,8 @@ function continueSweep(state: VnodeState, sweep: Sweep, turn: VnodeTurn): void {
   const holdsUpTo = (count: number) => turn.partitions.holds(state.self.partition, 1, count)
   const hasLeftovers = holdsUpTo(sweep.place)
   // For a while after n has been lowered, leftovers still carry the higher count, so the trees hide them.
-  const mayHaveMore = sweep.place > 0 && !turn.deciders.changed.isEmpty && holdsUpTo(limits.replicasMax)
-  if (isWalkDone(sweep.walk) || !(hasLeftovers || mayHaveMore)) {
+  const mayHaveMore = () => turn.deciders.changed.hasAtMost(sweep.place) && holdsUpTo(limits.replicasMax)
+  if (isWalkDone(sweep.walk) || !(hasLeftovers || mayHaveMore())) {
     state.sweep = undefined
     if (state.leftovers === 'none' && state.ring?.change === undefined) state.mayHoldMore = false
     return
