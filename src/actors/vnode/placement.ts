@@ -42,6 +42,17 @@ export function servesReads(state: VnodeState, n: number): boolean {
 }
 
 /**
+ * Whether this node has every write with this n that was logged in its place. If the ring change replaces it,
+ * its successor may have logged some before a crash, so it must first sync with that node.
+ */
+export function isIntact(state: VnodeState, n: number): boolean {
+  const { ring, complete, lacksLogged, preference, unsyncedPeers } = state
+  if (lacksLogged) return false
+  if (ring?.change === undefined || n === 0 || willHold(state, n)) return true
+  return complete && !unsyncedPeers.some((node) => willHold(state, n, node) && !isAmong(preference, n, node))
+}
+
+/**
  * Whether the node's copy is left over from a higher n of a memory-only bucket. It must not spread, because
  * the replicas may have lost the tombstone that replaced it.
  */

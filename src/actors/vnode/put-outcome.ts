@@ -59,7 +59,7 @@ function unconfirmedWrite({ term }: VnodeState, pending: PendingPut): Unconfirme
 
 function respondToAll(state: VnodeState, pending: PendingPut, turn: VnodeTurn): void {
   const { envelope, followers, list, tally, level } = pending
-  // Exact buckets ignore a node that has restarted during a ring change, until it has caught up.
+  // After a crash, exact buckets ignore a replaced node until it has caught up (`isIntact`).
   const isReplaced = state.transfers.length > 0 && !list.includes(state.self.node)
   if (isReplaced && tally.dw > 0 && pending.response === undefined && !(envelope.message as Put).exact)
     acknowledgeForSuccessor(state, envelope, responseOf(pending), level, turn)

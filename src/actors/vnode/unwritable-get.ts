@@ -26,6 +26,7 @@ import { unreadable } from '../storage.js'
 import { getResponse, newTombstone, renewed } from './conditional-puts.js'
 import { successorFor } from './handoff/source.js'
 import { addPending, type UnwritableGet } from './pending.js'
+import { isIntact } from './placement.js'
 import type { VnodeState } from './state.js'
 import { isInTerm, raiseWord, refuseAsNonDecider } from './term.js'
 
@@ -178,7 +179,7 @@ export function fetchLogged(
     type: 'logged-fetched',
     logged: logged && copyBytes(logged),
     latest: stampOf(current),
-    intact: !state.lacksLogged,
+    intact: isIntact(state, n),
   } as const
   turn.sendDurable(
     turn.objects.log === 'unsynced' ? 'disk' : 'memory',

@@ -9,8 +9,9 @@ const run = (seed) => runRingChanges(seed, { settle: () => new Promise(setImmedi
 
 afterEach(() => void vi.restoreAllMocks())
 
-// In the last two seeds, the scan that updates the replica counts overlapped with a handback.
-it.each([...seeds(1, 40), 8_200_000, 8_200_014])(
+// In the first two fixed seeds, the scan that updates the replica counts overlaps with a handback. In the
+// third, the power fails when only the successor has logged a write to an exact bucket.
+it.each([...seeds(1, 40), 8_200_000, 8_200_014, 8_600_622])(
   'seed %i loses nothing, revives nothing and leaves no surplus',
   async (seed) => {
     const { violations, outcomes } = await run(seed)
