@@ -35,8 +35,12 @@ it.each([...seeds(1, 40), ...freshSeeds(50)])(
     await time.pass(10_000 * random())
     home.reconnect('c')
     await time.pass(25_000)
+    // The faults may have prolonged the pause after the loss, during which every call is refused.
+    for (let second = 0; second < 60 && load.total <= 10; second++) await time.pass(1_000)
     home.heal()
     isRunning = false
+    const isPaused = () => hosts.some(({ replicator }) => replicator.status().pauses.length > 0)
+    for (let second = 0; second < 30 && isPaused(); second++) await time.pass(1_000)
     const finished = Promise.all(callers).then(() => load.finish(hosts[0] as Caller))
     await time.pass(60_000)
     await finished
