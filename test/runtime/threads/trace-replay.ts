@@ -108,7 +108,7 @@ export class Replay implements SimNodeWorld {
   }
   readonly node: SimNode
   readonly ring: Ring
-  readonly copies: number
+  readonly replicasMax = () => this.life.copies
   readonly memoryBytes: number
   readonly warms = true
   readonly serving: ServingTable
@@ -151,7 +151,6 @@ export class Replay implements SimNodeWorld {
   constructor(first: LifeLine, memoryBytes: number) {
     this.life = first
     this.ring = ringFromJson(first.ring)
-    this.copies = first.copies
     this.memoryBytes = memoryBytes
     this.serving = new ServingTable(createServingTable(this.ring.partitions), this.ring.partitions)
     // Other nodes write this part of the table.
