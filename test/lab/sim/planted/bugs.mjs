@@ -5,6 +5,7 @@
 //
 // - `focus` restricts the runs to certain kinds of faults or a certain number of replicas, for bugs that the
 //   usual mix triggers too rarely.
+// - `also` replaces a second function, for a bug that has no effect unless both are faulty.
 // - `underStalls` runs the simulation of stalls (../stalls.mjs) instead of the usual plans.
 // - `breaks` is 'durability' if a node acknowledges a copy that it does not store or keep, and 'quorum' if a
 //   request counts too few replicas, or ones that must not count. Any 20 consecutive seeds must find the bug.
@@ -42,13 +43,15 @@ export const bugs = [
 /** The original and the current implementation at each patched location, by file and name. */
 const places = new Map()
 
+const patchesOf = (bug) => (bug.also === undefined ? [bug] : [bug, bug.also])
+
 /**
  * Returns the patches for scripts/copy-build.mjs: a switch at the location of each bug. One copy thus serves
  * all bugs, and V8 compiles it only once.
  */
 export function plants() {
   const all = {}
-  for (const { file, of } of bugs)
+  for (const { file, of } of bugs.flatMap(patchesOf))
     all[file] = { ...all[file], [of]: (right) => switchOf(`${file} ${of}`, right) }
   return all
 }
@@ -62,10 +65,12 @@ function switchOf(name, right) {
 }
 
 /** Enables this bug, and disables all others. */
-export function switchOn({ file, of, plant }) {
+export function switchOn(bug) {
   switchOff()
-  const place = places.get(`${file} ${of}`)
-  place.now = plant(place.right)
+  for (const { file, of, plant } of patchesOf(bug)) {
+    const place = places.get(`${file} ${of}`)
+    place.now = plant(place.right)
+  }
 }
 
 /** Disables all bugs. */

@@ -144,11 +144,19 @@ export const placeBugs = [
   },
   {
     name: 'a node that has left is still catching up',
-    near: 37,
     focus: { kinds: ['ring', 'process'], nodes: 5, style: 'register', seconds: 20 },
     file: 'actors/vnode/state.js',
     of: 'isCatchingUp',
     plant: () => (state) => !state.complete,
+    // A vnode normally stays complete when its node leaves.
+    also: {
+      file: 'actors/vnode/handoff/leftovers.js',
+      of: 'dropPartition',
+      plant: (dropPartition) => (state, turn) => {
+        dropPartition(state, turn)
+        if (!state.preference.includes(state.self.node)) state.complete = false
+      },
+    },
     found: ['the cluster is not whole'],
   },
 ]
