@@ -92,12 +92,17 @@ export interface HintedHandoffState extends ActorState<'hinted-handoff'> {
 
 /**
  * Whether hints for `owner` can be delivered: either it is healthy, or it has left the cluster and other
- * nodes have its keys.
+ * nodes have its keys. A departing node ignores a pause, because its departure waits for its hints.
  */
 export function isDeliverable(state: HintedHandoffState, owner: NodeId): boolean {
-  if (state.drops.has(owner) || state.paused.has(owner)) return false
+  if (state.drops.has(owner) || (state.paused.has(owner) && !isDeparting(state))) return false
   const hasLeft = state.ring !== undefined && !state.ring.nodes.includes(owner)
   return hasLeft || isHealthy(state, owner)
+}
+
+/** Whether this node is leaving the cluster, is being replaced, or has left. */
+function isDeparting({ ring, self }: HintedHandoffState): boolean {
+  return ring !== undefined && !(ring.change?.owners ?? ring.nodes).includes(self.node)
 }
 
 /** The minimum interval between two reports for one owner. */

@@ -137,7 +137,8 @@ export interface Admin {
   hints(): Promise<readonly HintReport[]>
   /**
    * Pauses the delivery of hints to this node until `resumeHints` is called or the process exits. This also
-   * works for a node that has left the cluster, as long as there are hints for it.
+   * works for a node that has left the cluster, as long as there are hints for it. A node that is leaving
+   * the cluster still delivers its hints.
    */
   pauseHints(owner: NodeId): Promise<void>
   /** Resumes the delivery of hints to this node after `pauseHints`. */

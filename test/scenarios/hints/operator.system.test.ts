@@ -38,7 +38,7 @@ test('hints for a node that has left the cluster can be paused, resumed and drop
   await expect(admin.dropHints(2)).rejects.toThrow('node must be the number of a node (1 3 4), got 2')
 })
 
-test('a leave waits for hints that are the only copies, so a restart right after it loses nothing', async () => {
+test('a leave delivers paused hints that are the only copies, so a restart after it loses nothing', async () => {
   const options = { ...quick, nodes: 3, n: 1, threads: 0, dir: temporary(), timeout: 30_000 }
   const cluster = await openCluster(options)
   const { admin, faults } = cluster
@@ -51,10 +51,10 @@ test('a leave waits for hints that are the only copies, so a restart right after
 
   admin.plan({ leave: [keeper] })
   await admin.commit()
-  const reason = `node ${keeper} must first deliver its hints for node 1`
-  await until('the leave waits', () => JSON.stringify(admin.transfers()).includes(reason), 30_000)
-  await admin.resumeHints(1)
   await until('the leave has ended', () => !admin.transfers().isChanging, 30_000)
+  const kept = (await admin.hints()).filter(({ owner, count }) => owner === 1 && count > 0)
+  expect(kept.map((each) => each.keeper)).not.toContain(keeper)
+  expect(kept.filter(({ paused }) => !paused)).toEqual([])
   await cluster.close()
 
   const found = await (await openCluster(options)).bucket('kept').getMany(keys)
