@@ -115,6 +115,8 @@ export interface DataDirectory {
   readonly concerns: readonly string[]
   /** Returns a node's directory, creating it if missing: it may have been deleted since the node last ran. */
   nodeDirectory(node: NodeId): string
+  /** Returns the path of a node's directory, which may be missing. */
+  nodePath(node: NodeId): string
   /**
    * Marks the directory as requiring a feature, so that only versions that support it can open the directory.
    * Call it before the feature's first use. The change is on disk when it returns.
@@ -179,9 +181,7 @@ export function checkDataDirectory(path: string, wanted: WantedLayout, version: 
 
 export type DirectoryFiles = Pick<DataDirectory, 'path' | 'identity' | 'readJson'>
 
-export interface ClosedDirectory extends DirectoryFiles, Pick<DataDirectory, 'close'> {
-  nodePath(node: NodeId): string
-}
+export interface ClosedDirectory extends DirectoryFiles, Pick<DataDirectory, 'nodePath' | 'close'> {}
 
 /** Locks an existing directory for reading. It creates and repairs nothing, not even the lock file. */
 export function readDataDirectory(path: string, version: string): ClosedDirectory {
@@ -331,6 +331,7 @@ function opened(
       if (!existsSync(join(path, ownerFile))) queue.runNow(makeNodeDirectory(dir, steps.identity, node, true))
       return path
     },
+    nodePath: (node) => nodePath(dir, node),
     need: (feature) => queue.runNow(steps.need(feature)),
     dropNeed: (feature) => queue.runNow(steps.dropNeed(feature)),
     store: () => storeOf(steps.identity, hasStores(dir)),

@@ -77,7 +77,7 @@ export function removeWipedStore(dir: string): void {
   if (existsSync(join(dir, wipedFolder))) removeDirectory(join(dir, wipedFolder))
 }
 
-/** Whether the repair that read this set-aside store has finished. */
+/** Whether the cluster has taken all that it needs from a set-aside store, or a departed node's store. */
 export function isDrained(folder: string): boolean {
   return existsSync(join(folder, drainedFile))
 }

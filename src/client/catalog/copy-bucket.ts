@@ -9,6 +9,7 @@ import type { Key, Millis, Partition } from '../../base/units.js'
 import { keysIn } from '../../core/protocol/key-list.js'
 import type { GetResponse } from '../../core/protocol/read.js'
 import { isVolatile, withReplicas } from '../../core/versions/mode.js'
+import type { StoredObject } from '../../core/versions/object.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
 import type { BucketProperties } from '../api/api.js'
 import { mergingPut } from '../bucket/make-put.js'
@@ -62,13 +63,17 @@ async function forPartitions(
     if ((await Promise.all(left.splice(0, partitionsAtOnce).map(visit))).includes(false)) return
 }
 
-/** Merges the key's version into all replicas, as anti-entropy would. */
-function copyKey(
+/**
+ * Merges the key's version into all replicas, as anti-entropy would. `choose` receives the object that the
+ * replicas hold, and returns the object to merge, if any.
+ */
+export function copyKey(
   core: ClusterCore,
   key: Key,
   { n, exact, durability, clockEntries }: BucketProperties,
   travelMs: Millis,
   timing: Timing,
+  choose = (found: StoredObject | undefined): StoredObject | undefined => found,
 ): Promise<void> {
   // The bucket may have switched to siblings during the copy, and last-write-wins would discard them.
   const { conflicts } = exact
@@ -82,7 +87,7 @@ function copyKey(
   return retry(timing, { deadline: timing.now() + keyMsMax }, async () => {
     core.current.requests.check(undefined)
     const deadline = timing.now() + travelMs
-    const { object } = (await core.current.requests.sendRaw(get, deadline)) as GetResponse
+    const object = choose(((await core.current.requests.sendRaw(get, deadline)) as GetResponse).object)
     if (object === undefined) return
     const needs = isVolatile(object) ? ({ ...all, dw: 0, level: 'memory' } as const) : all
     await core.current.requests.sendRaw(

@@ -303,6 +303,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       this.nodes.membership.resume()
       this.housekeeping.startSweeping()
       await this.home?.start(transitMsOf(this.settings.reapAfterMs))
+      await this.nodes.departedHints?.start()
       if (this.settings.threads !== 0 && isPoolShared()) this.catalog.queue.bypass = this.bypass
     } catch (error) {
       // A node in this thread cannot be stopped while its disk hangs. The directory stays locked until then.

@@ -24,6 +24,7 @@ import type { ClusterSettings } from '../arguments/options.js'
 import type { Buckets } from '../catalog/buckets.js'
 import { migrate, missingFrom } from '../catalog/migration.js'
 import { NodeSettings } from '../catalog/node-settings.js'
+import { DepartedHints } from '../operator/departed-hints.js'
 import { fullText, loggedEvents } from '../operator/logged-events.js'
 import { Membership, type RingState } from '../operator/membership.js'
 import { repairOptionsOf } from '../operator/repair-options.js'
@@ -61,6 +62,8 @@ export class LocalNodes {
   readonly machine: Machine
   readonly membership: Membership
   readonly nodeSettings: NodeSettings
+  /** Undefined if there are no stores on disk. */
+  readonly departedHints: DepartedHints | undefined
   /** The modes of buckets with objects, as reported by the nodes during startup. */
   private readonly modes: BucketMode[] = []
 
@@ -86,9 +89,23 @@ export class LocalNodes {
       beginChange: (owners) => this.beginChange(owners),
       issue: (changes) => this.issueChanges(changes),
       stored: (ring, before) => this.ringStored(ring, before),
+      hasDepartedHints: (node) => this.departedHints?.mayExistOn(node) === true,
       remove: (node) => void this.removeNode(node),
       log: settings.log,
     })
+    const directory = settings.diskless === undefined ? ports.directory : undefined
+    const { status } = this.machine
+    this.departedHints =
+      directory &&
+      new DepartedHints(stored, {
+        directory,
+        settings,
+        buckets: catalog,
+        core: () => ports.client().core,
+        purgedUntil: () =>
+          Math.max(status.greatest('purgedUntil'), this.machine.repairs?.ledger.record.purgedUntil ?? 0),
+        isClosing: ports.isClosing,
+      })
   }
 
   /** Resolves when all nodes are up, and the catalog has the buckets that they found. */

@@ -102,6 +102,8 @@ interface MembershipPorts {
   readonly stored: (ring: Ring, before: Ring) => void
   /** Asks the managed buckets to fit `replicasMax`. They call `beginNextChange` when they do. */
   readonly shrinks: () => void
+  /** Whether a departed node's folder may still have hints. A new node with its number would delete them. */
+  readonly hasDepartedHints: (node: NodeId) => boolean
   /** Stops and removes a node. */
   readonly remove: (node: NodeId) => void
   readonly log: (level: 'info' | 'warn' | 'error', text: string) => void
@@ -328,7 +330,7 @@ export class Membership {
     const taken = new Set(this.ring.nodes)
     const fresh = (): NodeId => {
       let node = 1
-      while (taken.has(node) || this.isBeingRemoved(node)) node++
+      while (taken.has(node) || this.isBeingRemoved(node) || this.ports.hasDepartedHints(node)) node++
       if (node > limits.nodesMax) {
         throw new RingspunError('membership-invalid', `a cluster must have at most ${limits.nodesMax} nodes`)
       }
