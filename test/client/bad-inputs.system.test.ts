@@ -274,7 +274,9 @@ describe('batches', () => {
 
   const entries: readonly (readonly [string, unknown, string])[] = [
     ['not an array', { kept: 1 }, 'option-invalid'],
-    ['a Map', new Map([['kept', 1]]), 'option-invalid'],
+    ['a string', '', 'option-invalid'],
+    ['null', null, 'option-invalid'],
+    ['a Set of keys', new Set(['kept']), 'option-invalid'],
     ['100,001 entries', Array.from({ length: 100_001 }, () => ['kept', 1]), 'batch-too-large'],
     ['an entry that is a number', [5], 'option-invalid'],
     ['an entry that is null', [null], 'option-invalid'],

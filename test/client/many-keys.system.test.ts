@@ -157,3 +157,34 @@ test("a bucket's default expiry applies to puts, and survives a restart", async 
   await expectRefused(() => second.setBucket('sessions', { ttl: -1 }), 'option-invalid')
   await second.close()
 })
+
+test('putMany takes a Map, and a generator that reuses its key and value', async () => {
+  const bucket = cluster.bucket<{ at: number }>('iterables')
+  expect(await bucket.putMany(new Map([['a', { at: -1 }]]))).toHaveLength(1)
+  expect((await bucket.get('a')).value).toEqual({ at: -1 })
+  const keys = Array.from({ length: 1_100 }, (_, at) => String(at).padStart(4, '0'))
+  function* reusing() {
+    const entry = [Buffer.alloc(4), { at: 0 }] as [Buffer, { at: number }]
+    for (const [at, key] of keys.entries()) {
+      entry[0].write(key)
+      entry[1].at = at
+      yield entry
+    }
+  }
+  await bucket.putMany(reusing(), { timeout: 60_000 })
+  expect((await bucket.getMany(keys)).map(({ value }) => value?.at)).toEqual(keys.map(Number))
+})
+
+test('putMany writes nothing from an iterable that throws or never ends', async () => {
+  const bucket = cluster.bucket('bad-iterables')
+  function* failing() {
+    yield ['k', 1] as const
+    throw new Error('the cursor was closed')
+  }
+  function* endless() {
+    for (;;) yield ['k', 1] as const
+  }
+  await expect(bucket.putMany(failing())).rejects.toThrow('the cursor was closed')
+  await expectRefused(() => bucket.putMany(endless()), 'batch-too-large')
+  expect(await bucket.has('k')).toBe(false)
+})

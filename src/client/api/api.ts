@@ -243,13 +243,13 @@ export interface Bucket<T, Index extends string = string> extends DataTypes, Ran
   /** Reads up to 100,000 keys, and returns the results in the same order. Rejects with the first error. */
   getMany(keys: readonly KeyInput[], options?: ReadOptions): Promise<GetResult<T>[]>
   /**
-   * Writes up to 100,000 entries, and returns the results in the same order. An entry's own expiry overrides
-   * the one in `options`. The batch is not atomic: if only some entries are written, it fails with
-   * `batch-incomplete`. The error's `details` then contain the number `written`, and the `index` and `code`
-   * of the first failure, whose error is the `cause`.
+   * Writes up to 100,000 entries from an array, a Map or any other iterable, and returns the results in the
+   * same order. An entry's own expiry overrides the one in `options`. The batch is not atomic: if only some
+   * entries are written, it fails with `batch-incomplete`. The error's `details` then contain the number
+   * `written`, and the `index` and `code` of the first failure, whose error is the `cause`.
    * @example await users.putMany([['ann', { city: 'Oslo' }], ['bob', { city: 'Rome' }, { ttl: 60_000 }]])
    */
-  putMany(entries: readonly PutEntry<T>[], options?: PutOptions): Promise<WriteResult<T>[]>
+  putMany(entries: Iterable<PutEntry<T>>, options?: PutOptions): Promise<WriteResult<T>[]>
   /**
    * Deletes up to 100,000 keys, and returns the results in the same order. The batch is not atomic: if only
    * some keys are deleted, it fails with `batch-incomplete`.

@@ -19,6 +19,21 @@ export function checkBatch(items: readonly unknown[]): void {
   }
 }
 
+/** Converts each item as soon as the iterable yields it, because a generator may reuse its objects. */
+export function mapBatch<I, O>(items: Iterable<I>, convert: (item: I) => O): O[] {
+  if (Array.isArray(items)) checkBatch(items)
+  else if (typeof items !== 'object' || typeof items?.[Symbol.iterator] !== 'function') {
+    const reason = `a batch must be an array or another iterable, such as a Map, got ${describe(items)}`
+    throw new RingspunError('option-invalid', reason)
+  }
+  const limit = limits.batchKeysMax
+  return Array.from(items, (item, at) => {
+    if (at < limit) return convert(item)
+    const reason = `a batch must have at most ${limit} keys, got more`
+    throw new RingspunError('batch-too-large', reason, { keys: limit + 1, limit })
+  })
+}
+
 /**
  * Writes the entries one window at a time, and returns the results in order. No further window starts after a
  * failure. The error describes the whole batch: its outcome is 'refused' only if no entry was written.
