@@ -92,7 +92,6 @@ test('closing a handle stops everything that was created through it, and leaves 
 
 test('open handles move to the next holder with their own tiers, and the newest one receives the log', async () => {
   const dir = sharedDirectory()
-  // A tier's new watch starts before its old one stops, so each watch is tracked separately.
   const watches: { name: string; isActive: boolean }[] = []
   const watching = () => watches.filter(({ isActive }) => isActive).map(({ name }) => name)
   const logged = new Set<string>()

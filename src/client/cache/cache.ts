@@ -35,7 +35,7 @@ import { type CacheContext, stateOf } from './context.js'
 import { CacheEntry, headBytes, kinds } from './entry.js'
 import { freshValue, get, notFresh, peek } from './hits.js'
 import { hasLoadedDataTags } from './internal-tags.js'
-import { isPrefix, loaderKeyOf, tagName, tagNames } from './key-space.js'
+import { isPrefix, loaderKeyOf, type StoredKey, tagName, tagNames } from './key-space.js'
 import { withCacheKey } from './loader-error.js'
 import { Misses } from './misses.js'
 import { checkGetOptions, checkTags, setShape } from './options.js'
@@ -222,7 +222,8 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       await this.change(async (context) => {
         const { invalidations, leases } = context.tables
         const tier = context.tier()
-        const { key: stored, text, leaseKey } = context.keys.identify(own)
+        const identified = context.keys.identify(own)
+        const { key: stored, text, leaseKey } = identified
         const { last: number } = invalidations
         const head = {
           kind: kinds.value,
@@ -240,12 +241,19 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
         // A copied table may have been missing an earlier invalidation, which must not void this entry.
         if (typeof latest === 'number' && latest > number)
           entry = CacheEntry.of({ ...head, number: latest }, entry.encoded)
-        if (tier !== undefined) {
-          await tier.write(text, tierWrite(value, head, [...tags, ...prefixes], false))
+        const store = () => this.onAllHosts(text, context.entries.set(stored, entry as CacheEntry))
+        if (tier === undefined) return store()
+        await tier.whileSetting(text, async () => {
+          try {
+            await tier.write(text, tierWrite(value, head, [...tags, ...prefixes], false))
+          } catch (error) {
+            await this.removeCopy(context, identified)
+            throw error
+          }
           // A load that started in the meantime may have read the old value from the tier.
           await leases.forbidStoring(leaseKey)
-        }
-        await this.onAllHosts(text, context.entries.set(stored, entry))
+          await store()
+        })
       })
     }
     return pace.follow(traced('cache', this, 'set', run, key))
@@ -255,23 +263,32 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     const run = async () => {
       const own = this.context.keys.storedKey(key)
       return this.change(async (context) => {
-        const { entries } = context
-        const { leases } = context.tables
         const tier = context.tier()
-        const { key: stored, text, leaseKey } = context.keys.identify(own)
-        await leases.forbidStoring(leaseKey)
+        const identified = context.keys.identify(own)
         if (tier !== undefined) {
-          await tier.remove(text)
-          await leases.forbidStoring(leaseKey)
+          await context.tables.leases.forbidStoring(identified.leaseKey)
+          try {
+            await tier.remove(identified.text)
+          } catch (error) {
+            await this.removeCopy(context, identified)
+            throw error
+          }
         }
-        const [existed] = await this.onAllHosts(
-          text,
-          Promise.all([entries.remove(stored), entries.removeOutcome(text)]),
-        )
-        return existed
+        return this.removeCopy(context, identified)
       })
     }
     return pace.follow(traced('cache', this, 'delete', run, key))
+  }
+
+  /** Removes a key everywhere but in the tier, and revokes its load. Returns whether it had an entry. */
+  private async removeCopy(context: CacheContext<T>, { key, text, leaseKey }: StoredKey): Promise<boolean> {
+    const { entries, tables } = context
+    await tables.leases.forbidStoring(leaseKey)
+    const [existed] = await this.onAllHosts(
+      text,
+      Promise.all([entries.remove(key), entries.removeOutcome(text)]),
+    )
+    return existed
   }
 
   invalidate(tags: string | readonly string[], how: How = 'stale'): Promise<void> {
@@ -314,7 +331,10 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     })
   }
 
-  /** Invalidates the slots here and in the tier. `names` are the tag names, or undefined for all entries. */
+  /**
+   * Invalidates the slots in the tier and, even if the tier fails, here. `names` are the tag names, or
+   * undefined for all entries.
+   */
   private async invalidateSlots(
     context: CacheContext<T>,
     slots: readonly number[],
@@ -326,15 +346,16 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     const tier = context.tier()
     const { prefix } = keys
     invalidations.raise(slots, how, cacheWall())
-    if (tier !== undefined) {
-      await tier.invalidate(names ?? (prefix === '' ? undefined : [prefix]), how)
+    try {
+      if (tier !== undefined) await tier.invalidate(names ?? (prefix === '' ? undefined : [prefix]), how)
+    } finally {
       // A load that started in the meantime may have read an old value from the tier.
-      invalidations.raise(slots, how, cacheWall())
+      if (tier !== undefined) invalidations.raise(slots, how, cacheWall())
+      await this.onAllHosts([how, ...slotsToLog(slots)], tables.sync())
+      // Drop the entries before persisting the invalidation numbers, which are rows of the same bucket.
+      if (names === undefined && prefix === '' && how === 'gone') await context.entries.dropAll()
+      await context.numbers()?.keep(slots)
     }
-    await this.onAllHosts([how, ...slotsToLog(slots)], tables.sync())
-    // Drop the entries before persisting the invalidation numbers, which are rows of the same bucket.
-    if (names === undefined && prefix === '' && how === 'gone') await context.entries.dropAll()
-    await context.numbers()?.keep(slots)
   }
 
   /** Called when another host has changed a value, or the tier has lost it. `text` is the stored key. */

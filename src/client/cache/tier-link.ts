@@ -5,6 +5,7 @@
 // application has replaced or removed.
 
 import { RingspunError } from '../../base/errors.js'
+import { getOrInsert } from '../../base/maps.js'
 import type { Millis } from '../../base/units.js'
 import type { How } from '../../runtime/shared/invalidations.js'
 import { cacheWall, clearTimeout, setTimeout } from '../../runtime/threads/clock.js'
@@ -68,13 +69,21 @@ export class TierLink<T> {
   private readonly reads = new Map<string, TierRead<T>>()
   /** The values that are waiting to be written, with `writes: { behind }`. */
   private readonly behind = new Map<string, TierWrite<T>>()
+  /** The keys with a `set` in flight, and how often the tier has reported each as changed or missing. */
+  private readonly setting = new Map<string, { calls: number; changes: number; misses: number }>()
   private timer: NodeJS.Timeout | undefined
+  private changes: TierChanges | undefined
   private unwatch: (() => void) | undefined
 
   constructor(
     private readonly cache: string,
     private readonly tier: Tier<T>,
   ) {}
+
+  /** Whether the tier has ever reported changes through this link. */
+  get wasWatched(): boolean {
+    return this.changes !== undefined
+  }
 
   get isWatched(): boolean {
     return this.unwatch !== undefined
@@ -91,20 +100,44 @@ export class TierLink<T> {
   watch(changes: TierChanges, process: string): void {
     const { tier } = this
     if (tier.watch === undefined) return
+    const keyChanged = (key: string, isMissing: boolean) => {
+      const setting = this.setting.get(key)
+      if (setting !== undefined) setting[isMissing ? 'misses' : 'changes']++
+      void changes.keyChanged(key, isMissing)
+    }
     this.unwatch = tier.watch(
       ({ keys = [], missing = [], tags = [], how = 'stale' }) => {
-        for (const key of keys) void changes.keyChanged(key, false)
-        for (const key of missing) void changes.keyChanged(key, true)
+        for (const key of keys) keyChanged(key, false)
+        for (const key of missing) keyChanged(key, true)
         if (tags.length > 0) changes.tagsChanged(tags, how)
       },
       () => changes.lost(),
       process,
     )
+    this.changes = changes
+  }
+
+  /**
+   * Runs a `set`, which writes to the tier and then stores its own copy. Another host may change the key
+   * between those steps, so a change that is reported meanwhile is applied again at the end.
+   */
+  async whileSetting(key: string, set: () => Promise<void>): Promise<void> {
+    const setting = getOrInsert(this.setting, key, () => ({ calls: 0, changes: 0, misses: 0 }))
+    const { changes, misses } = setting
+    setting.calls++
+    try {
+      await set()
+    } finally {
+      if (--setting.calls === 0) this.setting.delete(key)
+      if (setting.changes > changes) await this.changes?.keyChanged(key, false)
+      else if (setting.misses > misses) await this.changes?.keyChanged(key, true)
+    }
   }
 
   /** Stops watching the tier, and flushes all buffered writes. */
   async close(): Promise<void> {
     this.unwatch?.()
+    this.unwatch = undefined
     await this.flush()
   }
 

@@ -87,6 +87,67 @@ describe('a tier', () => {
     await expect(cache.set('a', 'set')).rejects.toThrow('no connection')
   })
 
+  test.each(['delete', 'set', 'invalidate', 'clear'] as const)(
+    'that fails in %s leaves no local copy, not even one that was loaded during the call',
+    async (change) => {
+      let fail = (_: Error) => {}
+      const failing = new Promise<void>((_, reject) => {
+        fail = reject
+      })
+      const fails = () => failing
+      const tier: Tier<string> = {
+        get: async () => undefined,
+        set: (_key, _value, { isLoaded }) => (isLoaded ? Promise.resolve() : fails()),
+        delete: fails,
+        invalidate: fails,
+      }
+      const cache = cluster.cache<string>(`failed-${change}`, { tier })
+      const load = () => cache.getOrSet('a', () => 'old', { tags: ['a'] })
+      await load()
+      const changed =
+        change === 'set' ? cache.set('a', 'new') : change === 'clear' ? cache.clear() : cache[change]('a')
+      await load()
+      await expect.poll(() => cache.peek('a')?.state).toBe('fresh')
+      fail(new Error('no connection'))
+      await expect(changed).rejects.toThrow('no connection')
+      expect(await cache.get('a')).toBeUndefined()
+    },
+  )
+
+  test('that reports a change between the two writes of a set leaves no local copy', async () => {
+    const { tier, hears } = mapTier({
+      async set(key) {
+        hears[0]?.[0]({ keys: [key] })
+        await cache.get(key)
+      },
+    })
+    const cache = cluster.cache<string>('overtaken', { tier })
+    await cache.set('a', 'deleted by another host')
+    expect(await cache.get('a')).toBeUndefined()
+  })
+
+  test('that reports an expiry during a set leaves the expired copy for its grace period', async () => {
+    const { tier, hears } = mapTier({
+      async set(key) {
+        clock.advance(2_000)
+        hears[0]?.[0]({ missing: [key] })
+      },
+    })
+    const cache = cluster.cache<string>('expired-early', { tier, ttl: 1_000, grace: 600_000 })
+    await cache.set('a', 'A')
+    await expect.poll(() => cache.peek('a')?.state).toBe('grace')
+  })
+
+  test('that replaces another one makes the entries stale, but the same one does not', async () => {
+    const { tier } = mapTier()
+    const cache = cluster.cache<string>('replaced', { tier, stale: 60_000 })
+    await cache.set('a', 'A')
+    cluster.cache<string>('replaced', { tier })
+    await expect.poll(() => cache.peek('a')?.state).toBe('fresh')
+    cluster.cache<string>('replaced', { tier: mapTier().tier })
+    expect(cache.peek('a')?.state).toBe('stale')
+  })
+
   test('falls back to the loader if its value expires in transit or has an invalid expiry', async () => {
     const { tier, values } = mapTier({
       async get(key) {
